@@ -32,7 +32,7 @@ const FIELDS = {
     ["ok", "granted", "wantsResponse", "trusted", "hasLeader", "countsTowardQuorum", "adopted", "isEstablishedLeader"],
     true,
   ),
-  ...all(["untrusted", "stalled", "transfer", "refuses", "newLeader"], false),
+  ...all(["untrusted", "stalled", "transfer", "rejected", "newLeader"], false),
   part: 1,
   expectedCount: 1,
   entries,

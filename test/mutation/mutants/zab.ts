@@ -52,8 +52,8 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: `${directory}/sending.ts`,
-        text: '  const after = lead.phase === "discovery" ? lead.epochWriteNumber : 0;',
-        replacement: "  const after = 0;",
+        text: '  const requiredWrite = lead.phase === "discovery" ? lead.epochWriteNumber : 0;',
+        replacement: "  const requiredWrite = 0;",
       },
       {
         file: discovery,
@@ -271,8 +271,8 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: synchronisation,
-        text: "  if (log.contains(hint)) return { index: hint.index, certain: true };",
-        replacement: "  if (hint.index <= log.lastIndex) return { index: hint.index, certain: true };",
+        text: "  if (log.contains(hint)) return { index: hint.index, confirmed: true };",
+        replacement: "  if (hint.index <= log.lastIndex) return { index: hint.index, confirmed: true };",
       },
       {
         file: broadcast,
@@ -307,7 +307,7 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: `${directory}/session.ts`,
-        text: '  return counter === stream.expected ? "next" : "gap";',
+        text: '  return counter === stream.nextCounter ? "next" : "gap";',
         replacement: '  return "next";',
       },
       {
@@ -366,7 +366,7 @@ export const zab: readonly Mutant[] = [
         file: afterStep,
         text:
           "function endEpoch(s: ZabState): void {\n" +
-          "  startDiscovery(s, s.epoch + 1, false, `the ${s.limits.entriesPerEpoch} entries of epoch ${s.epoch} are used up`);\n",
+          "  startDiscovery(s, s.epoch + 1, false, `epoch ${s.epoch} reached its limit of ${s.limits.entriesPerEpoch} entries`);\n",
         replacement:
           "function endEpoch(s: ZabState, lead: Leadership): void {\n" +
           "  s.epoch++;\n" +

@@ -6,8 +6,8 @@ import { decodeHardState, noHardState } from "./hard-state.ts";
  * before that epoch's leader appends an entry. Committed entries rank above every epoch. The hard state of an untrusted
  * member is ignored.
  */
-export const acceptedEpochs: AcceptedEpochs = (bytes, last) => {
+export const acceptedEpochs: AcceptedEpochs = (bytes, lastEntry) => {
   const saved = bytes === null ? noHardState : decodeHardState(bytes);
   const { commit, currentEpoch } = saved.untrusted ? noHardState : saved;
-  return ({ index }) => (index <= commit ? Number.POSITIVE_INFINITY : Math.max(currentEpoch, last.epoch));
+  return ({ index }) => (index <= commit ? Number.POSITIVE_INFINITY : Math.max(currentEpoch, lastEntry.epoch));
 };

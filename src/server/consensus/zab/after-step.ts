@@ -23,9 +23,9 @@ export function afterStep(s: ZabState, commitBefore: number): void {
   if (s.leading !== null && s.log.lastIndex - s.leading.historyIndex >= s.limits.entriesPerEpoch) endEpoch(s);
 }
 
-function afterCommit(s: ZabState, lead: Leadership, before: number): void {
+function afterCommit(s: ZabState, lead: Leadership, commitBefore: number): void {
   if (!s.committedInEpoch) return;
-  if (before <= lead.historyIndex) {
+  if (commitBefore <= lead.historyIndex) {
     s.notice("info", `committed the first entry of epoch ${s.epoch}`, { index: lead.historyIndex + 1 });
     releaseParkedReads(s, lead);
   }
@@ -40,5 +40,5 @@ function afterCommit(s: ZabState, lead: Leadership, before: number): void {
  * with that history.
  */
 function endEpoch(s: ZabState): void {
-  startDiscovery(s, s.epoch + 1, false, `the ${s.limits.entriesPerEpoch} entries of epoch ${s.epoch} are used up`);
+  startDiscovery(s, s.epoch + 1, false, `epoch ${s.epoch} reached its limit of ${s.limits.entriesPerEpoch} entries`);
 }

@@ -5,7 +5,7 @@ import type { Ping } from "./messages.ts";
 import { command, type HarnessEffects, membershipEntry, ofType, ZabHarness } from "./testing/harness.ts";
 
 const committedIndexes = (effects: HarnessEffects): number[] => effects.committed.map(({ index }) => index);
-const ping = (harness: ZabHarness, rest: Partial<Ping>): Ping => ({
+const ping = (harness: ZabHarness, overrides: Partial<Ping>): Ping => ({
   type: "ping",
   session: 1,
   toIncarnation: harness.incarnation,
@@ -16,7 +16,7 @@ const ping = (harness: ZabHarness, rest: Partial<Ping>): Ping => ({
   expectedCount: 0,
   wantsResponse: false,
   trusted: false,
-  ...rest,
+  ...overrides,
 });
 
 /** Returns member 1 as a follower of member 2 in epoch 2, with an adopted history of one entry. */
@@ -50,8 +50,8 @@ describe("a leader", () => {
   it("does not count acknowledgements from a follower that has not adopted the epoch", () => {
     const harness = new ZabHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
     harness.electAndCommit([2n, 3n]);
-    const late = { epoch: 1, last: { epoch: 1, index: 1 } };
-    harness.receiveAckEpoch(4n, late, { countsTowardQuorum: false });
+    const joinerHistory = { epoch: 1, last: { epoch: 1, index: 1 } };
+    harness.receiveAckEpoch(4n, joinerHistory, { countsTowardQuorum: false });
     harness.propose();
     harness.sync();
     harness.ack(2n, 3);
@@ -73,8 +73,8 @@ describe("a leader", () => {
     const commitPings = ofType(harness.ack(2n, 3).sent, "ping").map(({ to, message }) => [to, message.commitIndex]);
     assert.deepEqual(commitPings, [[2n, 3]]);
     // UPTODATE carries the latest commit index, not the end of the synchronised history.
-    const late = ofType(harness.ack(3n, 3).sent, "ping").map(({ to, message }) => [to, message.commitIndex]);
-    assert.deepEqual(late, [[3n, 3]]);
+    const upToDatePings = ofType(harness.ack(3n, 3).sent, "ping").map(({ to, message }) => [to, message.commitIndex]);
+    assert.deepEqual(upToDatePings, [[3n, 3]]);
   });
 
   it("sends only committed entries to learners", () => {
@@ -82,8 +82,8 @@ describe("a leader", () => {
     harness.electAndCommit();
     harness.receiveAckEpoch(4n, { epoch: 1, last: { epoch: 1, index: 1 } }, { countsTowardQuorum: false });
     harness.ack(4n, 2);
-    const first = harness.propose();
-    assert.equal(ofType(first.sent, "propose").filter(({ to }) => to === 4n).length, 0);
+    const proposed = harness.propose();
+    assert.equal(ofType(proposed.sent, "propose").filter(({ to }) => to === 4n).length, 0);
     harness.sync();
     const [inform] = ofType(harness.ack(2n, 3).sent, "propose");
     assert.deepEqual([inform?.to, inform?.message.entries.length, inform?.message.commit], [4n, 1, 3]);
@@ -95,9 +95,9 @@ describe("a leader", () => {
     const session = harness.session(2n);
     for (const text of ["a", "b", "c"]) harness.propose(text);
     const { sent } = harness.reportGap(2n, { index: 3, epoch: 2 });
-    const [again] = ofType(sent, "propose");
-    assert.ok(again !== undefined && again.message.session > session);
-    const { counter, prevIndex, newLeader, entries } = again.message;
+    const [resent] = ofType(sent, "propose");
+    assert.ok(resent !== undefined && resent.message.session > session);
+    const { counter, prevIndex, newLeader, entries } = resent.message;
     assert.deepEqual([counter, prevIndex, newLeader, entries.length], [0, 3, false, 2]);
     assert.equal(harness.engine.status.role, "leader");
   });
@@ -105,11 +105,11 @@ describe("a leader", () => {
   it("drops an acknowledgement of unsent entries or from another session", () => {
     const harness = new ZabHarness();
     harness.electAndCommit();
-    const before = harness.engine.status.droppedMessages;
+    const droppedBefore = harness.engine.status.droppedMessages;
     harness.ack(2n, 77);
     const position = { index: 2, epoch: 0 };
     harness.receive(2n, { type: "ack", session: 999, ok: true, adopted: true, position });
-    assert.equal(harness.engine.status.droppedMessages, before + 2);
+    assert.equal(harness.engine.status.droppedMessages, droppedBefore + 2);
     assert.equal(harness.engine.status.peers.get(2n)?.match, 2);
   });
 });
@@ -142,8 +142,13 @@ describe("a follower", () => {
     const gap = harness.receivePropose(2n, 2, { counter: 2, prevIndex: 2, prevEpoch: 2, entries: [command(2, 3)] });
     const [rejection] = ofType(gap.sent, "ack");
     assert.deepEqual([rejection?.message.ok, rejection?.message.position], [false, { index: 1, epoch: 1 }]);
-    const more = harness.receivePropose(2n, 2, { counter: 3, prevIndex: 3, prevEpoch: 2, entries: [command(2, 4)] });
-    assert.deepEqual([more.sent.length, harness.engine.status.lastIndex], [0, 1]);
+    const afterGap = harness.receivePropose(2n, 2, {
+      counter: 3,
+      prevIndex: 3,
+      prevEpoch: 2,
+      entries: [command(2, 4)],
+    });
+    assert.deepEqual([afterGap.sent.length, harness.engine.status.lastIndex], [0, 1]);
     assert.equal(harness.engine.status.leader, 2n, "the follower keeps its leader instead of starting an election");
     const newSession = { session: 2, counter: 0, prevIndex: 1, prevEpoch: 1, entries: [command(2, 2)] };
     harness.receivePropose(2n, 2, newSession);
@@ -154,8 +159,11 @@ describe("a follower", () => {
     const harness = syncedFollower();
     const { sent } = harness.receive(2n, ping(harness, { expectedCount: 2 }), { epoch: 2, isEstablishedLeader: true });
     assert.equal(ofType(sent, "ack")[0]?.message.ok, false);
-    const again = syncedFollower();
-    const response = again.receive(2n, ping(again, { expectedCount: 1 }), { epoch: 2, isEstablishedLeader: true });
+    const upToDateFollower = syncedFollower();
+    const response = upToDateFollower.receive(2n, ping(upToDateFollower, { expectedCount: 1 }), {
+      epoch: 2,
+      isEstablishedLeader: true,
+    });
     assert.equal(
       ofType(response.sent, "ack")[0]?.message.ok,
       true,
@@ -204,29 +212,34 @@ describe("a follower", () => {
     const harness = new ZabHarness({ epochs: [1, 1], state: { commit: 3 } });
     harness.take();
     harness.receiveLeaderInfo(2n, 2);
-    const other = harness.receivePropose(2n, 2, {
+    const conflicting = harness.receivePropose(2n, 2, {
       counter: 0,
       prevIndex: 1,
       prevEpoch: 1,
       entries: [command(2, 2), command(2, 3)],
     });
-    assert.deepEqual([other.write?.truncateFrom ?? null, other.notices.at(-1)?.level], [null, "warn"]);
-    const short = harness.receivePropose(2n, 2, {
+    assert.deepEqual([conflicting.write?.truncateFrom ?? null, conflicting.notices.at(-1)?.level], [null, "warn"]);
+    const tooShort = harness.receivePropose(2n, 2, {
       session: 2,
       counter: 0,
       prevIndex: 1,
       prevEpoch: 1,
       newLeader: true,
     });
-    assert.equal(short.notices.at(-1)?.level, "warn");
+    assert.equal(tooShort.notices.at(-1)?.level, "warn");
     assert.equal(harness.engine.status.lastIndex, 3);
   });
 
   it("applies a membership entry on append and reverts it on truncation", () => {
     const harness = new ZabHarness();
-    const joint = createMembership([1n, 2n, 3n, 4n]);
+    const membership = createMembership([1n, 2n, 3n, 4n]);
     harness.receiveLeaderInfo(2n, 2);
-    harness.receivePropose(2n, 2, { counter: 0, prevIndex: 1, prevEpoch: 1, entries: [membershipEntry(2, 2, joint)] });
+    harness.receivePropose(2n, 2, {
+      counter: 0,
+      prevIndex: 1,
+      prevEpoch: 1,
+      entries: [membershipEntry(2, 2, membership)],
+    });
     assert.equal(harness.engine.status.membership.voters.length, 4);
     harness.receiveLeaderInfo(3n, 3, { isEstablishedLeader: true });
     harness.receivePropose(3n, 3, { counter: 0, prevIndex: 1, prevEpoch: 1, newLeader: true });
@@ -235,7 +248,7 @@ describe("a follower", () => {
 
   it("ignores a proposal addressed to a previous incarnation and sends FOLLOWERINFO", () => {
     const harness = syncedFollower();
-    const oldLeader = {
+    const staleProposal = {
       session: 9,
       counter: 0,
       prevIndex: 1,
@@ -243,7 +256,7 @@ describe("a follower", () => {
       toIncarnation: 1,
       isEstablishedLeader: true,
     };
-    const { sent } = harness.receivePropose(2n, 2, oldLeader);
+    const { sent } = harness.receivePropose(2n, 2, staleProposal);
     assert.deepEqual(
       sent.map(({ message }) => message.type),
       ["followerInfo"],

@@ -69,7 +69,7 @@ export function onPropose(s: ZabState, from: MemberId, envelope: Envelope, m: Pr
       acknowledge(s, from);
       return true;
     case "gap":
-      s.stream = { session: m.session, expected: 0, match: 0, broken: true };
+      s.stream = { session: m.session, nextCounter: 0, match: 0, broken: true };
       requestNewSession(s, from, s.stream, s.history.last);
       return true;
     case "first":
@@ -87,7 +87,7 @@ function onFirstPropose(s: ZabState, from: MemberId, m: Propose): boolean {
   const localEpoch = s.log.epochAt(m.prevIndex);
   // A compacted entry matches if it is committed, because every leader's history contains all committed entries.
   const matches = localEpoch === null ? m.prevIndex <= s.commit : localEpoch === m.prevEpoch;
-  s.stream = { session: m.session, expected: 0, match: m.prevIndex, broken: !matches };
+  s.stream = { session: m.session, nextCounter: 0, match: m.prevIndex, broken: !matches };
   if (matches) return onNextPropose(s, from, s.stream, m);
   const index = s.log.findConflictByEpoch(m.prevIndex, m.prevEpoch);
   requestNewSession(s, from, s.stream, { index, epoch: s.log.epochAt(index) ?? 0 });
@@ -105,7 +105,7 @@ function onNextPropose(s: ZabState, from: MemberId, stream: Stream, m: Propose):
     return false;
   }
   for (const entry of m.entries) appendEntry(s, entry);
-  stream.expected++;
+  stream.nextCounter++;
   stream.match = m.prevIndex + m.entries.length;
   if (m.newLeader) adoptHistory(s, stream.match);
   const commit = Math.min(m.commit, stream.match);
@@ -119,18 +119,18 @@ function onNextPropose(s: ZabState, from: MemberId, stream: Stream, m: Propose):
  * never sends such a message.
  */
 function conflictsWithCommitted(s: ZabState, from: MemberId, m: Propose): boolean {
-  const last = m.prevIndex + m.entries.length;
-  const at = Math.min(s.commit, last);
-  const leaderEpoch = m.entries[at - m.prevIndex - 1]?.epoch ?? null;
-  const localEpoch = s.log.epochAt(at);
-  const differs = leaderEpoch !== null && localEpoch !== null && leaderEpoch !== localEpoch;
-  if (!differs && !(m.newLeader && last < s.commit)) return false;
+  const lastIndex = m.prevIndex + m.entries.length;
+  const checkIndex = Math.min(s.commit, lastIndex);
+  const leaderEpoch = m.entries[checkIndex - m.prevIndex - 1]?.epoch ?? null;
+  const localEpoch = s.log.epochAt(checkIndex);
+  const epochsDiffer = leaderEpoch !== null && localEpoch !== null && leaderEpoch !== localEpoch;
+  if (!epochsDiffer && !(m.newLeader && lastIndex < s.commit)) return false;
   s.notice(
     "warn",
-    `refused a history from ${formatId(from)} that conflicts with the entries committed up to ${s.commit}`,
+    `refused a history from ${formatId(from)} that conflicts with the entries committed up to index ${s.commit}`,
     {
       from: formatId(from),
-      last,
+      last: lastIndex,
     },
   );
   return true;
@@ -148,13 +148,13 @@ function appendEntry(s: ZabState, entry: Entry): void {
   if (kind === EntryKind.membership) s.memberships.append(index, decodeMembershipEntry(data).membership);
 }
 
-/** Handles NEWLEADER: adopts the leader's history, which ends at `last`, and truncates any later entries. */
-function adoptHistory(s: ZabState, last: number): void {
-  if (s.log.lastIndex > last) truncateFrom(s, last + 1);
+/** Handles NEWLEADER: adopts the leader's history, which ends at `lastIndex`, and truncates any later entries. */
+function adoptHistory(s: ZabState, lastIndex: number): void {
+  if (s.log.lastIndex > lastIndex) truncateFrom(s, lastIndex + 1);
   if (s.currentEpoch === s.epoch) return;
   s.currentEpoch = s.epoch;
   s.saveState();
-  s.notice("debug", `adopted epoch ${s.epoch} with its history up to ${last}`, { index: last });
+  s.notice("debug", `adopted epoch ${s.epoch} with its history up to index ${lastIndex}`, { index: lastIndex });
 }
 
 /**
@@ -162,7 +162,7 @@ function adoptHistory(s: ZabState, last: number): void {
  * truncate (CCF#5674).
  */
 function truncateFrom(s: ZabState, index: number): void {
-  assert(index > s.commit, `entry ${index} is committed (up to ${s.commit}) and cannot be replaced`);
+  assert(index > s.commit, `cannot truncate committed entry ${index}: the commit index is ${s.commit}`);
   s.notice("info", `truncating ${s.log.lastIndex - index + 1} uncommitted entries from index ${index}`, { index });
   s.log.truncateFrom(index);
   s.memberships.truncateFrom(index);
@@ -181,11 +181,11 @@ function requestNewSession(s: ZabState, to: MemberId, { session }: Stream, posit
 export function resendAckOrResync(s: ZabState, from: MemberId, session: number, sentCount: number): void {
   const { stream } = s;
   if (stream !== null && stream.session > session) return;
-  if (stream !== null && stream.session === session && !stream.broken && stream.expected >= sentCount) {
+  if (stream !== null && stream.session === session && !stream.broken && stream.nextCounter >= sentCount) {
     acknowledge(s, from);
     return;
   }
-  s.stream = { session, expected: 0, match: 0, broken: true };
+  s.stream = { session, nextCounter: 0, match: 0, broken: true };
   requestNewSession(s, from, s.stream, s.history.last);
 }
 
@@ -205,7 +205,7 @@ export function sendAcknowledgement(s: ZabState): void {
   const { ack } = s;
   if (ack === null) return;
   s.ack = null;
-  assert(ack.index <= s.log.lastIndex, `acknowledged ${ack.index}, but the log ends at ${s.log.lastIndex}`);
+  assert(ack.index <= s.log.lastIndex, `acknowledged index ${ack.index} exceeds last index ${s.log.lastIndex}`);
   const adopted = s.currentEpoch === s.epoch;
   const position = { index: ack.index, epoch: 0 };
   s.send(ack.to, { type: "ack", session: ack.session, ok: true, adopted, position }, s.barrier);

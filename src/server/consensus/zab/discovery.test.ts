@@ -35,8 +35,8 @@ describe("a prospective leader", () => {
     assert.equal(decodeHardState(harness.state).currentEpoch, 1);
     const { sent } = harness.sync();
     assert.equal(decodeHardState(harness.state).currentEpoch, 2);
-    const [first] = ofType(sent, "propose");
-    assert.deepEqual([first?.to, first?.message.prevIndex, first?.message.newLeader], [2n, 2, true]);
+    const [proposal] = ofType(sent, "propose");
+    assert.deepEqual([proposal?.to, proposal?.message.prevIndex, proposal?.message.newLeader], [2n, 2, true]);
     assert.equal(harness.engine.status.role, "candidate");
   });
 
@@ -55,7 +55,7 @@ describe("a prospective leader", () => {
   it("gives up when a quorum refuses the epoch, and then does not vote for itself", () => {
     const harness = new ZabHarness();
     harness.prepareEpoch();
-    for (const id of [2n, 3n]) harness.receive(id, { type: "followerInfo", session: 0, refuses: true });
+    for (const id of [2n, 3n]) harness.receive(id, { type: "followerInfo", session: 0, rejected: true });
     assert.equal(harness.engine.status.role, "preCandidate");
     const [notification] = ofType(harness.tick(200).sent, "notification");
     assert.equal(notification?.message.vote.leader, 0n);
@@ -90,11 +90,11 @@ describe("a member that receives LEADERINFO", () => {
   it("after a restart, acknowledges its accepted epoch to the original proposer and refuses any other candidate", () => {
     const state = { acceptedEpoch: 5, acceptedFrom: 2n, currentEpoch: 1 };
     const harness = new ZabHarness({ state });
-    const rival = harness.receiveLeaderInfo(3n, 5).sent;
-    assert.equal(ofType(rival, "ackEpoch").length, 0);
-    assert.equal(ofType(rival, "followerInfo")[0]?.message.refuses, true);
-    const again = ofType(harness.receiveLeaderInfo(2n, 5).sent, "ackEpoch");
-    assert.equal(again[0]?.message.countsTowardQuorum, true);
+    const rivalResponses = harness.receiveLeaderInfo(3n, 5).sent;
+    assert.equal(ofType(rivalResponses, "ackEpoch").length, 0);
+    assert.equal(ofType(rivalResponses, "followerInfo")[0]?.message.rejected, true);
+    const repeatedAcks = ofType(harness.receiveLeaderInfo(2n, 5).sent, "ackEpoch");
+    assert.equal(repeatedAcks[0]?.message.countsTowardQuorum, true);
   });
 
   it("joins an established leader, and marks its ACKEPOCH as not counting towards the leader's quorum", () => {
@@ -173,7 +173,7 @@ describe("a leader that learns of a later epoch", () => {
   it("starts an election and prepares a higher epoch, so that a stuck member can rejoin", () => {
     const harness = new ZabHarness();
     harness.electAndCommit();
-    harness.receive(3n, { type: "followerInfo", session: 0, refuses: true }, { epoch: 9 });
+    harness.receive(3n, { type: "followerInfo", session: 0, rejected: true }, { epoch: 9 });
     assert.equal(harness.engine.status.role, "preCandidate");
     harness.vote(3n, 1n, harness.history, 9, { epoch: 9 });
     assert.deepEqual([harness.engine.status.role, harness.engine.status.epoch], ["candidate", 10]);
@@ -182,7 +182,7 @@ describe("a leader that learns of a later epoch", () => {
   it("ignores the epoch if the sender is not a member", () => {
     const harness = new ZabHarness();
     harness.electAndCommit();
-    harness.receive(4n, { type: "followerInfo", session: 0, refuses: true }, { epoch: 9 });
+    harness.receive(4n, { type: "followerInfo", session: 0, rejected: true }, { epoch: 9 });
     assert.equal(harness.engine.status.role, "leader");
   });
 });

@@ -29,7 +29,7 @@ import { allMembers, hasQuorum, isMember, voteOutcome } from "../membership.ts";
 import { backOff, canCampaign, isBoundToLeader, sendCurrentLeader, startLooking } from "./election.ts";
 import { compareHistories, describeHistory } from "./history.ts";
 import { newLeadership, newProgress } from "./leadership.ts";
-import type { AckEpoch, Envelope, Notification } from "./messages.ts";
+import type { AckEpoch, Envelope, FollowerInfo, Notification } from "./messages.ts";
 import { onPeerRestarted } from "./peer-health.ts";
 import type { Progress } from "./progress.ts";
 import {
@@ -48,10 +48,10 @@ import { startSession, startSynchronisation } from "./synchronisation.ts";
 // The prospective leader's side.
 
 /**
- * Starts preparing `epoch` as its prospective leader. `transferred` is true if the current leader requested a
+ * Starts preparing `epoch` as its prospective leader. `isTransfer` is true if the current leader requested a
  * leadership transfer.
  */
-export function startDiscovery(s: ZabState, epoch: number, transferred: boolean, reason: string): void {
+export function startDiscovery(s: ZabState, epoch: number, isTransfer: boolean, reason: string): void {
   endLeadership(s, reason);
   acceptEpoch(s, epoch, s.id);
   s.role = "candidate";
@@ -60,7 +60,7 @@ export function startDiscovery(s: ZabState, epoch: number, transferred: boolean,
   s.earlyElectionAt = null;
   setLeader(s, 0n);
   resetElectionTimeout(s);
-  const lead = newLeadership(s, transferred);
+  const lead = newLeadership(s, isTransfer);
   s.lead = lead;
   for (const id of allMembers(s.memberships.active)) {
     if (id !== s.id) lead.progress.set(id, newProgress(s, lead, id));
@@ -80,7 +80,7 @@ export function countAcceptances(s: ZabState, lead: Leadership): void {
   const outcome = voteOutcome(s.memberships.active, accepted);
   if (outcome === "lost") {
     backOff(s);
-    startLooking(s, `epoch ${s.epoch} was refused`);
+    startLooking(s, `too many voters rejected epoch ${s.epoch}`);
   } else if (outcome === "won") {
     assert(
       hasQuorum(s.memberships.active, (id) => accepted(id) === true),
@@ -108,7 +108,7 @@ export function onAckEpoch(s: ZabState, from: MemberId, envelope: Envelope, m: A
 }
 
 function onAcceptance(s: ZabState, lead: Leadership, p: Progress, m: AckEpoch): boolean {
-  p.hint = m.history.last;
+  p.reportedLast = m.history.last;
   if (!m.countsTowardQuorum || p.untrusted) return true;
   if (compareHistories(m.history, s.history) > 0) {
     startLooking(s, `${formatId(p.id)} has a later history: ${describeHistory(m.history)}`);
@@ -148,14 +148,14 @@ export function onNotificationAsLeader(
 ): boolean {
   if (envelope.untrusted) return false;
   if (!m.hasLeader) return onJoinRequest(s, lead, from, envelope, 0);
-  return m.vote.leader !== s.id && onRefused(s, lead, from);
+  return m.vote.leader !== s.id && onEpochRejected(s, lead, from);
 }
 
 /**
  * Records that a member refuses the epoch being prepared. Returns false if discovery is over or the member has already
  * responded.
  */
-function onRefused(s: ZabState, lead: Leadership, from: MemberId): boolean {
+function onEpochRejected(s: ZabState, lead: Leadership, from: MemberId): boolean {
   if (lead.phase !== "discovery" || lead.acceptances.has(from)) return false;
   lead.acceptances.set(from, false);
   countAcceptances(s, lead);
@@ -163,15 +163,10 @@ function onRefused(s: ZabState, lead: Leadership, from: MemberId): boolean {
 }
 
 /** Handles FOLLOWERINFO: the sender either asks to join or refuses this epoch. */
-export function onFollowerInfo(
-  s: ZabState,
-  from: MemberId,
-  envelope: Envelope,
-  m: { readonly session: number; readonly refuses: boolean },
-): boolean {
+export function onFollowerInfo(s: ZabState, from: MemberId, envelope: Envelope, m: FollowerInfo): boolean {
   const { lead } = s;
   if (lead === null) {
-    if (m.refuses || s.leader === 0n || s.leader === from) return false;
+    if (m.rejected || s.leader === 0n || s.leader === from) return false;
     sendCurrentLeader(s, from);
     return true;
   }
@@ -186,7 +181,7 @@ export function onFollowerInfo(
     else stepDown(s, reason);
     return true;
   }
-  if (m.refuses) return onRefused(s, lead, from);
+  if (m.rejected) return onEpochRejected(s, lead, from);
   return onJoinRequest(s, lead, from, envelope, m.session);
 }
 
@@ -216,8 +211,13 @@ export function onLeaderInfo(
   m: { readonly session: number; readonly transfer: boolean },
 ): boolean {
   const joined = s.lead === null && s.joinedLeader === from && s.epoch === epoch;
-  if (!joined && !canJoin(s, from, epoch, isEstablishedLeader, m.transfer)) return refuseEpoch(s, from, epoch);
-  if (!joined) joinLeader(s, from, `${formatId(from)} ${isEstablishedLeader ? "leads" : "prepares"} epoch ${epoch}`);
+  if (!joined && !canJoin(s, from, epoch, isEstablishedLeader, m.transfer)) return rejectEpoch(s, from, epoch);
+  if (!joined)
+    joinLeader(
+      s,
+      from,
+      `${formatId(from)} ${isEstablishedLeader ? "is the leader of" : "is preparing"} epoch ${epoch}`,
+    );
   if (epoch > s.epoch) acceptEpoch(s, epoch, isEstablishedLeader ? 0n : from);
   recordLeaderContact(s, isEstablishedLeader);
   const countsTowardQuorum = !isEstablishedLeader && s.acceptedFrom === from;
@@ -236,9 +236,9 @@ function canJoin(s: ZabState, from: MemberId, epoch: number, isEstablishedLeader
   return !s.untrusted && (transfer || !isBoundToLeader(s, from));
 }
 
-function refuseEpoch(s: ZabState, from: MemberId, epoch: number): boolean {
+function rejectEpoch(s: ZabState, from: MemberId, epoch: number): boolean {
   if (epoch > s.epoch) sendCurrentLeader(s, from);
-  else s.send(from, { type: "followerInfo", session: 0, refuses: true });
+  else s.send(from, { type: "followerInfo", session: 0, rejected: true });
   return true;
 }
 
@@ -253,11 +253,11 @@ export function onUnexpectedLeaderMessage(
   session: number,
 ): boolean {
   if (epoch < s.epoch) {
-    s.send(from, { type: "followerInfo", session, refuses: true });
+    s.send(from, { type: "followerInfo", session, rejected: true });
     return true;
   }
   if (!isEstablishedLeader && (epoch > s.epoch || s.acceptedFrom !== from || s.lead !== null)) return false;
   if (epoch === s.epoch && s.leader !== 0n && s.leader !== from) return false;
-  s.send(from, { type: "followerInfo", session, refuses: false });
+  s.send(from, { type: "followerInfo", session, rejected: false });
   return true;
 }

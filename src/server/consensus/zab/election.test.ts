@@ -12,9 +12,9 @@ const notifications = (effects: HarnessEffects): readonly [bigint, Notification]
   ofType(effects.sent, "notification").map(({ to, message }) => [to, message]);
 
 describe("vote ordering", () => {
-  const small = fc.nat(2);
+  const smallNat = fc.nat(2);
   const votes: fc.Arbitrary<Vote> = fc
-    .tuple(fc.constantFrom(0n, 1n, 2n), small, small, small, small)
+    .tuple(fc.constantFrom(0n, 1n, 2n), smallNat, smallNat, smallNat, smallNat)
     .map(([leader, epoch, lastEpoch, index, priority]) => ({
       leader,
       history: history(epoch, lastEpoch, index),
@@ -49,17 +49,17 @@ describe("vote ordering", () => {
 describe("a looking member", () => {
   it("votes for itself first, then switches to a better vote and broadcasts it", () => {
     const harness = new ZabHarness({ epochs: [1] });
-    const first = notifications(harness.startElection());
+    const initialVotes = notifications(harness.startElection());
     assert.deepEqual(
-      first.map(([to, { vote }]) => [to, vote.leader]),
+      initialVotes.map(([to, { vote }]) => [to, vote.leader]),
       [
         [2n, 1n],
         [3n, 1n],
       ],
     );
-    const second = notifications(harness.vote(2n, 3n, history(1, 1, 2)));
+    const updatedVotes = notifications(harness.vote(2n, 3n, history(1, 1, 2)));
     assert.deepEqual(
-      second.map(([to, { vote }]) => [to, vote.leader]),
+      updatedVotes.map(([to, { vote }]) => [to, vote.leader]),
       [
         [2n, 3n],
         [3n, 3n],
@@ -79,23 +79,23 @@ describe("a looking member", () => {
 
   it("counts only votes of the current round, and each voter once", () => {
     const harness = new ZabHarness({ voters: [1n, 2n, 3n, 4n, 5n] });
-    const own = harness.history;
+    const ownHistory = harness.history;
     harness.startElection();
-    harness.vote(2n, 1n, own);
-    harness.vote(2n, 1n, own);
-    harness.vote(3n, 1n, own, 0);
+    harness.vote(2n, 1n, ownHistory);
+    harness.vote(2n, 1n, ownHistory);
+    harness.vote(3n, 1n, ownHistory, 0);
     assert.equal(harness.engine.status.role, "preCandidate");
-    harness.vote(3n, 1n, own);
+    harness.vote(3n, 1n, ownHistory);
     assert.equal(harness.engine.status.role, "candidate");
   });
 
   it("adopts a peer's later election round, and replies with its own round to a peer that is in an earlier round", () => {
     const harness = new ZabHarness();
     harness.startElection();
-    const [ahead] = notifications(harness.vote(2n, 2n, history(1, 1, 1), 7));
-    assert.deepEqual([ahead?.[1].round, ahead?.[1].vote.leader], [7, 2n]);
-    const [behind] = notifications(harness.vote(3n, 3n, history(1, 1, 1), 6));
-    assert.deepEqual([behind?.[0], behind?.[1].round], [3n, 7]);
+    const [laterRoundReply] = notifications(harness.vote(2n, 2n, history(1, 1, 1), 7));
+    assert.deepEqual([laterRoundReply?.[1].round, laterRoundReply?.[1].vote.leader], [7, 2n]);
+    const [earlierRoundReply] = notifications(harness.vote(3n, 3n, history(1, 1, 1), 6));
+    assert.deepEqual([earlierRoundReply?.[0], earlierRoundReply?.[1].round], [3n, 7]);
   });
 
   it("can still be elected after a peer sends the maximum round number", () => {
@@ -123,7 +123,7 @@ describe("a looking member", () => {
     const vote = { leader: 3n, history: history(4, 4, 9), priority: 0 };
     const { sent } = harness.receive(2n, { type: "notification", round: 9, vote, hasLeader: true }, { epoch: 4 });
     assert.deepEqual(
-      ofType(sent, "followerInfo").map(({ to, message }) => [to, message.refuses]),
+      ofType(sent, "followerInfo").map(({ to, message }) => [to, message.rejected]),
       [[3n, false]],
     );
   });

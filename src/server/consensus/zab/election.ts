@@ -58,15 +58,15 @@ export function isBoundToLeader(s: ZabState, candidate: MemberId): boolean {
  */
 export function tickElection(s: ZabState): void {
   const looking = s.role === "preCandidate";
-  const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !looking;
-  if (early || s.now >= s.deadline) {
+  const earlyElectionDue = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !looking;
+  if (earlyElectionDue || s.now >= s.electionDeadline) {
     if (canVote(s)) {
       if (looking) endRound(s);
       return startLooking(s, looking ? "the last election timed out" : "no contact with a leader");
     }
     if (looking) s.role = "follower";
-    s.earlyElectionAt = early && s.promiseUntil > s.now ? s.promiseUntil : null;
-    s.deadline = Math.max(s.now + s.timeoutMs, s.promiseUntil);
+    s.earlyElectionAt = earlyElectionDue && s.promiseUntil > s.now ? s.promiseUntil : null;
+    s.electionDeadline = Math.max(s.now + s.randomizedTimeoutMs, s.promiseUntil);
   } else if (looking && s.now >= s.nextNotificationAt) {
     broadcastVote(s);
   }
@@ -78,7 +78,7 @@ export function tickElection(s: ZabState): void {
  */
 export function onLeaderLinkLost(s: ZabState): void {
   s.leaderLinkLost = true;
-  if (canVote(s)) return startLooking(s, `the link to ${formatId(s.joinedLeader)} broke`);
+  if (canVote(s)) return startLooking(s, `the link to ${formatId(s.joinedLeader)} was lost`);
   if (s.now < s.promiseUntil) s.earlyElectionAt ??= s.promiseUntil;
 }
 
@@ -110,20 +110,20 @@ export function startLooking(s: ZabState, reason: string, round = 0): void {
  * would be unable to prepare an epoch, and as the best candidate it would block the members that can.
  */
 function endRound(s: ZabState): void {
-  const startedAt = s.deadline - s.timeoutMs;
+  const startedAt = s.electionDeadline - s.randomizedTimeoutMs;
   if (s.now >= startedAt + s.options.electionTimeoutMs / 2) s.isCutOff = !hasVotesFromQuorum(s);
 }
 
 /** Returns true if this member has received votes from a quorum in this round, counting its own. */
 function hasVotesFromQuorum(s: ZabState): boolean {
-  return hasQuorum(s.memberships.active, (id) => id === s.id || s.ballots.has(id));
+  return hasQuorum(s.memberships.active, (id) => id === s.id || s.receivedVotes.has(id));
 }
 
 function enterRound(s: ZabState, round: number): void {
   // Cap the round at the largest safe integer, which only a faulty peer can make it reach. Later elections then reuse
   // that round.
   s.round = Math.min(round, Number.MAX_SAFE_INTEGER);
-  s.ballots.clear();
+  s.receivedVotes.clear();
   s.vote = ownVote(s);
   resetElectionTimeout(s);
 }
@@ -202,21 +202,21 @@ function processVote(s: ZabState, from: MemberId, envelope: Envelope, m: Notific
     sendVote(s, from);
     return false;
   }
-  const before = s.vote;
+  const previousVote = s.vote;
   if (m.round > s.round) {
     endRound(s);
     enterRound(s, m.round);
   }
   if (canAdoptVote(s, m.vote) && compareVotes(m.vote, s.vote) > 0) s.vote = m.vote;
-  const previousBallot = s.ballots.get(from);
-  if (previousBallot === undefined || compareVotes(m.vote, previousBallot.vote) >= 0) {
-    s.ballots.set(from, { vote: m.vote, acceptedEpoch: envelope.epoch });
+  const previous = s.receivedVotes.get(from);
+  if (previous === undefined || compareVotes(m.vote, previous.vote) >= 0) {
+    s.receivedVotes.set(from, { vote: m.vote, acceptedEpoch: envelope.epoch });
   }
   if (s.isCutOff && hasVotesFromQuorum(s)) {
     s.isCutOff = false;
     if (compareVotes(ownVote(s), s.vote) > 0) s.vote = ownVote(s);
   }
-  if (s.vote !== before) broadcastVote(s);
+  if (s.vote !== previousVote) broadcastVote(s);
   else if (compareVotes(s.vote, m.vote) > 0) sendVote(s, from);
   return true;
 }
@@ -254,21 +254,22 @@ export function compareVotes(a: Vote, b: Vote): number {
  */
 export function epochToPrepare(s: ZabState): number | null {
   if (s.role !== "preCandidate" || s.vote.leader !== s.id) return null;
-  const votesForMe = (id: MemberId): boolean => id === s.id || s.ballots.get(id)?.vote.leader === s.id;
-  if (!hasQuorum(s.memberships.active, votesForMe)) return null;
-  let highest = s.epoch;
-  for (const [id, { acceptedEpoch }] of s.ballots) if (votesForMe(id)) highest = Math.max(highest, acceptedEpoch);
-  return highest + 1;
+  const votedForSelf = (id: MemberId): boolean => id === s.id || s.receivedVotes.get(id)?.vote.leader === s.id;
+  if (!hasQuorum(s.memberships.active, votedForSelf)) return null;
+  let highestEpoch = s.epoch;
+  for (const [id, { acceptedEpoch }] of s.receivedVotes)
+    if (votedForSelf(id)) highestEpoch = Math.max(highestEpoch, acceptedEpoch);
+  return highestEpoch + 1;
 }
 
 /** Handles a notification from a peer that already has a leader. */
 function onPeerHasLeader(s: ZabState, from: MemberId, leader: MemberId): boolean {
   if (s.lead !== null || s.leader !== 0n) return false;
-  s.ballots.delete(from);
+  s.receivedVotes.delete(from);
   // Ask that leader to admit this member. The request is rate-limited, because several peers may name the same leader.
   if (leader !== s.id && leader !== s.joinedLeader && s.now >= s.nextJoinRequestAt && !s.disconnected.has(leader)) {
     s.nextJoinRequestAt = s.now + s.options.heartbeatIntervalMs / 2;
-    s.send(leader, { type: "followerInfo", session: 0, refuses: false });
+    s.send(leader, { type: "followerInfo", session: 0, rejected: false });
   }
   return true;
 }

@@ -27,13 +27,14 @@ describe("hard state", () => {
   });
 
   it("rejects malformed bytes with a descriptive DecodeError", () => {
-    const good = encodeHardState(noHardState);
-    const withByte = (at: number, value: number): Uint8Array => good.map((byte, i) => (i === at ? value : byte));
+    const validBytes = encodeHardState(noHardState);
+    const withByte = (offset: number, value: number): Uint8Array =>
+      validBytes.map((byte, i) => (i === offset ? value : byte));
     assert.throws(() => decodeHardState(withByte(0, 2)), /version 2 is not supported/);
     assert.throws(() => decodeHardState(withByte(1, 2)), /unknown flags 2/);
     assert.throws(() => decodeHardState(withByte(18, 1)), /current epoch 1 is above the accepted epoch 0/);
-    assert.throws(() => decodeHardState(good.subarray(1)), DecodeError);
-    assert.throws(() => decodeHardState(new Uint8Array([...good, 0])), DecodeError);
+    assert.throws(() => decodeHardState(validBytes.subarray(1)), DecodeError);
+    assert.throws(() => decodeHardState(new Uint8Array([...validBytes, 0])), DecodeError);
   });
 });
 

@@ -55,8 +55,9 @@ export function encodeHardState(state: HardState): Uint8Array {
 /** @throws DecodeError if the bytes are not a valid encoding of a hard state. */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const reader = new ByteReader(bytes);
-  const actual = reader.u8();
-  if (actual !== version) throw new DecodeError(`engine state version ${actual} is not supported, expected ${version}`);
+  const encodedVersion = reader.u8();
+  if (encodedVersion !== version)
+    throw new DecodeError(`engine state version ${encodedVersion} is not supported, expected ${version}`);
   const flags = reader.u8();
   if (flags > 1) throw new DecodeError(`engine state has unknown flags ${flags}`);
   const acceptedEpoch = reader.u53();

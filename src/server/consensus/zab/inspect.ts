@@ -30,13 +30,13 @@ for (const type of Object.keys(typeNumbers) as Message["type"][]) {
   layouts[typeNumbers[type]] = { type, size: headerSize + (bodySizes[type] ?? 0) };
 }
 
-function u32(bytes: Uint8Array, at: number): number {
-  const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
-  return (low | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24)) >>> 0;
+function readU32(bytes: Uint8Array, offset: number): number {
+  const low = (bytes[offset] as number) | ((bytes[offset + 1] as number) << 8);
+  return (low | ((bytes[offset + 2] as number) << 16) | ((bytes[offset + 3] as number) << 24)) >>> 0;
 }
 
-function u53(bytes: Uint8Array, at: number): number {
-  return u32(bytes, at) + u32(bytes, at + 4) * 4294967296;
+function readU53(bytes: Uint8Array, offset: number): number {
+  return readU32(bytes, offset) + readU32(bytes, offset + 4) * 4294967296;
 }
 
 function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
@@ -45,22 +45,27 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const { type } = layout;
   const flag = ((bytes[2] as number) & 1) !== 0;
   const isEstablishedLeader = ((bytes[3] as number) & 4) !== 0;
-  const epoch = u53(bytes, 12);
-  const body = headerSize;
+  const epoch = readU53(bytes, 12);
+  const bodyOffset = headerSize;
   const fields = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
   switch (type) {
     case "leaderInfo":
       return isEstablishedLeader ? fields : { ...fields, vote: "sender" };
     case "ackEpoch": {
       const vote = flag ? "receiver" : null;
-      return { ...fields, vote, durableIndexEpoch: u53(bytes, body + 12), durableIndex: u53(bytes, body + 20) };
+      return {
+        ...fields,
+        vote,
+        durableIndexEpoch: readU53(bytes, bodyOffset + 12),
+        durableIndex: readU53(bytes, bodyOffset + 20),
+      };
     }
     case "propose":
-      return { ...fields, lastEntry: u53(bytes, body + 16) + u32(bytes, body + 40) };
+      return { ...fields, lastEntry: readU53(bytes, bodyOffset + 16) + readU32(bytes, bodyOffset + 40) };
     case "ack":
-      return flag ? { ...fields, durableIndex: u53(bytes, body + 4) } : fields;
+      return flag ? { ...fields, durableIndex: readU53(bytes, bodyOffset + 4) } : fields;
     case "pong":
-      return { ...fields, promiseMs: u32(bytes, body + 20) };
+      return { ...fields, promiseMs: readU32(bytes, bodyOffset + 20) };
     default:
       return fields;
   }

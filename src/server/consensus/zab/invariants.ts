@@ -18,7 +18,7 @@ export class PreviousState extends BasePreviousState {
 export function checkBasic(s: ZabState): void {
   const { log, lead } = s;
   const isLeader = s.role === "leader";
-  assertInvariant(s.currentEpoch <= s.epoch, "the current epoch is above the accepted one", s);
+  assertInvariant(s.currentEpoch <= s.epoch, "the current epoch is higher than the accepted epoch", s);
   assertInvariant(
     (isLeader || s.role === "candidate") === (lead !== null),
     "the role and the leadership state disagree",
@@ -27,26 +27,38 @@ export function checkBasic(s: ZabState): void {
   checkCommon(s);
   assertInvariant(
     s.leader === 0n || isLeader || s.leader === s.joinedLeader,
-    "follows a leader that it has not joined",
+    "the member follows a leader that it has not joined",
     s,
   );
-  assertInvariant(s.leader === 0n || s.role === "follower" || isLeader, "is looking although it has a leader", s);
+  assertInvariant(s.leader === 0n || s.role === "follower" || isLeader, "a pre-candidate or candidate has a leader", s);
   if (lead === null) return;
-  assertInvariant(s.acceptedFrom === s.id, "prepares or leads an epoch that it accepted from another", s);
-  assertInvariant(!s.untrusted, "prepares or leads an epoch while untrusted", s);
-  assertInvariant(isLeader === (lead.phase === "broadcast"), "broadcasts without leading, or the reverse", s);
-  assertInvariant((lead.phase === "discovery") === s.currentEpoch < s.epoch, "adopted its epoch at the wrong time", s);
-  assertInvariant(lead.phase !== "synchronisation" || log.lastIndex === lead.historyIndex, "the history changed", s);
+  assertInvariant(s.acceptedFrom === s.id, "the epoch of a leader or candidate was accepted from another member", s);
+  assertInvariant(!s.untrusted, "an untrusted member is a leader or candidate", s);
+  assertInvariant(
+    isLeader === (lead.phase === "broadcast"),
+    "the role must be leader if and only if the phase is broadcast",
+    s,
+  );
+  assertInvariant(
+    (lead.phase === "discovery") === s.currentEpoch < s.epoch,
+    "the current epoch must be below the accepted epoch if and only if the phase is discovery",
+    s,
+  );
+  assertInvariant(
+    lead.phase !== "synchronisation" || log.lastIndex === lead.historyIndex,
+    "the last log index changed during synchronisation",
+    s,
+  );
   if (isLeader) {
-    assertInvariant(s.commit >= lead.historyIndex, "leads with a history that is not committed", s);
-    assertInvariant(log.lastIndex > lead.historyIndex, "the leader's first entry is missing", s);
-    assertInvariant(log.lastEpoch === s.epoch, "the leader's last entry is not of its epoch", s);
+    assertInvariant(s.commit >= lead.historyIndex, "the leader's initial history is not committed", s);
+    assertInvariant(log.lastIndex > lead.historyIndex, "the leader has no entry after its initial history", s);
+    assertInvariant(log.lastEpoch === s.epoch, "the leader's last entry is from another epoch", s);
   }
 }
 
-export function checkChange(before: PreviousState, s: ZabState): void {
-  checkCommonChange(before, s);
-  assertInvariant(s.currentEpoch >= before.currentEpoch, "the current epoch went back", s);
-  if (s.epoch !== before.epoch) return;
-  assertInvariant(s.acceptedFrom === before.acceptedFrom, "accepted the same epoch from two members", s);
+export function checkChange(previous: PreviousState, s: ZabState): void {
+  checkCommonChange(previous, s);
+  assertInvariant(s.currentEpoch >= previous.currentEpoch, "the current epoch decreased", s);
+  if (s.epoch !== previous.epoch) return;
+  assertInvariant(s.acceptedFrom === previous.acceptedFrom, "the same epoch was accepted from two members", s);
 }

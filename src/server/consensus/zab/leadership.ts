@@ -18,10 +18,10 @@ export function newProgress(s: ZabState, lead: Leadership, id: MemberId): Progre
 }
 
 /** Creates the leadership state, starting in the discovery phase. */
-export function newLeadership(s: ZabState, transferred: boolean): Leadership {
+export function newLeadership(s: ZabState, isTransfer: boolean): Leadership {
   return {
     phase: "discovery",
-    transferred,
+    isTransfer,
     epochWriteNumber: s.barrier,
     acceptances: new Map(),
     historyIndex: s.log.lastIndex,

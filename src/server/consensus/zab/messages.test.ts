@@ -50,7 +50,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     vote: plainRecord({ leader: id, history, priority: i32 }),
     hasLeader: fc.boolean(),
   }),
-  plainRecord({ type: fc.constant("followerInfo" as const), session: u32, refuses: fc.boolean() }),
+  plainRecord({ type: fc.constant("followerInfo" as const), session: u32, rejected: fc.boolean() }),
   plainRecord({ type: fc.constant("leaderInfo" as const), session: u32, transfer: fc.boolean() }),
   plainRecord({ type: fc.constant("ackEpoch" as const), session: u32, history, countsTowardQuorum: fc.boolean() }),
   plainRecord({ type: fc.constant("ack" as const), session: u32, ok: fc.boolean(), adopted: fc.boolean(), position }),
@@ -90,8 +90,8 @@ function plainRecord<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbit
 describe("messages", () => {
   it("round-trip through encoding and decoding", () => {
     fc.assert(
-      fc.property(envelope, message, (head, body) => {
-        assert.deepEqual(decodeMessage(concatBytes(encodeMessage(head, body))), { envelope: head, message: body });
+      fc.property(envelope, message, (header, body) => {
+        assert.deepEqual(decodeMessage(concatBytes(encodeMessage(header, body))), { envelope: header, message: body });
       }),
     );
   });
@@ -122,11 +122,11 @@ describe("messages", () => {
 
   it("are rejected if truncated or extended, and cause no error other than DecodeError if corrupted", () => {
     fc.assert(
-      fc.property(envelope, message, fc.nat(), fc.nat(255), (head, body, at, value) => {
-        const bytes = concatBytes(encodeMessage(head, body));
-        assert.throws(() => decodeMessage(bytes.subarray(0, at % bytes.length)), DecodeError);
+      fc.property(envelope, message, fc.nat(), fc.nat(255), (header, body, offset, value) => {
+        const bytes = concatBytes(encodeMessage(header, body));
+        assert.throws(() => decodeMessage(bytes.subarray(0, offset % bytes.length)), DecodeError);
         assert.throws(() => decodeMessage(new Uint8Array([...bytes, 0])), DecodeError);
-        const corrupted = Uint8Array.from(bytes, (byte, i) => (i === at % bytes.length ? value : byte));
+        const corrupted = Uint8Array.from(bytes, (byte, i) => (i === offset % bytes.length ? value : byte));
         try {
           decodeMessage(corrupted);
         } catch (error) {
@@ -138,8 +138,8 @@ describe("messages", () => {
 
   it("are rejected if they contain an impossible value, such as entry epochs out of order or an unknown flag", () => {
     const base = { type: "propose", ...stream, prevIndex: 1, prevEpoch: 3 } as const;
-    const assertRejected = (entries: readonly Entry[], pattern: RegExp, head: Partial<Envelope> = {}): void => {
-      const bytes = concatBytes(encodeMessage({ ...sampleEnvelope, ...head }, { ...base, entries }));
+    const assertRejected = (entries: readonly Entry[], pattern: RegExp, header: Partial<Envelope> = {}): void => {
+      const bytes = concatBytes(encodeMessage({ ...sampleEnvelope, ...header }, { ...base, entries }));
       assert.throws(() => decodeMessage(bytes), pattern);
     };
     assertRejected([command(2, 2)], /an entry of epoch 2 after 3/);
@@ -150,11 +150,11 @@ describe("messages", () => {
     assertRejected([], /epoch 9007199254740991 is out of range/, { epoch: Number.MAX_SAFE_INTEGER });
     assertRejected([{ ...command(3, 2), kind: EntryKind.membership }], /./);
     const membership = encodeMembershipEntry({ membership: createMembership([1n]), context: new Uint8Array(0) });
-    const good = encodeMessage(sampleEnvelope, {
+    const validMessage = encodeMessage(sampleEnvelope, {
       ...base,
       entries: [{ epoch: 3, index: 2, kind: 2, data: membership }],
     });
-    assert.equal(decodeMessage(concatBytes(good)).message.type, "propose");
+    assert.equal(decodeMessage(concatBytes(validMessage)).message.type, "propose");
     const pong = concatBytes(
       encodeMessage(sampleEnvelope, { type: "pong", session: 1, round: 1, sentAt: 0, promiseMs: 0 }),
     );

@@ -7,16 +7,16 @@
  *     history = current epoch u64 | last entry's epoch u64 | last entry's index u64
  *
  *     1 notification  round u64 | leader u64 | priority i32 | history           flags 1: hasLeader (not looking)
- *     2 followerInfo  session u32                              flags 1: refuses the receiver's epoch
+ *     2 followerInfo  session u32                              flags 1: the receiver's epoch is rejected
  *     3 leaderInfo    session u32                              flags 1: leadership transfer
  *     4 ackEpoch      session u32 | history                    flags 1: counts towards the quorum
  *     5 propose       session u32 | to incarnation u32 | counter u64 | prev index u64 | prev epoch u64 | commit u64
  *                     | count u32 | count x (kind u8 | epoch u64 | length u32) | concatenated data
  *                                                              flags 1: NEWLEADER, the history ends here
  *     6 ack           session u32 | index u64 | epoch u64      flags 1: ok | 2: the sender adopted the epoch
- *     7 ping          session u32 | to incarnation u32 | round u64 | sent f64 | commit index u64 | commit epoch u64
- *                     | expect u64                             flags 1: response requested | 2: trusted again
- *     8 pong          session u32 | round u64 | sent f64 | promise ms u32
+ *     7 ping          session u32 | to incarnation u32 | round u64 | sent at f64 | commit index u64 | commit epoch u64
+ *                     | expected count u64                     flags 1: response requested | 2: trusted again
+ *     8 pong          session u32 | round u64 | sent at f64 | promise ms u32
  *     9 timeoutNow    -
  *    10 readRequest   token u64
  *    11 readResponse  token u64 | index u64                    flags 1: ok
@@ -63,6 +63,13 @@ export interface Notification {
   readonly vote: Vote;
   /** True if the sender is not looking. `vote` then names its leader or prospective leader. */
   readonly hasLeader: boolean;
+}
+
+export interface FollowerInfo {
+  readonly type: "followerInfo";
+  readonly session: number;
+  /** True if the sender rejects the receiver's epoch. False if it asks to join that epoch. */
+  readonly rejected: boolean;
 }
 
 export interface AckEpoch {
@@ -139,7 +146,7 @@ export interface Pong {
 
 export type Message =
   | Notification
-  | { readonly type: "followerInfo"; readonly session: number; readonly refuses: boolean }
+  | FollowerInfo
   | { readonly type: "leaderInfo"; readonly session: number; readonly transfer: boolean }
   | AckEpoch
   | Propose
@@ -206,7 +213,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     }
     case "followerInfo":
     case "leaderInfo": {
-      const flag = type === "followerInfo" ? message.refuses : message.transfer;
+      const flag = type === "followerInfo" ? message.rejected : message.transfer;
       const writer = writeHeader(envelope, type, flag ? 1 : 0, 4);
       writer.u32(message.session);
       return [writer.finish()];
@@ -284,15 +291,16 @@ function encodePropose(envelope: Envelope, message: Propose): Uint8Array[] {
  */
 export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope; readonly message: Message } {
   const reader = new ByteReader(bytes);
-  const actual = reader.u8();
-  if (actual !== version) throw new DecodeError(`message version ${actual} is not supported, expected ${version}`);
+  const encodedVersion = reader.u8();
+  if (encodedVersion !== version)
+    throw new DecodeError(`message version ${encodedVersion} is not supported, expected ${version}`);
   const type = reader.u8();
   const flags = reader.u8();
   const senderFlags = reader.u8();
   if (senderFlags > 7) throw new DecodeError(`unknown sender flags ${senderFlags}`);
   const priority = reader.i32();
   const incarnation = reader.u32();
-  if (incarnation === 0) throw new DecodeError("incarnation 0");
+  if (incarnation === 0) throw new DecodeError("invalid sender incarnation 0");
   const epoch = reader.u53();
   if (epoch > maxEpoch) throw new DecodeError(`epoch ${epoch} is out of range`);
   const envelope: Envelope = {
@@ -303,7 +311,7 @@ export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope;
     stalled: (senderFlags & 2) !== 0,
     isEstablishedLeader: (senderFlags & 4) !== 0,
   };
-  if (flags > (knownFlags[type] ?? 1)) throw new DecodeError(`unknown flags ${flags}`);
+  if (flags > (knownFlags[type] ?? 1)) throw new DecodeError(`unknown flags ${flags} for message type ${type}`);
   const message = decodeBody(reader, type, flags, epoch);
   reader.end();
   return { envelope, message };
@@ -320,7 +328,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, epoch: numb
         vote: { leader: reader.memberId(), priority: reader.i32(), history: readHistory(reader) },
       };
     case typeNumbers.followerInfo:
-      return { type: "followerInfo", refuses: flag, session: reader.u32() };
+      return { type: "followerInfo", rejected: flag, session: reader.u32() };
     case typeNumbers.leaderInfo:
       return { type: "leaderInfo", transfer: flag, session: reader.u32() };
     case typeNumbers.ackEpoch:

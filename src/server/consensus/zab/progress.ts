@@ -27,7 +27,7 @@ interface NumberedInflight extends Inflight {
   readonly counter: number;
 }
 
-interface SessionSetup extends ProgressOptions {
+interface SessionOptions extends ProgressOptions {
   /**
    * Allocates a session number. Numbers increase throughout the leadership, even for a peer that is removed and added
    * again.
@@ -40,9 +40,9 @@ export class Progress extends BaseProgress<NumberedInflight> {
   /** The sequence number of the session's next message. */
   counter = 0;
   /** During discovery, the last entry that the peer reported in ACKEPOCH. Otherwise null. */
-  hint: Position | null = null;
+  reportedLast: Position | null = null;
   /** The index after which NEWLEADER must be sent in this session. Null if it has been sent or is not needed. */
-  newLeaderAt: number | null = null;
+  newLeaderIndex: number | null = null;
   /**
    * True once the peer's current incarnation has acknowledged NEWLEADER. Only then do its acknowledgements count
    * towards commits.
@@ -53,10 +53,10 @@ export class Progress extends BaseProgress<NumberedInflight> {
   /** The value of `counter` at the last periodic heartbeat. */
   #counterAtHeartbeat = 0;
 
-  constructor(id: MemberId, setup: SessionSetup) {
-    super(id, setup);
-    this.#newSession = setup.newSession;
-    this.session = setup.newSession();
+  constructor(id: MemberId, options: SessionOptions) {
+    super(id, options);
+    this.#newSession = options.newSession;
+    this.session = options.newSession();
   }
 
   /** True if the peer has an active session in which proposals can be sent. */
@@ -77,7 +77,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
    * Records a sent message whose entries end at `lastIndex`. For an empty message, `lastIndex` is its previous index.
    */
   sent(lastIndex: number, bytes: number): void {
-    assert(this.isStreaming, `sent to ${this.id.toString(16)} outside of a session`);
+    assert(this.isStreaming, `sent a proposal to member ${this.id.toString(16)} outside of a session`);
     this.addInflight({ counter: this.counter, lastIndex, bytes });
     this.counter++;
   }
@@ -93,35 +93,35 @@ export class Progress extends BaseProgress<NumberedInflight> {
    * returns 0.
    */
   checkOverdue(): number {
-    const before = this.#counterAtHeartbeat;
+    const previousCounter = this.#counterAtHeartbeat;
     this.#counterAtHeartbeat = this.counter;
     if (!this.isStreaming) return 0;
     const oldest = this.oldestInflight;
-    const hasUnacknowledged = oldest !== undefined && oldest.counter < before;
+    const hasUnacknowledged = oldest !== undefined && oldest.counter < previousCounter;
     // Check NEWLEADER separately. An earlier acknowledgement of the same index would otherwise hide the loss of
     // NEWLEADER.
-    const unadopted = !this.synced && this.state === "replicate" && this.newLeaderAt === null;
-    return hasUnacknowledged || unadopted ? before : 0;
+    const awaitsNewLeaderAck = !this.synced && this.state === "replicate" && this.newLeaderIndex === null;
+    return hasUnacknowledged || awaitsNewLeaderAck ? previousCounter : 0;
   }
 
   /** Starts a new session in which the peer must acknowledge the epoch again. */
   becomeIdle(): void {
     this.session = this.#newSession();
     this.state = "idle";
-    this.hint = null;
+    this.reportedLast = null;
     this.caughtUpSince = Number.POSITIVE_INFINITY;
     this.#clear();
   }
 
   /**
-   * Starts the session's stream after `base`. Entries that the peer has already acknowledged are durable and are not
+   * Starts the session's stream after `baseIndex`. Entries that the peer has already acknowledged are durable and are not
    * resent.
-   * @param certain true if the peer is known to have the base entry. Otherwise the leader probes first.
+   * @param baseConfirmed true if the peer is known to have the base entry. Otherwise the leader probes first.
    */
-  startStream(base: number, baseConfirmed: boolean): void {
+  startStream(baseIndex: number, baseConfirmed: boolean): void {
     this.state = baseConfirmed ? "replicate" : "probe";
-    this.hint = null;
-    this.next = Math.max(base, this.match) + 1;
+    this.reportedLast = null;
+    this.next = Math.max(baseIndex, this.match) + 1;
     this.#clear();
   }
 

@@ -24,11 +24,11 @@ describe("read index", () => {
   it("is confirmed only by a heartbeat round that started after the read, and concurrent reads share that round", () => {
     const harness = new ZabHarness();
     harness.electAndCommit();
-    const old = harness.tick(100);
+    const earlierRound = harness.tick(100);
     harness.engine.step({ type: "read", id: 1 }, harness.now);
     harness.engine.step({ type: "read", id: 2 }, harness.now);
     const effects = harness.take();
-    assert.equal(pong(harness, 2n, old).reads.length, 0, "a response to an earlier round confirms no read");
+    assert.equal(pong(harness, 2n, earlierRound).reads.length, 0, "a response to an earlier round confirms no read");
     assert.deepEqual(pong(harness, 2n, effects).reads, [
       { id: 1, index: 2 },
       { id: 2, index: 2 },
@@ -45,10 +45,10 @@ describe("read index", () => {
   });
 
   it("is granted immediately by a single-voter leader, and refused by a prospective leader", () => {
-    const alone = new ZabHarness({ voters: [1n] });
-    alone.tick(1);
-    for (let i = 0; i < 3; i++) alone.sync();
-    assert.deepEqual(read(alone).reads, [{ id: 1, index: 2 }]);
+    const singleVoter = new ZabHarness({ voters: [1n] });
+    singleVoter.tick(1);
+    for (let i = 0; i < 3; i++) singleVoter.sync();
+    assert.deepEqual(read(singleVoter).reads, [{ id: 1, index: 2 }]);
     const candidate = new ZabHarness();
     candidate.prepareEpoch();
     assert.equal(read(candidate).refused[0]?.reason, "no leader");
@@ -92,8 +92,8 @@ describe("a follower's read", () => {
     const [request] = ofType(read(harness, 5).sent, "readRequest");
     assert.ok(request);
     const { token } = request.message;
-    const foreign = harness.receive(3n, { type: "readResponse", token, index: 9, ok: true });
-    assert.equal(foreign.reads.length, 0, "a read response from a member other than the leader is ignored");
+    const nonLeaderResponse = harness.receive(3n, { type: "readResponse", token, index: 9, ok: true });
+    assert.equal(nonLeaderResponse.reads.length, 0, "a read response from a member other than the leader is ignored");
     assert.deepEqual(harness.receive(2n, { type: "readResponse", token, index: 4, ok: true }).reads, [
       { id: 5, index: 4 },
     ]);
@@ -109,12 +109,12 @@ describe("a lease", () => {
     const harness = new ZabHarness({ options: leaseOptions });
     harness.electAndCommit();
     const effects = harness.tick(100);
-    const sent = harness.now;
+    const pingSentAt = harness.now;
     harness.now += 50;
     pong(harness, 2n, effects, 1000);
-    harness.now = sent + 899;
+    harness.now = pingSentAt + 899;
     assert.deepEqual(read(harness).reads, [{ id: 1, index: 2 }]);
-    harness.now = sent + 900;
+    harness.now = pingSentAt + 900;
     assert.deepEqual(read(harness, 2).reads, []);
   });
 

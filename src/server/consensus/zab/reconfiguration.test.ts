@@ -18,17 +18,17 @@ describe("a membership change", () => {
     const harness = new ZabHarness({ learners: [4n] });
     const reason = (requested: MembershipChange): string | undefined =>
       reconfigure(harness, requested).refused[0]?.reason;
-    const grow = change([[5n, "voter"]]);
-    assert.equal(reason(grow), "not leader");
+    const addVoter = change([[5n, "voter"]]);
+    assert.equal(reason(addVoter), "not leader");
     harness.becomeLeader();
-    assert.equal(reason(grow), "not settled");
+    assert.equal(reason(addVoter), "not settled");
     harness.sync();
     harness.ack(2n, 2);
     assert.equal(reason(change([], [9n])), "unknown member");
     assert.equal(reason(change([[5n, "voter"]], [5n])), "invalid change");
     assert.equal(reason(change([[4n, "voter"]])), "learner not ready");
-    assert.equal(reason(grow), undefined);
-    assert.equal(reason(grow), "change in progress");
+    assert.equal(reason(addVoter), undefined);
+    assert.equal(reason(addVoter), "change in progress");
   });
 
   it("takes effect when appended, so committing it needs a quorum of the new voters", () => {
@@ -106,11 +106,11 @@ describe("a membership change", () => {
       "the membership is still joint when the leader is about to crash",
     );
     cluster.crash(leader);
-    const next = cluster.elect();
+    const newLeader = cluster.elect();
     cluster.run(500);
     cluster.start(leader);
     cluster.run(1_000);
-    const { outgoing } = cluster.engine(next).status.membership;
+    const { outgoing } = cluster.engine(newLeader).status.membership;
     assert.equal(outgoing.length, 0);
     const voters = [1n, 2n, 3n, 4n, 5n];
     for (const id of voters) {

@@ -22,8 +22,8 @@ export function setLeader(s: ZabState, leader: MemberId): void {
 /** Picks a new randomized election timeout and restarts the timer. */
 export function resetElectionTimeout(s: ZabState): void {
   const minTimeoutMs = s.options.electionTimeoutMs;
-  s.timeoutMs = s.random.between(minTimeoutMs, 2 * minTimeoutMs);
-  s.deadline = s.now + s.timeoutMs;
+  s.randomizedTimeoutMs = s.random.between(minTimeoutMs, 2 * minTimeoutMs);
+  s.electionDeadline = s.now + s.randomizedTimeoutMs;
 }
 
 /** Ends this member's leadership or its attempt to lead, and refuses the pending reads. */
@@ -49,7 +49,7 @@ export function stepDown(s: ZabState, reason: string): void {
  * @param from the prospective leader that proposed the epoch, or 0n if the epoch already has an established leader.
  */
 export function acceptEpoch(s: ZabState, epoch: number, from: MemberId): void {
-  assert(epoch > s.epoch, `epoch ${epoch} does not follow ${s.epoch}`);
+  assert(epoch > s.epoch, `epoch ${epoch} is not higher than the accepted epoch ${s.epoch}`);
   s.epoch = epoch;
   s.acceptedFrom = from;
   s.ack = null;
@@ -79,6 +79,6 @@ export function recordLeaderContact(s: ZabState, isEstablishedLeader: boolean): 
   // therefore schedules an early election, which a second message cancels.
   s.earlyElectionAt = s.leaderLinkLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
   s.leaderLinkLost = false;
-  s.deadline = s.now + s.timeoutMs;
+  s.electionDeadline = s.now + s.randomizedTimeoutMs;
   if (isEstablishedLeader && s.leader === 0n) setLeader(s, s.joinedLeader);
 }

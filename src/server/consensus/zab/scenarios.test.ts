@@ -16,8 +16,8 @@ const createCluster = (options: Partial<ClusterOptions> = {}): Cluster =>
   new Cluster(zabKind, { seed: 11, voters: threeVoters, reportLinks: true, ...options });
 const proposeValues = (cluster: Cluster, id: MemberId, ...values: readonly number[]): number[] =>
   values.map((value) => cluster.propose(id, new Uint8Array([value])));
-const others = (ids: readonly MemberId[], ...without: readonly MemberId[]): MemberId[] =>
-  ids.filter((id) => !without.includes(id));
+const membersExcept = (ids: readonly MemberId[], ...excluded: readonly MemberId[]): MemberId[] =>
+  ids.filter((id) => !excluded.includes(id));
 const logOf = (cluster: Cluster, id: MemberId): string[] => {
   const { engine } = cluster.member(id);
   const { firstIndex, lastIndex } = cluster.engine(id).status;
@@ -60,7 +60,8 @@ describe("write ordering", () => {
     assert.deepEqual([currentEpoch, acceptedEpoch], [1, 3]);
     // After the restart it votes with its old current epoch, so any member that adopted epoch 2 ranks higher.
     const restarted = new ZabHarness({ start: { state: harness.state, entries: harness.disk } });
-    const [, , vote] = [restarted.take(), null, ofType(restarted.startElection().sent, "notification")[0]];
+    restarted.take();
+    const [vote] = ofType(restarted.startElection().sent, "notification");
     assert.deepEqual(vote?.message.vote.history, { epoch: 1, last: { epoch: 2, index: 2 } });
   });
 
@@ -72,10 +73,10 @@ describe("write ordering", () => {
       for (const id of threeVoters) cluster.member(id).diskDelayMs = 5 + (seed % 7);
       cluster.crash(leader, "some");
       cluster.run(1 + (seed % 29));
-      const next = others(threeVoters, leader)[seed % 2] ?? 1n;
-      cluster.crash(next, "some");
+      const follower = membersExcept(threeVoters, leader)[seed % 2] ?? 1n;
+      cluster.crash(follower, "some");
       cluster.start(leader);
-      cluster.start(next);
+      cluster.start(follower);
       proposeValues(cluster, cluster.elect(), 4);
       assertConverges(cluster);
     }
@@ -110,8 +111,8 @@ describe("issues found by ZooKeeper's TLA+ specification project", () => {
     harness.propose();
     harness.sync();
     harness.ack(2n, 3);
-    const [uptodate] = ofType(harness.ack(3n, 2).sent, "ping");
-    assert.equal(uptodate?.message.commitIndex, 3);
+    const [upToDatePing] = ofType(harness.ack(3n, 2).sent, "ping");
+    assert.equal(upToDatePing?.message.commitIndex, 3);
   });
 });
 
@@ -130,13 +131,13 @@ describe("a follower that is ahead", () => {
 
   it("has its unreplicated entries truncated after the other members elect a leader", () => {
     const cluster = createCluster();
-    const old = crashWithUnreplicatedEntries(cluster);
+    const oldLeader = crashWithUnreplicatedEntries(cluster);
     const leader = cluster.elect();
-    assert.notEqual(leader, old);
-    const tail = cluster.member(old).disk.entries.length;
-    cluster.start(old);
+    assert.notEqual(leader, oldLeader);
+    const oldLogLength = cluster.member(oldLeader).disk.entries.length;
+    cluster.start(oldLeader);
     assertConverges(cluster);
-    assert.ok(cluster.engine(old).status.lastIndex < tail + 1, "the unreplicated entries are truncated");
+    assert.ok(cluster.engine(oldLeader).status.lastIndex < oldLogLength + 1, "the unreplicated entries are truncated");
   });
 
   it("converges after its log diverged across several epochs [testCrossEpochTrunc, testNewEpochZxid]", () => {
@@ -164,15 +165,15 @@ describe("a follower that is ahead", () => {
 
   it("wins the election if it is in the quorum, and commits the entries that only it had", () => {
     const cluster = createCluster();
-    const old = crashWithUnreplicatedEntries(cluster);
-    const [one = 0n, two = 0n] = others(threeVoters, old);
-    cluster.crash(one);
-    cluster.crash(two);
-    cluster.start(old);
-    cluster.start(one);
-    const before = cluster.engine(old).status.lastIndex;
-    assert.equal(cluster.elect(), old);
-    cluster.start(two);
+    const oldLeader = crashWithUnreplicatedEntries(cluster);
+    const [followerA = 0n, followerB = 0n] = membersExcept(threeVoters, oldLeader);
+    cluster.crash(followerA);
+    cluster.crash(followerB);
+    cluster.start(oldLeader);
+    cluster.start(followerA);
+    const before = cluster.engine(oldLeader).status.lastIndex;
+    assert.equal(cluster.elect(), oldLeader);
+    cluster.start(followerB);
     assertConverges(cluster);
     assert.ok(cluster.committed >= before);
   });
@@ -182,7 +183,7 @@ describe("sessions", () => {
   it("a lost proposal is repaired without an election [ZOOKEEPER-4925: a hole in the log was propagated]", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
-    const [follower = 0n] = others(threeVoters, leader);
+    const [follower = 0n] = membersExcept(threeVoters, leader);
     const { epoch } = cluster.engine(leader).status;
     let lost = 0;
     cluster.network.filter = (from, to, { type }) => {
@@ -202,7 +203,7 @@ describe("sessions", () => {
   it("heartbeats detect and repair the loss of a stream's last message", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
-    const [follower = 0n] = others(threeVoters, leader);
+    const [follower = 0n] = membersExcept(threeVoters, leader);
     cluster.network.filter = (_from, to, { type }) => to !== follower || type !== "propose";
     proposeValues(cluster, leader, 1);
     cluster.run(20);
@@ -214,7 +215,7 @@ describe("sessions", () => {
   it("a member that is removed and added again does not treat the new session as outdated", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
-    const [follower = 0n] = others(threeVoters, leader);
+    const [follower = 0n] = membersExcept(threeVoters, leader);
     // Restart the follower a few times to raise its session number.
     for (let i = 0; i < 3; i++) {
       cluster.restart(follower);
@@ -230,7 +231,7 @@ describe("sessions", () => {
   it("a member that lost acknowledged entries is untrusted until it has recovered them [ZOOKEEPER-4882]", () => {
     const cluster = createCluster({ checkDurable: false });
     const leader = cluster.elect();
-    const [damaged = 0n] = others(threeVoters, leader);
+    const [damaged = 0n] = membersExcept(threeVoters, leader);
     proposeValues(cluster, leader, 1, 2, 3);
     assertConverges(cluster);
     cluster.crash(damaged);
@@ -240,7 +241,7 @@ describe("sessions", () => {
     cluster.properties.recordDataLoss(damaged);
     cluster.start(damaged);
     assert.equal(cluster.engine(damaged).status.untrusted, true);
-    cluster.runUntil(() => !cluster.engine(damaged).status.untrusted, 5_000, "it is trusted again");
+    cluster.runUntil(() => !cluster.engine(damaged).status.untrusted, 5_000, "the damaged member is trusted again");
     assertConverges(cluster);
   });
 });
@@ -256,8 +257,8 @@ describe("epochs", () => {
     const { epoch } = cluster.engine(leader).status;
     const calls: number[] = [];
     for (let i = 0; i < 20; i++) {
-      const acting = cluster.elect();
-      calls.push(...proposeValues(cluster, acting, i));
+      const currentLeader = cluster.elect();
+      calls.push(...proposeValues(cluster, currentLeader, i));
       cluster.run(20);
     }
     cluster.elect();
@@ -276,27 +277,27 @@ describe("epochs", () => {
 
   it("a deposed leader that resumes after a pause commits nothing and does not disrupt the new leader", () => {
     const cluster = createCluster();
-    const old = cluster.elect();
+    const oldLeader = cluster.elect();
     cluster.run(300);
-    cluster.pause(old);
-    for (const id of others(threeVoters, old)) cluster.feed(id, { type: "linkLost", peer: old });
-    cluster.runUntil(() => cluster.leader !== old, 5_000, "another member leads");
-    const next = cluster.elect();
-    const [call = 0] = proposeValues(cluster, next, 1);
+    cluster.pause(oldLeader);
+    for (const id of membersExcept(threeVoters, oldLeader)) cluster.feed(id, { type: "linkLost", peer: oldLeader });
+    cluster.runUntil(() => cluster.leader !== oldLeader, 5_000, "another member leads");
+    const newLeader = cluster.elect();
+    const [call = 0] = proposeValues(cluster, newLeader, 1);
     cluster.run(100);
     const before = cluster.committed;
-    cluster.resume(old);
-    const [stale = 0] = proposeValues(cluster, old, 2);
+    cluster.resume(oldLeader);
+    const [stale = 0] = proposeValues(cluster, oldLeader, 2);
     cluster.run(1_000);
     assert.deepEqual([cluster.isCommitted(call), cluster.isCommitted(stale)], [true, false]);
-    assert.deepEqual([cluster.leader, cluster.committed], [next, before]);
+    assert.deepEqual([cluster.leader, cluster.committed], [newLeader, before]);
     assertConverges(cluster);
   });
 
   it("a member that accepted a higher epoch, in which no leader was established, rejoins the cluster in an even higher epoch", () => {
     const cluster = createCluster();
     const leader = cluster.elect();
-    const [stuck = 0n] = others(threeVoters, leader);
+    const [stuck = 0n] = membersExcept(threeVoters, leader);
     cluster.crash(stuck);
     const state = decodeHardState(cluster.member(stuck).disk.state ?? new Uint8Array(0));
     const harness = new ZabHarness({ state: { ...state, acceptedEpoch: 40, acceptedFrom: 3n } });
@@ -304,7 +305,11 @@ describe("epochs", () => {
     cluster.member(stuck).disk.state = harness.state;
     cluster.properties.recordDataLoss(stuck);
     cluster.start(stuck);
-    cluster.runUntil(() => (cluster.member(stuck).engine?.status.leader ?? 0n) !== 0n, 10_000, "it has a leader");
+    cluster.runUntil(
+      () => (cluster.member(stuck).engine?.status.leader ?? 0n) !== 0n,
+      10_000,
+      "the restarted member has a leader",
+    );
     assert.ok(cluster.engine(stuck).status.epoch > 41);
     assertConverges(cluster);
   });
@@ -339,16 +344,16 @@ describe("elections", () => {
   it("a leader in a minority partition steps down, and its uncommitted entry is overwritten", () => {
     const ids = [1n, 2n, 3n, 4n, 5n];
     const cluster = createCluster({ voters: ids, reportLinks: false });
-    const old = cluster.elect();
+    const oldLeader = cluster.elect();
     cluster.run(500);
-    const minority = [old, others(ids, old)[0] ?? 0n];
-    for (const a of minority) for (const b of others(ids, ...minority)) cluster.cutBetween(a, b);
-    const [lost = 0] = proposeValues(cluster, old, 9);
+    const minority = [oldLeader, membersExcept(ids, oldLeader)[0] ?? 0n];
+    for (const a of minority) for (const b of membersExcept(ids, ...minority)) cluster.cutBetween(a, b);
+    const [lost = 0] = proposeValues(cluster, oldLeader, 9);
     cluster.run(5_000);
-    assert.notEqual(cluster.engine(old).status.role, "leader");
-    const next = cluster.leader;
-    assert.ok(!minority.includes(next));
-    const [committed = 0] = proposeValues(cluster, next, 1);
+    assert.notEqual(cluster.engine(oldLeader).status.role, "leader");
+    const newLeader = cluster.leader;
+    assert.ok(!minority.includes(newLeader));
+    const [committed = 0] = proposeValues(cluster, newLeader, 1);
     cluster.run(100);
     cluster.heal();
     assertConverges(cluster, ids);
@@ -358,7 +363,7 @@ describe("elections", () => {
   it("a member with the best vote that can send but not receive does not block the election", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
-    const [best = 0n] = others(threeVoters, leader).toReversed();
+    const [best = 0n] = membersExcept(threeVoters, leader).toReversed();
     cluster.crash(leader);
     // The member sends votes for itself but receives no messages.
     for (const id of threeVoters) if (id !== best) cluster.network.cutOneWay(id, best);
@@ -372,14 +377,14 @@ describe("elections", () => {
     cluster.elect();
     cluster.run(500);
     for (const a of ids) for (const b of ids) if (a > b && b > 1n) cluster.cutBetween(a, b);
-    cluster.runUntil(() => cluster.leader === 1n && cluster.engine(1n).status.settled, 15_000, "1 leads");
+    cluster.runUntil(() => cluster.leader === 1n && cluster.engine(1n).status.settled, 15_000, "member 1 leads");
   });
 
   it("a leader that can send but not receive is replaced [Howard and Abraham 2020]", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
     cluster.run(500);
-    for (const id of others(threeVoters, leader)) cluster.network.cutOneWay(id, leader);
+    for (const id of membersExcept(threeVoters, leader)) cluster.network.cutOneWay(id, leader);
     cluster.runUntil(() => cluster.leader !== leader && cluster.leader !== 0n, 20_000, "another member leads");
   });
 
@@ -387,7 +392,7 @@ describe("elections", () => {
     const cluster = createCluster({ reportLinks: false });
     const leader = cluster.elect();
     cluster.run(500);
-    const [cannotSend = 0n, cannotReceive = 0n] = others(threeVoters, leader);
+    const [cannotSend = 0n, cannotReceive = 0n] = membersExcept(threeVoters, leader);
     cluster.network.cutOneWay(leader, cannotReceive);
     cluster.run(3_000);
     assert.equal(cluster.engine(cannotReceive).status.role, "preCandidate");
@@ -397,17 +402,17 @@ describe("elections", () => {
 
   it("a leader that removes itself is replaced, and does not disrupt the cluster after a restart", () => {
     const cluster = createCluster();
-    const old = cluster.elect();
-    cluster.reconfigure(old, { set: [], remove: [old] });
-    const rest = others(threeVoters, old);
+    const oldLeader = cluster.elect();
+    cluster.reconfigure(oldLeader, { set: [], remove: [oldLeader] });
+    const rest = membersExcept(threeVoters, oldLeader);
     cluster.runUntil(() => rest.includes(cluster.leader), 5_000, "one of the others leads");
-    const next = cluster.elect();
-    const { epoch } = cluster.engine(next).status;
-    assert.deepEqual(cluster.engine(next).status.membership.voters, rest);
-    cluster.restart(old);
+    const newLeader = cluster.elect();
+    const { epoch } = cluster.engine(newLeader).status;
+    assert.deepEqual(cluster.engine(newLeader).status.membership.voters, rest);
+    cluster.restart(oldLeader);
     cluster.run(10_000);
-    assert.deepEqual([cluster.leader, cluster.engine(next).status.epoch], [next, epoch]);
-    proposeValues(cluster, next, 1);
+    assert.deepEqual([cluster.leader, cluster.engine(newLeader).status.epoch], [newLeader, epoch]);
+    proposeValues(cluster, newLeader, 1);
     assertConverges(cluster, rest);
   });
 });

@@ -19,8 +19,8 @@ const noEntries: readonly Entry[] = Object.freeze([]);
  */
 export function sendLeaderInfo(s: ZabState, lead: Leadership, p: Progress): void {
   if (lead.phase !== "broadcast" && !isVoter(s.memberships.active, p.id)) return;
-  const after = lead.phase === "discovery" ? lead.epochWriteNumber : 0;
-  s.send(p.id, { type: "leaderInfo", session: p.session, transfer: lead.transferred }, after);
+  const requiredWrite = lead.phase === "discovery" ? lead.epochWriteNumber : 0;
+  s.send(p.id, { type: "leaderInfo", session: p.session, transfer: lead.isTransfer }, requiredWrite);
 }
 
 /**
@@ -37,11 +37,11 @@ export function lastIndexToSend(s: ZabState, p: Progress): number {
  * entries.
  */
 export function sendProposals(s: ZabState, lead: Leadership, p: Progress): void {
-  const burstEnd = p.burstLimit(s.options.maxMessageBytes);
+  const burstLimit = p.burstLimit(s.options.maxMessageBytes);
   while (
     p.canSend &&
-    p.inflightBytes < burstEnd &&
-    (p.counter === 0 || p.newLeaderAt !== null || p.next <= lastIndexToSend(s, p))
+    p.inflightBytes < burstLimit &&
+    (p.counter === 0 || p.newLeaderIndex !== null || p.next <= lastIndexToSend(s, p))
   ) {
     if (!sendPropose(s, lead, p)) return;
   }
@@ -57,10 +57,10 @@ function sendPropose(s: ZabState, lead: Leadership, p: Progress): boolean {
   }
   const isProbe = p.state === "probe";
   // NEWLEADER separates the history from later proposals, so a message must not span it.
-  const entries = isProbe ? noEntries : entriesUpTo(s, p.next, p.newLeaderAt ?? lastIndexToSend(s, p));
-  const last = entries.at(-1)?.index ?? prevIndex;
-  const newLeader = !isProbe && p.newLeaderAt !== null && last >= p.newLeaderAt;
-  if (newLeader) p.newLeaderAt = null;
+  const entries = isProbe ? noEntries : entriesInRange(s, p.next, p.newLeaderIndex ?? lastIndexToSend(s, p));
+  const lastIndex = entries.at(-1)?.index ?? prevIndex;
+  const newLeader = !isProbe && p.newLeaderIndex !== null && lastIndex >= p.newLeaderIndex;
+  if (newLeader) p.newLeaderIndex = null;
   const commit = p.synced && s.role === "leader" ? s.commit : 0;
   s.send(p.id, {
     type: "propose",
@@ -76,15 +76,17 @@ function sendPropose(s: ZabState, lead: Leadership, p: Progress): boolean {
   if (commit > 0) p.sentCommit = commit;
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length + entryOverheadBytes;
-  p.sent(last, bytes);
+  p.sent(lastIndex, bytes);
   return true;
 }
 
-function entriesUpTo(s: ZabState, from: number, to: number): readonly Entry[] {
-  if (from > to) return noEntries;
-  const entries = s.log.sliceBytes(from, s.options.maxMessageBytes);
-  const last = entries.at(-1);
-  return last !== undefined && last.index > to ? entries.slice(0, to - from + 1) : entries;
+function entriesInRange(s: ZabState, firstIndex: number, lastIndex: number): readonly Entry[] {
+  if (firstIndex > lastIndex) return noEntries;
+  const entries = s.log.sliceBytes(firstIndex, s.options.maxMessageBytes);
+  const lastEntry = entries.at(-1);
+  return lastEntry !== undefined && lastEntry.index > lastIndex
+    ? entries.slice(0, lastIndex - firstIndex + 1)
+    : entries;
 }
 
 /**
@@ -109,7 +111,7 @@ export function requestSnapshot(s: ZabState, lead: Leadership, p: Progress): voi
 }
 
 /** Starts a heartbeat round. A quorum of responses confirms all reads that arrived before the round started. */
-export function startRound(s: ZabState, lead: Leadership): void {
+export function startHeartbeatRound(s: ZabState, lead: Leadership): void {
   lead.heartbeatRound++;
   lead.reads.batch(lead.heartbeatRound, s.commit);
   for (const p of lead.progress.values())
@@ -125,7 +127,7 @@ export function sendHeartbeats(s: ZabState, lead: Leadership): void {
   lead.heartbeatRound++;
   lead.reads.batch(lead.heartbeatRound, s.commit);
   for (const p of lead.progress.values()) {
-    if (p.state === "idle" && p.hint === null) sendLeaderInfo(s, lead, p);
+    if (p.state === "idle" && p.reportedLast === null) sendLeaderInfo(s, lead, p);
     if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: p.checkOverdue() });
   }
 }

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { type Arrival, classifyArrival, type Stream } from "./session.ts";
 
 describe("a stream", () => {
-  const stream = (broken = false): Stream => ({ session: 5, expected: 3, match: 9, broken });
+  const stream = (broken = false): Stream => ({ session: 5, nextCounter: 3, match: 9, broken });
 
   it("classifies each message by its session and sequence number", () => {
     const cases: [Stream | null, session: number, counter: number, Arrival][] = [
@@ -22,8 +22,8 @@ describe("a stream", () => {
       [stream(true), 5, 4, "outdated"],
       [stream(true), 6, 0, "first"],
     ];
-    for (const [known, session, counter, expected] of cases) {
-      assert.equal(classifyArrival(known, session, counter), expected, `${session}/${counter}`);
+    for (const [state, session, counter, expected] of cases) {
+      assert.equal(classifyArrival(state, session, counter), expected, `${session}/${counter}`);
     }
   });
 });

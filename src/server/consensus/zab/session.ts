@@ -8,7 +8,7 @@
 export interface Stream {
   readonly session: number;
   /** The sequence number of the next expected message. */
-  expected: number;
+  nextCounter: number;
   /** The log matches the leader's up to this index. */
   match: number;
   /**
@@ -28,7 +28,7 @@ export type Arrival = "first" | "next" | "duplicate" | "gap" | "outdated";
 export function classifyArrival(stream: Stream | null, session: number, counter: number): Arrival {
   if (stream === null || session > stream.session) return counter === 0 ? "first" : "gap";
   if (session < stream.session) return "outdated";
-  if (counter < stream.expected) return "duplicate";
+  if (counter < stream.nextCounter) return "duplicate";
   if (stream.broken) return "outdated";
-  return counter === stream.expected ? "next" : "gap";
+  return counter === stream.nextCounter ? "next" : "gap";
 }

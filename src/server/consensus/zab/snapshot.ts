@@ -30,12 +30,12 @@ export function onSnapshotSent(s: ZabState, to: MemberId, index: number, ok: boo
  * so `currentEpoch` stays unchanged, and understates the history, until NEWLEADER.
  */
 export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: SnapshotMeta): void {
-  assert(s.applied <= s.commit, "applied is beyond commit");
+  assert(s.applied <= s.commit, `applied index ${s.applied} exceeds commit index ${s.commit}`);
   if (snapshot.index <= s.commit) {
     const localEpoch = s.log.epochAt(snapshot.index);
     if (localEpoch === null || localEpoch === snapshot.epoch) return;
-    const conflict = `epoch ${localEpoch} is committed there`;
-    s.notice("warn", `refused a snapshot of epoch ${snapshot.epoch} at ${snapshot.index}: ${conflict}`);
+    const conflict = `the committed entry at that index has epoch ${localEpoch}`;
+    s.notice("warn", `refused a snapshot of epoch ${snapshot.epoch} at index ${snapshot.index}: ${conflict}`);
     return;
   }
   if (s.lead !== null) return;
@@ -45,7 +45,7 @@ export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: Snapsh
     return;
   }
   if (snapshot.epoch > s.epoch) {
-    stepDown(s, `a snapshot of epoch ${snapshot.epoch} arrived`);
+    stepDown(s, `received a snapshot of epoch ${snapshot.epoch}`);
     acceptEpoch(s, snapshot.epoch, 0n);
     s.joinedLeader = 0n;
   }

@@ -37,7 +37,7 @@ export interface Leadership extends BaseLeadership<Progress> {
    * True if the previous leader requested a transfer, so members may accept the epoch although they still have a
    * leader.
    */
-  readonly transferred: boolean;
+  readonly isTransfer: boolean;
   /**
    * The number of the write that persists the accepted epoch (in discovery) or the current epoch (afterwards). It
    * serves as this member's own acknowledgement.
@@ -55,7 +55,7 @@ export interface Leadership extends BaseLeadership<Progress> {
 }
 
 /** A voter's vote in the current round. */
-export interface Ballot {
+export interface ReceivedVote {
   readonly vote: Vote;
   /** The voter's accepted epoch. The new epoch must be higher. */
   readonly acceptedEpoch: number;
@@ -77,8 +77,8 @@ export class ZabState extends EngineState<Leadership> {
   stream: Stream | null = null;
 
   /** The randomized election timeout and its deadline. A new timeout is picked for each round, epoch or role change. */
-  timeoutMs = 0;
-  deadline = 0;
+  randomizedTimeoutMs = 0;
+  electionDeadline = 0;
   /**
    * When to start an election ahead of the timeout, after the leader's link broke or at cluster startup. Null if none
    * is scheduled.
@@ -88,7 +88,7 @@ export class ZabState extends EngineState<Leadership> {
   /** The election round (a logical clock), this member's vote in it (leader 0n if empty), and the votes received. */
   round = 0;
   vote: Vote = { leader: 0n, history: { epoch: 0, last: { epoch: 0, index: 0 } }, priority: 0 };
-  readonly ballots: Map<MemberId, Ballot> = new Map();
+  readonly receivedVotes: Map<MemberId, ReceivedVote> = new Map();
   nextNotificationAt = 0;
   /**
    * The number of failed attempts to lead since a leader was last known. This member does not vote for itself before
@@ -135,11 +135,11 @@ export class ZabState extends EngineState<Leadership> {
   }
 
   /**
-   * Queues a message. `after` is the number of the write that must be durable before it is sent, or 0 to send it
+   * Queues a message. `requiredWrite` is the number of the write that must be durable before it is sent, or 0 to send it
    * immediately.
    */
-  send(to: MemberId, message: Message, after = 0): void {
-    assert(to !== this.id, "a member sends no message to itself");
+  send(to: MemberId, message: Message, requiredWrite = 0): void {
+    assert(to !== this.id, "cannot send a message to the local member");
     const envelope = {
       epoch: this.epoch,
       incarnation: this.incarnation,
@@ -149,7 +149,7 @@ export class ZabState extends EngineState<Leadership> {
       isEstablishedLeader: this.role === "leader",
     };
     const bulk = message.type === "propose" && message.entries.length > 0;
-    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), after, bulk });
+    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), after: requiredWrite, bulk });
   }
 
   sendTakeOver(to: MemberId): void {

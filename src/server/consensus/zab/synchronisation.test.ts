@@ -24,16 +24,18 @@ const logPairs: fc.Arbitrary<LogPair> = fc
     // Selects the log that has extra entries in the last common epoch. If both logs had them, they would be part of the
     // common prefix.
     extendedLog: fc.constantFrom("leader", "follower", "neither"),
-    more: fc.nat(3),
+    extraEntries: fc.nat(3),
     // Each later epoch appears in only one of the logs. Generate which log has it and how many entries it has.
-    later: fc.array(fc.record({ onLeader: fc.boolean(), entries: fc.integer({ min: 1, max: 4 }) }), { maxLength: 6 }),
+    laterEpochs: fc.array(fc.record({ onLeader: fc.boolean(), entries: fc.integer({ min: 1, max: 4 }) }), {
+      maxLength: 6,
+    }),
   })
-  .map(({ common: steps, extendedLog, more, later }) => {
+  .map(({ common: steps, extendedLog, extraEntries, laterEpochs }) => {
     let epoch = 1;
     const common = steps.map((step, i) => (i === 0 ? epoch : (epoch += step)));
     const tails: Record<"leader" | "follower", number[]> = { leader: [], follower: [] };
-    if (extendedLog !== "neither") tails[extendedLog].push(...Array.from({ length: more }, () => epoch));
-    for (const { onLeader, entries } of later) {
+    if (extendedLog !== "neither") tails[extendedLog].push(...Array.from({ length: extraEntries }, () => epoch));
+    for (const { onLeader, entries } of laterEpochs) {
       epoch++;
       tails[onLeader ? "leader" : "follower"].push(...Array.from({ length: entries }, () => epoch));
     }
@@ -51,9 +53,9 @@ class SyncFixture {
   readonly #onFollowerStep: (effects: HarnessEffects) => void;
 
   constructor({ leader, follower }: LogPair, onFollowerStep: (effects: HarnessEffects) => void = () => {}) {
-    const newest = Math.max(...leader, ...follower);
+    const highestEpoch = Math.max(...leader, ...follower);
     const state = (log: readonly number[]): { acceptedEpoch: number; currentEpoch: number } => ({
-      acceptedEpoch: newest,
+      acceptedEpoch: highestEpoch,
       currentEpoch: log.at(-1) ?? 0,
     });
     this.#onFollowerStep = onFollowerStep;
@@ -75,13 +77,13 @@ class SyncFixture {
 
   #winElection(history: { epoch: number; last: { epoch: number; index: number } }): HarnessEffects[] {
     this.leader.startElection();
-    const own = {
+    const leaderHistory = {
       epoch: decodeHardState(this.leader.state).currentEpoch,
       last: { index: this.leader.disk.length, epoch: this.leader.disk.at(-1)?.epoch ?? 0 },
     };
-    const first = this.leader.vote(3n, 1n, own, 1, { epoch: 1 });
-    const second = this.leader.sync();
-    return [first, second, this.leader.receiveAckEpoch(3n, history), this.leader.sync()];
+    const voteEffects = this.leader.vote(3n, 1n, leaderHistory, 1, { epoch: 1 });
+    const syncEffects = this.leader.sync();
+    return [voteEffects, syncEffects, this.leader.receiveAckEpoch(3n, history), this.leader.sync()];
   }
 
   #deliver(effects: readonly HarnessEffects[]): void {
@@ -109,18 +111,18 @@ class SyncFixture {
 }
 
 describe("the common point of two histories", () => {
-  it("is the last shared entry if the result is marked `certain`, and otherwise is at or after that entry", () => {
+  it("is the last shared entry if the result is marked `confirmed`, and otherwise is at or after that entry", () => {
     fc.assert(
       fc.property(logPairs, ({ common, leader, follower }) => {
         const start = { epoch: 0, index: 0 };
-        const ours = new EntryLog(start, logOf(leader));
-        const theirs = new EntryLog(start, logOf(follower));
-        const shared = leader.findIndex((epoch, i) => follower[i] !== epoch);
-        const last = shared < 0 ? Math.min(leader.length, follower.length) : shared;
+        const leaderLog = new EntryLog(start, logOf(leader));
+        const followerLog = new EntryLog(start, logOf(follower));
+        const firstMismatch = leader.findIndex((epoch, i) => follower[i] !== epoch);
+        const last = firstMismatch < 0 ? Math.min(leader.length, follower.length) : firstMismatch;
         assert.ok(last >= common.length);
-        const point = findCommonPoint(ours, { index: theirs.lastIndex, epoch: theirs.lastEpoch });
+        const point = findCommonPoint(leaderLog, { index: followerLog.lastIndex, epoch: followerLog.lastEpoch });
         assert.ok(point !== null);
-        if (point.certain) assert.equal(point.index, last);
+        if (point.confirmed) assert.equal(point.index, last);
         else assert.ok(point.index >= last, `probes ${point.index}, but the last shared index is ${last}`);
       }),
     );
@@ -129,16 +131,16 @@ describe("the common point of two histories", () => {
   it("is null if the leader has compacted the entries that the peer needs", () => {
     const log = new EntryLog({ epoch: 3, index: 10 }, [command(3, 11), command(5, 12)]);
     assert.equal(findCommonPoint(log, { epoch: 3, index: 9 }), null);
-    assert.deepEqual(findCommonPoint(log, { epoch: 3, index: 10 }), { index: 10, certain: true });
+    assert.deepEqual(findCommonPoint(log, { epoch: 3, index: 10 }), { index: 10, confirmed: true });
     assert.equal(findCommonPoint(log, { epoch: 2, index: 11 }), null);
-    assert.deepEqual(findCommonPoint(log, { epoch: 4, index: 14 }), { index: 11, certain: false });
-    assert.deepEqual(findCommonPoint(log, { epoch: 5, index: 14 }), { index: 12, certain: true });
+    assert.deepEqual(findCommonPoint(log, { epoch: 4, index: 14 }), { index: 11, confirmed: false });
+    assert.deepEqual(findCommonPoint(log, { epoch: 5, index: 14 }), { index: 12, confirmed: true });
   });
 
   it("is index 0 if the logs share no entry", () => {
     const log = new EntryLog({ epoch: 0, index: 0 }, [command(3, 1)]);
-    assert.deepEqual(findCommonPoint(log, { epoch: 0, index: 0 }), { index: 0, certain: true });
-    assert.deepEqual(findCommonPoint(log, { epoch: 2, index: 7 }), { index: 0, certain: true });
+    assert.deepEqual(findCommonPoint(log, { epoch: 0, index: 0 }), { index: 0, confirmed: true });
+    assert.deepEqual(findCommonPoint(log, { epoch: 2, index: 7 }), { index: 0, confirmed: true });
   });
 });
 
@@ -200,8 +202,8 @@ describe("synchronisation", () => {
     for (let i = 0; i < 3; i++) harness.propose();
     harness.receiveAckEpoch(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { countsTowardQuorum: false });
     const { sent } = harness.propose();
-    const late = ofType([...harness.take().sent, ...sent], "propose").filter(({ to }) => to === 3n);
-    const flags = late.map(({ message }) => [message.prevIndex, message.newLeader]);
+    const joinerProposals = ofType([...harness.take().sent, ...sent], "propose").filter(({ to }) => to === 3n);
+    const flags = joinerProposals.map(({ message }) => [message.prevIndex, message.newLeader]);
     assert.ok(
       flags.every(([index, flag]) => flag === (index === 4)),
       JSON.stringify(flags),

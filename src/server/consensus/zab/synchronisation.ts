@@ -37,7 +37,7 @@ import type { Leadership, ZabState } from "./state.ts";
 export interface CommonPoint {
   readonly index: number;
   /** True if the peer is known to have the entry. Otherwise the leader must probe. */
-  readonly certain: boolean;
+  readonly confirmed: boolean;
 }
 
 /**
@@ -46,13 +46,13 @@ export interface CommonPoint {
  */
 export function findCommonPoint(log: EntryLog, hint: Position): CommonPoint | null {
   if (hint.index < log.base.index) return null;
-  if (log.contains(hint)) return { index: hint.index, certain: true };
+  if (log.contains(hint)) return { index: hint.index, confirmed: true };
   const index = log.findConflictByEpoch(hint.index, hint.epoch);
   const epoch = log.epochAt(index) as number;
   // The peer's entry is from an earlier epoch than every entry that the leader retains. The peer then needs a snapshot,
   // unless the leader's log starts at index 0, where all logs match.
-  if (epoch > hint.epoch) return index === 0 ? { index, certain: true } : null;
-  return { index, certain: epoch === hint.epoch || index === 0 };
+  if (epoch > hint.epoch) return index === 0 ? { index, confirmed: true } : null;
+  return { index, confirmed: epoch === hint.epoch || index === 0 };
 }
 
 /**
@@ -68,7 +68,7 @@ export function startSynchronisation(s: ZabState, lead: Leadership): void {
   s.notice("info", `epoch ${s.epoch} was accepted: synchronising followers up to entry ${lead.historyIndex}`, {
     index: lead.historyIndex,
   });
-  for (const p of lead.progress.values()) if (p.hint !== null) startSession(s, lead, p, p.hint);
+  for (const p of lead.progress.values()) if (p.reportedLast !== null) startSession(s, lead, p, p.reportedLast);
 }
 
 /**
@@ -76,10 +76,10 @@ export function startSynchronisation(s: ZabState, lead: Leadership): void {
  * compacted. The stream's messages are sent at the end of the event-loop iteration.
  */
 export function startSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
-  const common = findCommonPoint(s.log, hint);
-  if (common === null) return requestSnapshot(s, lead, p);
-  p.startStream(common.index, common.certain);
-  p.newLeaderAt = p.synced ? null : Math.max(lastIndexToSend(s, p), p.next - 1);
+  const commonPoint = findCommonPoint(s.log, hint);
+  if (commonPoint === null) return requestSnapshot(s, lead, p);
+  p.startStream(commonPoint.index, commonPoint.confirmed);
+  p.newLeaderIndex = p.synced ? null : Math.max(lastIndexToSend(s, p), p.next - 1);
 }
 
 /** Starts a new session after the peer reported a gap or a missing base entry. */
@@ -110,8 +110,8 @@ export function maybeBecomeLeader(s: ZabState, lead: Leadership): void {
   lead.phase = "broadcast";
   s.role = "leader";
   setLeader(s, s.id);
-  const pending = s.log.lastIndex - s.commit;
-  lead.uncommittedBytes = s.log.bytesFrom(s.commit + 1) + pending * entryOverheadBytes;
+  const uncommittedCount = s.log.lastIndex - s.commit;
+  lead.uncommittedBytes = s.log.bytesFrom(s.commit + 1) + uncommittedCount * entryOverheadBytes;
   s.notice("info", `won the election: a quorum has adopted epoch ${s.epoch}`, {
     voters: s.memberships.active.voters.map(formatId),
   });

@@ -23,10 +23,10 @@ describe("leadership transfer", () => {
     assert.equal(transfer(harness, 2n).refused[0]?.reason, "not leader");
     harness.electAndCommit();
     for (const to of [4n, 77n]) assert.equal(transfer(harness, to).refused[0]?.reason, "bad transferee");
-    const alone = new ZabHarness({ voters: [1n] });
-    alone.tick(1);
-    for (let i = 0; i < 3; i++) alone.sync();
-    assert.equal(transfer(alone, 0n).refused[0]?.reason, "bad transferee");
+    const singleVoter = new ZabHarness({ voters: [1n] });
+    singleVoter.tick(1);
+    for (let i = 0; i < 3; i++) singleVoter.sync();
+    assert.equal(transfer(singleVoter, 0n).refused[0]?.reason, "bad transferee");
   });
 
   it("is aborted after a timeout, or by a transfer to the leader itself", () => {
@@ -72,7 +72,7 @@ describe("leadership transfer", () => {
       const harness = new ZabHarness();
       harness.electAndCommit();
       if (transferring) transfer(harness, 2n);
-      harness.receive(2n, { type: "followerInfo", session: 1, refuses: true }, { epoch: 3 });
+      harness.receive(2n, { type: "followerInfo", session: 1, rejected: true }, { epoch: 3 });
       return harness.engine.status.role;
     };
     assert.deepEqual([roleAfterLaterEpoch(true), roleAfterLaterEpoch(false)], ["follower", "preCandidate"]);

@@ -15,9 +15,9 @@ const emptyStart = { state: null, snapshot: null, entries: [], untrusted: false 
 
 describe("Zab engine startup", () => {
   it("from genesis, reports entry 1 as committed and loads the membership", () => {
-    const first = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
-    const engine = new Zab({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, ...first }, 0);
-    assert.deepEqual(engine.effects().committed, first.entries);
+    const initial = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
+    const engine = new Zab({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, ...initial }, 0);
+    assert.deepEqual(engine.effects().committed, initial.entries);
     assert.deepEqual([engine.status.epoch, engine.status.membership], [1, createMembership([1n, 2n])]);
   });
 
@@ -46,21 +46,21 @@ describe("Zab engine startup", () => {
   it("rejects invalid options and limits with a CONFIG error that names them", () => {
     const isConfigError = (pattern: RegExp) => (error: unknown) =>
       error instanceof QuorateError && error.code === "CONFIG" && pattern.test(error.message);
-    const make = (options: Partial<EngineOptions>, entriesPerEpoch: number): Zab =>
+    const createEngine = (options: Partial<EngineOptions>, entriesPerEpoch: number): Zab =>
       new Zab({ ...defaultEngine, id: 1n, seed: 1, ...options }, emptyStart, 0, { entriesPerEpoch });
-    assert.throws(() => make({ id: 0n }, 9), isConfigError(/member id 0/));
-    for (const wrong of [1, 2.5, Number.NaN]) {
+    assert.throws(() => createEngine({ id: 0n }, 9), isConfigError(/member id 0/));
+    for (const invalid of [1, 2.5, Number.NaN]) {
       assert.throws(
-        () => make({}, wrong),
-        isConfigError(new RegExp(`entriesPerEpoch is ${wrong}: it must be an integer`)),
+        () => createEngine({}, invalid),
+        isConfigError(new RegExp(`entriesPerEpoch must be an integer of at least 2, got ${invalid}`)),
       );
     }
   });
 
   it("rejects a malformed hard state with a CORRUPT error", () => {
-    const make = (): Zab =>
+    const createEngine = (): Zab =>
       new Zab({ ...defaultEngine, id: 1n, seed: 1 }, { ...emptyStart, state: new Uint8Array(3) }, 0);
-    assert.throws(make, (error) => error instanceof QuorateError && error.code === "CORRUPT");
+    assert.throws(createEngine, (error) => error instanceof QuorateError && error.code === "CORRUPT");
   });
 
   it("starts in the snapshot's epoch if the hard state is older than the snapshot", () => {
@@ -110,7 +110,7 @@ describe("a Zab engine's assertions", () => {
         return harness.step({ type: "compact", snapshot, upTo: 9 });
       },
     ];
-    for (const use of invalidCalls) assert.throws(() => use(new ZabHarness()), InvariantViolation);
+    for (const call of invalidCalls) assert.throws(() => call(new ZabHarness()), InvariantViolation);
   });
 
   it("hold for arbitrary peer messages in any order", () => {
@@ -127,7 +127,7 @@ describe("a Zab engine's assertions", () => {
         vote: fc.record({ leader: fc.bigInt(0n, 4n), history, priority: nat }),
         hasLeader: fc.boolean(),
       }),
-      fc.record({ type: fc.constant("followerInfo" as const), session: nat, refuses: fc.boolean() }),
+      fc.record({ type: fc.constant("followerInfo" as const), session: nat, rejected: fc.boolean() }),
       fc.record({ type: fc.constant("leaderInfo" as const), session: nat, transfer: fc.boolean() }),
       fc.record({ type: fc.constant("ackEpoch" as const), session: nat, history, countsTowardQuorum: fc.boolean() }),
       fc.record({
@@ -174,8 +174,8 @@ describe("a Zab engine's assertions", () => {
           entries: list.map((entry, i) => ({ ...entry, index: rest.prevIndex + i + 1, data: new Uint8Array(1) })),
         })),
     );
-    const head = fc.record({ epoch: nat, isEstablishedLeader: fc.boolean(), untrusted: fc.boolean() });
-    const received = fc.tuple(fc.constant("message" as const), fc.constantFrom(2n, 3n, 4n), head, message);
+    const senderEnvelope = fc.record({ epoch: nat, isEstablishedLeader: fc.boolean(), untrusted: fc.boolean() });
+    const received = fc.tuple(fc.constant("message" as const), fc.constantFrom(2n, 3n, 4n), senderEnvelope, message);
     const step = fc.oneof(
       { weight: 8, arbitrary: received },
       fc.constantFrom<Input>({ type: "tick" }, { type: "linkLost", peer: 2n }, { type: "linkUp", peer: 3n }),

@@ -44,7 +44,7 @@ import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
 import { addPeer } from "./leadership.ts";
 import type { Progress } from "./progress.ts";
 import { resetElectionTimeout, stepDown } from "./role.ts";
-import { sendHeartbeats, sendLeaderInfo, sendPing, sendProposals, startRound } from "./sending.ts";
+import { sendHeartbeats, sendLeaderInfo, sendPing, sendProposals, startHeartbeatRound } from "./sending.ts";
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
 import { defaultLimits, type Leadership, type ZabLimits, ZabState } from "./state.ts";
 import { maybeBecomeLeader } from "./synchronisation.ts";
@@ -83,14 +83,14 @@ export class Zab extends BaseEngine<ZabState, Leadership, PreviousState> {
     const s = restoreState(() => new ZabState(options, limits, start, now));
     resetElectionTimeout(s);
     // A single voter need not wait for the election timeout.
-    if (isOnlyVoter(s)) s.deadline = now;
+    if (isOnlyVoter(s)) s.electionDeadline = now;
     super(protocol, s, new PreviousState());
   }
 }
 
 function checkLimits({ entriesPerEpoch }: ZabLimits): void {
   if (Number.isSafeInteger(entriesPerEpoch) && entriesPerEpoch >= 2) return;
-  const message = `entriesPerEpoch is ${entriesPerEpoch}: it must be an integer of at least 2`;
+  const message = `entriesPerEpoch must be an integer of at least 2, got ${entriesPerEpoch}`;
   throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, message);
 }
 
@@ -101,13 +101,14 @@ function wakeTime(s: ZabState): number | null {
 }
 
 function afterPause(s: ZabState): void {
-  s.deadline = Math.max(s.deadline, s.now + s.options.heartbeatIntervalMs);
+  s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
   if (s.lead !== null) sendHeartbeats(s, s.lead);
 }
 
 function tickLeader(s: ZabState, lead: Leadership): void {
   const { electionTimeoutMs } = s.options;
-  if (lead.phase === "discovery" && s.now >= s.deadline) return abandonEpoch(s, `no quorum accepted epoch ${s.epoch}`);
+  if (lead.phase === "discovery" && s.now >= s.electionDeadline)
+    return abandonEpoch(s, `no quorum accepted epoch ${s.epoch}`);
   if (lead.phase !== "discovery" && !isQuorumActive(s, lead))
     return abandonEpoch(s, `no response from a quorum for ${electionTimeoutMs} ms`);
   if (lead.phase === "broadcast") {
@@ -150,7 +151,7 @@ function onLinkLost(s: ZabState, peer: MemberId): void {
   } else if (peer === s.joinedLeader && s.role === "follower") {
     onLeaderLinkLost(s);
   } else if (s.role === "preCandidate" && s.vote.leader === peer) {
-    startLooking(s, `the link to ${formatId(peer)} broke`);
+    startLooking(s, `the link to ${formatId(peer)} was lost`);
   }
 }
 
@@ -160,7 +161,7 @@ function onLinkUp(s: ZabState, peer: MemberId): void {
   if (lead !== null) {
     const p = lead.progress.get(peer);
     if (p === undefined) return;
-    if (p.state === "idle" && p.hint === null) sendLeaderInfo(s, lead, p);
+    if (p.state === "idle" && p.reportedLast === null) sendLeaderInfo(s, lead, p);
     else if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: 0 });
     return;
   }
@@ -174,7 +175,7 @@ function onLinkUp(s: ZabState, peer: MemberId): void {
 /** Sends the pending messages of a leader or prospective leader at the end of an event-loop iteration. */
 function sendAsLeader(s: ZabState, lead: Leadership): void {
   if (lead.phase === "discovery") return;
-  if (readsNeedRound(s, lead)) startRound(s, lead);
+  if (readsNeedRound(s, lead)) startHeartbeatRound(s, lead);
   sendPaced(s, lead, sender);
 }
 

@@ -11,16 +11,16 @@ export class Agreement extends DeliveryChecker implements Property {
   readonly #delivered: (number | undefined)[] = [];
 
   protected override checkDelivery(member: ObservedMember, { index, epoch }: Entry): void {
-    const known = this.#delivered[index];
-    if (known === undefined) this.#delivered[index] = epoch;
-    else if (known !== epoch) {
+    const knownEpoch = this.#delivered[index];
+    if (knownEpoch === undefined) this.#delivered[index] = epoch;
+    else if (knownEpoch !== epoch) {
       violated(
         this,
         member,
-        `delivers entry ${index} of epoch ${epoch}; another delivered one of epoch ${known} there`,
+        `delivers entry ${index} of epoch ${epoch}, but another member delivered an entry of epoch ${knownEpoch} at that index`,
         {
           index,
-          known,
+          knownEpoch,
         },
       );
     }

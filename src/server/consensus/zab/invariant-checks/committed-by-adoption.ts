@@ -51,8 +51,10 @@ export class CommittedByAdoption implements Property {
       isCommitQuorum(status.membership, options, countsTowardQuorum)
     )
       return;
-    const ids = [...new Set([...before.membership.voters, ...before.membership.outgoing])].filter(countsTowardQuorum);
-    const adopterList = ids.length === 0 ? "no member" : ids.map((id) => id.toString(16)).join(",");
+    const adopters = [...new Set([...before.membership.voters, ...before.membership.outgoing])].filter(
+      countsTowardQuorum,
+    );
+    const adopterList = adopters.length === 0 ? "no member" : adopters.map((id) => id.toString(16)).join(",");
     violated(
       this,
       member,
@@ -60,15 +62,15 @@ export class CommittedByAdoption implements Property {
       {
         index: to,
         entryEpoch,
-        adopters: ids,
+        adopters,
       },
     );
   }
 
   #adoptedEpoch(member: ObservedMember): number {
-    const known = this.#adopted.get(member.id) ?? 0;
-    const epoch = Math.max(known, currentEpochOf(member.durableState));
-    if (epoch > known) this.#adopted.set(member.id, epoch);
+    const recordedEpoch = this.#adopted.get(member.id) ?? 0;
+    const epoch = Math.max(recordedEpoch, currentEpochOf(member.durableState));
+    if (epoch > recordedEpoch) this.#adopted.set(member.id, epoch);
     return epoch;
   }
 }

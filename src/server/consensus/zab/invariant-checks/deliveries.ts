@@ -25,7 +25,7 @@ export abstract class DeliveryChecker {
     }
   }
 
-  protected abstract checkDelivery(member: ObservedMember, entry: Entry, before: Position): void;
+  protected abstract checkDelivery(member: ObservedMember, entry: Entry, previous: Position): void;
 }
 
 /** Formats a zxid as `epoch/index`. */

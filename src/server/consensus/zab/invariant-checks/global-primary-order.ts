@@ -8,9 +8,9 @@ export class GlobalPrimaryOrder extends DeliveryChecker implements Property {
   readonly name = "global primary order";
   readonly source = "Zab.tla GlobalPrimaryOrder; DSN 2011 §III";
 
-  protected override checkDelivery(member: ObservedMember, entry: Entry, before: Position): void {
-    if (entry.epoch >= before.epoch) return;
-    violated(this, member, `delivers ${formatZxid(entry)} after ${formatZxid(before)}, which has a later epoch`, {
+  protected override checkDelivery(member: ObservedMember, entry: Entry, previous: Position): void {
+    if (entry.epoch >= previous.epoch) return;
+    violated(this, member, `delivers ${formatZxid(entry)} after ${formatZxid(previous)}, which has a later epoch`, {
       index: entry.index,
     });
   }

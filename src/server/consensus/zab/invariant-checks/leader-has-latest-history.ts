@@ -24,34 +24,38 @@ export class LeaderHasLatestHistory implements Property {
   readonly name = "leader has latest history";
   readonly source = "Zab (DSN 2011) §V, phase 1; Zab.tla LeaderProcessACKEPOCH; ZooKeeper Leader.waitForEpochAck";
   /** The recorded acceptances, keyed by epoch and then by member. */
-  readonly #accepted = new Map<number, Map<MemberId, Acceptance>>();
+  readonly #acceptances = new Map<number, Map<MemberId, Acceptance>>();
 
   messageSeen(sender: ObservedMember, to: MemberId, { vote, epoch }: InspectedMessage): void {
     if (vote === null) return;
-    const accepted = this.#accepted.get(epoch) ?? new Map<MemberId, Acceptance>();
-    this.#accepted.set(epoch, accepted);
-    if (accepted.has(sender.id)) return;
-    accepted.set(sender.id, { proposer: vote === "sender" ? sender.id : to, history: historyOf(sender) });
+    const acceptances = this.#acceptances.get(epoch) ?? new Map<MemberId, Acceptance>();
+    this.#acceptances.set(epoch, acceptances);
+    if (acceptances.has(sender.id)) return;
+    acceptances.set(sender.id, { proposer: vote === "sender" ? sender.id : to, history: historyOf(sender) });
   }
 
   stepped(member: ObservedMember): void {
     const { before, status, options } = member;
     if (status.role !== "leader" || member.remainsLeader) return;
-    const accepted = this.#accepted.get(status.epoch);
-    const own = accepted?.get(member.id)?.history;
+    const acceptances = this.#acceptances.get(status.epoch);
+    const leaderHistory = acceptances?.get(member.id)?.history;
     // A single voter sends no LEADERINFO, so there is nothing to check.
-    if (accepted === undefined || own === undefined) return;
+    if (acceptances === undefined || leaderHistory === undefined) return;
     const countsTowardQuorum = (id: MemberId): boolean => {
-      const other = accepted.get(id);
-      return other?.proposer === member.id && compareHistories(other.history, own) <= 0;
+      const acceptance = acceptances.get(id);
+      return acceptance?.proposer === member.id && compareHistories(acceptance.history, leaderHistory) <= 0;
     };
     if (isElectionQuorum(before.membership, options, countsTowardQuorum)) return;
-    const ahead = [...accepted].filter(([id, { proposer }]) => proposer === member.id && !countsTowardQuorum(id));
-    const details = ahead.map(([id, { history }]) => `${id.toString(16)} had ${describeHistory(history)}`).join("; ");
+    const membersAhead = [...acceptances].filter(
+      ([id, { proposer }]) => proposer === member.id && !countsTowardQuorum(id),
+    );
+    const details = membersAhead
+      .map(([id, { history }]) => `member ${id.toString(16)} had ${describeHistory(history)}`)
+      .join("; ");
     violated(
       this,
       member,
-      `leads epoch ${status.epoch} from ${describeHistory(own)}, but members that accepted it had a later history: ${details}`,
+      `becomes leader of epoch ${status.epoch} with history (${describeHistory(leaderHistory)}), but members that accepted the epoch had a later history: ${details}`,
     );
   }
 }

@@ -16,9 +16,14 @@ export class Leadership1 implements Property {
     if (status.role !== "leader" || (before.role === "leader" && before.epoch === status.epoch)) return;
     for (const other of this.#group.members.values()) {
       if (other === member || other.incarnation === 0 || !other.isLeaderOf(status.epoch)) continue;
-      violated(this, member, `leads epoch ${status.epoch}, which member ${other.id.toString(16)} leads`, {
-        other: other.id,
-      });
+      violated(
+        this,
+        member,
+        `becomes leader of epoch ${status.epoch} while member ${other.id.toString(16)} is also its leader`,
+        {
+          other: other.id,
+        },
+      );
     }
   }
 }

@@ -21,12 +21,17 @@ export class Leadership2 implements Property {
     if (write === null || write.state === null || (role !== "candidate" && role !== "leader")) return;
     const epoch = ownAdoptedEpoch(member.id, write.state);
     if (epoch === null) return;
-    const known = this.#leaders.get(epoch);
-    if (known === undefined) this.#leaders.set(epoch, member.id);
-    else if (known !== member.id) {
-      violated(this, member, `starts synchronisation in epoch ${epoch}, as member ${known.toString(16)} did`, {
-        other: known,
-      });
+    const knownLeader = this.#leaders.get(epoch);
+    if (knownLeader === undefined) this.#leaders.set(epoch, member.id);
+    else if (knownLeader !== member.id) {
+      violated(
+        this,
+        member,
+        `starts synchronisation as leader of epoch ${epoch}, but member ${knownLeader.toString(16)} already did so`,
+        {
+          other: knownLeader,
+        },
+      );
     }
   }
 }

@@ -26,14 +26,19 @@ export class PrefixConsistency implements Property {
   #checkEntry(member: ObservedMember, index: number): void {
     const entry: Entry | null = member.engine.entryAt(index);
     if (entry === null) return;
-    const current = { epoch: entry.epoch, fingerprint: fingerprint(entry) };
-    const known = this.#committed[index];
-    if (known === undefined) this.#committed[index] = current;
-    else if (known.epoch !== current.epoch || known.fingerprint !== current.fingerprint) {
-      violated(this, member, `committed a different entry ${index} (epoch ${current.epoch}) than another member`, {
-        index,
-        knownEpoch: known.epoch,
-      });
+    const actual = { epoch: entry.epoch, fingerprint: fingerprint(entry) };
+    const expected = this.#committed[index];
+    if (expected === undefined) this.#committed[index] = actual;
+    else if (expected.epoch !== actual.epoch || expected.fingerprint !== actual.fingerprint) {
+      violated(
+        this,
+        member,
+        `commits an entry at index ${index} (epoch ${actual.epoch}) that differs from the one another member committed`,
+        {
+          index,
+          knownEpoch: expected.epoch,
+        },
+      );
     }
   }
 }

@@ -24,8 +24,9 @@ export class PrimaryIntegrity extends DeliveryChecker implements Property {
 
   protected override checkDelivery(member: ObservedMember, { epoch, index }: Entry): void {
     this.#delivered.set(epoch, Math.max(index, this.#delivered.get(epoch) ?? 0));
-    for (const [later, leaderCommit] of this.#commitAtFirstProposal) {
-      if (later > epoch && index > leaderCommit) this.#reportMissedEntry(member, later, { epoch, index }, leaderCommit);
+    for (const [leaderEpoch, leaderCommit] of this.#commitAtFirstProposal) {
+      if (leaderEpoch > epoch && index > leaderCommit)
+        this.#reportMissedEntry(member, leaderEpoch, { epoch, index }, leaderCommit);
     }
   }
 
@@ -35,7 +36,7 @@ export class PrimaryIntegrity extends DeliveryChecker implements Property {
     { epoch, index }: Position,
     leaderCommit: number,
   ): never {
-    const description = `entry ${index} of epoch ${epoch} is delivered; the leader of ${leaderEpoch} proposed with ${leaderCommit} delivered`;
-    violated(this, member, description, { index, leaderEpoch, known: leaderCommit });
+    const description = `entry ${index} of epoch ${epoch} was delivered, but the leader of epoch ${leaderEpoch} started proposing at commit index ${leaderCommit}`;
+    violated(this, member, description, { index, leaderEpoch, leaderCommit });
   }
 }

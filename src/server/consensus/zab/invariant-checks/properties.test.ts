@@ -31,17 +31,19 @@ class FakeGroup {
   #writes = 0;
 
   /**
-   * @param only the name of the property to check, or null for all. The first property always runs, because it records
+   * @param propertyName the name of the property to check, or null for all. The first property always runs, because it records
    * the proposals.
    */
-  constructor(only: string | null = null) {
+  constructor(propertyName: string | null = null) {
     const group = { members: this.#members, committed: new CommittedLog(), latestLeaderEpoch: 0 };
-    this.properties = specifiedProperties(group).filter(({ name }, i) => only === null || i === 0 || name === only);
+    this.properties = specifiedProperties(group).filter(
+      ({ name }, i) => propertyName === null || i === 0 || name === propertyName,
+    );
     for (const id of [1n, 2n, 3n]) this.start(id, { entries: [genesisEntry] });
   }
 
-  start(id: MemberId, rest: Partial<EngineStart>): void {
-    const start = { state: null, snapshot: null, entries: [], untrusted: false, ...rest };
+  start(id: MemberId, overrides: Partial<EngineStart>): void {
+    const start = { state: null, snapshot: null, entries: [], untrusted: false, ...overrides };
     const member = this.#members.get(id) ?? new ObservedMember(id, zabInspector);
     this.#members.set(id, member);
     const engine = new FakeEngine(id, member.incarnation + 1, start);
@@ -59,9 +61,9 @@ class FakeGroup {
     engine.status = { ...engine.status, ...status };
     const input = { type: "tick" } as const;
     member.step(input, 0);
-    const { before, status: now } = member;
-    if (now.commit > before.commit) {
-      const advance = { from: before.commit + 1, to: now.commit, firstNew: before.commit + 1 };
+    const { before, status: current } = member;
+    if (current.commit > before.commit) {
+      const advance = { from: before.commit + 1, to: current.commit, firstNew: before.commit + 1 };
       for (const property of this.properties) property.advanced?.(member, advance);
     }
     for (const property of this.properties) property.stepped?.(member, input);
@@ -80,8 +82,8 @@ class FakeGroup {
   becomeLeader(id: MemberId, epoch: number, entries: readonly Entry[] = [], commit?: number): void {
     this.step(id, { role: "candidate", epoch, leader: 0n });
     this.persistEpoch(id, epoch);
-    const last = commit ?? this.#lookup(id).engine.log.length;
-    this.append(id, entries, { role: "leader", leader: id, commit: last });
+    const commitIndex = commit ?? this.#lookup(id).engine.log.length;
+    this.append(id, entries, { role: "leader", leader: id, commit: commitIndex });
   }
 
   persistEpoch(id: MemberId, epoch: number): void {
@@ -132,29 +134,31 @@ describe("the ten properties of Zab's specification", () => {
   });
 
   it('the "should not be triggered" property reports a reused zxid, a gap in the log, and a message sent in the wrong role', () => {
-    const twice = new FakeGroup();
-    twice.becomeLeader(1n, 2, [command(2, 2, "a")]);
+    const reusedZxid = new FakeGroup();
+    reusedZxid.becomeLeader(1n, 2, [command(2, 2, "a")]);
     assertViolation("should not be triggered", /reuses a zxid/, () =>
-      twice.append(2n, [command(2, 2, "b")], { role: "leader", epoch: 2, leader: 2n }),
+      reusedZxid.append(2n, [command(2, 2, "b")], { role: "leader", epoch: 2, leader: 2n }),
     );
-    const hole = new FakeGroup();
-    hole.becomeLeader(1n, 2, [command(2, 2)]);
-    hole.append(2n, [command(1, 2), command(1, 3), command(1, 4)]);
+    const logGap = new FakeGroup();
+    logGap.becomeLeader(1n, 2, [command(2, 2)]);
+    logGap.append(2n, [command(1, 2), command(1, 3), command(1, 4)]);
     assertViolation("should not be triggered", /leaves a gap/, () =>
-      hole.append(2n, [command(2, 5)], { role: "leader", epoch: 2, leader: 2n }),
+      logGap.append(2n, [command(2, 5)], { role: "leader", epoch: 2, leader: 2n }),
     );
     const wrongRole = new FakeGroup();
     wrongRole.send(1n, 2n, "propose", 2);
-    assertViolation("should not be triggered", /sends 3 propose of epoch 2, which member 1 leads/, () =>
+    assertViolation("should not be triggered", /sends propose to member 3 in epoch 2, whose leader is member 1/, () =>
       wrongRole.send(2n, 3n, "propose", 2),
     );
-    assertViolation("should not be triggered", /sends 2 ack of epoch 2/, () => wrongRole.send(1n, 2n, "ack", 2));
+    assertViolation("should not be triggered", /sends ack to member 2 in epoch 2/, () =>
+      wrongRole.send(1n, 2n, "ack", 2),
+    );
   });
 
   it("leadership 1: reports two simultaneous leaders of an epoch", () => {
     const fakes = new FakeGroup();
     fakes.step(1n, { role: "leader", epoch: 2, leader: 1n });
-    assertViolation("leadership 1", /leads epoch 2, which member 1 leads/, () =>
+    assertViolation("leadership 1", /becomes leader of epoch 2 while member 1 is also its leader/, () =>
       fakes.step(2n, { role: "leader", epoch: 2, leader: 2n }),
     );
   });
@@ -165,14 +169,14 @@ describe("the ten properties of Zab's specification", () => {
     fakes.persistEpoch(1n, 2);
     fakes.step(1n, { role: "follower" });
     fakes.step(2n, { role: "candidate", epoch: 2 });
-    assertViolation("leadership 2", /in epoch 2, as member 1 did/, () => fakes.persistEpoch(2n, 2));
+    assertViolation("leadership 2", /of epoch 2, but member 1 already did so/, () => fakes.persistEpoch(2n, 2));
   });
 
   it("prefix consistency: reports different entries committed at the same index", () => {
     const fakes = new FakeGroup();
     fakes.append(1n, [command(2, 2, "a")], { commit: 2 });
     fakes.append(2n, [command(2, 2, "b")]);
-    assertViolation("prefix consistency", /a different entry 2/, () => fakes.step(2n, { commit: 2 }));
+    assertViolation("prefix consistency", /entry at index 2 .* differs from/, () => fakes.step(2n, { commit: 2 }));
   });
 
   it("integrity: reports a delivered entry that no leader proposed", () => {
@@ -187,7 +191,7 @@ describe("the ten properties of Zab's specification", () => {
     fakes.becomeLeader(1n, 2, [command(2, 2)]);
     fakes.becomeLeader(2n, 3, [command(3, 2)]);
     fakes.deliver(1n, genesisEntry, command(2, 2));
-    assertViolation("agreement", /another delivered one of epoch 2/, () =>
+    assertViolation("agreement", /another member delivered an entry of epoch 2 at that index/, () =>
       fakes.deliver(2n, genesisEntry, command(3, 2)),
     );
   });
@@ -196,9 +200,7 @@ describe("the ten properties of Zab's specification", () => {
     const fakes = new FakeGroup();
     fakes.becomeLeader(1n, 2, [command(2, 2), command(2, 3)]);
     fakes.deliver(1n, genesisEntry, command(2, 2), command(2, 3));
-    const [, , , , , , order] = fakes.properties;
-    assert.equal(order?.name, "total order");
-    assertViolation("total order", /delivers 2\/3 after 1\/1; another member delivered it after 2\/2/, () =>
+    assertViolation("total order", /delivers 2\/3 after 1\/1, but another member delivered it after 2\/2/, () =>
       fakes.deliver(2n, genesisEntry, command(2, 3)),
     );
   });
@@ -206,7 +208,7 @@ describe("the ten properties of Zab's specification", () => {
   it("local primary order: reports a skipped proposal", () => {
     const fakes = new FakeGroup();
     fakes.becomeLeader(1n, 2, [command(2, 2), command(2, 3)]);
-    assertViolation("local primary order", /delivers proposal 1 of epoch 2 where 0 was due/, () =>
+    assertViolation("local primary order", /delivers proposal 1 of epoch 2, but the next expected proposal is 0/, () =>
       fakes.deliver(2n, genesisEntry, command(2, 3)),
     );
   });
@@ -221,17 +223,19 @@ describe("the ten properties of Zab's specification", () => {
   });
 
   it("primary integrity: reports a leader that lacks an earlier epoch's entry, delivered before or after its election", () => {
-    const before = new FakeGroup();
-    before.becomeLeader(1n, 2, [command(2, 2)]);
-    before.deliver(1n, genesisEntry, command(2, 2));
-    assertViolation("primary integrity", /entry 2 of epoch 2 is delivered; the leader of 3 proposed with 1/, () =>
-      before.becomeLeader(2n, 3, [command(3, 2)], 1),
+    const deliveredFirst = new FakeGroup();
+    deliveredFirst.becomeLeader(1n, 2, [command(2, 2)]);
+    deliveredFirst.deliver(1n, genesisEntry, command(2, 2));
+    assertViolation(
+      "primary integrity",
+      /entry 2 of epoch 2 was delivered, but the leader of epoch 3 started proposing at commit index 1/,
+      () => deliveredFirst.becomeLeader(2n, 3, [command(3, 2)], 1),
     );
-    const after = new FakeGroup();
-    after.becomeLeader(1n, 2, [command(2, 2)]);
-    after.becomeLeader(2n, 3, [command(3, 2)], 1);
-    assertViolation("primary integrity", /entry 2 of epoch 2 is delivered/, () =>
-      after.deliver(1n, genesisEntry, command(2, 2)),
+    const electedFirst = new FakeGroup();
+    electedFirst.becomeLeader(1n, 2, [command(2, 2)]);
+    electedFirst.becomeLeader(2n, 3, [command(3, 2)], 1);
+    assertViolation("primary integrity", /entry 2 of epoch 2 was delivered/, () =>
+      electedFirst.deliver(1n, genesisEntry, command(2, 2)),
     );
   });
 });

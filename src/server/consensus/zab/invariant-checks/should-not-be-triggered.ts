@@ -48,16 +48,16 @@ export class ShouldNotBeTriggered implements Property {
    * proposals.
    */
   messageSeen(sender: ObservedMember, to: MemberId, { type, epoch }: InspectedMessage): void {
-    const proposes = type === "propose";
-    if (!proposes && !responseTypes.has(type)) return;
+    const isProposal = type === "propose";
+    if (!isProposal && !responseTypes.has(type)) return;
     const proposer = this.#proposers.get(epoch);
-    if (proposes && proposer === undefined) this.#proposers.set(epoch, sender.id);
-    else if (proposer !== undefined && proposes !== (proposer === sender.id))
+    if (isProposal && proposer === undefined) this.#proposers.set(epoch, sender.id);
+    else if (proposer !== undefined && isProposal !== (proposer === sender.id))
       this.#reportIllegalMessage(sender, to, type, epoch, proposer);
   }
 
   #reportIllegalMessage(sender: ObservedMember, to: MemberId, type: string, epoch: number, leader: MemberId): never {
-    const description = `sends ${to.toString(16)} ${type} of epoch ${epoch}, which member ${leader.toString(16)} leads`;
+    const description = `sends ${type} to member ${to.toString(16)} in epoch ${epoch}, whose leader is member ${leader.toString(16)}`;
     violated(this, sender, description, { to, type, messageEpoch: epoch, leader });
   }
 }

@@ -10,14 +10,14 @@ export class TotalOrder extends DeliveryChecker implements Property {
   /** The immediate predecessor of each delivered entry, by zxid. By induction, this determines all earlier entries. */
   readonly #predecessors = new Map<string, Position>();
 
-  protected override checkDelivery(member: ObservedMember, entry: Entry, before: Position): void {
-    const known = this.#predecessors.get(formatZxid(entry));
-    if (known === undefined) this.#predecessors.set(formatZxid(entry), before);
-    else if (known.index !== before.index || known.epoch !== before.epoch) {
+  protected override checkDelivery(member: ObservedMember, entry: Entry, previous: Position): void {
+    const predecessor = this.#predecessors.get(formatZxid(entry));
+    if (predecessor === undefined) this.#predecessors.set(formatZxid(entry), previous);
+    else if (predecessor.index !== previous.index || predecessor.epoch !== previous.epoch) {
       violated(
         this,
         member,
-        `delivers ${formatZxid(entry)} after ${formatZxid(before)}; another member delivered it after ${formatZxid(known)}`,
+        `delivers ${formatZxid(entry)} after ${formatZxid(previous)}, but another member delivered it after ${formatZxid(predecessor)}`,
         {
           index: entry.index,
         },

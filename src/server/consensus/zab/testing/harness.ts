@@ -17,7 +17,7 @@ import { decodeMessage, type Envelope, encodeMessage, type Message, type Propose
 import { defaultLimits, type ZabLimits } from "../state.ts";
 import { Zab } from "../zab.ts";
 
-export interface Sent {
+export interface SentMessage {
   readonly to: MemberId;
   readonly after: number;
   readonly envelope: Envelope;
@@ -25,7 +25,7 @@ export interface Sent {
 }
 
 export interface HarnessEffects extends Effects {
-  readonly sent: readonly Sent[];
+  readonly sent: readonly SentMessage[];
 }
 
 export interface HarnessSetup {
@@ -73,8 +73,8 @@ export class ZabHarness {
     const { voters = [1n, 2n, 3n], learners = [], epochs = [] } = setup;
     const entries = voters.length === 0 ? [] : [membershipEntry(1, 1, createMembership(voters, learners))];
     for (const epoch of epochs) entries.push(command(epoch, entries.length + 1));
-    const last = entries.at(-1)?.epoch ?? 0;
-    const defaults = { acceptedEpoch: last, currentEpoch: last, commit: Math.min(1, entries.length) };
+    const lastEpoch = entries.at(-1)?.epoch ?? 0;
+    const defaults = { acceptedEpoch: lastEpoch, currentEpoch: lastEpoch, commit: Math.min(1, entries.length) };
     this.state = encodeHardState({ ...noHardState, ...defaults, ...setup.state });
     const options = { ...defaultEngine, id: 1n, seed: 1, ...setup.options };
     const start = { state: this.state, snapshot: null, entries, untrusted: false, ...setup.start };
@@ -180,7 +180,8 @@ export class ZabHarness {
     if (this.engine.status.role === "follower") this.startElection();
     let effects: HarnessEffects | null = null;
     for (const id of supporters) if (this.engine.status.role === "preCandidate") effects = this.vote(id, 1n, history);
-    if (this.engine.status.role !== "candidate") throw new Error(`${this.engine.status.role} after all votes`);
+    if (this.engine.status.role !== "candidate")
+      throw new Error(`expected role candidate after all votes, got ${this.engine.status.role}`);
     this.#adoptedEpoch = history.epoch;
     const synced = this.sync();
     return effects === null ? synced : { ...synced, sent: [...effects.sent, ...synced.sent] };
@@ -190,9 +191,9 @@ export class ZabHarness {
   receiveAckEpoch(
     from: MemberId,
     history: History,
-    rest: { countsTowardQuorum?: boolean; incarnation?: number } = {},
+    overrides: { countsTowardQuorum?: boolean; incarnation?: number } = {},
   ): HarnessEffects {
-    const { countsTowardQuorum = true, incarnation = 7 } = rest;
+    const { countsTowardQuorum = true, incarnation = 7 } = overrides;
     return this.receive(
       from,
       { type: "ackEpoch", session: this.session(from), history, countsTowardQuorum },
@@ -205,14 +206,16 @@ export class ZabHarness {
    * the step in which the member becomes leader.
    */
   becomeLeader(supporters: readonly MemberId[] = [2n]): HarnessEffects {
-    const before = this.history;
+    const initialHistory = this.history;
     this.prepareEpoch(supporters);
-    for (const id of supporters) this.receiveAckEpoch(id, before);
+    for (const id of supporters) this.receiveAckEpoch(id, initialHistory);
     this.#adoptedEpoch = null;
     this.sync();
     let effects = this.take();
-    for (const id of supporters) if (this.engine.status.role !== "leader") effects = this.ack(id, before.last.index);
-    if (this.engine.status.role !== "leader") throw new Error(`${this.engine.status.role} after all acknowledgements`);
+    for (const id of supporters)
+      if (this.engine.status.role !== "leader") effects = this.ack(id, initialHistory.last.index);
+    if (this.engine.status.role !== "leader")
+      throw new Error(`expected role leader after all acknowledgements, got ${this.engine.status.role}`);
     return effects;
   }
 
@@ -230,8 +233,8 @@ export class ZabHarness {
   }
 
   /** Delivers a peer's acknowledgement of all entries up to `index`. */
-  ack(from: MemberId, index: number, rest: { adopted?: boolean; incarnation?: number } = {}): HarnessEffects {
-    const { adopted = true, incarnation = 7 } = rest;
+  ack(from: MemberId, index: number, overrides: { adopted?: boolean; incarnation?: number } = {}): HarnessEffects {
+    const { adopted = true, incarnation = 7 } = overrides;
     const position = { index, epoch: 0 };
     return this.receive(
       from,
@@ -256,9 +259,9 @@ export class ZabHarness {
   receiveLeaderInfo(
     from: MemberId,
     epoch: number,
-    rest: { isEstablishedLeader?: boolean; session?: number; transfer?: boolean } = {},
+    overrides: { isEstablishedLeader?: boolean; session?: number; transfer?: boolean } = {},
   ): HarnessEffects {
-    const { isEstablishedLeader = false, session = 1, transfer = false } = rest;
+    const { isEstablishedLeader = false, session = 1, transfer = false } = overrides;
     return this.receive(from, { type: "leaderInfo", session, transfer }, { epoch, isEstablishedLeader });
   }
 
@@ -266,10 +269,10 @@ export class ZabHarness {
   receivePropose(
     from: MemberId,
     epoch: number,
-    rest: Partial<Propose> & { readonly isEstablishedLeader?: boolean },
+    overrides: Partial<Propose> & { readonly isEstablishedLeader?: boolean },
   ): HarnessEffects {
-    const { isEstablishedLeader = false, ...message } = rest;
-    const { toIncarnation = this.incarnation } = rest;
+    const { isEstablishedLeader = false, ...message } = overrides;
+    const { toIncarnation = this.incarnation } = overrides;
     const base = { session: 1, counter: 0, prevIndex: 0, prevEpoch: 0, commit: 0, newLeader: false, entries: [] };
     return this.receive(from, { ...base, ...message, type: "propose", toIncarnation }, { epoch, isEstablishedLeader });
   }
@@ -277,10 +280,10 @@ export class ZabHarness {
 
 /** Returns the sent messages of the given type, with their type narrowed. */
 export function ofType<T extends Message["type"]>(
-  sent: readonly Sent[],
+  sent: readonly SentMessage[],
   type: T,
-): (Sent & { readonly message: Extract<Message, { type: T }> })[] {
+): (SentMessage & { readonly message: Extract<Message, { type: T }> })[] {
   return sent.filter(
-    (each): each is Sent & { readonly message: Extract<Message, { type: T }> } => each.message.type === type,
+    (item): item is SentMessage & { readonly message: Extract<Message, { type: T }> } => item.message.type === type,
   );
 }
