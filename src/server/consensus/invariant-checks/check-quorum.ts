@@ -40,8 +40,8 @@ export class CheckQuorum implements Property {
 
   #contactOf(member: ObservedMember): QuorumContact {
     const { status, runningMs } = member;
-    const known = this.#contacts.get(member);
-    if (known !== undefined && known.epoch === status.epoch) return known;
+    const existing = this.#contacts.get(member);
+    if (existing !== undefined && existing.epoch === status.epoch) return existing;
     const contact = { epoch: status.epoch, lastMessageAt: new Map<MemberId, number>(), lastQuorumAt: runningMs };
     this.#contacts.set(member, contact);
     return contact;
@@ -58,7 +58,7 @@ export class CheckQuorum implements Property {
     violated(
       this,
       member,
-      `still leads epoch ${status.epoch}, with no active quorum for ${Math.round(silentMs)} ms (election timeout ${electionTimeoutMs} ms)`,
+      `is still the leader of epoch ${status.epoch} after having no active quorum for ${Math.round(silentMs)} ms (election timeout ${electionTimeoutMs} ms)`,
       { silentMs },
     );
   }

@@ -33,13 +33,13 @@ export class CommitRule implements Property {
       violated(
         this,
         member,
-        `starts with commit index ${member.status.commit}, but only ${lastIndex} was ever committed`,
+        `starts with commit index ${member.status.commit}, but the highest index ever committed is ${lastIndex}`,
       );
     }
   }
 
-  advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
-    if (firstNew > to) return;
+  advanced(member: ObservedMember, { to, firstNewIndex }: CommitAdvance): void {
+    if (firstNewIndex > to) return;
     const { before, status } = member;
     // A leader that commits its own removal steps down in the same step.
     const epoch = before.role === "leader" ? before.epoch : status.role === "leader" ? status.epoch : null;
@@ -48,10 +48,15 @@ export class CommitRule implements Property {
       violated(this, member, `considers entry ${to} committed, but no leader has committed it`, { index: to });
     }
     if (this.#ownEpochOnly && position.epoch !== epoch) {
-      violated(this, member, `leads epoch ${epoch} and commits entry ${to} of epoch ${position.epoch} by counting`, {
-        index: to,
-        entryEpoch: position.epoch,
-      });
+      violated(
+        this,
+        member,
+        `commits entry ${to} of epoch ${position.epoch} by counting replicas as the leader of epoch ${epoch}`,
+        {
+          index: to,
+          entryEpoch: position.epoch,
+        },
+      );
     }
     this.#checkQuorum(member, position, "acknowledged by", (id) => this.#reportedDurable(id, position));
     const { diskProbe } = this;
@@ -76,7 +81,7 @@ export class CommitRule implements Property {
     violated(
       this,
       leader,
-      `commits entry ${index} of epoch ${epoch}, which is ${relation} ${holderList}: no quorum of ${describeMembership(before.membership)}`,
+      `commits entry ${index} of epoch ${epoch}, which is ${relation} ${holderList}, not a quorum of ${describeMembership(before.membership)}`,
       { index, entryEpoch: epoch, holders },
     );
   }

@@ -25,7 +25,7 @@ export class CommittedEntries implements Property {
         violated(
           this,
           member,
-          `drops entries from ${truncateFrom} on and knew that ${member.knownCommit} is committed`,
+          `truncates its log from index ${truncateFrom}, but its commit index is ${member.knownCommit}`,
           {
             truncateFrom,
           },
@@ -46,6 +46,6 @@ export class CommittedEntries implements Property {
     const epoch = member.written.epochAt(index);
     if (epoch === null || index <= member.written.base.index) return;
     if (this.#group.committed.epochAt(index) !== epoch) return;
-    violated(this, member, `drops entry ${index} of epoch ${epoch}, which is committed`, { index, entryEpoch: epoch });
+    violated(this, member, `removes committed entry ${index} of epoch ${epoch}`, { index, entryEpoch: epoch });
   }
 }

@@ -11,7 +11,7 @@ export class CommittedLog {
   readonly #fingerprints: number[] = [];
   readonly #memberships: { readonly index: number; readonly membership: Membership }[] = [];
   /** For each epoch, the highest index that a member in that epoch committed before any other member did. */
-  readonly #lastByEpoch = new Map<number, number>();
+  readonly #lastIndexByEpoch = new Map<number, number>();
 
   get lastIndex(): number {
     return this.#baseIndex + this.#epochs.length;
@@ -39,7 +39,8 @@ export class CommittedLog {
   /** Returns the last index known to have been committed before this epoch, or 0 if there is none. */
   lastIndexBeforeEpoch(epoch: number): number {
     let last = this.#baseIndex;
-    for (const [earlier, index] of this.#lastByEpoch) if (earlier < epoch) last = Math.max(last, index);
+    for (const [committerEpoch, index] of this.#lastIndexByEpoch)
+      if (committerEpoch < epoch) last = Math.max(last, index);
     return last;
   }
 
@@ -50,13 +51,13 @@ export class CommittedLog {
     this.#memberships.push({ index: snapshot.index, membership: snapshot.membership });
   }
 
-  /** Appends the next committed entry. `inEpoch` is the epoch of the member that committed it. */
-  add(entry: Entry, inEpoch: number): void {
+  /** Appends the next committed entry. `committerEpoch` is the epoch of the member that committed it. */
+  add(entry: Entry, committerEpoch: number): void {
     this.#epochs.push(entry.epoch);
     this.#fingerprints.push(fingerprint(entry));
     if (entry.kind === EntryKind.membership) {
       this.#memberships.push({ index: entry.index, membership: decodeMembershipEntry(entry.data).membership });
     }
-    this.#lastByEpoch.set(inEpoch, entry.index);
+    this.#lastIndexByEpoch.set(committerEpoch, entry.index);
   }
 }

@@ -57,9 +57,12 @@ export class ConfigurationSafety implements Property {
     let index = status.lastIndex;
     while (index > before.lastIndex && member.engine.entryAt(index)?.kind !== EntryKind.membership) index--;
     this.#unwrittenChanges.set(member, index);
-    const change = `changes the membership at ${index}`;
+    const change = `changes the membership at index ${index}`;
     if (previous > status.commit) {
-      violated(this, member, `${change} before its change at ${previous} is committed`, { index, previous });
+      violated(this, member, `${change} before the previous change at index ${previous} is committed`, {
+        index,
+        previous,
+      });
     }
     const committedEpoch = this.#group.committed.epochAt(status.commit);
     if (committedEpoch !== status.epoch) {
@@ -87,9 +90,14 @@ export class ConfigurationSafety implements Property {
       const previous = (history.at(-1) as MembershipRecord).membership;
       if (!quorumsIntersect(previous, membership)) {
         const [from, to] = [describeMembership(previous), describeMembership(membership)];
-        violated(this, member, `goes at ${index} from ${from} to ${to}: their quorums do not intersect`, {
-          index,
-        });
+        violated(
+          this,
+          member,
+          `changes the membership at index ${index} from ${from} to ${to}, but their quorums do not intersect`,
+          {
+            index,
+          },
+        );
       }
       history.push({ index, membership });
     }
@@ -101,7 +109,7 @@ export class ConfigurationSafety implements Property {
       history.some((record) => sameMembership(record.membership, active))
     )
       return;
-    violated(this, member, `uses ${describeMembership(active)}, which is not in its log any more`, {
+    violated(this, member, `uses ${describeMembership(active)}, which is no longer in its log`, {
       membership: active,
     });
   }

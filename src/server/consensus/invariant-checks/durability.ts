@@ -20,10 +20,15 @@ export class Durability implements Property {
     if (member.loss === "detectable") return this.#checkNothingMissing(member, start);
     const base = start.snapshot ?? { index: 0, epoch: 0 };
     if (base.index < member.snapshot.index) {
-      violated(this, member, `starts from a snapshot at ${base.index}, one at ${member.snapshot.index} was durable`, {
-        found: base.index,
-        durable: member.snapshot.index,
-      });
+      violated(
+        this,
+        member,
+        `starts from a snapshot at index ${base.index}, but a snapshot at index ${member.snapshot.index} was durable`,
+        {
+          recoveredIndex: base.index,
+          durableIndex: member.snapshot.index,
+        },
+      );
     }
     const log = member.durable.copy();
     let state = member.durableState;
@@ -34,19 +39,19 @@ export class Durability implements Property {
       }
       if (log.recoversAs(base, start.entries) && sameBytes(state, start.state)) return;
     }
-    const last = start.entries.at(-1)?.index ?? base.index;
+    const lastIndex = start.entries.at(-1)?.index ?? base.index;
     return violated(
       this,
       member,
-      `starts with a log up to ${last}, which matches no prefix of its writes: ${member.durable.lastIndex} was durable, ` +
-        `${member.inflight.length} writes were in flight`,
+      `starts with last index ${lastIndex} in a state that matches no prefix of its writes ` +
+        `(durable index: ${member.durable.lastIndex}, in-flight writes: ${member.inflight.length})`,
       {
-        found: last,
-        durable: member.durable.lastIndex,
+        recoveredIndex: lastIndex,
+        durableIndex: member.durable.lastIndex,
         durableWrite: member.durableWrite,
         inflight: member.inflight.map(({ number }) => number),
-        stateFound: start.state,
-        stateDurable: member.durableState,
+        recoveredState: start.state,
+        durableState: member.durableState,
       },
     );
   }
@@ -63,14 +68,14 @@ export class Durability implements Property {
       log.write(write);
       if (containsLastEntry(start, log)) return;
     }
-    const last = start.entries.at(-1)?.index ?? start.snapshot?.index ?? 0;
+    const lastIndex = start.entries.at(-1)?.index ?? start.snapshot?.index ?? 0;
     violated(
       this,
       member,
-      `trusts a log that ends at ${last}, though ${member.durable.lastIndex} was durable and is gone`,
+      `lost durable entry ${member.durable.lastIndex} and starts with last index ${lastIndex}, but is not marked untrusted`,
       {
-        found: last,
-        durable: member.durable.lastIndex,
+        recoveredIndex: lastIndex,
+        durableIndex: member.durable.lastIndex,
       },
     );
   }

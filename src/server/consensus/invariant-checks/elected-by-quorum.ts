@@ -38,19 +38,19 @@ export class ElectedByQuorum implements Property {
     const { voters, outgoing } = before.membership;
     const supporters = [...new Set([...voters, ...outgoing])].filter(votedForMember);
     const supporterList = supporters.length === 0 ? "no member" : supporters.map((id) => id.toString(16)).join(",");
-    const needed = describeMembership(before.membership);
+    const membershipText = describeMembership(before.membership);
     violated(
       this,
       member,
-      `leads epoch ${status.epoch}, for which ${supporterList} voted on disk: no quorum of ${needed}`,
+      `became the leader of epoch ${status.epoch} with durable votes from ${supporterList}, not a quorum of ${membershipText}`,
       { supporters },
     );
   }
 
   #durableVote(id: MemberId, epoch: number): MemberId | undefined {
     const voter = this.#group.members.get(id);
-    const written = voter?.durableVotes.get(epoch);
-    if (written !== undefined || voter === undefined || voter.durableEpoch <= epoch) return written;
+    const persistedVote = voter?.durableVotes.get(epoch);
+    if (persistedVote !== undefined || voter === undefined || voter.durableEpoch <= epoch) return persistedVote;
     return this.#sentVotes.get(id)?.get(epoch);
   }
 }

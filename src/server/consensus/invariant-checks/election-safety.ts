@@ -11,17 +11,27 @@ export class ElectionSafety implements Property {
   stepped(member: ObservedMember): void {
     const { status, id, incarnation } = member;
     if (status.role !== "leader" || member.remainsLeader) return;
-    const known = this.#leaders.get(status.epoch);
-    if (known === undefined) {
+    const previousLeader = this.#leaders.get(status.epoch);
+    if (previousLeader === undefined) {
       this.#leaders.set(status.epoch, { id, incarnation });
-    } else if (known.id !== id) {
-      violated(this, member, `leads epoch ${status.epoch}, which member ${known.id.toString(16)} has led`, {
-        other: known.id,
-      });
-    } else if (known.incarnation !== incarnation) {
-      violated(this, member, `leads epoch ${status.epoch} again, which it led in incarnation ${known.incarnation}`, {
-        earlierIncarnation: known.incarnation,
-      });
+    } else if (previousLeader.id !== id) {
+      violated(
+        this,
+        member,
+        `became the leader of epoch ${status.epoch}, but member ${previousLeader.id.toString(16)} was already elected in that epoch`,
+        {
+          other: previousLeader.id,
+        },
+      );
+    } else if (previousLeader.incarnation !== incarnation) {
+      violated(
+        this,
+        member,
+        `became the leader of epoch ${status.epoch} again after being elected in incarnation ${previousLeader.incarnation}`,
+        {
+          earlierIncarnation: previousLeader.incarnation,
+        },
+      );
     }
   }
 }

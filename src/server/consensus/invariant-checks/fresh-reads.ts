@@ -11,8 +11,8 @@ import type { ObservedMember } from "./observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "./property.ts";
 
 interface PendingRead {
-  readonly committed: number;
-  readonly leaderEpoch: number;
+  readonly commitIndex: number;
+  readonly latestLeaderEpoch: number;
 }
 
 export class FreshReads implements Property {
@@ -32,7 +32,7 @@ export class FreshReads implements Property {
   stepped(member: ObservedMember, input: Input): void {
     if (input.type !== "read") return;
     const { committed, latestLeaderEpoch } = this.#group;
-    this.#pending.get(member)?.set(input.id, { committed: committed.lastIndex, leaderEpoch: latestLeaderEpoch });
+    this.#pending.get(member)?.set(input.id, { commitIndex: committed.lastIndex, latestLeaderEpoch });
   }
 
   drained(member: ObservedMember, { reads, refused }: Effects): void {
@@ -41,30 +41,30 @@ export class FreshReads implements Property {
     for (const { id } of refused) pending.delete(id);
     for (const { id, index } of reads) {
       const request = pending.get(id);
-      if (request === undefined) violated(this, member, `serves read ${id}, which is not pending`, { read: id });
+      if (request === undefined) violated(this, member, `serves read ${id}, which is not pending`, { readId: id });
       pending.delete(id);
-      if (index < request.committed) {
+      if (index < request.commitIndex) {
         violated(
           this,
           member,
-          `lets a read see the state at ${index}; ${request.committed} was committed when it was requested`,
+          `returns read index ${index}, but index ${request.commitIndex} was committed before the read was requested`,
           {
-            read: id,
+            readId: id,
             index,
-            committed: request.committed,
+            commitIndex: request.commitIndex,
           },
         );
       }
-      const led = member.ledEpoch;
-      if (led > 0 && member.isLeaderOf(led) && request.leaderEpoch > led) {
+      const { leadershipEpoch } = member;
+      if (leadershipEpoch > 0 && member.isLeaderOf(leadershipEpoch) && request.latestLeaderEpoch > leadershipEpoch) {
         violated(
           this,
           member,
-          `serves a read as the leader of ${led}; epoch ${request.leaderEpoch} had one when it was requested`,
+          `serves a read as the leader of epoch ${leadershipEpoch}, but a leader of epoch ${request.latestLeaderEpoch} was elected before the read was requested`,
           {
-            read: id,
-            led,
-            leaderEpoch: request.leaderEpoch,
+            readId: id,
+            leadershipEpoch,
+            latestLeaderEpoch: request.latestLeaderEpoch,
           },
         );
       }

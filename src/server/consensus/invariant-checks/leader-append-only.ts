@@ -13,17 +13,20 @@ export class LeaderAppendOnly implements Property {
       violated(
         this,
         member,
-        `leads and dropped entries: its log ends at ${status.lastIndex}, it ended at ${before.lastIndex}`,
+        `decreased its last index from ${before.lastIndex} to ${status.lastIndex} while it was the leader`,
       );
     }
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
-    if (write === null || member.ledEpoch === 0 || !member.isLeaderOf(member.ledEpoch)) return;
+    if (write === null || member.leadershipEpoch === 0 || !member.isLeaderOf(member.leadershipEpoch)) return;
     const { truncateFrom, snapshot } = write;
     if (truncateFrom === null && snapshot === null) return;
     const description =
-      truncateFrom === null ? "replaces its log with a snapshot" : `drops entries from ${truncateFrom} on`;
-    violated(this, member, `leads epoch ${member.ledEpoch} and ${description}`, { truncateFrom, snapshot });
+      truncateFrom === null ? "replaces its log with a snapshot" : `truncates its log from index ${truncateFrom}`;
+    violated(this, member, `${description} while it is the leader of epoch ${member.leadershipEpoch}`, {
+      truncateFrom,
+      snapshot,
+    });
   }
 }

@@ -27,8 +27,8 @@ export class LeaderCompleteness implements Property {
   /**
    * If a leader of an old epoch commits an entry late, checks that the current leaders of later epochs already have it.
    */
-  advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
-    if (firstNew > to) return;
+  advanced(member: ObservedMember, { to, firstNewIndex }: CommitAdvance): void {
+    if (firstNewIndex > to) return;
     const epoch = member.engine.entryAt(to)?.epoch ?? null;
     for (const other of this.#group.members.values()) {
       if (
@@ -45,17 +45,18 @@ export class LeaderCompleteness implements Property {
   #checkContains(leader: ObservedMember, index: number, epoch: number | null): void {
     const { status, engine } = leader;
     if (index < status.firstIndex) return;
-    const own = engine.entryAt(index)?.epoch ?? null;
-    if (own === epoch) return;
-    const description = own === null ? "ends before it" : `has an entry of epoch ${own} there`;
+    const localEpoch = engine.entryAt(index)?.epoch ?? null;
+    if (localEpoch === epoch) return;
+    const description =
+      localEpoch === null ? "ends before that index" : `has an entry of epoch ${localEpoch} at that index`;
     violated(
       this,
       leader,
-      `leads epoch ${status.epoch} without entry ${index} of epoch ${epoch}, which is committed: its log ${description}`,
+      `is the leader of epoch ${status.epoch} but lacks committed entry ${index} of epoch ${epoch}: its log ${description}`,
       {
         index,
         entryEpoch: epoch,
-        own,
+        localEpoch,
         lastIndex: status.lastIndex,
       },
     );

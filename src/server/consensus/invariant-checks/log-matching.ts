@@ -14,7 +14,7 @@ interface EntryRecord {
   readonly previousEpoch: number;
   readonly fingerprint: number;
   /** The next record in the list for this index, which has a different epoch. */
-  readonly other: EntryRecord | null;
+  readonly next: EntryRecord | null;
 }
 
 export class LogMatching implements Property {
@@ -26,36 +26,38 @@ export class LogMatching implements Property {
   drained(member: ObservedMember, { write }: Effects): void {
     if (write === null) return;
     const { entries, truncateFrom, snapshot } = write;
-    const [first] = entries;
-    if (first === undefined) return;
-    const lastRetained =
+    const [firstEntry] = entries;
+    if (firstEntry === undefined) return;
+    const lastRetainedIndex =
       truncateFrom === null ? member.written.lastIndex : Math.min(member.written.lastIndex, truncateFrom - 1);
-    let previous = member.written.epochAt(first.index - 1);
-    if (snapshot !== null && snapshot.index === first.index - 1) previous = snapshot.epoch;
-    else if (snapshot === null && first.index !== lastRetained + 1) {
-      violated(this, member, `writes entry ${first.index} after ${lastRetained}`, { write: write.number });
+    let previousEpoch = member.written.epochAt(firstEntry.index - 1);
+    if (snapshot !== null && snapshot.index === firstEntry.index - 1) previousEpoch = snapshot.epoch;
+    else if (snapshot === null && firstEntry.index !== lastRetainedIndex + 1) {
+      violated(this, member, `writes entry ${firstEntry.index}, but its log ends at index ${lastRetainedIndex}`, {
+        write: write.number,
+      });
     }
     for (const entry of entries) {
-      if (previous !== null) this.#check(member, entry.index, { ...toRecord(entry, previous), other: null });
-      previous = entry.epoch;
+      if (previousEpoch !== null) this.#check(member, entry.index, { ...toRecord(entry, previousEpoch), next: null });
+      previousEpoch = entry.epoch;
     }
 
-    function toRecord(entry: (typeof entries)[number], previousEpoch: number): Omit<EntryRecord, "other"> {
+    function toRecord(entry: (typeof entries)[number], previousEpoch: number): Omit<EntryRecord, "next"> {
       return { epoch: entry.epoch, previousEpoch, fingerprint: fingerprint(entry) };
     }
   }
 
   #check(member: ObservedMember, index: number, entry: EntryRecord): void {
-    let known = this.#seen[index] ?? null;
-    while (known !== null && known.epoch !== entry.epoch) known = known.other;
-    if (known === null) {
-      this.#seen[index] = { ...entry, other: this.#seen[index] ?? null };
-    } else if (known.fingerprint !== entry.fingerprint || known.previousEpoch !== entry.previousEpoch) {
+    let existing = this.#seen[index] ?? null;
+    while (existing !== null && existing.epoch !== entry.epoch) existing = existing.next;
+    if (existing === null) {
+      this.#seen[index] = { ...entry, next: this.#seen[index] ?? null };
+    } else if (existing.fingerprint !== entry.fingerprint || existing.previousEpoch !== entry.previousEpoch) {
       violated(this, member, `writes a conflicting entry ${index} of epoch ${entry.epoch}`, {
         index,
         entryEpoch: entry.epoch,
         previousEpoch: entry.previousEpoch,
-        knownPreviousEpoch: known.previousEpoch,
+        expectedPreviousEpoch: existing.previousEpoch,
       });
     }
   }

@@ -13,12 +13,13 @@ export class MonotonicCommit implements Property {
   stepped(member: ObservedMember): void {
     const { before, status } = member;
     if (status.commit < before.commit)
-      violated(this, member, `moved its commit index from ${before.commit} back to ${status.commit}`);
+      violated(this, member, `decreased its commit index from ${before.commit} to ${status.commit}`);
     this.#checkWithinLog(member);
   }
 
   #checkWithinLog(member: ObservedMember): void {
     const { commit, lastIndex } = member.status;
-    if (commit > lastIndex) violated(this, member, `has commit index ${commit}, but its log ends at ${lastIndex}`);
+    if (commit > lastIndex)
+      violated(this, member, `has commit index ${commit}, but its log ends at index ${lastIndex}`);
   }
 }

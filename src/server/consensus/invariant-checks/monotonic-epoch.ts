@@ -8,7 +8,7 @@ export class MonotonicEpoch implements Property {
   readonly name = "monotonic epoch";
   readonly source = "Raft §5.1; CCF MonotonicTermProp";
   readonly #inspector: EngineInspector;
-  readonly #written = new Map<ObservedMember, number>();
+  readonly #writtenEpochs = new Map<ObservedMember, number>();
 
   constructor(inspector: EngineInspector) {
     this.#inspector = inspector;
@@ -16,23 +16,27 @@ export class MonotonicEpoch implements Property {
 
   started(member: ObservedMember, { state }: EngineStart): void {
     const epoch = this.#epochOf(state);
-    this.#written.set(member, epoch);
+    this.#writtenEpochs.set(member, epoch);
     if (member.status.epoch < epoch) {
-      violated(this, member, `starts in epoch ${member.status.epoch}, but persisted ${epoch}`, { durableEpoch: epoch });
+      violated(this, member, `starts in epoch ${member.status.epoch}, but its persisted epoch is ${epoch}`, {
+        durableEpoch: epoch,
+      });
     }
   }
 
   stepped(member: ObservedMember): void {
     const { before, status } = member;
-    if (status.epoch < before.epoch) violated(this, member, `went from epoch ${before.epoch} back to ${status.epoch}`);
+    if (status.epoch < before.epoch)
+      violated(this, member, `decreased its epoch from ${before.epoch} to ${status.epoch}`);
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
     if (write === null || write.state === null) return;
     const epoch = this.#epochOf(write.state);
-    const known = this.#written.get(member) ?? 0;
-    if (epoch < known) violated(this, member, `writes epoch ${epoch} over ${known}`, { written: known });
-    this.#written.set(member, epoch);
+    const writtenEpoch = this.#writtenEpochs.get(member) ?? 0;
+    if (epoch < writtenEpoch)
+      violated(this, member, `writes epoch ${epoch} after writing epoch ${writtenEpoch}`, { writtenEpoch });
+    this.#writtenEpochs.set(member, epoch);
   }
 
   #epochOf(state: Uint8Array | null): number {

@@ -86,11 +86,11 @@ export class ObservedMember {
    * The highest index emitted as committed in this incarnation, or covered by a snapshot that it started from or
    * installed.
    */
-  emitted = 0;
+  emittedIndex = 0;
   /** The commit index when this incarnation's effects were last drained. */
   knownCommit = 0;
   /** The epoch that the member led when its effects were last drained, or 0 if it was not the leader. */
-  ledEpoch = 0;
+  leadershipEpoch = 0;
 
   constructor(id: MemberId, inspector: EngineInspector) {
     this.id = id;
@@ -145,9 +145,9 @@ export class ObservedMember {
     this.recordSnapshot(base);
     this.#setDurableState(start.state);
     this.loss = "none";
-    this.emitted = base.index;
+    this.emittedIndex = base.index;
     this.knownCommit = this.status.commit;
-    this.ledEpoch = 0;
+    this.leadershipEpoch = 0;
   }
 
   /** Records an input that was processed at `clockMs` on the member's clock. */
@@ -169,9 +169,9 @@ export class ObservedMember {
       this.written.write(write);
       this.inflight.push(write);
     }
-    this.emitted = Math.max(this.emitted, installSnapshot?.index ?? 0, committed.at(-1)?.index ?? 0);
+    this.emittedIndex = Math.max(this.emittedIndex, installSnapshot?.index ?? 0, committed.at(-1)?.index ?? 0);
     this.knownCommit = this.status.commit;
-    this.ledEpoch = this.status.role === "leader" ? this.status.epoch : 0;
+    this.leadershipEpoch = this.status.role === "leader" ? this.status.epoch : 0;
   }
 
   #completeWrites(number: number): void {

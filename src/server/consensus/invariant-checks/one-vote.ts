@@ -14,17 +14,17 @@ export class OneVote implements Property {
     const candidate = vote === "receiver" ? to : sender.id;
     const votes = this.#votes.get(sender) ?? new Map<number, MemberId>();
     if (votes.size === 0) this.#votes.set(sender, votes);
-    const known = votes.get(epoch);
-    if (known === undefined) votes.set(epoch, candidate);
-    else if (known !== candidate) {
+    const previousVote = votes.get(epoch);
+    if (previousVote === undefined) votes.set(epoch, candidate);
+    else if (previousVote !== candidate) {
       violated(
         this,
         sender,
-        `votes for ${candidate.toString(16)} in epoch ${epoch}, in which it voted for ${known.toString(16)}`,
+        `votes for member ${candidate.toString(16)} in epoch ${epoch}, but already voted for member ${previousVote.toString(16)} in that epoch`,
         {
           voteEpoch: epoch,
           candidate,
-          earlier: known,
+          previousVote,
         },
       );
     }

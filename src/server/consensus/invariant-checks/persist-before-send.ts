@@ -34,11 +34,11 @@ export class PersistBeforeSend implements Property {
     violated(
       this,
       sender,
-      `sends ${to.toString(16)} a message that waits for write ${waiting.after}: ${sender.durableWrite} is durable`,
+      `sends member ${to.toString(16)} a message that requires write ${waiting.after}, but its last durable write is ${sender.durableWrite}`,
       {
         to,
         after: waiting.after,
-        durable: sender.durableWrite,
+        durableWrite: sender.durableWrite,
         messageIncarnation: waiting.incarnation,
       },
     );
@@ -47,8 +47,12 @@ export class PersistBeforeSend implements Property {
   messageSeen(sender: ObservedMember, to: MemberId, message: InspectedMessage): void {
     const { type, epoch, vote, durableIndex, promiseMs } = message;
     if (promiseMs > sender.durablePromiseMs) {
-      const known = `only ${sender.durablePromiseMs} ms are persisted`;
-      violated(this, sender, `promises ${to.toString(16)} ${promiseMs} ms, of which ${known}`, { to, promiseMs });
+      violated(
+        this,
+        sender,
+        `sends member ${to.toString(16)} a lease promise of ${promiseMs} ms, but has persisted only ${sender.durablePromiseMs} ms`,
+        { to, promiseMs },
+      );
     }
     // Once a later epoch is durable, the member never takes part in this one again, so a crash cannot undo the message.
     if (sender.durableEpoch > epoch) return;
@@ -58,7 +62,7 @@ export class PersistBeforeSend implements Property {
         violated(
           this,
           sender,
-          `claims (${type}) that it voted for ${candidate.toString(16)} in epoch ${epoch}, but the vote is not durable`,
+          `sends a message (${type}) with a vote for member ${candidate.toString(16)} in epoch ${epoch}, but the vote is not durable`,
           {
             candidate,
             voteEpoch: epoch,
@@ -71,12 +75,12 @@ export class PersistBeforeSend implements Property {
       violated(
         this,
         sender,
-        `claims (${type}) in epoch ${epoch} that it holds entry ${durableIndex}, but its durable log ends at ${sender.durable.lastIndex}`,
+        `reports entry ${durableIndex} as durable in a message (${type}) of epoch ${epoch}, but its durable log ends at index ${sender.durable.lastIndex}`,
         {
           to,
           index: durableIndex,
-          durable: sender.durable.lastIndex,
-          durableEpochThere: sender.durable.epochAt(durableIndex),
+          durableLastIndex: sender.durable.lastIndex,
+          durableEntryEpoch: sender.durable.epochAt(durableIndex),
         },
       );
     }

@@ -161,8 +161,8 @@ export class Properties implements EngineObserver, ObservedGroup {
    * Looks up a member. Caches the last result, because a map lookup by bigint costs more than all the other work here.
    */
   #lookup(id: MemberId): ObservedMember | undefined {
-    const latest = this.#cachedMember;
-    if (latest !== null && latest.id === id) return latest;
+    const cached = this.#cachedMember;
+    if (cached !== null && cached.id === id) return cached;
     const member = this.members.get(id);
     if (member !== undefined) this.#cachedMember = member;
     return member;
@@ -189,7 +189,11 @@ export class Properties implements EngineObserver, ObservedGroup {
     // An index committed by installing a snapshot is not in the log. `SnapshotSafety` checks it instead.
     const to = status.commit < status.firstIndex ? 0 : status.commit;
     if (to === 0) return;
-    const advance = { from: before.commit + 1, to, firstNew: Math.max(before.commit, this.committed.lastIndex) + 1 };
+    const advance = {
+      from: before.commit + 1,
+      to,
+      firstNewIndex: Math.max(before.commit, this.committed.lastIndex) + 1,
+    };
     for (const property of this.#byHook.advanced) property.advanced?.(member, advance);
     this.#recordCommitted(member, to);
   }
@@ -197,7 +201,7 @@ export class Properties implements EngineObserver, ObservedGroup {
   #recordCommitted(member: ObservedMember, to: number): void {
     for (let index = this.committed.lastIndex + 1; index <= to; index++) {
       const entry = member.engine.entryAt(index);
-      if (entry === null) throw new Error(`entry ${index} was committed and is not in memory`);
+      if (entry === null) throw new Error(`entry ${index} is committed but missing from the in-memory log`);
       this.committed.add(entry, member.before.epoch);
     }
   }

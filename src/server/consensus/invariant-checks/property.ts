@@ -22,7 +22,7 @@ export interface CommitAdvance {
   readonly from: number;
   readonly to: number;
   /** The first index in the range that no member had committed before. Greater than `to` if there is none. */
-  readonly firstNew: number;
+  readonly firstNewIndex: number;
 }
 
 export interface Property {

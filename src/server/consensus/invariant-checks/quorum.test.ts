@@ -13,8 +13,8 @@ describe("isQuorum", () => {
         fc.uniqueArray(fc.bigInt(1n, 7n), { minLength: 1, maxLength: 6 }),
         ids,
         ids,
-        (voters, old, agreeing) => {
-          const membership = { ...createMembership(voters), outgoing: old };
+        (voters, outgoing, agreeing) => {
+          const membership = { ...createMembership(voters), outgoing };
           const agrees = (id: bigint): boolean => agreeing.includes(id);
           assert.equal(isQuorum(membership, agrees), hasQuorum(membership, agrees));
         },

@@ -8,7 +8,7 @@ import type { Membership } from "../membership.ts";
 
 /** Whether the agreeing members are a majority of each voter set. An empty set always agrees. */
 export function isQuorum({ voters, outgoing }: Membership, agrees: (id: MemberId) => boolean): boolean {
-  return moreThanHalf(voters, agrees) && moreThanHalf(outgoing, agrees);
+  return isMajority(voters, agrees) && isMajority(outgoing, agrees);
 }
 
 /** The flexible quorum option. Null or undefined means majority quorums. */
@@ -31,12 +31,12 @@ export function isCommitQuorum(
 export function isElectionQuorum(
   membership: Membership,
   { flexibleQuorum = null }: QuorumOptions,
-  votes: (id: MemberId) => boolean,
+  hasVoted: (id: MemberId) => boolean,
 ): boolean {
-  if (!isQuorum(membership, votes)) return false;
+  if (!isQuorum(membership, hasVoted)) return false;
   const majoritySuffices = flexibleQuorum === null || membership.voters.length === 0;
   // The remaining voters must not form a commit quorum.
-  return majoritySuffices || !isCommitQuorum(membership, { flexibleQuorum }, (id) => !votes(id));
+  return majoritySuffices || !isCommitQuorum(membership, { flexibleQuorum }, (id) => !hasVoted(id));
 }
 
 /** Whether these members alone can both elect a leader and commit. */
@@ -48,15 +48,15 @@ export function canMakeProgress(
   return isElectionQuorum(membership, options, agrees) && isCommitQuorum(membership, options, agrees);
 }
 
-/** Returns how many of `voters` voters can fail while the rest still make progress. */
-export function faultTolerance(voters: number, { flexibleQuorum = null }: QuorumOptions): number {
-  const minority = Math.floor((voters - 1) / 2);
+/** Returns how many of `voterCount` voters can fail while the rest still make progress. */
+export function faultTolerance(voterCount: number, { flexibleQuorum = null }: QuorumOptions): number {
+  const minority = Math.floor((voterCount - 1) / 2);
   if (flexibleQuorum === null) return minority;
-  const commitQuorumSize = Math.min(flexibleQuorum.phase2, voters);
-  return Math.min(minority, commitQuorumSize - 1, voters - commitQuorumSize);
+  const commitQuorumSize = Math.min(flexibleQuorum.phase2, voterCount);
+  return Math.min(minority, commitQuorumSize - 1, voterCount - commitQuorumSize);
 }
 
-function moreThanHalf(ids: readonly MemberId[], agrees: (id: MemberId) => boolean): boolean {
+function isMajority(ids: readonly MemberId[], agrees: (id: MemberId) => boolean): boolean {
   let count = 0;
   for (const id of ids) if (agrees(id)) count++;
   return ids.length === 0 || 2 * count > ids.length;

@@ -35,7 +35,9 @@ export class SnapshotIsSent implements Property {
     if (reported.length === 0) return;
     for (const to of reported.splice(0)) {
       if (inflight.get(to) !== 0 || member.engine.status.peers.get(to)?.state !== "snapshot") continue;
-      violated(this, member, `waits for a snapshot to reach ${to.toString(16)}, and none is in flight`, { to });
+      violated(this, member, `keeps member ${to.toString(16)} in the snapshot state, but no snapshot is in flight`, {
+        to,
+      });
     }
   }
 }

@@ -24,27 +24,27 @@ export class SnapshotSafety implements Property {
 
   drained(member: ObservedMember, { installSnapshot, write }: Effects): void {
     if (installSnapshot !== null) this.#check(member, installSnapshot, "installs");
-    if (write !== null && write.snapshot !== null) this.#check(member, write.snapshot, "restarts its log after");
+    if (write !== null && write.snapshot !== null) this.#check(member, write.snapshot, "resets its log to");
   }
 
   #check(member: ObservedMember, { index, epoch, membership }: SnapshotMeta, action: string): void {
     const { committed } = this.#group;
-    const description = `${action} a snapshot at ${index} of epoch ${epoch}`;
+    const description = `${action} a snapshot at index ${index} of epoch ${epoch}`;
     const committedEpoch = committed.epochAt(index);
     if (committedEpoch !== epoch) {
       const actual =
         committedEpoch === null
-          ? `only ${committed.lastIndex} is committed`
-          : `epoch ${committedEpoch} is committed there`;
-      violated(this, member, `${description}: ${actual}`, { index, snapshotEpoch: epoch, known: committedEpoch });
+          ? `the highest committed index is ${committed.lastIndex}`
+          : `the committed entry at that index has epoch ${committedEpoch}`;
+      violated(this, member, `${description}, but ${actual}`, { index, snapshotEpoch: epoch, committedEpoch });
     }
     const expected = committed.membershipAt(index);
     if (expected === null || sameMembership(expected, membership)) return;
     violated(
       this,
       member,
-      `${description} with ${describeMembership(membership)}: the membership there is ${describeMembership(expected)}`,
-      { index, membership, right: expected },
+      `${description} with ${describeMembership(membership)}, but the committed membership at that index is ${describeMembership(expected)}`,
+      { index, membership, expected },
     );
   }
 }

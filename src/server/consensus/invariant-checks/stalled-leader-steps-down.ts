@@ -15,7 +15,7 @@ const GRACE_TIMEOUTS = 4;
 interface IssuedWrite {
   readonly number: number;
   /** When the write was issued, in the member's `runningMs`. */
-  readonly at: number;
+  readonly issuedAt: number;
 }
 
 export class StalledLeaderStepsDown implements Property {
@@ -37,18 +37,18 @@ export class StalledLeaderStepsDown implements Property {
     const [oldest] = inflight;
     const { status, options, runningMs } = member;
     if (input.type !== "tick" || oldest === undefined || status.role !== "leader") return;
-    const ageMs = runningMs - oldest.at;
+    const ageMs = runningMs - oldest.issuedAt;
     if (ageMs <= options.diskStallMs + GRACE_TIMEOUTS * options.electionTimeoutMs) return;
     if (!canMakeProgress(status.membership, options, (id) => id !== member.id)) return;
     violated(
       this,
       member,
-      `still leads epoch ${status.epoch}, its disk has not finished write ${oldest.number} for ${Math.round(ageMs)} ms (limit ${options.diskStallMs} ms)`,
+      `is still the leader of epoch ${status.epoch} although write ${oldest.number} has been pending for ${Math.round(ageMs)} ms (limit ${options.diskStallMs} ms)`,
       { write: oldest.number, ageMs },
     );
   }
 
   drained(member: ObservedMember, { write }: Effects): void {
-    if (write !== null) this.#inflight.get(member)?.push({ number: write.number, at: member.runningMs });
+    if (write !== null) this.#inflight.get(member)?.push({ number: write.number, issuedAt: member.runningMs });
   }
 }

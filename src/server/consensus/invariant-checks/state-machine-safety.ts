@@ -13,7 +13,7 @@ export class StateMachineSafety implements Property {
   readonly source = "Raft figure 3; raft.tla StateMachineSafety";
   readonly #group: ObservedGroup;
   /** The state's fingerprint at each index, as reported by the first member to apply it. */
-  readonly #fingerprints = new Map<number, { readonly fingerprint: number | string; readonly by: bigint }>();
+  readonly #fingerprints = new Map<number, { readonly fingerprint: number | string; readonly memberId: bigint }>();
 
   constructor(group: ObservedGroup) {
     this.#group = group;
@@ -25,9 +25,9 @@ export class StateMachineSafety implements Property {
       this.#checkEpoch(member, status.commit, engine.entryAt(status.commit)?.epoch ?? null);
   }
 
-  advanced(member: ObservedMember, { from, to, firstNew }: CommitAdvance): void {
+  advanced(member: ObservedMember, { from, to, firstNewIndex }: CommitAdvance): void {
     const { committed } = this.#group;
-    for (let index = Math.max(from, member.status.firstIndex); index <= to && index < firstNew; index++) {
+    for (let index = Math.max(from, member.status.firstIndex); index <= to && index < firstNewIndex; index++) {
       const entry = member.engine.entryAt(index);
       this.#checkEpoch(member, index, entry?.epoch ?? null);
       if (entry !== null && fingerprint(entry) !== committed.fingerprintAt(index)) {
@@ -37,18 +37,25 @@ export class StateMachineSafety implements Property {
   }
 
   drained(member: ObservedMember, { committed, installSnapshot }: Effects): void {
-    let last = member.emitted;
+    let emittedIndex = member.emittedIndex;
     if (installSnapshot !== null) {
-      if (installSnapshot.index <= last) {
-        violated(this, member, `installs a snapshot at ${installSnapshot.index}, having emitted ${last}`, {
-          index: installSnapshot.index,
-        });
+      if (installSnapshot.index <= emittedIndex) {
+        violated(
+          this,
+          member,
+          `installs a snapshot at index ${installSnapshot.index}, but has already emitted entries up to index ${emittedIndex}`,
+          {
+            index: installSnapshot.index,
+          },
+        );
       }
-      last = installSnapshot.index;
+      emittedIndex = installSnapshot.index;
     }
     for (const entry of committed) {
-      if (entry.index !== last + 1) {
-        violated(this, member, `emits entry ${entry.index} after ${last}`, { index: entry.index });
+      if (entry.index !== emittedIndex + 1) {
+        violated(this, member, `emits entry ${entry.index} out of order, expected entry ${emittedIndex + 1}`, {
+          index: entry.index,
+        });
       }
       this.#checkEpoch(member, entry.index, entry.epoch);
       // If the log still holds this same object, it was already checked on commit and need not be hashed again.
@@ -56,27 +63,37 @@ export class StateMachineSafety implements Property {
         member.engine.entryAt(entry.index) !== entry &&
         fingerprint(entry) !== this.#group.committed.fingerprintAt(entry.index)
       ) {
-        violated(this, member, `emits a conflicting entry ${entry.index}, not the committed one`, {
+        violated(this, member, `emits an entry at index ${entry.index} that differs from the committed entry`, {
           index: entry.index,
         });
       }
-      last = entry.index;
+      emittedIndex = entry.index;
     }
   }
 
   applied(member: ObservedMember, index: number, state: number | string): void {
-    if (index > member.emitted) {
-      violated(this, member, `applied ${index}, but only ${member.emitted} were emitted`, { index });
+    if (index > member.emittedIndex) {
+      violated(
+        this,
+        member,
+        `applied index ${index}, but has emitted entries only up to index ${member.emittedIndex}`,
+        { index },
+      );
     }
-    const known = this.#fingerprints.get(index);
-    if (known === undefined) this.#fingerprints.set(index, { fingerprint: state, by: member.id });
-    else if (known.fingerprint !== state) {
-      violated(this, member, `has a different state after entry ${index} than member ${known.by.toString(16)}`, {
-        index,
-        other: known.by,
-        own: state,
-        theirs: known.fingerprint,
-      });
+    const expected = this.#fingerprints.get(index);
+    if (expected === undefined) this.#fingerprints.set(index, { fingerprint: state, memberId: member.id });
+    else if (expected.fingerprint !== state) {
+      violated(
+        this,
+        member,
+        `has a different state after entry ${index} than member ${expected.memberId.toString(16)}`,
+        {
+          index,
+          other: expected.memberId,
+          fingerprint: state,
+          otherFingerprint: expected.fingerprint,
+        },
+      );
     }
   }
 
@@ -86,7 +103,7 @@ export class StateMachineSafety implements Property {
     const actual = committedEpoch === null ? "is not committed" : `was committed with epoch ${committedEpoch}`;
     violated(this, member, `considers entry ${index} of epoch ${epoch} committed, but that index ${actual}`, {
       index,
-      known: committedEpoch,
+      committedEpoch,
     });
   }
 }

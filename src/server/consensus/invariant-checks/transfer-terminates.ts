@@ -15,7 +15,7 @@ interface ObservedTransfer {
   readonly epoch: number;
   readonly to: MemberId;
   /** When the transfer was first observed, in the leader's `runningMs`. */
-  readonly since: number;
+  readonly startedAt: number;
 }
 
 export class TransferTerminates implements Property {
@@ -37,15 +37,15 @@ export class TransferTerminates implements Property {
     }
     const observed = this.#transfers.get(member);
     if (observed === undefined || observed.epoch !== status.epoch || observed.to !== to) {
-      this.#transfers.set(member, { epoch: status.epoch, to, since: runningMs });
+      this.#transfers.set(member, { epoch: status.epoch, to, startedAt: runningMs });
       return;
     }
-    const elapsedMs = runningMs - observed.since;
+    const elapsedMs = runningMs - observed.startedAt;
     if (elapsedMs <= GRACE_TIMEOUTS * options.electionTimeoutMs) return;
     violated(
       this,
       member,
-      `has been transferring epoch ${status.epoch} to ${to.toString(16)} for ${Math.round(elapsedMs)} ms (election timeout ${options.electionTimeoutMs} ms)`,
+      `has been transferring leadership of epoch ${status.epoch} to member ${to.toString(16)} for ${Math.round(elapsedMs)} ms (election timeout ${options.electionTimeoutMs} ms)`,
       { to, elapsedMs },
     );
   }

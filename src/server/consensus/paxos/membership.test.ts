@@ -32,14 +32,14 @@ describe("membership", () => {
   });
 
   it("an old voter finishes the change if the leader crashes before the new voters learn of it", () => {
-    for (const survivors of ["none", "some"] as const) {
+    for (const inFlightWrites of ["discard", "keepRandomPrefix"] as const) {
       const c = cluster({ joiners: [4n, 5n, 6n] });
       const leader = c.elect();
       for (const id of [4n, 5n, 6n]) c.isolate(id);
       const set = [4n, 5n, 6n].map((id) => ({ id, role: "voter" as const }));
       const call = c.reconfigure(leader, { set, remove: [1n, 2n, 3n] });
       c.runUntil(() => c.isCommitted(call), 1_000, "the old voters decide the change");
-      c.crash(leader, survivors);
+      c.crash(leader, inFlightWrites);
       c.heal();
       c.runUntil(() => c.leader !== 0n && c.engine(c.leader).status.settled, 10_000, "a leader is elected");
       const expected = createMembership([4n, 5n, 6n]);

@@ -60,7 +60,7 @@ export class Cluster {
 
   member(id: MemberId): SimMember {
     const member = this.members.get(id);
-    if (member === undefined) throw new Error(`no member ${id}`);
+    if (member === undefined) throw new Error(`unknown member ${id}`);
     return member;
   }
 
@@ -85,7 +85,9 @@ export class Cluster {
     const end = this.time + withinMs;
     while (!condition()) {
       if (!this.advance(end))
-        throw new Error(`${description}: not within ${withinMs} ms of virtual time\n${this.describe()}`);
+        throw new Error(
+          `timed out after ${withinMs} ms of virtual time waiting for: ${description}\n${this.describe()}`,
+        );
     }
   }
 
@@ -141,14 +143,14 @@ export class Cluster {
   }
 
   /**
-   * Crashes a member. With `survivors` set to "some", a random prefix of its in-flight writes reaches the disk. If
-   * `reportLinks` is set, its peers are notified of the lost link.
+   * Crashes a member. Its in-flight writes are discarded, or with "keepRandomPrefix" a random prefix of them reaches
+   * the disk. If `reportLinks` is set, its peers are notified of the lost link.
    */
-  crash(id: MemberId, survivors: "none" | "some" = "none"): void {
+  crash(id: MemberId, inFlightWrites: "discard" | "keepRandomPrefix" = "discard"): void {
     const member = this.member(id);
     if (!member.up) return;
     const { inFlight } = member.disk;
-    member.stop(survivors === "none" ? 0 : this.random.below(inFlight.length + 1));
+    member.stop(inFlightWrites === "discard" ? 0 : this.random.below(inFlight.length + 1));
     if (this.#options.reportLinks !== true) return;
     for (const peer of this.members.values()) {
       if (peer !== member) this.after(0.1 + this.random.fraction(), () => this.#reportLink(peer.id, id));
@@ -201,21 +203,21 @@ export class Cluster {
   }
 
   heal(): void {
-    this.network.cut.clear();
+    this.network.cutLinks.clear();
   }
 
   // Client requests
 
   propose(id: MemberId, data: Uint8Array): number {
-    const call = this.#nextId++;
-    this.feed(id, { type: "propose", id: call, epoch: this.engine(id).status.epoch, data });
-    return call;
+    const requestId = this.#nextId++;
+    this.feed(id, { type: "propose", id: requestId, epoch: this.engine(id).status.epoch, data });
+    return requestId;
   }
 
   read(id: MemberId): number {
-    const call = this.#nextId++;
-    this.feed(id, { type: "read", id: call });
-    return call;
+    const requestId = this.#nextId++;
+    this.feed(id, { type: "read", id: requestId });
+    return requestId;
   }
 
   reconfigure(
@@ -223,15 +225,15 @@ export class Cluster {
     change: Extract<Input, { type: "reconfigure" }>["change"],
     context: Uint8Array = new Uint8Array(0),
   ): number {
-    const call = this.#nextId++;
-    this.feed(id, { type: "reconfigure", id: call, change, context });
-    return call;
+    const requestId = this.#nextId++;
+    this.feed(id, { type: "reconfigure", id: requestId, change, context });
+    return requestId;
   }
 
   transfer(id: MemberId, to: MemberId): number {
-    const call = this.#nextId++;
-    this.feed(id, { type: "transfer", id: call, to });
-    return call;
+    const requestId = this.#nextId++;
+    this.feed(id, { type: "transfer", id: requestId, to });
+    return requestId;
   }
 
   // Inspection
@@ -243,16 +245,16 @@ export class Cluster {
 
   /** The running leader of the highest epoch, or 0n. */
   get leader(): MemberId {
-    let best: MemberId = 0n;
+    let leader: MemberId = 0n;
     let epoch = -1;
     for (const member of this.members.values()) {
       const status = member.engine?.status;
       if (status?.role === "leader" && status.epoch > epoch) {
-        best = member.id;
+        leader = member.id;
         epoch = status.epoch;
       }
     }
-    return best;
+    return leader;
   }
 
   /** Waits for a leader that has committed an entry of its epoch. */
@@ -269,8 +271,8 @@ export class Cluster {
   }
 
   /** Returns true if the proposal with this ID was committed. */
-  isCommitted(call: number): boolean {
-    const position = this.proposals.get(call);
+  isCommitted(requestId: number): boolean {
+    const position = this.proposals.get(requestId);
     if (position === undefined || position === null) return false;
     return this.properties.committed.epochAt(position.index) === position.epoch;
   }
@@ -313,12 +315,13 @@ export class Cluster {
       this.properties.applied(id, member.applied, member.hash);
     }
     for (const entry of effects.committed) this.#apply(member, entry);
-    for (const { id: call, epoch, index } of effects.accepted) this.proposals.set(call, { epoch, index });
-    for (const { id: call, reason } of effects.refused) {
-      this.proposals.set(call, null);
-      this.refusals.push({ member: id, id: call, reason });
+    for (const { id: requestId, epoch, index } of effects.accepted) this.proposals.set(requestId, { epoch, index });
+    for (const { id: requestId, reason } of effects.refused) {
+      this.proposals.set(requestId, null);
+      this.refusals.push({ member: id, id: requestId, reason });
     }
-    for (const { id: call, index } of effects.reads) this.completedReads.push({ member: id, id: call, index });
+    for (const { id: requestId, index } of effects.reads)
+      this.completedReads.push({ member: id, id: requestId, index });
     for (const notice of effects.notices) this.notices.push({ time: this.time, member: id, notice });
     if (this.notices.length > 2000) this.notices.splice(0, 1000);
     for (const { to, index } of effects.sendSnapshot) this.#sendSnapshot(member, to, index);
@@ -336,12 +339,12 @@ export class Cluster {
   finishWrites(id: MemberId, delayMs: number): void {
     const member = this.member(id);
     const { incarnation } = member;
-    const number = member.disk.inFlight.at(-1)?.number;
-    if (number === undefined) return;
+    const writeNumber = member.disk.inFlight.at(-1)?.number;
+    if (writeNumber === undefined) return;
     this.after(delayMs, () => {
       // Writes complete in order, so a later, faster write may already have completed this one.
       if (member.incarnation === incarnation && member.up && member.disk.inFlight[0] !== undefined) {
-        if (member.disk.inFlight[0].number <= number) this.feed(id, { type: "durable", write: number });
+        if (member.disk.inFlight[0].number <= writeNumber) this.feed(id, { type: "durable", write: writeNumber });
       }
     });
   }
@@ -355,9 +358,9 @@ export class Cluster {
   }
 
   #snapshotIfDue(member: SimMember): void {
-    const every = this.#options.snapshotEvery ?? 0;
-    const last = member.disk.snapshot?.meta.index ?? 0;
-    if (every === 0 || member.applied < last + every) return;
+    const interval = this.#options.snapshotEvery ?? 0;
+    const snapshotIndex = member.disk.snapshot?.meta.index ?? 0;
+    if (interval === 0 || member.applied < snapshotIndex + interval) return;
     const meta = member.snapshotMeta;
     const { hash, incarnation, id } = member;
     this.after(3, () => {
@@ -400,10 +403,10 @@ export class Cluster {
 /** Concatenates byte arrays. */
 export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
-  let at = 0;
+  let offset = 0;
   for (const piece of pieces) {
-    bytes.set(piece, at);
-    at += piece.length;
+    bytes.set(piece, offset);
+    offset += piece.length;
   }
   return bytes;
 }

@@ -13,18 +13,20 @@ export interface ClusterView {
 }
 
 export function describeCluster({ time, committed, network, members, notices }: ClusterView): string {
-  const lines = [`time ${time.toFixed(1)}, committed ${committed}, cut ${[...network.cut].join(" ")}`];
+  const lines = [`time ${time.toFixed(1)}, committed ${committed}, cut links ${[...network.cutLinks].join(" ")}`];
   for (const member of members.values()) {
-    const s = member.engine?.status;
-    if (s === undefined) {
+    const status = member.engine?.status;
+    if (status === undefined) {
       lines.push(`${member.id}: down`);
       continue;
     }
-    const peers = [...s.peers].map(([id, p]) => `${id}:${p.state[0]}${p.match}/${p.next}`).join(" ");
+    const peers = [...status.peers]
+      .map(([id, progress]) => `${id}:${progress.state[0]}${progress.match}/${progress.next}`)
+      .join(" ");
     lines.push(
-      `${member.id}: ${s.role} epoch ${s.epoch} leader ${s.leader} commit ${s.commit} log ${s.firstIndex}..${s.lastIndex} durable ${s.durableIndex} ` +
-        `voters ${s.membership.voters.join(",")}${s.membership.outgoing.length > 0 ? ` out ${s.membership.outgoing.join(",")}` : ""} ` +
-        `${s.untrusted ? "untrusted " : ""}${s.diskStalled ? "stalled " : ""}${member.paused ? "paused " : ""}${peers}`,
+      `${member.id}: ${status.role} epoch ${status.epoch} leader ${status.leader} commit ${status.commit} log ${status.firstIndex}..${status.lastIndex} durable ${status.durableIndex} ` +
+        `voters ${status.membership.voters.join(",")}${status.membership.outgoing.length > 0 ? ` outgoing ${status.membership.outgoing.join(",")}` : ""} ` +
+        `${status.untrusted ? "untrusted " : ""}${status.diskStalled ? "stalled " : ""}${member.paused ? "paused " : ""}${peers}`,
     );
   }
   for (const notice of notices.slice(-15)) {

@@ -33,23 +33,23 @@ export class FakeEngine implements Engine {
   status: Status;
   log: Entry[];
   incarnation: number;
-  writes = 0;
-  readonly base: number;
+  lastWriteNumber = 0;
+  readonly baseIndex: number;
 
   constructor(id: MemberId, incarnation: number, start: EngineStart) {
     this.incarnation = incarnation;
     this.log = [...start.entries];
-    this.base = start.snapshot?.index ?? 0;
+    this.baseIndex = start.snapshot?.index ?? 0;
     this.status = {
       id,
       role: "follower",
       leader: 0n,
       epoch: this.log.at(-1)?.epoch ?? start.snapshot?.epoch ?? 0,
-      commit: Math.max(this.base, Math.min(1, this.log.length)),
+      commit: Math.max(this.baseIndex, Math.min(1, this.log.length)),
       applied: 0,
-      lastIndex: this.base + this.log.length,
+      lastIndex: this.baseIndex + this.log.length,
       durableIndex: 0,
-      firstIndex: this.base + 1,
+      firstIndex: this.baseIndex + 1,
       membership: start.snapshot?.membership ?? initialMembership,
       settled: false,
       transferee: 0n,
@@ -61,7 +61,7 @@ export class FakeEngine implements Engine {
   }
 
   entryAt(index: number): Entry | null {
-    return this.log[index - this.base - 1] ?? null;
+    return this.log[index - this.baseIndex - 1] ?? null;
   }
 
   step(): void {}
@@ -112,24 +112,26 @@ export class FakeCluster {
     this.properties.drained(id, engine.incarnation, { ...noEffects, ...effects }, engine.status);
   }
 
-  /** Appends entries in memory and emits the write, truncating the log first if `rest.truncateFrom` is set. */
-  write(id: MemberId, entries: readonly Entry[], rest: Partial<Write> = {}): void {
+  /** Appends entries in memory and emits the write, truncating the log first if `overrides.truncateFrom` is set. */
+  write(id: MemberId, entries: readonly Entry[], overrides: Partial<Write> = {}): void {
     const engine = this.engine(id);
-    const { truncateFrom = null } = rest;
-    if (truncateFrom !== null) engine.log.length = truncateFrom - engine.base - 1;
+    const { truncateFrom = null } = overrides;
+    if (truncateFrom !== null) engine.log.length = truncateFrom - engine.baseIndex - 1;
     engine.log.push(...entries);
-    this.step(id, { lastIndex: engine.base + engine.log.length });
-    this.drain(id, { write: { number: ++engine.writes, snapshot: null, truncateFrom, entries, state: null, ...rest } });
+    this.step(id, { lastIndex: engine.baseIndex + engine.log.length });
+    this.drain(id, {
+      write: { number: ++engine.lastWriteNumber, snapshot: null, truncateFrom, entries, state: null, ...overrides },
+    });
   }
 
   /** Reports all of the member's writes as durable. */
   sync(id: MemberId): void {
-    this.step(id, {}, { type: "durable", write: this.engine(id).writes });
+    this.step(id, {}, { type: "durable", write: this.engine(id).lastWriteNumber });
   }
 
   /** Writes entries and reports them as durable. */
-  store(id: MemberId, entries: readonly Entry[], rest: Partial<Write> = {}): void {
-    this.write(id, entries, rest);
+  store(id: MemberId, entries: readonly Entry[], overrides: Partial<Write> = {}): void {
+    this.write(id, entries, overrides);
     this.sync(id);
   }
 
@@ -191,9 +193,9 @@ export function noop(epoch: number, index: number): Entry {
   return { epoch, index, kind: EntryKind.noop, data: new Uint8Array(0) };
 }
 
-/** Asserts that `act` violates `property` with a message that matches `pattern`. */
-export function assertViolation(property: string, pattern: RegExp, act: () => void): void {
-  assert.throws(act, (error: unknown) => {
+/** Asserts that `action` violates `property` with a message that matches `pattern`. */
+export function assertViolation(property: string, pattern: RegExp, action: () => void): void {
+  assert.throws(action, (error: unknown) => {
     assert.ok(error instanceof SafetyViolation, String(error));
     assert.equal(error.property, property);
     assert.match(error.message, pattern);

@@ -51,7 +51,7 @@ export class LivenessCheck {
     for (const a of ids) {
       for (const b of ids) {
         if (a === b) continue;
-        cluster.network.cut.delete(`${a}>${b}`);
+        cluster.network.cutLinks.delete(`${a}>${b}`);
         if (this.#reportLinks) cluster.feed(a, { type: "linkUp", peer: b });
       }
     }
@@ -63,21 +63,25 @@ export class LivenessCheck {
     const cluster = this.#cluster;
     const outside = this.#ids.filter((id) => !quorum.includes(id));
     const { random } = this.#context;
-    const leader = this.#context.actingLeader();
+    const leader = this.#context.runningLeader();
     if (leader !== 0n && random.chance(0.4)) cluster.transfer(leader, this.#context.randomMember());
     for (const id of outside) this.#injectFault(id);
     // Some faults take effect only after a delay. Run for a random time first, so that a write that commits before then
     // does not count as progress.
     for (let rounds = random.below(16); rounds > 0; rounds--) this.#proposeToAllLeaders();
-    const calls: number[] = [];
+    const proposalIds: number[] = [];
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-      calls.push(...this.#proposeToAllLeaders());
-      if (calls.some((call) => cluster.isCommitted(call))) return;
+      proposalIds.push(...this.#proposeToAllLeaders());
+      if (proposalIds.some((proposalId) => cluster.isCommitted(proposalId))) return;
     }
     const names = quorum.map((id) => id.toString(16)).join(",");
-    throw new SafetyViolation("a healthy quorum makes progress", `no write at ${names} within ${MAX_ATTEMPTS / 2} s`, {
-      outside,
-    });
+    throw new SafetyViolation(
+      "a healthy quorum makes progress",
+      `quorum ${names} committed no proposal within ${MAX_ATTEMPTS / 2} s`,
+      {
+        outside,
+      },
+    );
   }
 
   /**
@@ -89,9 +93,9 @@ export class LivenessCheck {
     const leaders = this.#ids.filter(
       (id) => this.#context.isRunning(id) && cluster.engine(id).status.role === "leader",
     );
-    const calls = leaders.map((id) => cluster.propose(id, new Uint8Array([4, 5, 6])));
+    const proposalIds = leaders.map((id) => cluster.propose(id, new Uint8Array([4, 5, 6])));
     cluster.run(500);
-    return calls;
+    return proposalIds;
   }
 
   /**
@@ -117,8 +121,8 @@ export class LivenessCheck {
     const order = chosen.map((id) => ({ id, rank: id === leader ? random.fraction() / 3 : random.fraction() }));
     order.sort((a, b) => a.rank - b.rank);
     for (const { id } of order.slice(0, 1 + random.below(order.length))) {
-      const without = chosen.filter((other) => other !== id);
-      if (isSufficient(without)) chosen = without;
+      const remaining = chosen.filter((other) => other !== id);
+      if (isSufficient(remaining)) chosen = remaining;
     }
     return chosen;
   }
@@ -129,7 +133,7 @@ export class LivenessCheck {
     const cluster = this.#cluster;
     const others = this.#ids.filter((other) => other !== id);
     const kind = random.below(7);
-    if (kind === 0) cluster.crash(id, "some");
+    if (kind === 0) cluster.crash(id, "keepRandomPrefix");
     else if (kind === 1) cluster.pause(id);
     else if (kind === 2) cluster.member(id).diskDelayMs = Number.POSITIVE_INFINITY;
     else if (kind === 3) for (const other of others) cluster.network.cutOneWay(other, id);
@@ -152,12 +156,12 @@ export class LivenessCheck {
     // Leadership may still be moving because of priorities or stalled disks, so retry until it is stable.
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const leader = this.#elect();
-      const call = cluster.propose(leader, new Uint8Array([1, 2, 3]));
-      const before = cluster.completedReads.length;
+      const proposalId = cluster.propose(leader, new Uint8Array([1, 2, 3]));
+      const readsBefore = cluster.completedReads.length;
       cluster.read(leader);
       cluster.run(500);
       const isStable = !isJoint(cluster.engine(leader).status.membership);
-      const completed = cluster.isCommitted(call) && cluster.completedReads.length > before;
+      const completed = cluster.isCommitted(proposalId) && cluster.completedReads.length > readsBefore;
       if (isStable && completed && cluster.haveConverged(this.#currentMembers())) return;
     }
     throw new SafetyViolation(
@@ -186,9 +190,11 @@ export class LivenessCheck {
    * a phase 2 quorum of one. It is then correct that no leader is elected, and the run checks only safety.
    */
   #mayLackTrustedQuorum(): boolean {
-    const status = this.#ids.map((id) => this.#cluster.engine(id).status);
-    const known = this.#ids.flatMap((id) => knownMemberships(this.#cluster.engine(id)));
-    const isFragile = known.some(({ voters }) => faultTolerance(voters.length, this.#cluster.quorums) < 1);
-    return status.some(({ untrusted }) => untrusted) && isFragile;
+    const statuses = this.#ids.map((id) => this.#cluster.engine(id).status);
+    const memberships = this.#ids.flatMap((id) => knownMemberships(this.#cluster.engine(id)));
+    const toleratesNoFaults = memberships.some(
+      ({ voters }) => faultTolerance(voters.length, this.#cluster.quorums) < 1,
+    );
+    return statuses.some(({ untrusted }) => untrusted) && toleratesNoFaults;
   }
 }

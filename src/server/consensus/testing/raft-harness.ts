@@ -1,7 +1,7 @@
 /** Test harness for a single Raft engine. The test acts as its peers and inspects every message and write. */
 import type { MemberId } from "../../../environment.ts";
 import { type Effects, type EngineOptions, type EngineStart, type Entry, EntryKind, type Input } from "../engine.ts";
-import { createMembership, emptyMembership, encodeMembershipEntry, type Membership } from "../membership.ts";
+import { createMembership, encodeMembershipEntry, type Membership } from "../membership.ts";
 import { encodeHardState, type HardState, noHardState } from "../raft/hard-state.ts";
 import { decodeMessage, type Envelope, encodeMessage, type Message } from "../raft/messages.ts";
 import { Raft } from "../raft/raft.ts";
@@ -55,8 +55,13 @@ export class RaftHarness {
     const entries: Entry[] = [];
     if (voters.length > 0) entries.push(membershipEntry(1, 1, createMembership(voters, learners)));
     for (const epoch of epochs) entries.push(command(epoch, entries.length + 1));
-    const last = entries.at(-1)?.epoch ?? 0;
-    const state = encodeHardState({ ...noHardState, epoch: last, commit: Math.min(1, entries.length), ...setup.state });
+    const lastEpoch = entries.at(-1)?.epoch ?? 0;
+    const state = encodeHardState({
+      ...noHardState,
+      epoch: lastEpoch,
+      commit: Math.min(1, entries.length),
+      ...setup.state,
+    });
     const options = { ...defaultEngine, id: 1n, seed: 1, ...setup.options };
     const start = { state, snapshot: null, entries, untrusted: false, ...setup.start };
     this.engine = new Raft(options, start, this.now);
@@ -126,13 +131,13 @@ export class RaftHarness {
       if (this.engine.status.role === "leader") return effects;
     }
     if (this.engine.status.role === "leader") return this.takeEffects();
-    throw new Error(`${this.engine.status.role} after all votes`);
+    throw new Error(`expected the member to be leader after all votes, but its role is ${this.engine.status.role}`);
   }
 
   /** Delivers a peer's acknowledgement of all entries up to `index`. */
   ack(from: MemberId, index: number, envelope: Partial<Envelope> = {}): HarnessEffects {
-    const rest = { session: this.session(from), hintIndex: 0, hintEpoch: 0, lastIndex: index };
-    return this.receive(from, { type: "appendResponse", ok: true, index, ...rest }, envelope);
+    const fields = { session: this.session(from), hintIndex: 0, hintEpoch: 0, lastIndex: index };
+    return this.receive(from, { type: "appendResponse", ok: true, index, ...fields }, envelope);
   }
 
   /** Becomes leader and commits an entry of the new epoch. */
@@ -181,5 +186,3 @@ export function ofType<T extends Message["type"]>(
     (each): each is SentMessage & { readonly message: Extract<Message, { type: T }> } => each.message.type === type,
   );
 }
-
-export const noMembers: Membership = emptyMembership;

@@ -12,7 +12,7 @@ export class ScenarioContext {
   /** The maximum deviation of a clock's rate from 1. */
   readonly clockDrift: number;
   /** The member that has lost acknowledged entries, if any. At most one member is damaged at a time. */
-  #damaged: MemberId | null = null;
+  #damagedMember: MemberId | null = null;
   #nextValue = 1;
 
   constructor(cluster: Cluster, random: SeededRandom, ids: readonly MemberId[], clockDrift: number) {
@@ -23,19 +23,19 @@ export class ScenarioContext {
   }
 
   randomMember(): MemberId {
-    return this.oneOf(this.ids);
+    return this.randomElement(this.ids);
   }
 
-  oneOf<T>(list: readonly T[]): T {
+  randomElement<T>(list: readonly T[]): T {
     return list[this.random.below(list.length)] as T;
   }
 
-  someOf<T>(list: readonly T[], probability: number): T[] {
+  randomSubset<T>(list: readonly T[], probability: number): T[] {
     return list.filter(() => this.random.chance(probability));
   }
 
   /** Returns the leader, or 0n if there is none or it is paused. */
-  actingLeader(): MemberId {
+  runningLeader(): MemberId {
     const { leader } = this.cluster;
     return leader === 0n || this.cluster.member(leader).paused ? 0n : leader;
   }
@@ -45,7 +45,7 @@ export class ScenarioContext {
     return member.up && !member.paused;
   }
 
-  othersThan(id: MemberId): MemberId[] {
+  peersOf(id: MemberId): MemberId[] {
     return this.ids.filter((other) => other !== id);
   }
 
@@ -66,11 +66,11 @@ export class ScenarioContext {
     }
   }
 
-  /** Runs for `totalMs` in random steps that average `stepMs`, and calls `act` before each step. */
-  runInSteps(totalMs: number, stepMs: number, act: () => void): void {
+  /** Runs for `totalMs` in random steps that average `stepMs`, and calls `action` before each step. */
+  runInSteps(totalMs: number, stepMs: number, action: () => void): void {
     const end = this.cluster.time + totalMs;
     while (this.cluster.time < end) {
-      act();
+      action();
       this.cluster.run(this.random.between(0, 2 * stepMs));
     }
   }
@@ -101,7 +101,7 @@ export class ScenarioContext {
     }, 4_000);
     // Run for a random time, usually long enough for a heartbeat round to establish a lease.
     cluster.run(this.random.between(0, 400));
-    return this.actingLeader();
+    return this.runningLeader();
   }
 
   votersExcept(leader: MemberId): MemberId[] {
@@ -116,30 +116,30 @@ export class ScenarioContext {
   damage(id: MemberId): void {
     const { cluster, random } = this;
     const member = cluster.member(id);
-    if (this.#damaged !== null || !member.up || member.engine?.status.untrusted === true) return;
-    cluster.crash(id, "some");
+    if (this.#damagedMember !== null || !member.up || member.engine?.status.untrusted === true) return;
+    cluster.crash(id, "keepRandomPrefix");
     const { disk } = member;
-    const lost = random.below(disk.entries.length + 1);
+    const lostCount = random.below(disk.entries.length + 1);
     // The lost writes may include a truncation. The replaced entries then reappear, and the hard state is newer than
     // the log.
-    if (disk.beforeTruncation !== null && lost % 3 === 0) disk.entries = [...disk.beforeTruncation];
-    else disk.entries.splice(disk.entries.length - lost, lost);
+    if (disk.beforeTruncation !== null && lostCount % 3 === 0) disk.entries = [...disk.beforeTruncation];
+    else disk.entries.splice(disk.entries.length - lostCount, lostCount);
     disk.untrusted = true;
     cluster.properties.recordDataLoss(id);
-    this.#damaged = id;
+    this.#damagedMember = id;
     cluster.start(id);
   }
 
   /** Allows another member to be damaged, once the damaged member is trusted again and has persisted that. */
   clearDamageIfRecovered(): void {
-    if (this.#damaged === null) return;
-    const { engine, disk } = this.cluster.member(this.#damaged);
+    if (this.#damagedMember === null) return;
+    const { engine, disk } = this.cluster.member(this.#damagedMember);
     if (engine === null || engine.status.untrusted || disk.inFlight.length > 0) return;
     disk.untrusted = false;
-    this.#damaged = null;
+    this.#damagedMember = null;
   }
 
   reportLinkLost(peer: MemberId): void {
-    for (const id of this.othersThan(peer)) this.cluster.feed(id, { type: "linkLost", peer });
+    for (const id of this.peersOf(peer)) this.cluster.feed(id, { type: "linkLost", peer });
   }
 }

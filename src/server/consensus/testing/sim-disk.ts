@@ -23,7 +23,7 @@ export class SimDisk {
   untrusted = false;
   /** The log as it was before the last truncation, or null if it was never truncated. */
   beforeTruncation: readonly Entry[] | null = null;
-  #pendingRelease: { readonly index: number; readonly after: number } | null = null;
+  #pendingRelease: { readonly index: number; readonly lastWriteNumber: number } | null = null;
 
   begin(write: Write): void {
     this.inFlight.push(write);
@@ -51,15 +51,15 @@ export class SimDisk {
     const last = this.entries.at(-1);
     const first = write.entries[0];
     if (last !== undefined && first !== undefined && first.index !== last.index + 1) {
-      throw new Error(`write ${write.number} appends ${first.index} after ${last.index}`);
+      throw new Error(`write ${write.number} appends entry ${first.index}, but the log ends at index ${last.index}`);
     }
     for (const entry of write.entries) this.entries.push(entry);
     if (write.state !== null) this.state = write.state;
   }
 
-  /** Simulates a power failure in which only the first `survivors` in-flight writes reach the disk. */
-  crash(survivors: number): void {
-    for (const write of this.inFlight.slice(0, survivors)) this.#applyWrite(write);
+  /** Simulates a power failure in which only the first `persistedWrites` in-flight writes reach the disk. */
+  crash(persistedWrites: number): void {
+    for (const write of this.inFlight.slice(0, persistedWrites)) this.#applyWrite(write);
     this.inFlight = [];
     this.#pendingRelease = null;
   }
@@ -75,36 +75,38 @@ export class SimDisk {
    * look like a valid continuation of the snapshot.
    */
   release(index: number): void {
-    this.#pendingRelease = { index, after: this.inFlight.at(-1)?.number ?? 0 };
+    this.#pendingRelease = { index, lastWriteNumber: this.inFlight.at(-1)?.number ?? 0 };
     this.#releaseIfDue();
   }
 
   #releaseIfDue(): void {
     if (this.#pendingRelease === null) return;
-    const { index, after } = this.#pendingRelease;
+    const { index, lastWriteNumber } = this.#pendingRelease;
     const [oldest] = this.inFlight;
-    if (oldest !== undefined && oldest.number <= after) return;
+    if (oldest !== undefined && oldest.number <= lastWriteNumber) return;
     this.#pendingRelease = null;
-    let drop = 0;
-    while (drop < this.entries.length && (this.entries[drop] as Entry).index <= index) drop++;
-    this.entries.splice(0, drop);
+    let count = 0;
+    while (count < this.entries.length && (this.entries[count] as Entry).index <= index) count++;
+    this.entries.splice(0, count);
   }
 
   /** Returns true if the entry, or a snapshot that covers it, would survive a crash at this point. */
   contains(index: number, epoch: number): boolean {
     if (this.snapshot !== null && this.snapshot.meta.index >= index) return true;
-    const first = this.entries[0]?.index ?? 0;
-    return this.entries[index - first]?.epoch === epoch;
+    const firstIndex = this.entries[0]?.index ?? 0;
+    return this.entries[index - firstIndex]?.epoch === epoch;
   }
 
   open(): EngineStart {
     const { state, untrusted } = this;
     const snapshot = this.snapshot?.meta ?? null;
     if (snapshot !== null) {
-      const at = this.entries.findIndex((entry) => entry.index === snapshot.index && entry.epoch === snapshot.epoch);
-      const follows = this.entries[0]?.index === snapshot.index + 1;
-      if (at >= 0) this.entries.splice(0, at + 1);
-      else if (!follows) this.entries = [];
+      const offset = this.entries.findIndex(
+        (entry) => entry.index === snapshot.index && entry.epoch === snapshot.epoch,
+      );
+      const startsAfterSnapshot = this.entries[0]?.index === snapshot.index + 1;
+      if (offset >= 0) this.entries.splice(0, offset + 1);
+      else if (!startsAfterSnapshot) this.entries = [];
     }
     return { state, snapshot, entries: [...this.entries], untrusted };
   }

@@ -36,7 +36,7 @@ export class SimMember {
   readonly receivedSnapshotHashes: Map<number, number> = new Map();
   /** Write latency in ms of true time. Infinity simulates a stalled disk. */
   diskDelayMs = 1;
-  #heldMessages: Outbound[] = [];
+  #messagesAfterWrite: Outbound[] = [];
   #lastDurableWrite = 0;
 
   constructor(id: MemberId) {
@@ -60,7 +60,7 @@ export class SimMember {
   start(factory: EngineFactory, options: EngineOptions, trueTime: number): void {
     const start = this.disk.open();
     this.incarnation++;
-    this.#heldMessages = [];
+    this.#messagesAfterWrite = [];
     this.#lastDurableWrite = 0;
     this.queuedInputs = [];
     this.paused = false;
@@ -72,9 +72,9 @@ export class SimMember {
     this.engine = factory(options, start, this.clock(trueTime));
   }
 
-  stop(survivors: number): void {
+  stop(persistedWrites: number): void {
     this.engine = null;
-    this.disk.crash(survivors);
+    this.disk.crash(persistedWrites);
   }
 
   /**
@@ -93,7 +93,7 @@ export class SimMember {
       this.#lastDurableWrite = Math.max(this.#lastDurableWrite, input.write);
     }
     this.engine.step(input, now);
-    if (input.type === "durable") this.#sendHeldMessages(events);
+    if (input.type === "durable") this.#sendUnblockedMessages(events);
     this.drain(events);
   }
 
@@ -104,17 +104,17 @@ export class SimMember {
     if (effects.write !== null) this.disk.begin(effects.write);
     for (const message of effects.messages) {
       if (message.after <= this.#lastDurableWrite) events.send(this, message);
-      else this.#heldMessages.push(message);
+      else this.#messagesAfterWrite.push(message);
     }
     events.effects(this, effects);
   }
 
-  #sendHeldMessages(events: MemberEvents): void {
-    const held = this.#heldMessages;
-    this.#heldMessages = [];
-    for (const message of held) {
+  #sendUnblockedMessages(events: MemberEvents): void {
+    const messages = this.#messagesAfterWrite;
+    this.#messagesAfterWrite = [];
+    for (const message of messages) {
       if (message.after <= this.#lastDurableWrite) events.send(this, message);
-      else this.#heldMessages.push(message);
+      else this.#messagesAfterWrite.push(message);
     }
   }
 

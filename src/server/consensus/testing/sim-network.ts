@@ -20,7 +20,7 @@ export class SimNetwork implements NetworkFaults {
   minDelayMs = 1;
   maxDelayMs = 1;
   /** The links that are cut, one direction each, as `from>to`. */
-  readonly cut: Set<string> = new Set();
+  readonly cutLinks: Set<string> = new Set();
   /**
    * Called before a message is sent, unless the engine's inspector could not parse it. Return false to drop the
    * message.
@@ -29,19 +29,19 @@ export class SimNetwork implements NetworkFaults {
   /** Returns an extra delay in ms for a message, which is added to the random delay. */
   extraDelayMs: (from: MemberId, to: MemberId, message: InspectedMessage) => number = () => 0;
   readonly #random: SeededRandom;
-  readonly #after: (ms: number, run: () => void) => void;
+  readonly #schedule: (ms: number, run: () => void) => void;
 
-  constructor(random: SeededRandom, after: (ms: number, run: () => void) => void) {
+  constructor(random: SeededRandom, schedule: (ms: number, run: () => void) => void) {
     this.#random = random;
-    this.#after = after;
+    this.#schedule = schedule;
   }
 
   isCut(from: MemberId, to: MemberId): boolean {
-    return this.cut.has(`${from}>${to}`);
+    return this.cutLinks.has(`${from}>${to}`);
   }
 
   cutOneWay(from: MemberId, to: MemberId): void {
-    this.cut.add(`${from}>${to}`);
+    this.cutLinks.add(`${from}>${to}`);
   }
 
   cutBetween(a: MemberId, b: MemberId): void {
@@ -57,7 +57,7 @@ export class SimNetwork implements NetworkFaults {
     const copies = random.chance(this.duplicateRate) ? 2 : 1;
     for (let i = 0; i < copies; i++) {
       if (random.chance(this.lossRate)) continue;
-      this.#after(random.between(this.minDelayMs, this.maxDelayMs) + extraMs, () => {
+      this.#schedule(random.between(this.minDelayMs, this.maxDelayMs) + extraMs, () => {
         if (!this.isCut(from, to)) deliver();
       });
     }

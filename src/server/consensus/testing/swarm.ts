@@ -96,7 +96,7 @@ class Swarm {
     const random = this.#random;
     const { targetedScenarios, targetedRate } = this.#plan;
     if (targetedScenarios.length > 0 && random.chance(targetedRate))
-      runTargetedScenario(this.#context.oneOf(targetedScenarios), this.#context);
+      runTargetedScenario(this.#context.randomElement(targetedScenarios), this.#context);
     const requests = random.below(4);
     for (let i = 0; i < requests; i++) this.#sendRequest();
     if (random.chance(0.5)) this.#injectFault();
@@ -142,10 +142,10 @@ class Swarm {
       // Asymmetric partition: cut links in one direction only.
       const a = this.#context.randomMember();
       for (const b of this.#ids)
-        if (random.chance(0.6)) cluster.network.cut.add(kind === 2 ? `${a}>${b}` : `${b}>${a}`);
+        if (random.chance(0.6)) cluster.network.cutLinks.add(kind === 2 ? `${a}>${b}` : `${b}>${a}`);
     }
     if (!this.#plan.reportLinks) return;
-    for (const key of cluster.network.cut) {
+    for (const key of cluster.network.cutLinks) {
       const [a, b] = key.split(">").map(BigInt) as [MemberId, MemberId];
       if (random.chance(0.5))
         cluster.after(random.fraction() * 10, () => cluster.feed(a, { type: "linkLost", peer: b }));
@@ -156,8 +156,8 @@ class Swarm {
     const random = this.#random;
     const cluster = this.#cluster;
     const id = random.chance(0.3) && cluster.leader !== 0n ? cluster.leader : this.#context.randomMember();
-    if (random.chance(0.1)) for (const each of this.#ids) cluster.crash(each, "some");
-    else if (cluster.member(id).up) return cluster.crash(id, "some");
+    if (random.chance(0.1)) for (const each of this.#ids) cluster.crash(each, "keepRandomPrefix");
+    else if (cluster.member(id).up) return cluster.crash(id, "keepRandomPrefix");
     for (const each of this.#ids) if (random.chance(0.8)) cluster.start(each);
   }
 
@@ -184,7 +184,7 @@ class Swarm {
   #reconfigure(): void {
     const random = this.#random;
     const cluster = this.#cluster;
-    const leader = this.#context.actingLeader();
+    const leader = this.#context.runningLeader();
     if (leader === 0n) return;
     const set: { id: MemberId; role: "voter" | "learner" }[] = [];
     const remove: MemberId[] = [];
@@ -198,7 +198,7 @@ class Swarm {
   }
 
   #transfer(): void {
-    const leader = this.#context.actingLeader();
+    const leader = this.#context.runningLeader();
     if (leader === 0n) return;
     this.#cluster.transfer(leader, this.#random.chance(0.3) ? 0n : this.#context.randomMember());
   }

@@ -71,10 +71,10 @@ describe("write ordering", () => {
       const leader = cluster.elect();
       proposeValues(cluster, leader, 1, 2, 3);
       for (const id of threeVoters) cluster.member(id).diskDelayMs = 5 + (seed % 7);
-      cluster.crash(leader, "some");
+      cluster.crash(leader, "keepRandomPrefix");
       cluster.run(1 + (seed % 29));
       const follower = membersExcept(threeVoters, leader)[seed % 2] ?? 1n;
-      cluster.crash(follower, "some");
+      cluster.crash(follower, "keepRandomPrefix");
       cluster.start(leader);
       cluster.start(follower);
       proposeValues(cluster, cluster.elect(), 4);

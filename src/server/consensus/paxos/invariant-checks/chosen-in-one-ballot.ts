@@ -58,12 +58,12 @@ export class ChosenInOneBallot implements Property {
     acceptances.record(member, this.#group.committed.lastIndex + 1);
   }
 
-  advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
-    if (firstNew > to) return;
+  advanced(member: ObservedMember, { to, firstNewIndex }: CommitAdvance): void {
+    if (firstNewIndex > to) return;
     this.#recordAcceptances(member);
     const { before, status, options } = member;
     const round = before.role === "leader" ? before.epoch : status.epoch;
-    for (let slot = firstNew; slot <= to; slot++) {
+    for (let slot = firstNewIndex; slot <= to; slot++) {
       const accepted = (id: bigint): boolean => (this.#acceptances.get(id)?.rounds[slot] ?? 0) >= round;
       // A step may decide slots and then change the membership, so a quorum of either membership is sufficient.
       if ([before.membership, status.membership].some((membership) => isCommitQuorum(membership, options, accepted)))

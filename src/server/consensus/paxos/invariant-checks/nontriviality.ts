@@ -48,8 +48,8 @@ export class Nontriviality implements Property {
     }
   }
 
-  advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
-    for (let slot = Math.max(firstNew, member.status.firstIndex); slot <= to; slot++) {
+  advanced(member: ObservedMember, { to, firstNewIndex }: CommitAdvance): void {
+    for (let slot = Math.max(firstNewIndex, member.status.firstIndex); slot <= to; slot++) {
       const entry = member.engine.entryAt(slot);
       if (entry === null || this.#wasProposed(member, entry.epoch, entry.kind, entry.data)) continue;
       const description =

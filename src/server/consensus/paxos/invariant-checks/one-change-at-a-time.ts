@@ -24,7 +24,7 @@ export class OneChangeAtATime implements Property {
         const description = `proposes slot ${status.lastIndex} after the change in slot ${index}, which is not decided`;
         violated(this, member, description, { index, commit: status.commit });
       }
-      if (epoch !== status.epoch || member.ledEpoch !== status.epoch) continue;
+      if (epoch !== status.epoch || member.leadershipEpoch !== status.epoch) continue;
       const decidedEpoch = this.#group.committed.epochAt(status.commit);
       if (decidedEpoch === status.epoch) continue;
       const description = `changes the membership in slot ${index} before a value of its round ${status.epoch} is decided`;

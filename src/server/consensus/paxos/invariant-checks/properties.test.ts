@@ -23,7 +23,7 @@ class FakeMember {
   readonly incarnation = 1;
   readonly loss = "none";
   durableState: Uint8Array | null = null;
-  ledEpoch = 0;
+  leadershipEpoch = 0;
   entries: Entry[] = [];
   readonly status = { role: "follower", epoch: 1, commit: 0, firstIndex: 1, lastIndex: 0 };
   readonly engine = {
@@ -81,11 +81,11 @@ describe("Paxos invariant checks", () => {
     const [one, other] = [new FakeMember(1n), new FakeMember(2n)];
     const first = [command(1, 1), command(2, 2)];
     property.started(one.withLog(first, 1), start());
-    property.advanced(one.withLog(first, 2), { from: 2, to: 2, firstNew: 2 });
-    property.advanced(other.withLog(first, 2), { from: 1, to: 2, firstNew: 3 });
+    property.advanced(one.withLog(first, 2), { from: 2, to: 2, firstNewIndex: 2 });
+    property.advanced(other.withLog(first, 2), { from: 1, to: 2, firstNewIndex: 3 });
     const wrong = other.withLog([command(1, 1), noop(2, 2)], 2);
     assertViolation(property, /decides a different value in slot 2 than member 1 did/, () =>
-      property.advanced(wrong, { from: 2, to: 2, firstNew: 3 }),
+      property.advanced(wrong, { from: 2, to: 2, firstNewIndex: 3 }),
     );
   });
 
@@ -98,13 +98,17 @@ describe("Paxos invariant checks", () => {
     property.stepped(leader.member, { type: "propose", id: 5, epoch: 2, data: value.data });
     const accepted = { accepted: [{ id: 5, epoch: 2, index: 2 }] };
     property.drained(leader.member, { ...effectsWithWrite({}), ...accepted });
-    property.advanced(leader.withLog([initial, value], 2), { from: 1, to: 2, firstNew: 1 });
+    property.advanced(leader.withLog([initial, value], 2), { from: 1, to: 2, firstNewIndex: 1 });
     assertViolation(property, /decides a value of epoch 2 that was never proposed in slot 3/, () =>
-      property.advanced(leader.withLog([initial, value, command(2, 3, "made up")], 3), { from: 3, to: 3, firstNew: 3 }),
+      property.advanced(leader.withLog([initial, value, command(2, 3, "made up")], 3), {
+        from: 3,
+        to: 3,
+        firstNewIndex: 3,
+      }),
     );
     const hole = { epoch: 2, index: 3, kind: EntryKind.hole, data: new Uint8Array(0) };
     assertViolation(property, /decides a hole in slot 3/, () =>
-      property.advanced(leader.withLog([initial, value, hole], 3), { from: 3, to: 3, firstNew: 3 }),
+      property.advanced(leader.withLog([initial, value, hole], 3), { from: 3, to: 3, firstNewIndex: 3 }),
     );
   });
 
@@ -155,10 +159,10 @@ describe("Paxos invariant checks", () => {
     // The leader and one peer form a quorum, regardless of the third member.
     for (const each of [leader, peer]) Object.assign(each, durableAcceptances(5, 2));
     for (const each of [leader, peer]) property.stepped(each.member, { type: "durable", write: 1 });
-    property.advanced(leader.member, { from: 2, to: 2, firstNew: 2 });
+    property.advanced(leader.member, { from: 2, to: 2, firstNewIndex: 2 });
     Object.assign(leader, durableAcceptances(5, 3));
     assertViolation(property, /decides slot 3 in round 5, durably accepted by 1: no quorum/, () =>
-      property.advanced(leader.member, { from: 3, to: 3, firstNew: 3 }),
+      property.advanced(leader.member, { from: 3, to: 3, firstNewIndex: 3 }),
     );
   });
 
@@ -189,7 +193,7 @@ describe("Paxos invariant checks", () => {
     assertViolation(property, /proposes slot 3 after the change in slot 2, which is not decided/, () =>
       property.drained(leader.withLog(entries, 1), effectsWithWrite({ entries: entries.slice(1) })),
     );
-    leader.ledEpoch = 2;
+    leader.leadershipEpoch = 2;
     assertViolation(property, /changes the membership in slot 2 before a value of its round 2 is decided/, () =>
       property.drained(leader.withLog(entries.slice(0, 2), 1), effectsWithWrite({ entries: entries.slice(1, 2) })),
     );

@@ -6,13 +6,13 @@ import { decodeValue } from "./format.ts";
 import { ScriptError } from "./scenario-file.ts";
 
 /** A proposal, a read, a membership change or a leadership transfer. */
-export interface Call {
+export interface ClientRequest {
   /** The name used in scripts and transcripts. */
   readonly name: string;
   readonly member: MemberId;
   /** The log position assigned to a proposal or membership change. Null until the leader accepts it. */
   position: Position | null;
-  refused: Refusal | null;
+  refusal: Refusal | null;
   /** For a read: the read index that the engine granted, and the value returned. Each is null until known. */
   readIndex: number | null;
   result: string | null;
@@ -21,55 +21,57 @@ export interface Call {
 export class Clients {
   /** The entries that any member has reported as committed. Entry `i` is at `committed[i - 1]`. */
   readonly committed: Entry[] = [];
-  readonly #calls: Call[] = [];
-  readonly #callsByName = new Map<string, Call>();
+  readonly #requests: ClientRequest[] = [];
+  readonly #requestsByName = new Map<string, ClientRequest>();
 
-  /** Registers a named call and returns its ID. IDs are sequential, starting at 1. */
+  /** Registers a named request and returns its ID. IDs are sequential, starting at 1. */
   begin(name: string, member: MemberId): number {
-    if (this.#callsByName.has(name)) throw new ScriptError(`a call named ${name} already exists: use another name`);
+    if (this.#requestsByName.has(name))
+      throw new ScriptError(`a request named ${name} already exists: use another name`);
     const id = this.beginUnnamed(name, member);
-    this.#callsByName.set(name, this.byId(id));
+    this.#requestsByName.set(name, this.byId(id));
     return id;
   }
 
-  /** Registers a call that a script can refer to only as the most recent call. */
+  /** Registers a request that a script can refer to only as the most recent request. */
   beginUnnamed(description: string, member: MemberId): number {
-    return this.#calls.push({
+    return this.#requests.push({
       name: description,
       member,
       position: null,
-      refused: null,
+      refusal: null,
       readIndex: null,
       result: null,
     });
   }
 
-  get last(): Call {
-    return this.byId(this.#calls.length);
+  get last(): ClientRequest {
+    return this.byId(this.#requests.length);
   }
 
-  byId(id: number): Call {
-    const call = this.#calls[id - 1];
-    if (call === undefined) throw new RangeError(`an engine referred to unknown call ${id}`);
-    return call;
+  byId(id: number): ClientRequest {
+    const request = this.#requests[id - 1];
+    if (request === undefined) throw new RangeError(`an engine referred to unknown request ${id}`);
+    return request;
   }
 
-  byName(name: string): Call {
-    const call = this.#callsByName.get(name);
-    if (call === undefined) throw new ScriptError(`no call is named ${name}`);
-    return call;
+  byName(name: string): ClientRequest {
+    const request = this.#requestsByName.get(name);
+    if (request === undefined) throw new ScriptError(`no request is named ${name}`);
+    return request;
   }
 
   /** Yields the member's reads that have a read index but no result yet. */
-  *pendingReads(member: MemberId): Generator<Call> {
-    for (const call of this.#calls) {
-      if (call.member === member && call.readIndex !== null && call.result === null) yield call;
+  *pendingReads(member: MemberId): Generator<ClientRequest> {
+    for (const request of this.#requests) {
+      if (request.member === member && request.readIndex !== null && request.result === null) yield request;
     }
   }
 
   /** Discards the member's pending reads after its process has crashed. */
   dropPendingReads(member: MemberId): void {
-    for (const call of this.#calls) if (call.member === member && call.result === null) call.readIndex = null;
+    for (const request of this.#requests)
+      if (request.member === member && request.result === null) request.readIndex = null;
   }
 
   recordCommitted(entry: Entry): void {

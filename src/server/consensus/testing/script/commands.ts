@@ -35,10 +35,10 @@ const time: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "elect {member}",
     description: "Lets only this member time out until it is elected. Records only the status changes.",
-    detail: "nothing",
+    detail: "none",
     run: (cluster, slots) => {
-      for (let tries = 0; cluster.engine(slots.member()).status.role !== "leader"; tries++) {
-        if (tries > 5) throw new ScriptError(`member ${slots.member()} did not win an election`);
+      for (let attempts = 0; cluster.engine(slots.member()).status.role !== "leader"; attempts++) {
+        if (attempts > 5) throw new ScriptError(`member ${slots.member()} did not win an election`);
         cluster.timeOut(slots.member());
       }
     },
@@ -59,17 +59,17 @@ const time: readonly Command<ScriptedCluster>[] = [
 
 const links: readonly Command<ScriptedCluster>[] = [
   {
-    pattern: "cut {member} off",
+    pattern: "isolate {member}",
     description: "Partitions the member from all others, in both directions.",
     run: (cluster, slots) => cutBetween(cluster, slots.member(), peersOf(cluster, slots)),
   },
   {
-    pattern: "cut {member} from {members}",
+    pattern: "disconnect {member} from {members}",
     description: "Cuts the links in both directions.",
     run: (cluster, slots) => cutBetween(cluster, slots.member(), peersOf(cluster, slots)),
   },
   {
-    pattern: "cut {from:member} -> {to:member}",
+    pattern: "disconnect {from:member} -> {to:member}",
     description: "Cuts the link in one direction.",
     run: (cluster, slots) => cluster.network.cut(slots.member("from"), slots.member("to")),
   },
@@ -85,16 +85,16 @@ const links: readonly Command<ScriptedCluster>[] = [
   },
   {
     pattern: "heal",
-    description: "Restores all links and cancels every `lose`.",
+    description: "Restores all links and cancels every `ignore`.",
     run: ({ network }) => network.heal(),
   },
   {
-    pattern: "{member} loses its link to {peer:member}",
+    pattern: "report link lost {member} -> {peer:member}",
     description: "Reports a link failure to the engine.",
     run: (cluster, slots) => cluster.feed(slots.member(), { type: "linkLost", peer: slots.member("peer") }),
   },
   {
-    pattern: "{member} gets its link to {peer:member} back",
+    pattern: "report link up {member} -> {peer:member}",
     description: "Reports to the engine that the link is up.",
     run: (cluster, slots) => cluster.feed(slots.member(), { type: "linkUp", peer: slots.member("peer") }),
   },
@@ -115,9 +115,9 @@ const messages: readonly Command<ScriptedCluster>[] = [
     run: (cluster, slots) => cluster.network.hold(parseFilter(slots)),
   },
   {
-    pattern: "lose {name} {from:endpoint} -> {to:endpoint}",
+    pattern: "ignore {name} {from:endpoint} -> {to:endpoint}",
     description: "Drops all later messages of this type, until `heal`.",
-    run: (cluster, slots) => cluster.network.lose(parseFilter(slots)),
+    run: (cluster, slots) => cluster.network.ignore(parseFilter(slots)),
   },
   {
     pattern: "deliver last[ {name}] {from:endpoint} -> {to:endpoint}",
@@ -172,8 +172,8 @@ function oldestHeldPacket(
   return network.find(packetFilter)[0] as ReturnType<ScriptedCluster["network"]["take"]>;
 }
 
-function deliver(cluster: ScriptedCluster, packetFilter: Filter, at: number): void {
-  const packet = cluster.network.find(packetFilter).at(at);
+function deliver(cluster: ScriptedCluster, packetFilter: Filter, position: number): void {
+  const packet = cluster.network.find(packetFilter).at(position);
   if (packet !== undefined) cluster.deliver(cluster.network.take(packet));
 }
 
@@ -221,8 +221,8 @@ const disks: readonly Command<ScriptedCluster>[] = [
   },
 ];
 
-function truncateAfter(disk: SimDisk, last: number): void {
-  disk.entries = disk.entries.filter(({ index }) => index <= last);
+function truncateAfter(disk: SimDisk, lastIndex: number): void {
+  disk.entries = disk.entries.filter(({ index }) => index <= lastIndex);
 }
 
 const processes: readonly Command<ScriptedCluster>[] = [
@@ -302,7 +302,7 @@ const clients: readonly Command<ScriptedCluster>[] = [
     },
   },
   {
-    pattern: "change on {member}: {text}",
+    pattern: "reconfigure {member}: {text}",
     description: "Proposes one membership change, such as `add voter 4, add learner 5, promote 5, demote 2, remove 3`.",
     run: (cluster, slots) => {
       const id = cluster.clients.beginUnnamed("the change", slots.member());

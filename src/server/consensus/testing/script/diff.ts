@@ -10,8 +10,10 @@ export function describeDifference(recorded: readonly string[], actual: readonly
   const lines: string[] = [];
   let skipped = 0;
   for (const [i, { prefix, line }] of diff.entries()) {
-    const near = diff.slice(Math.max(0, i - contextLines), i + contextLines + 1).some((each) => each.prefix !== " ");
-    if (!near) {
+    const isNearChange = diff
+      .slice(Math.max(0, i - contextLines), i + contextLines + 1)
+      .some((each) => each.prefix !== " ");
+    if (!isNearChange) {
       skipped++;
       continue;
     }
@@ -31,11 +33,11 @@ interface DiffLine {
 /** Aligns the lists along a longest common subsequence. `lengths[i][j]` is its length for `a[i..]` and `b[j..]`. */
 function align(a: readonly string[], b: readonly string[]): DiffLine[] {
   const lengths = Array.from({ length: a.length + 1 }, () => Array.from({ length: b.length + 1 }, () => 0));
-  const at = (i: number, j: number): number => lengths[i]?.[j] ?? 0;
+  const lengthAt = (i: number, j: number): number => lengths[i]?.[j] ?? 0;
   for (let i = a.length - 1; i >= 0; i--) {
     for (let j = b.length - 1; j >= 0; j--) {
       const row = lengths[i] as number[];
-      row[j] = a[i] === b[j] ? at(i + 1, j + 1) + 1 : Math.max(at(i + 1, j), at(i, j + 1));
+      row[j] = a[i] === b[j] ? lengthAt(i + 1, j + 1) + 1 : Math.max(lengthAt(i + 1, j), lengthAt(i, j + 1));
     }
   }
   const diff: DiffLine[] = [];
@@ -44,7 +46,7 @@ function align(a: readonly string[], b: readonly string[]): DiffLine[] {
     if (i < a.length && j < b.length && a[i] === b[j]) {
       diff.push({ prefix: " ", line: a[i++] as string });
       j++;
-    } else if (i < a.length && (j === b.length || at(i + 1, j) >= at(i, j + 1))) {
+    } else if (i < a.length && (j === b.length || lengthAt(i + 1, j) >= lengthAt(i, j + 1))) {
       diff.push({ prefix: "-", line: a[i++] as string });
     } else {
       diff.push({ prefix: "+", line: b[j++] as string });

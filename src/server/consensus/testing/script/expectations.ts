@@ -16,7 +16,7 @@ function expectEqual(cluster: ScriptedCluster, actual: unknown, expected: unknow
   const statuses = [...cluster.statuses()]
     .map(([id, { text, members }]) => `    ${id}: ${text}, ${members}`)
     .join("\n");
-  throw new ExpectationFailed(`${description} is ${String(actual)}, expected ${String(expected)}\n${statuses}`);
+  throw new ExpectationFailed(`${description}: got ${String(actual)}, expected ${String(expected)}\n${statuses}`);
 }
 
 const leaders = (cluster: ScriptedCluster): MemberId[] =>
@@ -47,7 +47,7 @@ function hasState(cluster: ScriptedCluster, slots: Slots): boolean {
 }
 
 function expectCommittedInEpoch(cluster: ScriptedCluster, id: MemberId, expected: boolean): void {
-  expectEqual(cluster, cluster.engine(id).status.settled, expected, `${id} having committed in its epoch`);
+  expectEqual(cluster, cluster.engine(id).status.settled, expected, `whether ${id} has committed in its epoch`);
 }
 
 const leadership: readonly Command<ScriptedCluster>[] = [
@@ -74,7 +74,7 @@ const leadership: readonly Command<ScriptedCluster>[] = [
     pattern: "{member} does not lead",
     description: "The member has another role or is down.",
     run: (cluster, slots) =>
-      expectEqual(cluster, leaders(cluster).includes(slots.member()), false, `${slots.member()} leading`),
+      expectEqual(cluster, leaders(cluster).includes(slots.member()), false, `whether ${slots.member()} is a leader`),
   },
   {
     pattern: "{member} follows {leader:member}",
@@ -112,13 +112,13 @@ const leadership: readonly Command<ScriptedCluster>[] = [
     pattern: "{member} is not {text}",
     description: "The negation of the next expectation.",
     run: (cluster, slots) =>
-      expectEqual(cluster, hasState(cluster, slots), false, `${slots.member()} being ${slots.text("text")}`),
+      expectEqual(cluster, hasState(cluster, slots), false, `whether ${slots.member()} is ${slots.text("text")}`),
   },
   {
     pattern: "{member} is {text}",
     description: "One of `a follower`, `a preCandidate`, `a candidate`, `untrusted` or `stalled`.",
     run: (cluster, slots) =>
-      expectEqual(cluster, hasState(cluster, slots), true, `${slots.member()} being ${slots.text("text")}`),
+      expectEqual(cluster, hasState(cluster, slots), true, `whether ${slots.member()} is ${slots.text("text")}`),
   },
   {
     pattern: "{member} transfers to {to:member}",
@@ -138,7 +138,7 @@ const leadership: readonly Command<ScriptedCluster>[] = [
   },
 ];
 
-const calls: readonly Command<ScriptedCluster>[] = [
+const requests: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "{names} committed",
     description: "The proposals are committed.",
@@ -167,16 +167,16 @@ const calls: readonly Command<ScriptedCluster>[] = [
     pattern: "refused: {text}",
     description: "The most recent request was refused for this reason.",
     run: (cluster, slots) => {
-      const { refused, name } = cluster.clients.last;
-      expectEqual(cluster, refused ?? "not refused", slots.text("text"), name);
+      const { refusal, name } = cluster.clients.last;
+      expectEqual(cluster, refusal ?? "not refused", slots.text("text"), name);
     },
   },
   {
     pattern: "accepted",
     description: "The most recent proposal or membership change was appended to the log.",
     run: (cluster) => {
-      const { position, refused, name } = cluster.clients.last;
-      expectEqual(cluster, position === null ? `refused: ${refused}` : "accepted", "accepted", name);
+      const { position, refusal, name } = cluster.clients.last;
+      expectEqual(cluster, position === null ? `refused: ${refusal}` : "accepted", "accepted", name);
     },
   },
   {
@@ -186,18 +186,18 @@ const calls: readonly Command<ScriptedCluster>[] = [
       expectEqual(cluster, cluster.clients.byName(slots.text("name")).result, slots.text("value"), "the read result"),
   },
   {
-    pattern: "{name} waits",
+    pattern: "{name} is blocked",
     description: "The read has neither returned nor been refused.",
     run: (cluster, slots) => {
-      const { result, refused } = cluster.clients.byName(slots.text("name"));
-      expectEqual(cluster, result ?? refused, null, `the result of ${slots.text("name")}`);
+      const { result, refusal } = cluster.clients.byName(slots.text("name"));
+      expectEqual(cluster, result ?? refusal, null, `the result of ${slots.text("name")}`);
     },
   },
   {
     pattern: "{name} refused: {text}",
     description: "The read or proposal was refused for this reason.",
     run: (cluster, slots) =>
-      expectEqual(cluster, cluster.clients.byName(slots.text("name")).refused, slots.text("text"), slots.text("name")),
+      expectEqual(cluster, cluster.clients.byName(slots.text("name")).refusal, slots.text("text"), slots.text("name")),
   },
 ];
 
@@ -287,7 +287,7 @@ const logs: readonly Command<ScriptedCluster>[] = [
     run: (cluster) => {
       for (const member of cluster.members.values()) {
         if ((member.engine?.status.lastIndex ?? 0) === 0) continue;
-        expectEqual(cluster, member.applied, cluster.clients.committed.length, `applied on ${member.id}`);
+        expectEqual(cluster, member.applied, cluster.clients.committed.length, `the applied index of ${member.id}`);
       }
     },
   },
@@ -298,7 +298,7 @@ export const expectationSections: readonly {
   readonly commands: readonly Command<ScriptedCluster>[];
 }[] = [
   { title: "Leadership", commands: leadership },
-  { title: "Request outcomes", commands: calls },
+  { title: "Request outcomes", commands: requests },
   { title: "Logs", commands: logs },
 ];
 

@@ -54,15 +54,15 @@ export class Network {
     this.#holdFilters.push(filter);
   }
 
-  lose(filter: Filter): void {
+  ignore(filter: Filter): void {
     this.#dropFilters.push(filter);
   }
 
   /** Removes the hold filter that equals `filter`. Packets that are already held stay held. */
   stopHolding(filter: Filter): void {
-    const at = this.#holdFilters.findIndex((each) => sameFilter(each, filter));
-    if (at < 0) throw new ScriptError(`no hold matches this filter: ${describeFilter(filter)}`);
-    this.#holdFilters.splice(at, 1);
+    const position = this.#holdFilters.findIndex((each) => sameFilter(each, filter));
+    if (position < 0) throw new ScriptError(`no hold matches this filter: ${describeFilter(filter)}`);
+    this.#holdFilters.splice(position, 1);
   }
 
   stopHoldingAll(): void {

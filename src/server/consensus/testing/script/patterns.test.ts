@@ -13,7 +13,10 @@ describe("compilePattern", () => {
   });
 
   it("parses member lists, durations, name lists and link endpoints", () => {
-    assert.deepEqual(compilePattern("cut {member} from {members}")("cut 1 from 2, 3")?.members(), [2n, 3n]);
+    assert.deepEqual(compilePattern("disconnect {member} from {members}")("disconnect 1 from 2, 3")?.members(), [
+      2n,
+      3n,
+    ]);
     const wait = compilePattern("wait {duration}");
     assert.deepEqual(
       [wait("wait 2.5 s")?.duration(), wait("wait 40 ms")?.duration(), wait("wait 40")],
@@ -25,8 +28,8 @@ describe("compilePattern", () => {
   });
 
   it("rejects an unknown slot type and a duplicate slot name", () => {
-    assert.throws(() => compilePattern("crash {animal}"), /unknown kind of slot animal/);
-    assert.throws(() => compilePattern("cut {member} from {member}"), /cannot be used/);
+    assert.throws(() => compilePattern("crash {unknown}"), /unknown slot type unknown/);
+    assert.throws(() => compilePattern("disconnect {member} from {member}"), /invalid pattern/);
   });
 });
 

@@ -44,7 +44,7 @@ export class Slots {
   /** Returns a slot's text. Throws if the slot is absent, which indicates a bug in the command table. */
   text(slot: string): string {
     const value = this.#values[slot];
-    if (value === undefined) throw new RangeError(`the pattern has no slot ${slot}, or it was left out`);
+    if (value === undefined) throw new RangeError(`slot ${slot} is not in the pattern or was omitted from the command`);
     return value;
   }
 
@@ -86,7 +86,7 @@ export function compilePattern(pattern: string): (line: string) => Slots | null 
     const slot = /^\{(?:(\w+):)?(\w+)\}$/.exec(piece);
     if (slot !== null) {
       const [, name = slot[2] as string, kind = ""] = slot;
-      if (!Object.hasOwn(slotPatterns, kind)) throw new RangeError(`unknown kind of slot ${kind} in "${pattern}"`);
+      if (!Object.hasOwn(slotPatterns, kind)) throw new RangeError(`unknown slot type ${kind} in "${pattern}"`);
       source += `(?<${name}>${slotPatterns[kind as SlotType]})`;
     } else if (piece === "[") source += "(?:";
     else if (piece === "]") source += ")?";
@@ -97,7 +97,7 @@ export function compilePattern(pattern: string): (line: string) => Slots | null 
   try {
     expression = new RegExp(`^${source}$`);
   } catch (error) {
-    throw new RangeError(`the pattern "${pattern}" cannot be used: ${(error as Error).message}`, { cause: error });
+    throw new RangeError(`invalid pattern "${pattern}": ${(error as Error).message}`, { cause: error });
   }
   return (line) => {
     const match = expression.exec(line);
@@ -112,7 +112,7 @@ export interface Command<Subject> {
   readonly description: string;
   readonly run: (subject: Subject, slots: Slots) => void;
   /** How much of the command's output is recorded (see `Detail` in transcript.ts). Defaults to everything. */
-  readonly detail?: "nonPeriodic" | "nothing";
+  readonly detail?: "nonPeriodic" | "none";
 }
 
 /** A command table. A line runs the first command whose pattern matches. */
@@ -145,10 +145,10 @@ export class Commands<Subject> {
   #suggestSimilar(line: string): string {
     const words = new Set(line.split(/\W+/));
     const ranked = this.all.map(({ pattern }) => {
-      const fixed = pattern.replace(/\{[^}]*\}/g, " ").match(/\w+/g) ?? [];
-      return { pattern, shared: fixed.filter((word) => words.has(word)).length };
+      const literals = pattern.replace(/\{[^}]*\}/g, " ").match(/\w+/g) ?? [];
+      return { pattern, commonWords: literals.filter((word) => words.has(word)).length };
     });
-    const similar = ranked.filter(({ shared }) => shared > 0).sort((a, b) => b.shared - a.shared);
+    const similar = ranked.filter(({ commonWords }) => commonWords > 0).sort((a, b) => b.commonWords - a.commonWords);
     const shown = (similar.length > 0 ? similar.slice(0, 6) : ranked).map(({ pattern }) => `    ${pattern}`);
     return `Similar commands (see src/server/consensus/scenarios/README.md):\n${shown.join("\n")}`;
   }

@@ -4,7 +4,7 @@ import { describeFailures, play, rewrite } from "./play.ts";
 import { parseScenario, type Scenario } from "./scenario-file.ts";
 
 const script = (...steps: string[]): Scenario =>
-  parseScenario(["# Title", "# scenario 1", "# source none", "# Why.", "", ...steps, ""].join("\n"));
+  parseScenario(["# Title", "# scenario 1", "# source none", "# Description.", "", ...steps, ""].join("\n"));
 const run = (...steps: string[]): string | null => describeFailures(script(...steps), play(script(...steps)));
 const record = (...steps: string[]): string[] => {
   const scenario = script(...steps);
@@ -37,28 +37,31 @@ describe("playing a scenario", () => {
 
   it("fails with a diff if the output differs from the recording", () => {
     const report = run("cluster 1 voter", "elect 1", "> 1: leader in epoch 7, last index 2, commit 2");
-    assert.match(report ?? "", /^Title\nWhy\.\n\nline 7: elect 1\n {4}- .*epoch 7.*\n {4}\+ .*epoch 2/);
+    assert.match(report ?? "", /^Title\nDescription\.\n\nline 7: elect 1\n {4}- .*epoch 7.*\n {4}\+ .*epoch 2/);
   });
 
   it("fails with the status of every member if an expectation does not hold", () => {
     const report = run("cluster 3 voters", "expect 1 leads");
-    assert.match(report ?? "", /line 7: expect 1 leads\nthe role of 1 is follower, expected leader\n {4}1: follower/);
+    assert.match(report ?? "", /line 7: expect 1 leads\nthe role of 1: got follower, expected leader\n {4}1: follower/);
   });
 
   it("fails with a helpful message if a step cannot run", () => {
     assert.match(run("elect 1") ?? "", /must create a cluster first/);
     assert.match(run("engine zab") ?? "", /unknown engine zab, expected one of: raft/);
-    assert.match(run("cluster 3 sheep") ?? "", /unknown command: 3 sheep/);
-    assert.match(run("cluster 3 learners") ?? "", /a cluster needs voters/);
-    assert.match(run("cluster 1 voter", "crash 4") ?? "", /there is no member 4, only 1/);
-    assert.match(run("cluster 1 voter", "start 1") ?? "", /member 1 is running/);
-    assert.match(run("cluster 1 voter", "crash 1 keeping 2 writes") ?? "", /has 0 writes in flight, not 2/);
+    assert.match(run("cluster 3 nodes") ?? "", /unknown command: 3 nodes/);
+    assert.match(run("cluster 3 learners") ?? "", /a cluster needs at least one voter/);
+    assert.match(run("cluster 1 voter", "crash 4") ?? "", /unknown member 4, expected one of: 1/);
+    assert.match(run("cluster 1 voter", "start 1") ?? "", /member 1 is already running/);
+    assert.match(
+      run("cluster 1 voter", "crash 1 keeping 2 writes") ?? "",
+      /has 0 writes in flight, expected at least 2/,
+    );
     assert.match(
       run("cluster 3 voters", "deliver 1 -> 2") ?? "",
       /no message 1 -> 2 is held: there are no held messages/,
     );
     assert.match(run("cluster 3 voters", "stop holding 1 -> 2") ?? "", /no hold matches this filter/);
-    assert.match(run("cluster 3 voters", "expect x committed") ?? "", /no call is named x/);
+    assert.match(run("cluster 3 voters", "expect x committed") ?? "", /no request is named x/);
     assert.match(run("cluster 2 voters", "crash 2", "elect 1") ?? "", /member 1 did not win an election/);
   });
 
@@ -67,7 +70,7 @@ describe("playing a scenario", () => {
       "cluster 2 voters, window of 4 messages",
       "elect 1",
       "hold append 1 -> 2",
-      "quietly propose a, b, c on 1",
+      "quiet propose a, b, c on 1",
       "drop 1 -> 2",
       "deliver last append 1 -> 2",
       "deliver 1 -> 2",

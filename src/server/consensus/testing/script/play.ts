@@ -23,7 +23,7 @@ export function play(scenario: Scenario): PlayResult {
   const outputs = new Map<Step, readonly string[]>();
   const player = new Player();
   for (const step of scenario.parts) {
-    if (step.kind === "prose") continue;
+    if (step.kind === "comment") continue;
     try {
       outputs.set(step, player.execute(step.text));
     } catch (error) {
@@ -85,14 +85,14 @@ class Player {
 }
 
 function runCommand(cluster: ScriptedCluster, line: string): readonly string[] {
-  const quietly = line.startsWith("quietly ");
-  const { command, slots } = commands.parse(quietly ? line.slice("quietly ".length) : line);
-  const detail = quietly ? "nothing" : (command.detail ?? "everything");
+  const isQuiet = line.startsWith("quiet ");
+  const { command, slots } = commands.parse(isQuiet ? line.slice("quiet ".length) : line);
+  const detail = isQuiet ? "none" : (command.detail ?? "all");
   cluster.transcript.detail = detail;
   const before = cluster.statuses();
   command.run(cluster, slots);
   cluster.runUntilIdle();
-  if (detail !== "nothing") return cluster.transcript.take();
+  if (detail !== "none") return cluster.transcript.take();
   return describeChanges(before, cluster.statuses());
 }
 

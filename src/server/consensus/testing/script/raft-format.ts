@@ -32,38 +32,38 @@ function formatSenderFlags({ untrusted, stalled }: Envelope): string {
 
 const sessionSuffix = (session: number): string => (session === 1 ? "" : `, session ${session}`);
 
-function formatMessage(m: Message): string {
-  switch (m.type) {
+function formatMessage(message: Message): string {
+  switch (message.type) {
     case "append": {
-      const entries = m.entries.length === 0 ? "no entries" : formatEntries(m.entries);
-      const after = formatPosition({ epoch: m.prevEpoch, index: m.prevIndex });
-      return `append ${entries} after ${after}, commit ${m.commit}${sessionSuffix(m.session)}`;
+      const entries = message.entries.length === 0 ? "no entries" : formatEntries(message.entries);
+      const previous = formatPosition({ epoch: message.prevEpoch, index: message.prevIndex });
+      return `append ${entries} after ${previous}, commit ${message.commit}${sessionSuffix(message.session)}`;
     }
     case "appendResponse": {
-      if (m.ok) return `appendResponse: match ${m.index}${sessionSuffix(m.session)}`;
-      const hint = formatPosition({ epoch: m.hintEpoch, index: m.hintIndex });
-      return `appendResponse: rejected at ${m.index}, hint ${hint}${sessionSuffix(m.session)}`;
+      if (message.ok) return `appendResponse: match ${message.index}${sessionSuffix(message.session)}`;
+      const hint = formatPosition({ epoch: message.hintEpoch, index: message.hintIndex });
+      return `appendResponse: rejected at ${message.index}, hint ${hint}${sessionSuffix(message.session)}`;
     }
     case "heartbeat": {
-      const commit = formatPosition({ epoch: m.commitEpoch, index: m.commitIndex });
-      return `heartbeat${m.wantsResponse ? ` ${m.round}` : ""}, commit ${commit}${m.trusted ? ", trusted again" : ""}`;
+      const commit = formatPosition({ epoch: message.commitEpoch, index: message.commitIndex });
+      return `heartbeat${message.wantsResponse ? ` ${message.round}` : ""}, commit ${commit}${message.trusted ? ", trusted again" : ""}`;
     }
     case "heartbeatResponse":
-      return `heartbeatResponse ${m.round}${m.promiseMs > 0 ? `, lease promise ${m.promiseMs} ms` : ""}${sessionSuffix(m.session)}`;
+      return `heartbeatResponse ${message.round}${message.promiseMs > 0 ? `, lease promise ${message.promiseMs} ms` : ""}${sessionSuffix(message.session)}`;
     case "preVote":
     case "vote": {
-      const log = formatPosition({ epoch: m.lastEpoch, index: m.lastIndex });
-      return `${m.type}, last entry ${log}${m.transfer ? " (leadership transfer)" : ""}`;
+      const lastEntry = formatPosition({ epoch: message.lastEpoch, index: message.lastIndex });
+      return `${message.type}, last entry ${lastEntry}${message.transfer ? " (leadership transfer)" : ""}`;
     }
     case "preVoteResponse":
-      return `preVoteResponse for ${m.proposedEpoch}: ${m.granted ? "granted" : "rejected"}`;
+      return `preVoteResponse for ${message.proposedEpoch}: ${message.granted ? "granted" : "rejected"}`;
     case "voteResponse":
-      return `voteResponse: ${m.granted ? "granted" : "rejected"}`;
+      return `voteResponse: ${message.granted ? "granted" : "rejected"}`;
     case "timeoutNow":
       return "timeoutNow";
     case "readRequest":
       return "readRequest";
     case "readResponse":
-      return `readResponse: ${m.ok ? `index ${m.index}` : "rejected"}`;
+      return `readResponse: ${message.ok ? `index ${message.index}` : "rejected"}`;
   }
 }

@@ -23,15 +23,15 @@ export function generateReference(): string {
     pattern: "cluster {parts}",
     description: "Bootstraps a cluster, replacing any previous one: `cluster 3 voters, lease reads`.",
   };
-  const quietly = {
-    pattern: "quietly {command}",
+  const quiet = {
+    pattern: "quiet {command}",
     description: "Runs the command and records only the status changes.",
   };
   return [
     formatTable("Cluster", "", [engine, cluster]),
     formatTable("Cluster options (comma-separated)", "", setupParts),
     ...sections.map(({ title, commands }) => formatTable(title, "", commands)),
-    formatTable("Command prefix", "", [quietly]),
+    formatTable("Command prefix", "", [quiet]),
     ...expectationSections.map(({ title, commands }) => formatTable(`Expectations: ${title}`, "expect ", commands)),
   ].join("\n\n");
 }

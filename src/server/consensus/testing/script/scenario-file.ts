@@ -27,8 +27,8 @@ export interface Step {
 }
 
 /** An empty line or a comment. */
-export interface Prose {
-  readonly kind: "prose";
+export interface Comment {
+  readonly kind: "comment";
   readonly text: string;
 }
 
@@ -40,7 +40,7 @@ export interface Scenario {
   /** Describes how an incorrect implementation fails. */
   readonly description: string;
   /** All lines of the file in order, including the header. */
-  readonly parts: readonly (Step | Prose)[];
+  readonly parts: readonly (Step | Comment)[];
 }
 
 /** Thrown for a malformed scenario file or a step that cannot run. */
@@ -50,40 +50,40 @@ export class ScriptError extends Error {
 
 /** @throws ScriptError if the header is incomplete or an output line does not follow a step. */
 export function parseScenario(text: string): Scenario {
-  const parts: (Step | Prose)[] = [];
+  const parts: (Step | Comment)[] = [];
   const lines = text.split("\n");
   if (lines.at(-1) === "") lines.pop();
   for (let i = 0; i < lines.length; i++) {
     const line = (lines[i] as string).trimEnd();
     if (line === "" || line.startsWith("#")) {
-      parts.push({ kind: "prose", text: line });
+      parts.push({ kind: "comment", text: line });
     } else if (line.startsWith(">")) {
-      throw new ScriptError(`line ${i + 1}: recorded output without a step right above it: ${line}`);
+      throw new ScriptError(`line ${i + 1}: recorded output must directly follow a step: ${line}`);
     } else {
       const output: string[] = [];
-      const at = i;
+      const stepIndex = i;
       while (lines[i + 1]?.startsWith(">") === true) output.push((lines[++i] as string).slice(1).trim());
-      parts.push({ kind: "step", line: at + 1, text: line.trim(), output });
+      parts.push({ kind: "step", line: stepIndex + 1, text: line.trim(), output });
     }
   }
   return { ...parseHeader(parts), parts };
 }
 
-function parseHeader(parts: readonly (Step | Prose)[]): Omit<Scenario, "parts"> {
+function parseHeader(parts: readonly (Step | Comment)[]): Omit<Scenario, "parts"> {
   const end = parts.findIndex((part) => part.kind === "step" || part.text === "");
   const header = parts.slice(0, end < 0 ? parts.length : end).map((part) => part.text.replace(/^#\s?/, ""));
   const [title = "", ...rest] = header;
-  if (title === "") throw new ScriptError("line 1: a scenario begins with its title in a comment: # Title");
+  if (title === "") throw new ScriptError("line 1: a scenario must begin with its title in a comment: # Title");
   const numbersLine = rest.find((line) => /^scenario\s/.test(line));
   if (numbersLine === undefined || !/^scenario\s+\d+(, \d+)*$/.test(numbersLine)) {
     throw new ScriptError(`"${title}": the header must have a line "# scenario 2, 5" with the scenario's numbers`);
   }
-  const sourceAt = rest.findIndex((line) => /^source\s/.test(line));
-  if (sourceAt < 0) throw new ScriptError(`"${title}": the header must have a line "# source ..."`);
-  const source = [(rest[sourceAt] as string).replace(/^source\s+/, "")];
-  let at = sourceAt + 1;
-  while (rest[at]?.startsWith(" ") === true) source.push((rest[at++] as string).trim());
-  const description = rest.slice(at).join("\n").trim();
+  const sourceIndex = rest.findIndex((line) => /^source\s/.test(line));
+  if (sourceIndex < 0) throw new ScriptError(`"${title}": the header must have a line "# source ..."`);
+  const source = [(rest[sourceIndex] as string).replace(/^source\s+/, "")];
+  let next = sourceIndex + 1;
+  while (rest[next]?.startsWith(" ") === true) source.push((rest[next++] as string).trim());
+  const description = rest.slice(next).join("\n").trim();
   if (description === "") {
     throw new ScriptError(
       `"${title}": after the source, the header must describe how an incorrect implementation fails`,

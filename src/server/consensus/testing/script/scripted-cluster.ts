@@ -82,7 +82,7 @@ export class ScriptedCluster {
   member(id: MemberId): SimMember {
     const member = this.members.get(id);
     if (member === undefined)
-      throw new ScriptError(`there is no member ${id}, only ${[...this.members.keys()].join(", ")}`);
+      throw new ScriptError(`unknown member ${id}, expected one of: ${[...this.members.keys()].join(", ")}`);
     return member;
   }
 
@@ -109,7 +109,7 @@ export class ScriptedCluster {
   /** Processes pending events until none are left, without advancing the clock. */
   runUntilIdle(): void {
     for (let events = 0; this.#pendingEvents.length > 0; events++) {
-      if (events > maxEvents) throw new ScriptError(`the cluster did not settle after ${maxEvents} events`);
+      if (events > maxEvents) throw new ScriptError(`the cluster did not become idle after ${maxEvents} events`);
       (this.#pendingEvents.shift() as () => void)();
     }
   }
@@ -117,13 +117,13 @@ export class ScriptedCluster {
   wait(ms: number): void {
     const end = this.time + ms;
     while (this.time < end) {
-      const tick = (Math.floor(this.time / tickMs) + 1) * tickMs;
-      const wake = Math.min(...this.#wakeups.map(({ at }) => at));
-      this.time = Math.min(end, tick, Math.max(wake, this.time));
+      const nextTickAt = (Math.floor(this.time / tickMs) + 1) * tickMs;
+      const nextWakeAt = Math.min(...this.#wakeups.map(({ at }) => at));
+      this.time = Math.min(end, nextTickAt, Math.max(nextWakeAt, this.time));
       for (const { id, incarnation } of this.#takeDueWakeups()) {
         if (this.member(id).incarnation === incarnation) this.#tick(id);
       }
-      if (this.time === tick) for (const id of this.members.keys()) this.#tick(id);
+      if (this.time === nextTickAt) for (const id of this.members.keys()) this.#tick(id);
     }
   }
 
@@ -145,7 +145,8 @@ export class ScriptedCluster {
     this.#hasSentOrWritten = false;
     while (!this.#hasSentOrWritten) {
       this.time += tickMs;
-      if (this.time > end) throw new ScriptError(`member ${id} did nothing for ${maxTimeoutWaitMs} ms`);
+      if (this.time > end)
+        throw new ScriptError(`member ${id} sent no message and started no write within ${maxTimeoutWaitMs} ms`);
       this.feed(id, { type: "tick" });
     }
     this.runUntilIdle();
@@ -171,7 +172,7 @@ export class ScriptedCluster {
 
   start(id: MemberId): void {
     const member = this.member(id);
-    if (member.up) throw new ScriptError(`member ${id} is running`);
+    if (member.up) throw new ScriptError(`member ${id} is already running`);
     const options = {
       ...defaultEngine,
       ...this.#setup.engine,
@@ -183,14 +184,16 @@ export class ScriptedCluster {
     member.drain(this.#events);
   }
 
-  /** Crashes the member and drops its pending reads. Only its first `keeping` in-flight writes reach the disk. */
-  crash(id: MemberId, keeping = 0): void {
+  /** Crashes the member and drops its pending reads. Only its first `persistedWrites` in-flight writes reach the disk. */
+  crash(id: MemberId, persistedWrites = 0): void {
     const member = this.member(id);
     this.engine(id);
     const { inFlight } = member.disk;
-    if (keeping > inFlight.length)
-      throw new ScriptError(`member ${id} has ${inFlight.length} writes in flight, not ${keeping}`);
-    member.stop(keeping);
+    if (persistedWrites > inFlight.length)
+      throw new ScriptError(
+        `member ${id} has ${inFlight.length} writes in flight, expected at least ${persistedWrites}`,
+      );
+    member.stop(persistedWrites);
     this.clients.dropPendingReads(id);
   }
 
@@ -219,7 +222,7 @@ export class ScriptedCluster {
   sync(id: MemberId, count: number = Number.POSITIVE_INFINITY): void {
     const { inFlight } = this.member(id).disk;
     if (count !== Number.POSITIVE_INFINITY && count > inFlight.length)
-      throw new ScriptError(`member ${id} has ${inFlight.length} writes in flight, not ${count}`);
+      throw new ScriptError(`member ${id} has ${inFlight.length} writes in flight, expected at least ${count}`);
     const last = inFlight[Math.min(count, inFlight.length) - 1];
     if (last !== undefined) this.feed(id, { type: "durable", write: last.number });
   }
@@ -233,13 +236,13 @@ export class ScriptedCluster {
     this.#apply(this.member(id));
   }
 
-  /** Snapshots the applied state and lets the engine compact its log, keeping the last `keep` applied entries. */
-  takeSnapshot(id: MemberId, keep: number): void {
+  /** Snapshots the applied state and lets the engine compact its log, keeping the last `keepEntries` applied entries. */
+  takeSnapshot(id: MemberId, keepEntries: number): void {
     const member = this.member(id);
     const meta = member.snapshotMeta;
     member.disk.publish({ meta, hash: member.hash });
     this.transcript.record(`${id} takes snapshot ${meta.epoch}/${meta.index}`);
-    this.feed(id, { type: "compact", snapshot: meta, upTo: Math.max(0, meta.index - keep) });
+    this.feed(id, { type: "compact", snapshot: meta, upTo: Math.max(0, meta.index - keepEntries) });
     member.disk.release(meta.index);
   }
 
@@ -300,9 +303,9 @@ export class ScriptedCluster {
   #handleEffects(member: SimMember, effects: Effects): void {
     const { id, incarnation } = member;
     const { clients, transcript } = this;
-    for (const { id: call, epoch, index } of effects.accepted) clients.byId(call).position = { epoch, index };
-    for (const { id: call, reason } of effects.refused) clients.byId(call).refused = reason;
-    for (const { id: call, index } of effects.reads) clients.byId(call).readIndex = index;
+    for (const { id: requestId, epoch, index } of effects.accepted) clients.byId(requestId).position = { epoch, index };
+    for (const { id: requestId, reason } of effects.refused) clients.byId(requestId).refusal = reason;
+    for (const { id: requestId, index } of effects.reads) clients.byId(requestId).readIndex = index;
     const sentLines = this.#sentLines;
     this.#sentLines = [];
     for (const line of formatEffects(id, effects, sentLines, clients, this.format)) transcript.record(line);
@@ -350,10 +353,10 @@ export class ScriptedCluster {
         );
       }
     }
-    for (const call of this.clients.pendingReads(id)) {
-      if ((call.readIndex ?? 0) > member.applied) continue;
-      call.result = this.clients.valueAt(member.applied);
-      this.transcript.record(`${id} serves read ${call.name}: ${call.result}`);
+    for (const read of this.clients.pendingReads(id)) {
+      if ((read.readIndex ?? 0) > member.applied) continue;
+      read.result = this.clients.valueAt(member.applied);
+      this.transcript.record(`${id} serves read ${read.name}: ${read.result}`);
     }
   }
 

@@ -65,7 +65,7 @@ const parts = new Commands(setupParts);
 export function parseSetup(text: string): ScriptedClusterSetup {
   const draft: SetupDraft = { voters: 0, learners: 0, joiners: 0, checkSafety: true, engine: {} };
   for (const part of text.split(", ")) parts.execute(draft, part);
-  if (draft.voters === 0) throw new ScriptError("a cluster needs voters: cluster 3 voters");
+  if (draft.voters === 0) throw new ScriptError("a cluster needs at least one voter, for example: cluster 3 voters");
   let next = 1n;
   const ids = (count: number): MemberId[] => Array.from({ length: count }, () => next++);
   const { engine, checkSafety } = draft;

@@ -4,17 +4,17 @@ import type { Clients } from "./clients.ts";
 import { formatEntries, formatEntry, formatPosition, type ProtocolFormat } from "./format.ts";
 
 /**
- * How much is recorded. "nonPeriodic" omits periodic messages such as heartbeats. "nothing" records no events, so a
+ * How much is recorded. "nonPeriodic" omits periodic messages such as heartbeats. "none" records no events, so a
  * step shows only the resulting status changes.
  */
-export type Detail = "everything" | "nonPeriodic" | "nothing";
+export type Detail = "all" | "nonPeriodic" | "none";
 
 export class Transcript {
-  detail: Detail = "everything";
+  detail: Detail = "all";
   #lines: string[] = [];
 
   record(line: string): void {
-    if (this.detail !== "nothing") this.#lines.push(line);
+    if (this.detail !== "none") this.#lines.push(line);
   }
 
   /** Returns and clears the lines recorded since the last call. */

@@ -11,7 +11,7 @@ export function crashDuringTruncation(context: ScenarioContext): void {
   if (oldLeader === 0n) return;
   // The followers receive the entries but their acknowledgements are lost, so no member knows that the entries are
   // committed.
-  for (const id of context.othersThan(oldLeader)) cluster.network.cutOneWay(id, oldLeader);
+  for (const id of context.peersOf(oldLeader)) cluster.network.cutOneWay(id, oldLeader);
   for (let i = 1 + random.below(6); i > 0; i--) context.propose(oldLeader, random.below(900));
   cluster.run(2 * cluster.network.maxDelayMs + random.between(1, 20));
   cluster.isolate(oldLeader);
@@ -19,17 +19,17 @@ export function crashDuringTruncation(context: ScenarioContext): void {
   for (let i = 1 + random.below(4); i > 0; i--) context.propose(oldLeader, random.below(100));
   cluster.run(5);
   context.reportLinkLost(oldLeader);
-  const replaced = (): boolean => {
+  const isReplaced = (): boolean => {
     const { leader } = cluster;
     return leader !== oldLeader && leader !== 0n && cluster.engine(leader).status.settled;
   };
-  if (!context.waitFor(replaced, 4_000)) return;
+  if (!context.waitFor(isReplaced, 4_000)) return;
   for (let i = random.below(4); i > 0; i--) context.propose(cluster.leader, random.below(400));
   const member = cluster.member(oldLeader);
   member.diskDelayMs = random.chance(0.7) ? Number.POSITIVE_INFINITY : random.between(20, 200);
   cluster.heal();
   cluster.run(random.between(5, 400));
-  cluster.crash(oldLeader, random.chance(0.5) ? "some" : "none");
+  cluster.crash(oldLeader, random.chance(0.5) ? "keepRandomPrefix" : "discard");
   member.diskDelayMs = 1;
   cluster.start(oldLeader);
   cluster.run(random.between(100, 600));

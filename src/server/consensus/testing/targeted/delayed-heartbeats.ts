@@ -14,8 +14,8 @@ export function delayedHeartbeats(context: ScenarioContext): void {
   const leader = context.stabilize();
   if (leader === 0n) return;
   const delayedMembers = random.chance(0.7)
-    ? context.othersThan(leader)
-    : context.someOf(context.othersThan(leader), 0.6);
+    ? context.peersOf(leader)
+    : context.randomSubset(context.peersOf(leader), 0.6);
   const delayMs = random.between(0, 950);
   if (random.chance(0.5)) {
     for (const id of context.ids) {
@@ -34,13 +34,13 @@ export function delayedHeartbeats(context: ScenarioContext): void {
   context.runInSteps(random.between(delayMs, delayMs + 600), 40, () => context.readFromLeaders());
   deposed = true;
   if (random.chance(0.8)) context.reportLinkLost(leader);
-  const replaced = (): boolean => cluster.leader !== leader;
+  const isReplaced = (): boolean => cluster.leader !== leader;
   // In half of the runs, send no requests until a new leader is elected, and then read immediately.
-  if (random.chance(0.5)) context.waitFor(replaced, 1_500);
+  if (random.chance(0.5)) context.waitFor(isReplaced, 1_500);
   context.readFromLeaders();
   context.runInSteps(random.between(900, 2200), 8, () => {
-    const acting = context.actingLeader();
-    if (acting !== 0n && acting !== leader && random.chance(0.2)) context.propose(acting, 1);
+    const currentLeader = context.runningLeader();
+    if (currentLeader !== 0n && currentLeader !== leader && random.chance(0.2)) context.propose(currentLeader, 1);
     if (random.chance(0.3)) context.readFromLeaders();
   });
 }

@@ -9,7 +9,7 @@ export function delayedTransfer(context: ScenarioContext): void {
   const { random, cluster } = context;
   const leader = context.stabilize();
   if (leader === 0n) return;
-  const target = random.chance(0.9) ? context.oneOf([leader, ...context.votersExcept(leader)]) : 0n;
+  const target = random.chance(0.9) ? context.randomElement([leader, ...context.votersExcept(leader)]) : 0n;
   const delayMs = random.chance(0.3) ? random.between(0, 200) : random.between(950, 2200);
   let deliveredAt = Number.POSITIVE_INFINITY;
   cluster.network.extraDelayMs = (from, _to, { type }) => {
@@ -19,12 +19,12 @@ export function delayedTransfer(context: ScenarioContext): void {
   };
   cluster.transfer(leader, target);
   context.runInSteps(1000 + delayMs, 20, () => {
-    const acting = context.actingLeader();
-    for (const id of context.someOf(context.ids, 0.1)) if (context.isRunning(id)) cluster.read(id);
-    if (acting !== 0n && random.chance(0.2)) context.propose(acting, 1);
+    const currentLeader = context.runningLeader();
+    for (const id of context.randomSubset(context.ids, 0.1)) if (context.isRunning(id)) cluster.read(id);
+    if (currentLeader !== 0n && random.chance(0.2)) context.propose(currentLeader, 1);
     // Cut the links to the leader just before the target receives the message, so that the leader misses the election.
-    if (cluster.time > deliveredAt - 40 && cluster.network.cut.size === 0) {
-      for (const id of context.othersThan(leader)) {
+    if (cluster.time > deliveredAt - 40 && cluster.network.cutLinks.size === 0) {
+      for (const id of context.peersOf(leader)) {
         cluster.network.cutOneWay(id, leader);
         if (id !== target && random.chance(0.5)) cluster.network.cutOneWay(leader, id);
       }

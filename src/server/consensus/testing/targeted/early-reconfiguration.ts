@@ -13,23 +13,23 @@ export function earlyReconfiguration(context: ScenarioContext): void {
     const oldLeader = cluster.leader;
     if (oldLeader !== 0n && random.chance(0.8)) {
       if (random.chance(0.5)) cluster.isolate(oldLeader);
-      else cluster.crash(oldLeader, "some");
+      else cluster.crash(oldLeader, "keepRandomPrefix");
       context.reportLinkLost(oldLeader);
     }
-    const elected = (): boolean =>
+    const hasNewLeader = (): boolean =>
       cluster.leader !== 0n && cluster.leader !== oldLeader && context.isRunning(cluster.leader);
-    if (!context.waitFor(elected, 4_000)) break;
+    if (!context.waitFor(hasNewLeader, 4_000)) break;
     const { leader } = cluster;
     for (let i = 1 + random.below(3); i > 0 && cluster.engine(leader).status.role === "leader"; i--) {
       cluster.reconfigure(leader, randomChange(context, leader));
       if (random.chance(0.3)) cluster.run(random.between(0, 10));
     }
-    const reached = context.someOf(context.othersThan(leader), 0.5);
+    const reachable = context.randomSubset(context.peersOf(leader), 0.5);
     if (random.chance(0.5)) {
-      for (const id of context.othersThan(leader)) if (!reached.includes(id)) cluster.cutBetween(leader, id);
+      for (const id of context.peersOf(leader)) if (!reachable.includes(id)) cluster.cutBetween(leader, id);
     }
     cluster.run(random.between(0, 200));
-    for (const id of context.someOf(context.ids, 0.8)) cluster.start(id);
+    for (const id of context.randomSubset(context.ids, 0.8)) cluster.start(id);
     if (random.chance(0.5)) cluster.heal();
   }
   for (const id of context.ids) cluster.start(id);

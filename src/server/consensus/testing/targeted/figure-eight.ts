@@ -10,11 +10,11 @@ import type { ScenarioContext } from "../scenario-context.ts";
 export function figureEight(context: ScenarioContext): void {
   const { random, cluster } = context;
   const [a, b] = [context.stabilize(), context.randomMember()];
-  const script = random.chance(0.7) ? [a, b, a, b] : [];
-  const rounds = script.length + random.below(4);
+  const leaderSequence = random.chance(0.7) ? [a, b, a, b] : [];
+  const rounds = leaderSequence.length + random.below(4);
   for (let round = 0; round < rounds; round++) {
     // Restart some of the crashed members, so that an election can succeed.
-    const preferred = random.chance(0.85) ? (script[round] ?? 0n) : 0n;
+    const preferred = random.chance(0.85) ? (leaderSequence[round] ?? 0n) : 0n;
     for (const id of context.ids) if (id === preferred || random.chance(0.8)) cluster.start(id);
     cluster.heal();
     const leader = electLeader(context, preferred);
@@ -22,7 +22,7 @@ export function figureEight(context: ScenarioContext): void {
     replicateToSome(context, leader, round === 2 ? b : 0n);
     // Isolating the leader also drops its in-flight messages.
     cluster.isolate(leader);
-    if (random.chance(0.5)) cluster.crash(leader, "some");
+    if (random.chance(0.5)) cluster.crash(leader, "keepRandomPrefix");
     cluster.run(cluster.network.maxDelayMs);
   }
   cluster.heal();
@@ -37,10 +37,10 @@ function electLeader(context: ScenarioContext, preferred: MemberId): MemberId {
   const { cluster, random } = context;
   const electable = context.ids.filter((id) => context.isRunning(id) && canWin(context, id));
   if (electable.length === 0) return 0n;
-  const length = (id: MemberId): number => cluster.engine(id).status.lastIndex;
-  const shortest = electable.reduce((best, id) => (length(id) < length(best) ? id : best));
-  const other = random.chance(0.6) ? shortest : context.oneOf(electable);
-  const chosen = electable.includes(preferred) ? preferred : other;
+  const lastIndexOf = (id: MemberId): number => cluster.engine(id).status.lastIndex;
+  const shortest = electable.reduce((best, id) => (lastIndexOf(id) < lastIndexOf(best) ? id : best));
+  const fallback = random.chance(0.6) ? shortest : context.randomElement(electable);
+  const chosen = electable.includes(preferred) ? preferred : fallback;
   const { leader } = cluster;
   if (leader === chosen) return leader;
   if (leader !== 0n) {
@@ -66,9 +66,9 @@ function canWin(context: ScenarioContext, id: MemberId): boolean {
   const lastEpoch = epochAt(context, id, lastIndex);
   const votes = membership.voters.filter((voter) => {
     if (!cluster.members.has(voter) || !context.isRunning(voter)) return false;
-    const other = cluster.engine(voter).status.lastIndex;
-    const otherEpoch = epochAt(context, voter, other);
-    return otherEpoch < lastEpoch || (otherEpoch === lastEpoch && other <= lastIndex);
+    const voterLastIndex = cluster.engine(voter).status.lastIndex;
+    const voterLastEpoch = epochAt(context, voter, voterLastIndex);
+    return voterLastEpoch < lastEpoch || (voterLastEpoch === lastEpoch && voterLastIndex <= lastIndex);
   });
   return 2 * votes.length > membership.voters.length;
 }
@@ -83,11 +83,11 @@ function epochAt({ cluster }: ScenarioContext, id: MemberId, index: number): num
  */
 function replicateToSome(context: ScenarioContext, leader: MemberId, excluded: MemberId): void {
   const { cluster, random } = context;
-  const reached = context
-    .someOf(context.othersThan(leader), excluded === 0n ? 0.3 : 0.8)
+  const reachable = context
+    .randomSubset(context.peersOf(leader), excluded === 0n ? 0.3 : 0.8)
     .filter((id) => id !== excluded);
   cluster.heal();
-  for (const id of context.othersThan(leader)) if (!reached.includes(id)) cluster.cutBetween(leader, id);
+  for (const id of context.peersOf(leader)) if (!reachable.includes(id)) cluster.cutBetween(leader, id);
   // Each entry fills about one message, so followers often acknowledge only part of the log.
   for (let i = random.below(4); i > 0; i--) context.propose(leader, 300 + random.below(900));
   const { commit } = cluster.engine(leader).status;

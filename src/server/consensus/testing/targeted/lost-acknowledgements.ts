@@ -13,15 +13,15 @@ export function lostAcknowledgements(context: ScenarioContext): void {
   const holders = others.slice(0, majority(others.length + 1) - 1);
   const [damaged] = holders;
   if (damaged === undefined) return;
-  for (const id of context.othersThan(leader)) if (!holders.includes(id)) cluster.cutBetween(leader, id);
+  for (const id of context.peersOf(leader)) if (!holders.includes(id)) cluster.cutBetween(leader, id);
   for (let i = 1 + random.below(4); i > 0; i--) context.propose(leader, random.below(200));
   cluster.run(random.between(5, 100));
   for (const id of [leader, ...holders]) if (id !== damaged) cluster.isolate(id);
   context.damage(damaged);
   context.reportLinkLost(leader);
   context.runInSteps(random.between(500, 3_000), 20, () => {
-    const acting = context.actingLeader();
-    if (acting !== 0n && random.chance(0.1)) context.propose(acting, 1);
+    const currentLeader = context.runningLeader();
+    if (currentLeader !== 0n && random.chance(0.1)) context.propose(currentLeader, 1);
     context.readFromLeaders();
   });
   cluster.heal();

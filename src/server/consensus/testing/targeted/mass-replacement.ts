@@ -10,14 +10,14 @@ export function massReplacement(context: ScenarioContext): void {
   const { random, cluster } = context;
   const leader = context.stabilize();
   if (leader === 0n) return;
-  const sampled = context.someOf(context.ids, 0.4);
+  const sampled = context.randomSubset(context.ids, 0.4);
   const newVoters = sampled.length > 0 ? sampled : [context.randomMember()];
   const { voters } = cluster.engine(leader).status.membership;
   cluster.reconfigure(leader, {
     set: newVoters.filter((id) => !voters.includes(id)).map((id) => ({ id, role: "voter" })),
     remove: voters.filter((id) => !newVoters.includes(id)),
   });
-  const oldMembers = context.othersThan(leader).filter((id) => !newVoters.includes(id));
+  const oldMembers = context.peersOf(leader).filter((id) => !newVoters.includes(id));
   const { lastIndex } = cluster.engine(leader).status;
   const hasChange = (id: MemberId): boolean =>
     context.isRunning(id) && cluster.engine(id).status.lastIndex >= lastIndex;
@@ -28,8 +28,8 @@ export function massReplacement(context: ScenarioContext): void {
   if (random.chance(0.4)) crashAll(context);
   else splitOldFromNew(context, leader, newVoters, oldMembers);
   context.runInSteps(random.between(500, 3_000), 30, () => {
-    const acting = context.actingLeader();
-    if (acting !== 0n && random.chance(0.3)) context.propose(acting, 1);
+    const currentLeader = context.runningLeader();
+    if (currentLeader !== 0n && random.chance(0.3)) context.propose(currentLeader, 1);
     context.readFromLeaders();
   });
   for (const id of context.ids) cluster.start(id);
@@ -37,7 +37,7 @@ export function massReplacement(context: ScenarioContext): void {
 }
 
 function crashAll({ cluster, random, ids }: ScenarioContext): void {
-  for (const id of ids) cluster.crash(id, "some");
+  for (const id of ids) cluster.crash(id, "keepRandomPrefix");
   cluster.heal();
   for (const id of ids) if (random.chance(0.9)) cluster.start(id);
 }
@@ -49,7 +49,7 @@ function splitOldFromNew(
   oldMembers: readonly MemberId[],
 ): void {
   const { cluster, random } = context;
-  if (random.chance(0.5)) cluster.crash(leader, "some");
+  if (random.chance(0.5)) cluster.crash(leader, "keepRandomPrefix");
   else cluster.isolate(leader);
   for (const one of oldMembers) for (const other of newVoters) if (random.chance(0.8)) cluster.cutBetween(one, other);
   context.reportLinkLost(leader);

@@ -9,7 +9,7 @@ export function preRestartResponses(context: ScenarioContext): void {
   const { random, cluster } = context;
   const leader = context.stabilize();
   if (leader === 0n) return;
-  const target = context.oneOf(context.ids);
+  const target = context.randomElement(context.ids);
   const delayMs = random.between(50, 600);
   let restarted = false;
   // Messages that announce the leader are not delayed, so that the restarted member can find it.
@@ -25,8 +25,8 @@ export function preRestartResponses(context: ScenarioContext): void {
   cluster.restart(target);
   restarted = true;
   context.runInSteps(delayMs + 100, 15, () => {
-    const acting = context.actingLeader();
-    if (acting !== 0n && random.chance(0.4)) context.propose(acting, 1);
+    const currentLeader = context.runningLeader();
+    if (currentLeader !== 0n && random.chance(0.4)) context.propose(currentLeader, 1);
     if (random.chance(0.4)) read();
   });
 }

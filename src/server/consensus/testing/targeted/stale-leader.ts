@@ -20,8 +20,8 @@ export function staleLeader(context: ScenarioContext): void {
   }
   const maxIntervalMs = random.between(1, 80);
   for (let i = 0; i < 40; i++) {
-    const acting = context.actingLeader();
-    if (acting !== 0n) context.propose(acting, 1);
+    const currentLeader = context.runningLeader();
+    if (currentLeader !== 0n) context.propose(currentLeader, 1);
     cluster.run(random.between(0, maxIntervalMs));
     // Unpause the old leader without delivering its queued inputs, so that the read reaches it first.
     if (kind === 0 && i > 5 && random.chance(0.1)) cluster.member(leader).paused = false;

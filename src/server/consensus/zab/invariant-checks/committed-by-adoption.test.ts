@@ -56,7 +56,7 @@ class Group {
   }
 
   commit(): void {
-    this.property.advanced(this.member(1n), { from: 2, to: 2, firstNew: 2 });
+    this.property.advanced(this.member(1n), { from: 2, to: 2, firstNewIndex: 2 });
   }
 }
 

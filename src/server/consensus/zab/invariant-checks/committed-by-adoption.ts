@@ -33,8 +33,8 @@ export class CommittedByAdoption implements Property {
     this.#adoptedEpoch(member);
   }
 
-  advanced(member: ObservedMember, { to, firstNew }: CommitAdvance): void {
-    if (firstNew > to) return;
+  advanced(member: ObservedMember, { to, firstNewIndex }: CommitAdvance): void {
+    if (firstNewIndex > to) return;
     const { before, status, options } = member;
     const epoch = before.role === "leader" ? before.epoch : status.role === "leader" ? status.epoch : null;
     // Commits by a non-leader are covered by the commit rule checker.

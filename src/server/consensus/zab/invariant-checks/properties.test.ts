@@ -63,7 +63,7 @@ class FakeGroup {
     member.step(input, 0);
     const { before, status: current } = member;
     if (current.commit > before.commit) {
-      const advance = { from: before.commit + 1, to: current.commit, firstNew: before.commit + 1 };
+      const advance = { from: before.commit + 1, to: current.commit, firstNewIndex: before.commit + 1 };
       for (const property of this.properties) property.advanced?.(member, advance);
     }
     for (const property of this.properties) property.stepped?.(member, input);
@@ -72,7 +72,7 @@ class FakeGroup {
   append(id: MemberId, entries: readonly Entry[], status: Partial<Status> = {}): void {
     const { engine } = this.#lookup(id);
     engine.log.push(...entries);
-    this.step(id, { lastIndex: engine.base + engine.log.length, ...status });
+    this.step(id, { lastIndex: engine.baseIndex + engine.log.length, ...status });
   }
 
   /**
