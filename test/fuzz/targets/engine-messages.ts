@@ -23,17 +23,19 @@ const history = { epoch: 2, last: position };
 
 /** The fields of every envelope and message type. Each encoder reads only the fields that it needs. */
 const FIELDS = {
-  ...all(["incarnation", "toIncarnation", "priority", "session", "token", "counter", "heartbeat", "reply"], 1),
-  ...all(["prevEpoch", "lastEpoch", "hintEpoch", "commitEpoch", "phase2", "parts", "sentAt", "promiseMs"], 2),
+  ...all(["incarnation", "toIncarnation", "priority", "session", "token", "counter"], 1),
+  ...all(["prevEpoch", "lastEpoch", "hintEpoch", "commitEpoch", "phase2", "sentAt", "promiseMs"], 2),
   ...all(["epoch", "round", "proposedEpoch", "requestedRound"], 3),
-  ...all(["index", "prevIndex", "lastIndex", "hintIndex", "commitIndex", "commit", "decided", "held"], 4),
-  ...all(["first", "from", "firstAfterGap"], 5),
+  ...all(["index", "prevIndex", "lastIndex", "hintIndex", "commitIndex", "commit", "decided"], 4),
+  ...all(["firstSlot", "partFirstSlot", "firstAfterGap"], 5),
   ...all(
     ["ok", "granted", "wantsResponse", "trusted", "hasLeader", "countsTowardQuorum", "adopted", "isEstablishedLeader"],
     true,
   ),
   ...all(["untrusted", "stalled", "transfer", "rejected", "newLeader"], false),
-  part: 1,
+  ...all(["heartbeatSeq", "replySeq", "partIndex"], 1),
+  partCount: 2,
+  lastContiguous: 4,
   expectedCount: 1,
   entries,
   position,

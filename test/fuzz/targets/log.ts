@@ -161,7 +161,7 @@ export const target: Target = {
     hardState(
       "Paxos state",
       paxos.decodeHardState,
-      paxos.encodeHardState({ ...paxos.noHardState, round: 2, runs: [1, 2].map((n) => ({ from: n, round: n })) }),
+      paxos.encodeHardState({ ...paxos.noHardState, round: 2, runs: [1, 2].map((n) => ({ startSlot: n, round: n })) }),
     ),
   ],
 };

@@ -21,8 +21,8 @@ const promises: readonly Mutant[] = [
     patches: [
       {
         file: proposer,
-        text: "parts: parts.length, from, slots },\n      s.barrier,\n",
-        replacement: "parts: parts.length, from, slots },\n",
+        text: "        slots,\n      },\n      s.barrier,\n",
+        replacement: "        slots,\n      },\n",
       },
     ],
   },
@@ -51,12 +51,12 @@ const promises: readonly Mutant[] = [
     patches: [
       {
         file: proposer,
-        text: '    s.send(id, { type: "prepare", first, transfer }, s.writes.durable >= write ? 0 : write);',
-        replacement: '    s.send(id, { type: "prepare", first, transfer });',
+        text: '    s.send(id, { type: "prepare", firstSlot, transfer }, s.writes.durable >= promiseWrite ? 0 : promiseWrite);',
+        replacement: '    s.send(id, { type: "prepare", firstSlot, transfer });',
       },
       {
         file: proposer,
-        text: "  return id === s.id ? s.writes.durable >= candidacy.write : candidacy.reports.has(id);",
+        text: "  return id === s.id ? s.writes.durable >= candidacy.promiseWrite : candidacy.reports.has(id);",
         replacement: "  return id === s.id || candidacy.reports.has(id);",
       },
     ],
@@ -84,11 +84,11 @@ const promises: readonly Mutant[] = [
     source: "josehu07/summerset multipaxos/mod.rs (PrepareReply relies on the order of TCP)",
     engine: "paxos",
     patches: [
-      { file: candidacy, text: "    if (this.#missing > 0) return null;\n", replacement: "" },
+      { file: candidacy, text: "    if (this.#missingParts > 0) return null;\n", replacement: "" },
       {
         file: candidacy,
-        text: "      if (piece === undefined || piece.from",
-        replacement: "      if (piece === undefined) break;\n      if (piece.from",
+        text: "      if (\n        piece === undefined ||\n",
+        replacement: "      if (piece === undefined) break;\n      if (\n",
       },
     ],
   },
@@ -102,19 +102,19 @@ const promises: readonly Mutant[] = [
     patches: [
       {
         file: proposer,
-        text: "new Candidacy({ first: s.decided + 1, transfer,",
-        replacement: "new Candidacy({ first: s.log.lastIndex + 1, transfer,",
+        text: "new Candidacy({ firstSlot: s.decided + 1, transfer,",
+        replacement: "new Candidacy({ firstSlot: s.log.lastIndex + 1, transfer,",
       },
       {
         file: proposer,
         text: "  for (let index = s.decided + 1; index <= decided; index++) {",
-        replacement: "  for (let index = Math.max(first, s.decided + 1); index <= decided; index++) {",
+        replacement: "  for (let index = Math.max(firstSlot, s.decided + 1); index <= decided; index++) {",
       },
       {
         file: proposer,
         text: "    reports.push(undecided.map((slot) => (slot.round === 0 ? null : slot)));",
         replacement:
-          "    const unasked = Array.from({ length: Math.max(0, report.first - first) }, () => null);\n" +
+          "    const unasked = Array.from({ length: Math.max(0, report.firstSlot - firstSlot) }, () => null);\n" +
           "    reports.push([...unasked, ...undecided.map((slot) => (slot.round === 0 ? null : slot))]);",
       },
     ],
@@ -170,13 +170,13 @@ const promises: readonly Mutant[] = [
     patches: [
       {
         file: quorums,
-        text: "  const size = Math.max(majority(voters), voters - accepting + 1);\n",
+        text: "  const size = Math.max(majority(voters), voters - phase2 + 1);\n",
         replacement: "  const size = majority(voters);\n",
       },
       {
         file: quorums,
-        text: "    size + accepting > voters && 2 * size > voters,\n",
-        replacement: "    accepting > 0,\n",
+        text: "    size + phase2 > voters && 2 * size > voters,\n",
+        replacement: "    phase2 > 0,\n",
       },
     ],
   },
@@ -225,7 +225,7 @@ const choices: readonly Mutant[] = [
         file: choice,
         text: "    highest.push(best);\n",
         replacement:
-          "    const told = reports.filter((report) => (report[at] ?? null) !== null).length;\n" +
+          "    const told = reports.filter((report) => (report[i] ?? null) !== null).length;\n" +
           "    highest.push(2 * told > reports.length ? best : null);\n",
       },
     ],
@@ -258,8 +258,8 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: replication,
-        text: "held: lastContiguousSlot(s, ack.round) }, s.barrier);",
-        replacement: "held: lastContiguousSlot(s, ack.round) });",
+        text: "lastContiguous }, s.barrier);",
+        replacement: "lastContiguous });",
       },
     ],
   },
@@ -303,8 +303,8 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: acceptor,
-        text: "  if (s.ballots.replace(first, rounds)) s.saveState();\n",
-        replacement: "  s.ballots.replace(first, rounds);\n",
+        text: "  if (s.ballots.replace(firstSlot, rounds)) s.saveState();\n",
+        replacement: "  s.ballots.replace(firstSlot, rounds);\n",
       },
     ],
   },
@@ -318,11 +318,10 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: replication,
-        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: lastContiguousSlot(s, ack.round) }, s.barrier);',
+        text: "  const lastContiguous = lastContiguousSlot(s, ack.round);\n",
         replacement:
-          "  let held = lastContiguousSlot(s, ack.round);\n" +
-          "  while (held < s.log.lastIndex && s.ballots.at(held + 1) !== 0) held++;\n" +
-          '  s.send(ack.to, { type: "accepted", session: ack.session, held }, s.barrier);',
+          "  let lastContiguous = lastContiguousSlot(s, ack.round);\n" +
+          "  while (lastContiguous < s.log.lastIndex && s.ballots.at(lastContiguous + 1) !== 0) lastContiguous++;\n",
       },
     ],
   },
@@ -336,10 +335,9 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: replication,
-        text: '  s.send(ack.to, { type: "accepted", session: ack.session, held: lastContiguousSlot(s, ack.round) }, s.barrier);',
+        text: "  const lastContiguous = lastContiguousSlot(s, ack.round);\n",
         replacement:
-          "  const held = s.ballots.lastRound === ack.round ? s.log.lastIndex : lastContiguousSlot(s, ack.round);\n" +
-          '  s.send(ack.to, { type: "accepted", session: ack.session, held }, s.barrier);',
+          "  const lastContiguous = s.ballots.lastRound === ack.round ? s.log.lastIndex : lastContiguousSlot(s, ack.round);\n",
       },
     ],
   },

@@ -12,20 +12,20 @@ describe("an acceptor", () => {
   /** Covers every ordering of ballots and slots, following the property tests of the trex Paxos library. */
   it("accepts a value only in the promised round or a later one, for every state of the slot", () => {
     for (const promised of [4, 5, 6]) {
-      for (const held of [null, [2, 3], [3, 4], [4, 4]] as const) {
+      for (const storedSlot of [null, [2, 3], [3, 4], [4, 4]] as const) {
         for (const round of [3, 4, 5, 6, 7]) {
           for (const index of [1, 2, 3, 4, 5]) {
             for (const epoch of [2, 3, 4, 5]) {
               if (epoch > round) continue;
-              const description = `promised ${promised}, slot 3 ${String(held)}, accept ${round} ${epoch}/${index}`;
+              const description = `promised ${promised}, slot 3 ${String(storedSlot)}, accept ${round} ${epoch}/${index}`;
               const harness = new PaxosHarness({
                 state: { round: promised, proposer: 3n },
-                slots: [[2, 3], held, [4, 4]],
+                slots: [[2, 3], storedSlot, [4, 4]],
               });
               const before = harness.slots;
               const value = command(epoch, index, `${epoch}/${index} of ${round}`);
               const effects = harness.accept(2n, round, [value]);
-              const stored = [null, [1, 1], [2, 3], held, [4, 4], null] as const;
+              const stored = [null, [1, 1], [2, 3], storedSlot, [4, 4], null] as const;
               // A slot has one value per round, and the epochs of one leader's values never decrease.
               const isKnown = stored[index]?.[1] === round;
               const epochsDecrease = stored.some(
@@ -64,7 +64,7 @@ describe("an acceptor", () => {
           const harness = new PaxosHarness({ state: { round: promised, proposer } });
           const { sent, write } = harness.prepare(2n, round, 2);
           const shouldPromise = round > promised || (round === promised && proposer !== 3n);
-          const description = `promised ${promised} to ${proposer}, asked ${round}`;
+          const description = `promised ${promised} to ${proposer}, prepare for round ${round}`;
           assert.equal(ofType(sent, "promise").length, shouldPromise ? 1 : 0, description);
           assert.equal(ofType(sent, "nack").length, shouldPromise ? 0 : 1, description);
           if (!shouldPromise || (round === promised && proposer === 2n)) continue;
@@ -91,10 +91,10 @@ describe("an acceptor", () => {
   it("accepts slots in any order, and acknowledges only the contiguous prefix", () => {
     const harness = new PaxosHarness();
     const late = harness.accept(2n, 5, [command(5, 4)], 0);
-    assert.deepEqual([harness.slots, ofType(late.sent, "accepted")[0]?.message.held], [["-", "-", "5/4"], 1]);
+    assert.deepEqual([harness.slots, ofType(late.sent, "accepted")[0]?.message.lastContiguous], [["-", "-", "5/4"], 1]);
     assert.deepEqual(roundsOf(late), [
-      { from: 2, round: 0 },
-      { from: 4, round: 5 },
+      { startSlot: 2, round: 0 },
+      { startSlot: 4, round: 5 },
     ]);
     const more = harness.accept(2n, 5, [command(5, 5)]);
     assert.deepEqual(
@@ -104,8 +104,8 @@ describe("an acceptor", () => {
     assert.equal(more.write?.state, null);
     const filled = harness.accept(2n, 5, [noop(5, 2), command(5, 3)]);
     assert.deepEqual([harness.slots, filled.write?.truncateFrom], [["=5/2", "5/3", "5/4", "5/5"], 2]);
-    assert.deepEqual(ofType(filled.sent, "accepted")[0]?.message.held, 5);
-    assert.deepEqual(roundsOf(filled), [{ from: 2, round: 5 }]);
+    assert.deepEqual(ofType(filled.sent, "accepted")[0]?.message.lastContiguous, 5);
+    assert.deepEqual(roundsOf(filled), [{ startSlot: 2, round: 5 }]);
     // Once values arrive in order again, only the entries are written.
     const next = harness.accept(2n, 5, [command(5, 6)], 4);
     assert.deepEqual([next.write?.truncateFrom, next.write?.state], [null, null]);
@@ -126,10 +126,10 @@ describe("an acceptor", () => {
     const reproposed = harness.accept(2n, 5, [command(3, 2), command(3, 3)]);
     assert.deepEqual([reproposed.write?.entries, reproposed.write?.truncateFrom], [[], null]);
     assert.deepEqual(roundsOf(reproposed), [
-      { from: 2, round: 5 },
-      { from: 4, round: 3 },
+      { startSlot: 2, round: 5 },
+      { startSlot: 4, round: 3 },
     ]);
-    assert.deepEqual(ofType(reproposed.sent, "accepted")[0]?.message.held, 3);
+    assert.deepEqual(ofType(reproposed.sent, "accepted")[0]?.message.lastContiguous, 3);
     assert.equal(ofType(reproposed.sent, "accepted")[0]?.after, reproposed.write?.number);
     // The leader's own value in slot 4 proves that the old values from that slot on were not chosen.
     harness.accept(2n, 5, [noop(5, 4)]);
@@ -163,7 +163,7 @@ describe("an acceptor", () => {
         type: "heartbeat",
         session: 1,
         toIncarnation: 0,
-        heartbeat: 1,
+        heartbeatSeq: 1,
         sentAt: 0,
         decided: 3,
         wantsResponse: true,
@@ -172,7 +172,7 @@ describe("an acceptor", () => {
       { round: 5 },
     );
     assert.deepEqual([effects.committed, harness.engine.status.commit], [[], 1]);
-    assert.equal(ofType(effects.sent, "heartbeatResponse")[0]?.message.held, 1);
+    assert.equal(ofType(effects.sent, "heartbeatResponse")[0]?.message.lastContiguous, 1);
     // Accepting slot 3 first decides nothing, because slot 2 may still hold a different value.
     assert.deepEqual(harness.accept(2n, 5, [command(3, 3)], 3).committed, []);
     assert.deepEqual(
@@ -186,7 +186,7 @@ describe("an acceptor", () => {
     harness.accept(2n, 5, [command(5, 4)]);
     const heartbeat = {
       toIncarnation: 0,
-      heartbeat: 1,
+      heartbeatSeq: 1,
       sentAt: 0,
       decided: 0,
       wantsResponse: true,
@@ -194,7 +194,7 @@ describe("an acceptor", () => {
     } as const;
     const { sent } = harness.receive(2n, { type: "heartbeat", session: 1, ...heartbeat }, { round: 5 });
     const [response] = ofType(sent, "heartbeatResponse");
-    assert.deepEqual([response?.message.held, response?.message.firstAfterGap], [1, 4]);
+    assert.deepEqual([response?.message.lastContiguous, response?.message.firstAfterGap], [1, 4]);
   });
 
   it("drops a value that conflicts with one that it already has, is too far ahead of its log, or comes from a second leader of the round", () => {

@@ -1,12 +1,12 @@
 /**
  * The Paxos acceptor: stores accepted values in log slots.
  *
- *     ............ decided | open ..................................... last
+ *     ............ decided | undecided ................................ last
  *     final values         | values with their rounds (ballots.ts), and holes
  *
  * A value is accepted whenever it arrives in the promised round or a later one. An empty slot before it remains a hole
- * until its own value arrives. In a round, an acceptor *holds* the contiguous slots after its decided index that it
- * accepted in that round. It acknowledges only those, and only those count toward a decision. A slot is therefore
+ * until its own value arrives. In a round, an acceptor acknowledges only the contiguous slots after its decided
+ * index that it accepted in that round, and only those count toward a decision. A slot is therefore
  * decided together with all earlier slots, and the data that a member must never lose is always a prefix of its log
  * (see docs/internals/paxos.md, "Holes").
  */
@@ -40,11 +40,12 @@ export function firstSlotAfterGap(s: PaxosState, round: number): number {
 }
 
 /**
- * Returns the contents of the slots from `first` to the end of the log, with null for a hole. All must be undecided.
+ * Returns the contents of the slots from `firstSlot` to the end of the log, with null for a hole. All must be
+ * undecided.
  */
-export function undecidedSlots(s: PaxosState, first: number): (Accepted | null)[] {
+export function undecidedSlots(s: PaxosState, firstSlot: number): (Accepted | null)[] {
   const slots: (Accepted | null)[] = [];
-  for (let index = first; index <= s.log.lastIndex; index++) slots.push(slotAt(s, index));
+  for (let index = firstSlot; index <= s.log.lastIndex; index++) slots.push(slotAt(s, index));
   return slots;
 }
 
@@ -61,43 +62,43 @@ function slotAt(s: PaxosState, index: number): Accepted | null {
  */
 export function accept(s: PaxosState, from: bigint, round: number, entries: readonly Entry[]): boolean {
   const { log, ballots } = s;
-  let at = 0;
-  for (; at < entries.length; at++) {
-    const { index, epoch } = entries[at] as Entry;
+  let i = 0;
+  for (; i < entries.length; i++) {
+    const { index, epoch } = entries[i] as Entry;
     if (index > log.lastIndex || (index > s.decided && ballots.at(index) !== round)) break;
     const localEpoch = log.epochAt(index);
     if (localEpoch === null || localEpoch === epoch) continue;
-    s.notice("warn", `refused values from ${formatId(from)} that contradict slot ${index}`, {
-      known: localEpoch,
-      theirs: epoch,
+    s.notice("warn", `refused values from ${formatId(from)} that conflict with the local value in slot ${index}`, {
+      localEpoch,
+      receivedEpoch: epoch,
     });
     return false;
   }
-  const first = entries[at];
-  if (first === undefined) return true;
-  if (first.index > log.lastIndex + maxGap) return false;
-  if (first.index === log.lastIndex + 1 && first.epoch >= log.lastEpoch) {
-    if (ballots.extend(first.index, round)) s.saveState();
-    for (; at < entries.length; at++) append(s, entries[at] as Entry);
+  const firstEntry = entries[i];
+  if (firstEntry === undefined) return true;
+  if (firstEntry.index > log.lastIndex + maxGap) return false;
+  if (firstEntry.index === log.lastIndex + 1 && firstEntry.epoch >= log.lastEpoch) {
+    if (ballots.extend(firstEntry.index, round)) s.saveState();
+    for (; i < entries.length; i++) append(s, entries[i] as Entry);
     return true;
   }
-  if (mergeIntoUndecidedSlots(s, round, at === 0 ? entries : entries.slice(at))) return true;
+  if (mergeIntoUndecidedSlots(s, round, i === 0 ? entries : entries.slice(i))) return true;
   s.notice("warn", `refused values from ${formatId(from)} whose epochs decrease`, {
-    from: first.index,
-    epoch: first.epoch,
+    index: firstEntry.index,
+    epoch: firstEntry.epoch,
   });
   return false;
 }
 
 /**
- * Merges values into the open slots, at any position, and drops earlier values that cannot have been chosen. Returns
- * false and changes nothing if the epochs of one round's values would decrease, which no leader proposes.
+ * Merges values into the undecided slots, at any position, and drops earlier values that cannot have been chosen.
+ * Returns false and changes nothing if the epochs of one round's values would decrease, which no leader proposes.
  */
 function mergeIntoUndecidedSlots(s: PaxosState, round: number, entries: readonly Entry[]): boolean {
-  const first = s.decided + 1;
-  const slots = undecidedSlots(s, first);
+  const firstSlot = s.decided + 1;
+  const slots = undecidedSlots(s, firstSlot);
   for (const entry of entries) {
-    const offset = entry.index - first;
+    const offset = entry.index - firstSlot;
     while (slots.length < offset) slots.push(null);
     const existing = s.log.at(entry.index);
     // If the value is unchanged, keep the stored entry so that only its round has to be written.
@@ -108,9 +109,9 @@ function mergeIntoUndecidedSlots(s: PaxosState, round: number, entries: readonly
   return monotonic !== null;
 }
 
-/** Replaces the contents of the open slots. The log is rewritten only from the first slot that differs. */
+/** Replaces the contents of the undecided slots. The log is rewritten only from the first slot that differs. */
 export function replaceUndecidedSlots(s: PaxosState, slots: readonly (Accepted | null)[]): void {
-  const first = s.decided + 1;
+  const firstSlot = s.decided + 1;
   let length = slots.length;
   while (length > 0 && slots[length - 1] === null) length--;
   let epoch = s.log.epochAt(s.decided) ?? 0;
@@ -119,7 +120,7 @@ export function replaceUndecidedSlots(s: PaxosState, slots: readonly (Accepted |
   const toAppend: Entry[] = [];
   for (let offset = 0; offset < length; offset++) {
     const slot = slots[offset] ?? null;
-    const index = first + offset;
+    const index = firstSlot + offset;
     rounds.push(slot?.round ?? 0);
     epoch = slot?.entry.epoch ?? epoch;
     const existing = s.log.at(index);
@@ -128,21 +129,27 @@ export function replaceUndecidedSlots(s: PaxosState, slots: readonly (Accepted |
     if (unchanged && retained === offset) retained++;
     else toAppend.push(slot?.entry ?? { epoch, index, kind: EntryKind.hole, data: emptyData });
   }
-  if (first + retained <= s.log.lastIndex) {
-    logDropped(s, slots, first, first + retained);
-    truncateFrom(s, first + retained);
+  if (firstSlot + retained <= s.log.lastIndex) {
+    logDropped(s, slots, firstSlot, firstSlot + retained);
+    truncateFrom(s, firstSlot + retained);
   }
   for (const entry of toAppend) append(s, entry);
-  if (s.ballots.replace(first, rounds)) s.saveState();
+  if (s.ballots.replace(firstSlot, rounds)) s.saveState();
 }
 
-function logDropped(s: PaxosState, slots: readonly (Accepted | null)[], first: number, from: number): void {
+function logDropped(
+  s: PaxosState,
+  slots: readonly (Accepted | null)[],
+  firstSlot: number,
+  truncateIndex: number,
+): void {
   let dropped = 0;
-  for (let index = from; index <= s.log.lastIndex; index++) {
+  for (let index = truncateIndex; index <= s.log.lastIndex; index++) {
     const existing = s.log.at(index);
-    if (existing?.kind !== EntryKind.hole && slots[index - first]?.entry !== existing) dropped++;
+    if (existing?.kind !== EntryKind.hole && slots[index - firstSlot]?.entry !== existing) dropped++;
   }
-  if (dropped > 0) s.notice("info", `truncating ${dropped} uncommitted entries from slot ${from}`, { index: from });
+  if (dropped > 0)
+    s.notice("info", `truncating ${dropped} uncommitted entries from slot ${truncateIndex}`, { index: truncateIndex });
 }
 
 /** Appends an entry to the log. The caller records its round in `s.ballots`. */
@@ -161,7 +168,8 @@ function truncateFrom(s: PaxosState, index: number): void {
 
 /**
  * Records the decided index announced by the current round's leader, and decides the slots up to it that this member
- * holds in that round. A slot accepted in an earlier round may contain a different value, so it stays undecided.
+ * accepted contiguously in that round. A slot accepted in an earlier round may contain a different value, so it stays
+ * undecided.
  */
 export function learnDecided(s: PaxosState, leaderDecided: number): void {
   if (leaderDecided > s.leaderDecided) s.leaderDecided = leaderDecided;

@@ -13,8 +13,8 @@ export function afterStep(s: PaxosState, decidedBefore: number): void {
   if (s.lead !== null && !hasPendingChange(s)) continueTransfer(s, s.lead);
 }
 
-function afterDecision(s: PaxosState, lead: Leadership, before: number): void {
-  if (before < lead.noopIndex && s.decided >= lead.noopIndex) {
+function afterDecision(s: PaxosState, lead: Leadership, decidedBefore: number): void {
+  if (decidedBefore < lead.noopIndex && s.decided >= lead.noopIndex) {
     s.notice("info", `decided the first value of round ${s.round}`, { index: lead.noopIndex });
     releaseParkedReads(s, lead);
   }
@@ -22,5 +22,6 @@ function afterDecision(s: PaxosState, lead: Leadership, before: number): void {
   if (lead.queued.length > 0) proposeQueued(s, lead);
   // Step down only once a slot after the removal is decided. A quorum of the remaining voters has then persisted the
   // removal.
-  if (!isVoter(s.membership, s.id) && s.decided > s.changedAt) stepDownWithTransfer(s, lead, "it is no longer a voter");
+  if (!isVoter(s.membership, s.id) && s.decided > s.membershipSlot)
+    stepDownWithTransfer(s, lead, "it is no longer a voter");
 }

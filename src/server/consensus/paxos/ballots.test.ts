@@ -6,9 +6,9 @@ import { Ballots } from "./ballots.ts";
 describe("ballots", () => {
   it("report the round in which each slot was accepted", () => {
     const ballots = new Ballots([
-      { from: 3, round: 5 },
-      { from: 6, round: 0 },
-      { from: 7, round: 5 },
+      { startSlot: 3, round: 5 },
+      { startSlot: 6, round: 0 },
+      { startSlot: 7, round: 5 },
     ]);
     assert.deepEqual(
       [2, 3, 5, 6, 7, 99].map((slot) => ballots.at(slot)),
@@ -29,7 +29,7 @@ describe("ballots", () => {
     assert.equal(ballots.extend(2, 4), false);
     assert.equal(ballots.extend(3, 5), true);
     ballots.trim(2);
-    assert.deepEqual(ballots.runs, [{ from: 3, round: 5 }]);
+    assert.deepEqual(ballots.runs, [{ startSlot: 3, round: 5 }]);
     // The last run is kept even if all its slots are decided, so that the next value extends it.
     ballots.trim(9);
     assert.equal(ballots.extend(10, 5), false);
@@ -37,17 +37,17 @@ describe("ballots", () => {
 
   it("match a model that stores one round per slot", () => {
     const rounds = fc.array(fc.nat({ max: 3 }), { maxLength: 12 });
-    const replacement = fc.record({ from: fc.integer({ min: 1, max: 12 }), rounds });
+    const replacement = fc.record({ startSlot: fc.integer({ min: 1, max: 12 }), rounds });
     fc.assert(
       fc.property(rounds, fc.array(replacement, { maxLength: 5 }), (initial, replacements) => {
         const ballots = new Ballots();
         let model = [...initial];
         ballots.replace(1, model);
-        for (const { from, rounds: next } of replacements) {
-          if (from > model.length + 1) continue;
+        for (const { startSlot, rounds: next } of replacements) {
+          if (startSlot > model.length + 1) continue;
           const runsBefore = ballots.runs;
-          model = [...model.slice(0, from - 1), ...next];
-          const changed = ballots.replace(from, next);
+          model = [...model.slice(0, startSlot - 1), ...next];
+          const changed = ballots.replace(startSlot, next);
           if (!changed) assert.deepEqual(ballots.runs, runsBefore);
           for (const [at, round] of model.entries()) assert.equal(ballots.at(at + 1), round);
         }

@@ -15,31 +15,45 @@ const hole = { epoch: 3, index: 7, kind: EntryKind.hole, data: new Uint8Array(0)
 const membershipEntry = change(4, 8, createMembership([1n, 2n, 3n]));
 
 const messages: readonly Message[] = [
-  { type: "accept", session: 2, first: 7, decided: 6, entries: [command(3, 7, "abc"), membershipEntry, noop(9, 9)] },
-  { type: "accept", session: 2, first: 7, decided: 6, entries: [] },
-  { type: "accepted", session: 4, held: 99 },
+  {
+    type: "accept",
+    session: 2,
+    firstSlot: 7,
+    decided: 6,
+    entries: [command(3, 7, "abc"), membershipEntry, noop(9, 9)],
+  },
+  { type: "accept", session: 2, firstSlot: 7, decided: 6, entries: [] },
+  { type: "accepted", session: 4, lastContiguous: 99 },
   {
     type: "heartbeat",
     session: 1,
     toIncarnation: 8,
-    heartbeat: 77,
+    heartbeatSeq: 77,
     sentAt: 1.5,
     decided: 12,
     wantsResponse: true,
     trusted: true,
   },
-  { type: "heartbeatResponse", session: 1, heartbeat: 77, sentAt: 1.5, promiseMs: 1000, held: 12, firstAfterGap: 15 },
-  { type: "preVote", first: 13 },
+  {
+    type: "heartbeatResponse",
+    session: 1,
+    heartbeatSeq: 77,
+    sentAt: 1.5,
+    promiseMs: 1000,
+    lastContiguous: 12,
+    firstAfterGap: 15,
+  },
+  { type: "preVote", firstSlot: 13 },
   { type: "preVoteResponse", requestedRound: 10, granted: true },
-  { type: "prepare", first: 13, transfer: true },
+  { type: "prepare", firstSlot: 13, transfer: true },
   {
     type: "promise",
-    first: 5,
+    firstSlot: 5,
     decided: 6,
-    reply: 3,
-    part: 1,
-    parts: 2,
-    from: 6,
+    replySeq: 3,
+    partIndex: 1,
+    partCount: 2,
+    partFirstSlot: 6,
     slots: [
       { entry: command(3, 6), round: 0 },
       { entry: hole, round: 0 },
@@ -63,7 +77,7 @@ describe("Paxos messages", () => {
 
   it("are encoded without copying entry data", () => {
     const entry = command(3, 7, "a long value");
-    const pieces = encodeMessage(envelope, { type: "accept", session: 1, first: 7, decided: 0, entries: [entry] });
+    const pieces = encodeMessage(envelope, { type: "accept", session: 1, firstSlot: 7, decided: 0, entries: [entry] });
     assert.equal(pieces[1], entry.data);
   });
 
@@ -71,7 +85,11 @@ describe("Paxos messages", () => {
     for (const message of messages) {
       const bytes = bytesOf(message);
       for (let size = 0; size < bytes.length; size++) {
-        assert.throws(() => decodeMessage(bytes.subarray(0, size)), DecodeError, `${message.type} cut at ${size}`);
+        assert.throws(
+          () => decodeMessage(bytes.subarray(0, size)),
+          DecodeError,
+          `${message.type} truncated to ${size}`,
+        );
       }
       assert.throws(() => decodeMessage(concatBytes([bytes, new Uint8Array(1)])), DecodeError);
     }
@@ -100,20 +118,40 @@ describe("Paxos messages", () => {
       ...membershipEntry,
       data: encodeMembershipEntry({ membership: joint, context: new Uint8Array(0) }),
     };
-    const accept = { type: "accept", session: 1, first: 7, decided: 0 } as const;
-    const promise = { type: "promise", first: 5, decided: 6, reply: 1, part: 0, parts: 1, from: 5 } as const;
+    const accept = { type: "accept", session: 1, firstSlot: 7, decided: 0 } as const;
+    const promise = {
+      type: "promise",
+      firstSlot: 5,
+      decided: 6,
+      replySeq: 1,
+      partIndex: 0,
+      partCount: 1,
+      partFirstSlot: 5,
+    } as const;
     const invalidMessages: [Message, RegExp][] = [
-      [{ ...accept, entries: [command(4, 7), command(3, 8)] }, /epoch 3 after 4/],
-      [{ ...accept, entries: [command(10, 7)] }, /epoch 10 after 0, in a message of round 9/],
+      [{ ...accept, entries: [command(4, 7), command(3, 8)] }, /epoch 3 is lower than the previous entry's epoch 4/],
+      [{ ...accept, entries: [command(10, 7)] }, /epoch 10 is higher than the message's round 9/],
       [{ ...accept, entries: [hole] }, /unknown entry kind 4/],
-      [{ ...accept, first: 8, entries: [jointEntry] }, /a joint membership in slot 8/],
-      [{ ...accept, first: 0, entries: [] }, /slot 0/],
-      [{ ...promise, part: 1, slots: [] }, /part 1 of 1/],
-      [{ ...promise, from: 4, slots: [] }, /slots from 4 on, 5 asked/],
-      [{ ...promise, from: 7, slots: [{ entry: command(3, 7), round: 9 }] }, /accepted in 9, promised to round 9/],
-      [{ ...promise, from: 7, slots: [{ entry: command(3, 7), round: 0 }] }, /slot 7 of kind 1 .* round 0/],
-      [{ ...promise, from: 7, slots: [{ entry: hole, round: 2 }] }, /slot 7 of kind 4 .* round 2/],
-      [{ ...promise, from: 6, slots: [{ entry: { ...hole, index: 6 }, round: 0 }] }, /slot 6 of kind 4/],
+      [{ ...accept, firstSlot: 8, entries: [jointEntry] }, /slot 8 contains a joint membership/],
+      [{ ...accept, firstSlot: 0, entries: [] }, /slot 0/],
+      [{ ...promise, partIndex: 1, slots: [] }, /invalid promise part index 1 or part count 1/],
+      [{ ...promise, partFirstSlot: 4, slots: [] }, /starts at slot 4, before the first requested slot 5/],
+      [
+        { ...promise, partFirstSlot: 7, slots: [{ entry: command(3, 7), round: 9 }] },
+        /promise for round 9 cannot report .* accepted in round 9/,
+      ],
+      [
+        { ...promise, partFirstSlot: 7, slots: [{ entry: command(3, 7), round: 0 }] },
+        /undecided slot 7 cannot have entry kind 1 .* round 0/,
+      ],
+      [
+        { ...promise, partFirstSlot: 7, slots: [{ entry: hole, round: 2 }] },
+        /undecided slot 7 cannot have entry kind 4 .* round 2/,
+      ],
+      [
+        { ...promise, partFirstSlot: 6, slots: [{ entry: { ...hole, index: 6 }, round: 0 }] },
+        /: decided slot 6 cannot have entry kind 4/,
+      ],
     ];
     for (const [message, expected] of invalidMessages) {
       assert.throws(() => decodeMessage(bytesOf(message)), expected);
@@ -121,8 +159,8 @@ describe("Paxos messages", () => {
     assert.throws(() => decodeMessage(bytesOf(messages[0] as Message, { incarnation: 0 })), /incarnation 0/);
     assert.throws(() => decodeMessage(bytesOf(messages[0] as Message, { round: 2 ** 53 - 1 })), /out of range/);
     // A joining member is in round 0, and would treat values accepted in that round as holes.
-    const first = { ...accept, decided: 8, entries: [command(0, 7)] };
-    assert.throws(() => decodeMessage(bytesOf(first, { round: 0 })), /round 0 cannot have a leader/);
+    const roundZeroAccept = { ...accept, decided: 8, entries: [command(0, 7)] };
+    assert.throws(() => decodeMessage(bytesOf(roundZeroAccept, { round: 0 })), /round 0 cannot have a leader/);
   });
 
   it("can be decoded by the inspector", () => {

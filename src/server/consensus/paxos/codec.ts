@@ -45,7 +45,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     case "accepted": {
       const writer = writeHeader(envelope, message.type, 0, 12);
       writer.u32(message.session);
-      writer.u53(message.held);
+      writer.u53(message.lastContiguous);
       return [writer.finish()];
     }
     case "heartbeat": {
@@ -57,7 +57,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       );
       writer.u32(message.session);
       writer.u32(message.toIncarnation);
-      writer.u53(message.heartbeat);
+      writer.u53(message.heartbeatSeq);
       writer.f64(message.sentAt);
       writer.u53(message.decided);
       return [writer.finish()];
@@ -65,17 +65,17 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
     case "heartbeatResponse": {
       const writer = writeHeader(envelope, message.type, 0, 40);
       writer.u32(message.session);
-      writer.u53(message.heartbeat);
+      writer.u53(message.heartbeatSeq);
       writer.f64(message.sentAt);
       writer.u32(message.promiseMs);
-      writer.u53(message.held);
+      writer.u53(message.lastContiguous);
       writer.u53(message.firstAfterGap);
       return [writer.finish()];
     }
     case "preVote":
     case "prepare": {
       const writer = writeHeader(envelope, message.type, message.type === "prepare" && message.transfer ? 1 : 0, 8);
-      writer.u53(message.first);
+      writer.u53(message.firstSlot);
       return [writer.finish()];
     }
     case "preVoteResponse": {
@@ -110,7 +110,7 @@ function encodeAccept(envelope: Envelope, message: Accept): Uint8Array[] {
   const { entries } = message;
   const writer = writeHeader(envelope, message.type, 0, 24 + entryHeaderSize * entries.length);
   writer.u32(message.session);
-  writer.u53(message.first);
+  writer.u53(message.firstSlot);
   writer.u53(message.decided);
   return finishWithEntries(writer, entries);
 }
@@ -118,12 +118,12 @@ function encodeAccept(envelope: Envelope, message: Accept): Uint8Array[] {
 function encodePromise(envelope: Envelope, message: PromiseMessage): Uint8Array[] {
   const { slots } = message;
   const writer = writeHeader(envelope, message.type, 0, 40 + slotHeaderSize * slots.length);
-  writer.u53(message.first);
+  writer.u53(message.firstSlot);
   writer.u53(message.decided);
-  writer.u32(message.reply);
-  writer.u32(message.part);
-  writer.u32(message.parts);
-  writer.u53(message.from);
+  writer.u32(message.replySeq);
+  writer.u32(message.partIndex);
+  writer.u32(message.partCount);
+  writer.u53(message.partFirstSlot);
   writer.u32(slots.length);
   const pieces: Uint8Array[] = [];
   for (const { entry, round } of slots) {
@@ -152,7 +152,7 @@ export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope;
   if (senderFlags > 3) throw new DecodeError(`unknown sender flags ${senderFlags}`);
   const priority = reader.i32();
   const incarnation = reader.u32();
-  if (incarnation === 0) throw new DecodeError("incarnation 0");
+  if (incarnation === 0) throw new DecodeError("invalid incarnation 0: it must be nonzero");
   const phase2 = reader.u16();
   const round = reader.u53();
   if (round > maxRound) throw new DecodeError(`round ${round} is out of range`);
@@ -170,7 +170,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
     case typeNumbers.accept:
       return decodeAccept(reader, round);
     case typeNumbers.accepted:
-      return { type: "accepted", session: reader.u32(), held: reader.u53() };
+      return { type: "accepted", session: reader.u32(), lastContiguous: reader.u53() };
     case typeNumbers.heartbeat:
       return {
         type: "heartbeat",
@@ -178,7 +178,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
         trusted: (flags & 2) !== 0,
         session: reader.u32(),
         toIncarnation: reader.u32(),
-        heartbeat: reader.u53(),
+        heartbeatSeq: reader.u53(),
         sentAt: reader.f64(),
         decided: reader.u53(),
       };
@@ -186,18 +186,18 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
       return {
         type: "heartbeatResponse",
         session: reader.u32(),
-        heartbeat: reader.u53(),
+        heartbeatSeq: reader.u53(),
         sentAt: reader.f64(),
         promiseMs: reader.u32(),
-        held: reader.u53(),
+        lastContiguous: reader.u53(),
         firstAfterGap: reader.u53(),
       };
     case typeNumbers.preVote:
-      return { type: "preVote", first: decodeFirstSlot(reader) };
+      return { type: "preVote", firstSlot: decodeFirstSlot(reader) };
     case typeNumbers.preVoteResponse:
       return { type: "preVoteResponse", granted: flag, requestedRound: reader.u53() };
     case typeNumbers.prepare:
-      return { type: "prepare", transfer: flag, first: decodeFirstSlot(reader) };
+      return { type: "prepare", transfer: flag, firstSlot: decodeFirstSlot(reader) };
     case typeNumbers.promise:
       return decodePromise(reader, round);
     case typeNumbers.nack:
@@ -214,79 +214,95 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
 }
 
 function decodeFirstSlot(reader: ByteReader): number {
-  const first = reader.u53();
-  if (first === 0) throw new DecodeError("slot 0: the first slot is 1");
-  return first;
+  const firstSlot = reader.u53();
+  if (firstSlot === 0) throw new DecodeError("invalid slot 0: slots are numbered from 1");
+  return firstSlot;
 }
 
 function decodeAccept(reader: ByteReader, round: number): Accept {
   const session = reader.u32();
-  const first = decodeFirstSlot(reader);
+  const firstSlot = decodeFirstSlot(reader);
   const decided = reader.u53();
   const count = reader.u32();
-  if (count * entryHeaderSize > reader.remaining) throw new DecodeError(`${count} entries do not fit`);
-  if (first + count > Number.MAX_SAFE_INTEGER) throw new DecodeError(`index ${first} is too large`);
+  if (count * entryHeaderSize > reader.remaining)
+    throw new DecodeError(`entry count ${count} is too large for the remaining ${reader.remaining} bytes`);
+  if (firstSlot + count > Number.MAX_SAFE_INTEGER)
+    throw new DecodeError(`${count} entries starting at slot ${firstSlot} exceed the maximum slot number`);
   // Round 0 marks a hole, so values accepted in it would be treated as missing.
   if (round === 0) throw new DecodeError("round 0 cannot have a leader");
   const headers: { kind: EntryKind; epoch: number; size: number }[] = [];
   let previousEpoch = 0;
-  for (let at = 0; at < count; at++) {
+  for (let i = 0; i < count; i++) {
     const header = { kind: decodeEntryKind(reader.u8(), false), epoch: reader.u53(), size: reader.u32() };
-    if (header.epoch < previousEpoch || header.epoch > round) {
-      throw new DecodeError(`an entry of epoch ${header.epoch} after ${previousEpoch}, in a message of round ${round}`);
+    if (header.epoch < previousEpoch) {
+      throw new DecodeError(`entry epoch ${header.epoch} is lower than the previous entry's epoch ${previousEpoch}`);
+    }
+    if (header.epoch > round) {
+      throw new DecodeError(`entry epoch ${header.epoch} is higher than the message's round ${round}`);
     }
     previousEpoch = header.epoch;
     headers.push(header);
   }
   const entries: Entry[] = [];
   for (const { kind, epoch, size } of headers) {
-    entries.push(decodeEntry(reader, kind, epoch, first + entries.length, size));
+    entries.push(decodeEntry(reader, kind, epoch, firstSlot + entries.length, size));
   }
-  return { type: "accept", session, first, decided, entries };
+  return { type: "accept", session, firstSlot, decided, entries };
 }
 
 function decodePromise(reader: ByteReader, round: number): PromiseMessage {
-  const first = decodeFirstSlot(reader);
+  const firstSlot = decodeFirstSlot(reader);
   const decided = reader.u53();
-  const reply = reader.u32();
-  const part = reader.u32();
-  const parts = reader.u32();
-  if (parts === 0 || parts > maxParts || part >= parts) throw new DecodeError(`part ${part} of ${parts}`);
-  const from = reader.u53();
+  const replySeq = reader.u32();
+  const partIndex = reader.u32();
+  const partCount = reader.u32();
+  if (partCount === 0 || partCount > maxParts || partIndex >= partCount) {
+    throw new DecodeError(`invalid promise part index ${partIndex} or part count ${partCount}`);
+  }
+  const partFirstSlot = reader.u53();
   const count = reader.u32();
-  if (count * slotHeaderSize > reader.remaining) throw new DecodeError(`${count} slots do not fit`);
-  if (from < first || from + count > Number.MAX_SAFE_INTEGER)
-    throw new DecodeError(`slots from ${from} on, ${first} asked`);
+  if (count * slotHeaderSize > reader.remaining)
+    throw new DecodeError(`slot count ${count} is too large for the remaining ${reader.remaining} bytes`);
+  if (partFirstSlot < firstSlot) {
+    throw new DecodeError(`promise part starts at slot ${partFirstSlot}, before the first requested slot ${firstSlot}`);
+  }
+  if (partFirstSlot + count > Number.MAX_SAFE_INTEGER) {
+    throw new DecodeError(`${count} slots starting at slot ${partFirstSlot} exceed the maximum slot number`);
+  }
   const headers: { kind: EntryKind; epoch: number; round: number; size: number }[] = [];
-  for (let at = 0; at < count; at++) {
+  for (let i = 0; i < count; i++) {
     const header = {
       kind: decodeEntryKind(reader.u8(), true),
       epoch: reader.u53(),
       round: reader.u53(),
       size: reader.u32(),
     };
-    const isUndecided = from + at > decided;
+    const isUndecided = partFirstSlot + i > decided;
     const hasValue = header.kind !== EntryKind.hole;
     if (header.round >= round || header.epoch > round) {
-      throw new DecodeError(`a slot of epoch ${header.epoch}, accepted in ${header.round}, promised to round ${round}`);
+      throw new DecodeError(
+        `promise for round ${round} cannot report a value of epoch ${header.epoch} accepted in round ${header.round}`,
+      );
     }
     if (isUndecided ? hasValue !== header.round > 0 : !hasValue) {
-      throw new DecodeError(`slot ${from + at} of kind ${header.kind} was accepted in round ${header.round}`);
+      throw new DecodeError(
+        `${isUndecided ? "undecided" : "decided"} slot ${partFirstSlot + i} cannot have entry kind ${header.kind} and accepted round ${header.round}`,
+      );
     }
     headers.push(header);
   }
   const slots: ReportedSlot[] = [];
   for (const header of headers) {
-    const entry = decodeEntry(reader, header.kind, header.epoch, from + slots.length, header.size);
+    const entry = decodeEntry(reader, header.kind, header.epoch, partFirstSlot + slots.length, header.size);
     slots.push({ entry, round: header.round });
   }
-  return { type: "promise", first, decided, reply, part, parts, from, slots };
+  return { type: "promise", firstSlot, decided, replySeq, partIndex, partCount, partFirstSlot, slots };
 }
 
 function decodeEntry(reader: ByteReader, kind: EntryKind, epoch: number, index: number, size: number): Entry {
   const data = reader.raw(size);
   if (kind === EntryKind.membership && isJoint(decodeMembershipEntry(data).membership)) {
-    throw new DecodeError(`a joint membership in slot ${index}`);
+    throw new DecodeError(`slot ${index} contains a joint membership, which Paxos does not support`);
   }
   return { epoch, index, kind, data };
 }

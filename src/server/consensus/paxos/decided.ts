@@ -12,9 +12,11 @@ import type { PaxosState } from "./state.ts";
  * the old members are gone.
  */
 export function decide(s: PaxosState, index: number): void {
-  const before = s.decided;
-  if (s.ballots.hasHole(before + 1, index)) {
-    throw new InvariantViolation(`slots ${before + 1} to ${index} cannot be decided: not all of them have a value`);
+  const decidedBefore = s.decided;
+  if (s.ballots.hasHole(decidedBefore + 1, index)) {
+    throw new InvariantViolation(
+      `slots ${decidedBefore + 1} to ${index} cannot be decided: not all of them have a value`,
+    );
   }
   const { membership } = s;
   advanceCommit(s, index);

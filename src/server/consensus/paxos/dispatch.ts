@@ -39,7 +39,7 @@ export function onMessage(s: PaxosState, from: MemberId, bytes: Uint8Array): voi
     return dropMessage(
       s,
       from,
-      `its flexibleQuorum.phase2 is ${envelope.phase2 || "none"}, here it is ${s.phase2 || "none"}`,
+      `flexibleQuorum.phase2 mismatch (peer: ${envelope.phase2 || "majority"}, local: ${s.phase2 || "majority"})`,
     );
   }
   recordPeerState(s, from, envelope);
@@ -62,7 +62,7 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
     case "heartbeat":
       return onHeartbeat(s, from, round, m);
     case "preVote":
-      onPreVote(s, from, envelope, m.first);
+      onPreVote(s, from, envelope, m.firstSlot);
       return true;
     case "prepare":
       onPrepare(s, from, envelope, m);

@@ -34,8 +34,8 @@ import type { PaxosState } from "./state.ts";
  * that is still waiting for promises resends its prepare instead.
  */
 export function tickElection(s: PaxosState): void {
-  const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUncontested(s);
-  if ((!early && s.now < s.electionDeadline) || isReceivingPromise(s)) {
+  const isEarlyElectionDue = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUncontested(s);
+  if ((!isEarlyElectionDue && s.now < s.electionDeadline) || isReceivingPromise(s)) {
     if (s.candidacy !== null) resendPrepare(s, s.candidacy);
     return;
   }
@@ -49,7 +49,7 @@ export function tickElection(s: PaxosState): void {
     s.electionDeadline = Math.max(s.electionDeadline, s.promiseUntil);
     return;
   }
-  if (early) {
+  if (isEarlyElectionDue) {
     s.earlyAttempts++;
     const retryIntervalMs = s.options.heartbeatIntervalMs;
     s.earlyElectionAt =
@@ -82,7 +82,7 @@ function startPreVote(s: PaxosState): void {
   s.preVotes.set(s.id, true);
   resetElectionTimeout(s);
   s.notice("debug", `starting a pre-vote for round ${s.round + 1}`);
-  for (const id of electorate(s)) if (id !== s.id) s.send(id, { type: "preVote", first: s.decided + 1 });
+  for (const id of electorate(s)) if (id !== s.id) s.send(id, { type: "preVote", firstSlot: s.decided + 1 });
   tallyPreVotes(s);
 }
 
@@ -92,20 +92,20 @@ function tallyPreVotes(s: PaxosState): void {
   const hasRejected = (id: MemberId): boolean => preVotes.get(id) === false;
   for (const membership of [s.membership, s.memberships.active]) {
     if (isPhase1QuorumPossible(membership, phase2, hasRejected)) continue;
-    const refusing = [...preVotes].filter(([, granted]) => !granted).map(([id]) => formatId(id));
-    return becomeFollower(s, s.round, 0n, `refused by ${refusing.join(", ")}`);
+    const rejectedBy = [...preVotes].filter(([, granted]) => !granted).map(([id]) => formatId(id));
+    return becomeFollower(s, s.round, 0n, `pre-vote rejected by ${rejectedBy.join(", ")}`);
   }
   if (hasPhase1Quorum(s.membership, phase2, hasGranted) && hasPhase1Quorum(s.memberships.active, phase2, hasGranted))
     startElection(s, false);
 }
 
-export function onPreVote(s: PaxosState, from: MemberId, envelope: Envelope, first: number): void {
+export function onPreVote(s: PaxosState, from: MemberId, envelope: Envelope, firstSlot: number): void {
   const requestedRound = envelope.round + 1;
   // A promise must be persisted. A member that cannot write must not grant the pre-vote, or the round would be raised
   // in vain.
   const couldPromise = !s.untrusted && !s.diskStalled && !isBoundToLeader(s, from);
-  const isEligible = requestedRound > s.round && couldPromise && first > s.log.base.index;
-  const granted = isEligible && !isReceivingPromise(s) && !rejectLaggingCandidate(s, first);
+  const isEligible = requestedRound > s.round && couldPromise && firstSlot > s.log.base.index;
+  const granted = isEligible && !isReceivingPromise(s) && !rejectLaggingCandidate(s, firstSlot);
   // If two members run a pre-vote at once, one yields. Otherwise both would prepare the same round and neither would
   // win.
   if (granted && s.role === "preCandidate" && hasPrecedence(s, from)) {

@@ -28,7 +28,7 @@ export function canCampaign(s: PaxosState): boolean {
  * and steps down once they have decided a slot.
  */
 function isNeededToFinishChange(s: PaxosState): boolean {
-  return s.membership.voters.length > 0 && s.decided === s.changedAt;
+  return s.membership.voters.length > 0 && s.decided === s.membershipSlot;
 }
 
 /** Returns true if a lease promise to a leader currently forbids this member to help elect `candidate`. */
@@ -65,20 +65,20 @@ export function isReceivingPromise({ candidacy, now, options }: PaxosState): boo
 }
 
 /**
- * Returns true if this member should reject a pre-vote because the candidate, whose first undecided slot is `first`,
- * lags so far that this member could become leader sooner. That is the case if the decided values that the candidate
- * lacks exceed one message, or if the promise would exceed 1.5 times `maxInflightBytes`, which the link may be unable
- * to buffer.
+ * Returns true if this member should reject a pre-vote because the candidate, whose first undecided slot is
+ * `firstSlot`, lags so far that this member could become leader sooner. That is the case if the decided values that the
+ * candidate lacks exceed one message, or if the promise would exceed 1.5 times `maxInflightBytes`, which the link may
+ * be unable to buffer.
  *
  * Counts each rejection in `s.lagRejections`, and rejects at most three times while there is no leader. The limit is
  * needed because the lagging candidate may be the only member that can reach a quorum, or every candidate may need an
  * equally large promise.
  */
-export function rejectLaggingCandidate(s: PaxosState, first: number): boolean {
+export function rejectLaggingCandidate(s: PaxosState, firstSlot: number): boolean {
   const { log, decided, options } = s;
-  if (first > log.lastIndex || !canCampaign(s)) return false;
-  const inOneMessage = log.sliceBytes(first, options.maxMessageBytes).at(-1)?.index ?? 0;
-  if (inOneMessage >= decided && log.bytesFrom(first) <= 1.5 * options.maxInflightBytes) return false;
+  if (firstSlot > log.lastIndex || !canCampaign(s)) return false;
+  const lastSlotInOneMessage = log.sliceBytes(firstSlot, options.maxMessageBytes).at(-1)?.index ?? 0;
+  if (lastSlotInOneMessage >= decided && log.bytesFrom(firstSlot) <= 1.5 * options.maxInflightBytes) return false;
   // The count is reset only when a leader is known, so eventually all members accept the candidate at the same time.
   s.lagRejections++;
   return s.lagRejections <= 3;
@@ -100,9 +100,9 @@ export function electorate(s: PaxosState): readonly MemberId[] {
  * ID.
  */
 export function hasPrecedence(s: PaxosState, peer: MemberId): boolean {
-  const own = s.options.priority;
-  const priority = s.priorities.get(peer) ?? own;
-  return priority > own || (priority === own && peer < s.id);
+  const ownPriority = s.options.priority;
+  const priority = s.priorities.get(peer) ?? ownPriority;
+  return priority > ownPriority || (priority === ownPriority && peer < s.id);
 }
 
 /**
@@ -112,10 +112,11 @@ export function hasPrecedence(s: PaxosState, peer: MemberId): boolean {
  */
 export function scheduleEarlyElection(s: PaxosState, delayMs: number): void {
   if (s.earlyElectionAt !== null || s.earlyAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
-  const rivals = electorate(s).filter((id) => id !== s.leader && id !== s.id);
+  const otherVoters = electorate(s).filter((id) => id !== s.leader && id !== s.id);
   // Non-voters campaign after all voters.
   const rank =
-    rivals.filter((id) => hasPrecedence(s, id)).length + (isVoter(s.membership, s.id) ? 0 : s.membership.voters.length);
+    otherVoters.filter((id) => hasPrecedence(s, id)).length +
+    (isVoter(s.membership, s.id) ? 0 : s.membership.voters.length);
   const staggerMs = s.options.heartbeatIntervalMs / 5;
   // Wait for the lease promise to expire, with a margin because the other members' promises may expire slightly later.
   const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + staggerMs / 2 : s.now;

@@ -9,8 +9,8 @@ const numbers = fc.nat({ max: Number.MAX_SAFE_INTEGER });
 describe("the hard state", () => {
   it("round-trips through encoding and decoding", () => {
     const runs = fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 6 }).map((steps) => {
-      let from = 0;
-      return steps.map((step, at) => ({ from: (from += step), round: at % 5 }));
+      let startSlot = 0;
+      return steps.map((step, at) => ({ startSlot: (startSlot += step), round: at % 5 }));
     });
     const state: fc.Arbitrary<HardState> = fc.record({
       round: numbers.map((round) => Math.max(round, 5)),
@@ -25,14 +25,14 @@ describe("the hard state", () => {
   });
 
   it("rejects truncated input, an unknown version or flag, and invalid runs", () => {
-    const bytes = encodeHardState({ ...noHardState, round: 4, runs: [{ from: 2, round: 4 }] });
+    const bytes = encodeHardState({ ...noHardState, round: 4, runs: [{ startSlot: 2, round: 4 }] });
     for (let size = 0; size < bytes.length; size++) {
       assert.throws(() => decodeHardState(bytes.subarray(0, size)), DecodeError);
     }
     const patched = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
     assert.throws(() => decodeHardState(patched(0, 2)), /version 2 is not supported/);
     assert.throws(() => decodeHardState(patched(1, 4)), /unknown flags 4/);
-    assert.throws(() => decodeHardState(patched(44, 5)), /a run from 2 of round 5: promised is 4/);
-    assert.throws(() => decodeHardState(patched(32, 9)), /9 runs in 16 bytes/);
+    assert.throws(() => decodeHardState(patched(44, 5)), /slot 2 accepted in round 5, above the promised round 4/);
+    assert.throws(() => decodeHardState(patched(32, 9)), /declares 9 ballot runs, but 16 bytes remain/);
   });
 });

@@ -3,7 +3,7 @@
  * and the other fields of `HardState`.
  *
  *     version u8 (1) | flags u8 (1: untrusted | 2: phase 2 size known) | round u64 | proposer u64 | decided u64
- *     | lease promise ms u32 | phase 2 size u16 | count u32 | count x (from u64 | round u64)
+ *     | lease promise ms u32 | phase 2 size u16 | count u32 | count x (start slot u64 | round u64)
  *
  * The runs are those of `ballots.ts` at the time of the write. The last run also covers slots appended later. `decided`
  * may be stale, but it always covers the latest membership change known to be decided (see decided.ts).
@@ -57,8 +57,8 @@ export function encodeHardState(state: HardState): Uint8Array {
   writer.u32(state.promiseMs);
   writer.u16(state.phase2 ?? 0);
   writer.u32(state.runs.length);
-  for (const { from, round } of state.runs) {
-    writer.u53(from);
+  for (const { startSlot, round } of state.runs) {
+    writer.u53(startSlot);
     writer.u53(round);
   }
   return writer.finish();
@@ -79,13 +79,20 @@ export function decodeHardState(bytes: Uint8Array): HardState {
   const size = reader.u16();
   const count = reader.u32();
   if (count * runSize !== reader.remaining)
-    throw new DecodeError(`engine state with ${count} runs in ${reader.remaining} bytes`);
+    throw new DecodeError(`engine state declares ${count} ballot runs, but ${reader.remaining} bytes remain`);
   const runs: Run[] = [];
-  for (let at = 0; at < count; at++) {
-    const run = { from: reader.u53(), round: reader.u53() };
+  for (let i = 0; i < count; i++) {
+    const run = { startSlot: reader.u53(), round: reader.u53() };
     const previous = runs.at(-1);
-    if (run.round > round || (previous !== undefined && (previous.from >= run.from || previous.round === run.round))) {
-      throw new DecodeError(`engine state with a run from ${run.from} of round ${run.round}: promised is ${round}`);
+    if (run.round > round) {
+      throw new DecodeError(
+        `engine state has slot ${run.startSlot} accepted in round ${run.round}, above the promised round ${round}`,
+      );
+    }
+    if (previous !== undefined && (previous.startSlot >= run.startSlot || previous.round === run.round)) {
+      throw new DecodeError(
+        `engine state has a ballot run at slot ${run.startSlot} that is out of order or repeats the previous run's round`,
+      );
     }
     runs.push(run);
   }

@@ -1,9 +1,9 @@
 /**
  * Heartbeats show followers that the leader is alive, confirm its leadership, and detect lost messages.
  *
- * Each heartbeat round has a number (`heartbeat`). Responses echo that number and the leader's send time. They confirm read
- * indexes, extend the lease, and report which slots the peer holds. The leader retransmits any slots that it sent
- * before the heartbeat and that the peer lacks.
+ * Each heartbeat round has a sequence number (`heartbeatSeq`). Responses echo that number and the leader's send time.
+ * They confirm read indexes, extend the lease, and report which slots the peer holds. The leader retransmits any slots
+ * that it sent before the heartbeat and that the peer lacks.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -30,9 +30,9 @@ export function onHeartbeatResponse(
   const p = lead?.progress.get(from);
   if (lead === null || p === undefined) return false;
   // Drop impossible responses: a future heartbeat round or send time, or more slots than the leader has.
-  if (m.heartbeat > lead.heartbeatRound || m.sentAt > s.now || m.held > s.log.lastIndex) return false;
+  if (m.heartbeatSeq > lead.heartbeatRound || m.sentAt > s.now || m.lastContiguous > s.log.lastIndex) return false;
   if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
-  p.heartbeatRound = Math.max(p.heartbeatRound, m.heartbeat);
+  p.heartbeatRound = Math.max(p.heartbeatRound, m.heartbeatSeq);
   // The clock drift allowance assumes this member's election timeout, so cap longer promises at that value.
   const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
   if (promiseMs > 0) p.promisedUntil = Math.max(p.promisedUntil, m.sentAt + promiseMs);
@@ -41,9 +41,13 @@ export function onHeartbeatResponse(
   return true;
 }
 
-function updatePeerProgress(s: PaxosState, p: Progress, { heartbeat, held, firstAfterGap }: HeartbeatResponse): void {
-  if (p.state === "probe" || (p.state === "snapshot" && held >= p.snapshotIndex)) {
-    if (held < p.matchBeforeRestart && !p.lostData && p.match === 0) {
+function updatePeerProgress(
+  s: PaxosState,
+  p: Progress,
+  { heartbeatSeq, lastContiguous, firstAfterGap }: HeartbeatResponse,
+): void {
+  if (p.state === "probe" || (p.state === "snapshot" && lastContiguous >= p.snapshotIndex)) {
+    if (lastContiguous < p.matchBeforeRestart && !p.lostData && p.match === 0) {
       p.lostData = true;
       s.notice(
         "warn",
@@ -51,26 +55,31 @@ function updatePeerProgress(s: PaxosState, p: Progress, { heartbeat, held, first
         {
           peer: formatId(p.id),
           acknowledged: p.matchBeforeRestart,
-          held,
+          lastContiguous,
         },
       );
     }
-    p.becomeReplicate(held);
-    if (held > p.match) sendEmptyAccept(s, p);
+    p.becomeReplicate(lastContiguous);
+    if (lastContiguous > p.match) sendEmptyAccept(s, p);
     return;
   }
   if (p.state === "snapshot") return;
   const { lossCheck } = p;
-  if (lossCheck !== null && heartbeat >= lossCheck.heartbeatSeq) {
+  if (lossCheck !== null && heartbeatSeq >= lossCheck.heartbeatSeq) {
     p.lossCheck = null;
-    const from = Math.max(held, p.match) + 1;
-    if (from < lossCheck.next)
-      retransmit(s, p, from, Math.min(firstAfterGap > held ? firstAfterGap : lossCheck.next, lossCheck.next) - 1);
+    const startSlot = Math.max(lastContiguous, p.match) + 1;
+    if (startSlot < lossCheck.next)
+      retransmit(
+        s,
+        p,
+        startSlot,
+        Math.min(firstAfterGap > lastContiguous ? firstAfterGap : lossCheck.next, lossCheck.next) - 1,
+      );
   }
   // The peer's previous heartbeat response reported slots that it has still not acknowledged. An empty accept requests
   // the acknowledgement again.
   if (p.reportedContiguous > p.match) sendEmptyAccept(s, p);
-  p.reportedContiguous = held;
+  p.reportedContiguous = lastContiguous;
 }
 
 // The acceptor's side.
@@ -95,8 +104,8 @@ export function onHeartbeat(s: PaxosState, from: MemberId, round: number, m: Hea
     s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);
     s.promisee = from;
   }
-  const [held, firstAfterGap] = [lastContiguousSlot(s, round), firstSlotAfterGap(s, round)];
-  const { session, heartbeat, sentAt } = m;
-  s.send(from, { type: "heartbeatResponse", session, heartbeat, sentAt, promiseMs, held, firstAfterGap });
+  const [lastContiguous, firstAfterGap] = [lastContiguousSlot(s, round), firstSlotAfterGap(s, round)];
+  const { session, heartbeatSeq, sentAt } = m;
+  s.send(from, { type: "heartbeatResponse", session, heartbeatSeq, sentAt, promiseMs, lastContiguous, firstAfterGap });
   return true;
 }

@@ -28,13 +28,13 @@ for (const type of Object.keys(typeNumbers) as Message["type"][]) {
   layouts[typeNumbers[type]] = { type, size: headerSize + (bodySizes[type] ?? 0) };
 }
 
-function u32(bytes: Uint8Array, at: number): number {
-  const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
-  return (low | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24)) >>> 0;
+function u32(bytes: Uint8Array, offset: number): number {
+  const low = (bytes[offset] as number) | ((bytes[offset + 1] as number) << 8);
+  return (low | ((bytes[offset + 2] as number) << 16) | ((bytes[offset + 3] as number) << 24)) >>> 0;
 }
 
-function u53(bytes: Uint8Array, at: number): number {
-  return u32(bytes, at) + u32(bytes, at + 4) * 4294967296;
+function u53(bytes: Uint8Array, offset: number): number {
+  return u32(bytes, offset) + u32(bytes, offset + 4) * 4294967296;
 }
 
 function inspectMessage(bytes: Uint8Array): InspectedMessage | null {

@@ -36,7 +36,7 @@ export function checkBasic(s: PaxosState): void {
   assertInvariant(lead.noopIndex <= log.lastIndex + lead.queued.length, "the leader's initial no-op is missing", s);
   assertInvariant(
     lastContiguousSlot(s, s.round) === log.lastIndex,
-    "a leader has open slots that it did not propose",
+    "a leader has undecided slots that it did not propose",
     s,
   );
   assertInvariant(

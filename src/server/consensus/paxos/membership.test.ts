@@ -19,8 +19,8 @@ describe("membership", () => {
     c.propose(leader, text("before"));
     const set = [4n, 5n, 6n].map((id) => ({ id, role: "voter" as const }));
     const call = c.reconfigure(leader, { set, remove: [1n, 2n, 3n] });
-    const after = c.propose(leader, text("after"));
-    c.runUntil(() => c.isCommitted(call) && c.isCommitted(after), 5_000, "both are decided");
+    const laterProposal = c.propose(leader, text("after"));
+    c.runUntil(() => c.isCommitted(call) && c.isCommitted(laterProposal), 5_000, "both are decided");
     c.runUntil(() => [4n, 5n, 6n].includes(c.leader), 5_000, "a new voter becomes leader");
     c.runUntil(() => c.haveConverged([4n, 5n, 6n]), 5_000, "the new voters converge");
     assert.deepEqual(c.engine(c.leader).status.membership, createMembership([4n, 5n, 6n]));

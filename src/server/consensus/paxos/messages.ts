@@ -5,16 +5,18 @@
  *                    | phase 2 size u16 | round u64 | body
  *     sender flags = 1: sender is untrusted | 2: sender's disk is stalled
  *
- *      1 accept             session u32 | first u64 | decided u64 | count u32
+ *      1 accept             session u32 | first slot u64 | decided u64 | count u32
  *                           | count x (kind u8 | epoch u64 | length u32) | the entries' data, concatenated
  *      2 accepted           session u32 | last contiguous u64
- *      3 heartbeat          session u32 | to incarnation u32 | heartbeat seq u64 | sent f64 | decided u64
+ *      3 heartbeat          session u32 | to incarnation u32 | heartbeat seq u64 | sent at f64 | decided u64
  *                                                                    flags 1: wants response | 2: trusted again
- *      4 heartbeatResponse  session u32 | heartbeat seq u64 | sent f64 | promise ms u32 | last contiguous u64 | first after gap u64
- *      5 preVote            first u64
+ *      4 heartbeatResponse  session u32 | heartbeat seq u64 | sent at f64 | lease promise ms u32
+ *                           | last contiguous u64 | first after gap u64
+ *      5 preVote            first slot u64
  *      6 preVoteResponse    requested round u64                              flags 1: granted
- *      7 prepare            first u64                                        flags 1: transfer
- *      8 promise            first u64 | decided u64 | reply u32 | part u32 | parts u32 | from u64 | count u32
+ *      7 prepare            first slot u64                                   flags 1: transfer
+ *      8 promise            first slot u64 | decided u64 | reply seq u32 | part index u32 | part count u32
+ *                           | part first slot u64 | count u32
  *                           | count x (kind u8 | epoch u64 | round u64 | length u32) | data
  *      9 nack               requested round u64
  *     10 timeoutNow         -
@@ -47,7 +49,7 @@ export interface Accept {
    */
   readonly session: number;
   /** The slot of the first entry. Set even if `entries` is empty. */
-  readonly first: number;
+  readonly firstSlot: number;
   /** All slots up to this one are decided, with the values that this round's leader holds. */
   readonly decided: number;
   readonly entries: readonly Entry[];
@@ -57,7 +59,7 @@ export interface AcceptedMessage {
   readonly type: "accepted";
   readonly session: number;
   /** All slots up to this one are durable on the sender, and are decided or accepted in this round. */
-  readonly held: number;
+  readonly lastContiguous: number;
 }
 
 export interface Heartbeat {
@@ -65,8 +67,8 @@ export interface Heartbeat {
   readonly session: number;
   /** The receiver's incarnation as known to the leader, or 0 if it is not known yet. */
   readonly toIncarnation: number;
-  /** The number of the leader's heartbeat round, echoed in the response. */
-  readonly heartbeat: number;
+  /** The sequence number of the leader's heartbeat round, echoed in the response. */
+  readonly heartbeatSeq: number;
   /** The send time on the leader's clock. The response echoes it, so that the lease is measured from the send time. */
   readonly sentAt: number;
   /** As in `Accept`. */
@@ -79,7 +81,7 @@ export interface Heartbeat {
 export interface HeartbeatResponse {
   readonly type: "heartbeatResponse";
   readonly session: number;
-  readonly heartbeat: number;
+  readonly heartbeatSeq: number;
   readonly sentAt: number;
   /**
    * The sender will not help elect another leader for this many ms after receiving the heartbeat. 0 means no lease
@@ -89,18 +91,21 @@ export interface HeartbeatResponse {
   /**
    * As in `AcceptedMessage`, but not necessarily durable. It guides retransmission and does not count towards a quorum.
    */
-  readonly held: number;
-  /** The first slot after `held` that was accepted in this round, or 0 if there is none. It marks the end of a gap. */
+  readonly lastContiguous: number;
+  /**
+   * The first slot after `lastContiguous` that was accepted in this round, or 0 if there is none. It marks the end of a
+   * gap.
+   */
   readonly firstAfterGap: number;
 }
 
 /**
- * Phase 1 request: asks the receiver to reject lower rounds and to report what it has accepted from slot `first`
+ * Phase 1 request: asks the receiver to reject lower rounds and to report what it has accepted from slot `firstSlot`
  * onwards.
  */
 export interface Prepare {
   readonly type: "prepare";
-  readonly first: number;
+  readonly firstSlot: number;
   /** True if the leader requested this election (leadership transfer). */
   readonly transfer: boolean;
 }
@@ -115,20 +120,20 @@ export interface ReportedSlot {
 /** One part of the response to a prepare. The promise counts once all parts of the same reply have arrived. */
 export interface PromiseMessage {
   readonly type: "promise";
-  /** The `first` slot of the prepare. */
-  readonly first: number;
+  /** The `firstSlot` of the prepare. */
+  readonly firstSlot: number;
   /** The sender's decided index: all slots up to this one are decided. */
   readonly decided: number;
   /**
    * Sequence number of the reply within the sender's incarnation and round. Parts of different replies cannot be
    * combined.
    */
-  readonly reply: number;
-  /** The number of this part, from 0 to `parts` - 1. */
-  readonly part: number;
-  readonly parts: number;
+  readonly replySeq: number;
+  /** The index of this part, from 0 to `partCount` - 1. */
+  readonly partIndex: number;
+  readonly partCount: number;
   /** The slot number of the first element of `slots`. */
-  readonly from: number;
+  readonly partFirstSlot: number;
   readonly slots: readonly ReportedSlot[];
 }
 
@@ -137,8 +142,8 @@ export type Message =
   | AcceptedMessage
   | Heartbeat
   | HeartbeatResponse
-  /** Pre-vote: asks whether the receiver would promise the sender's next round, for slot `first` onwards. */
-  | { readonly type: "preVote"; readonly first: number }
+  /** Pre-vote: asks whether the receiver would promise the sender's next round, for slot `firstSlot` onwards. */
+  | { readonly type: "preVote"; readonly firstSlot: number }
   | { readonly type: "preVoteResponse"; readonly requestedRound: number; readonly granted: boolean }
   | Prepare
   | PromiseMessage

@@ -17,19 +17,22 @@ export interface Accepted {
 }
 
 /**
- * Replaces values that cannot have been chosen with holes. The remaining epochs are at least `floor` and do not
+ * Replaces values that cannot have been chosen with holes. The remaining epochs are at least `minEpoch` and do not
  * decrease.
  * @param slots consecutive slots; null is a hole.
- * @param floor the epoch of the last decided entry before `slots`.
+ * @param minEpoch the epoch of the last decided entry before `slots`.
  * @returns null if the epoch decreases between two values of the same round, which no leader proposes.
  */
-export function dropDecreasingEpochs(slots: readonly (Accepted | null)[], floor: number): (Accepted | null)[] | null {
+export function dropDecreasingEpochs(
+  slots: readonly (Accepted | null)[],
+  minEpoch: number,
+): (Accepted | null)[] | null {
   const result: (Accepted | null)[] = [];
   /** Positions in `result` that hold a value, in ascending order of index and epoch. */
   const retained: number[] = [];
   for (const slot of slots) {
     result.push(null);
-    if (slot === null || slot.entry.epoch < floor) continue;
+    if (slot === null || slot.entry.epoch < minEpoch) continue;
     let keep = true;
     while (keep && retained.length > 0) {
       const position = retained.at(-1) as number;

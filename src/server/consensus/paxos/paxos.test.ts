@@ -100,7 +100,7 @@ describe("a Paxos engine", () => {
       harness.step({ type: "reconfigure", id: 1, change: promote, context }).refused[0]?.reason,
       "learner not ready",
     );
-    const response = { session: 1, heartbeat: 1, sentAt: 0, promiseMs: 0, held: 2, firstAfterGap: 0 };
+    const response = { session: 1, heartbeatSeq: 1, sentAt: 0, promiseMs: 0, lastContiguous: 2, firstAfterGap: 0 };
     const accepts = ofType(harness.receive(4n, { type: "heartbeatResponse", ...response }).sent, "accept");
     assert.deepEqual([accepts[0]?.to, accepts[0]?.message.entries], [4n, []]);
     harness.accepted(4n, 2);
@@ -116,14 +116,14 @@ describe("a Paxos engine", () => {
     harness.step({ type: "applied", index: 6 });
     const snapshot = { index: 5, epoch: 2, membership: createMembership([1n, 2n, 3n]) };
     harness.step({ type: "compact", snapshot, upTo: 5 });
-    const response = { session: 1, heartbeat: 1, sentAt: 0, promiseMs: 0, held: 1, firstAfterGap: 0 };
+    const response = { session: 1, heartbeatSeq: 1, sentAt: 0, promiseMs: 0, lastContiguous: 1, firstAfterGap: 0 };
     const effects = harness.receive(3n, { type: "heartbeatResponse", ...response });
     assert.deepEqual(effects.sendSnapshot, [{ to: 3n, index: 5 }]);
     assert.equal(harness.engine.status.peers.get(3n)?.state, "snapshot");
     harness.step({ type: "snapshotSent", to: 3n, index: 5, ok: true });
-    const next = harness.receive(3n, { type: "heartbeatResponse", ...response, held: 5 });
+    const next = harness.receive(3n, { type: "heartbeatResponse", ...response, lastContiguous: 5 });
     assert.deepEqual(
-      ofType(next.sent, "accept").map(({ message }) => [message.first, message.entries.length]),
+      ofType(next.sent, "accept").map(({ message }) => [message.firstSlot, message.entries.length]),
       [
         [1, 0],
         [6, 1],
@@ -137,13 +137,13 @@ describe("a Paxos engine", () => {
     const requested = harness.step({ type: "read", id: 7 });
     const [heartbeat] = ofType(requested.sent, "heartbeat");
     assert.deepEqual(requested.reads, []);
-    const response = { session: 1, sentAt: harness.now, promiseMs: 1000, held: 2, firstAfterGap: 0 };
-    const heartbeatSeq = heartbeat?.message.heartbeat ?? 0;
+    const response = { session: 1, sentAt: harness.now, promiseMs: 1000, lastContiguous: 2, firstAfterGap: 0 };
+    const heartbeatSeq = heartbeat?.message.heartbeatSeq ?? 0;
     assert.deepEqual(
-      harness.receive(2n, { type: "heartbeatResponse", ...response, heartbeat: heartbeatSeq - 1 }).reads,
+      harness.receive(2n, { type: "heartbeatResponse", ...response, heartbeatSeq: heartbeatSeq - 1 }).reads,
       [],
     );
-    const confirmed = harness.receive(3n, { type: "heartbeatResponse", ...response, heartbeat: heartbeatSeq });
+    const confirmed = harness.receive(3n, { type: "heartbeatResponse", ...response, heartbeatSeq });
     assert.deepEqual(confirmed.reads, [{ id: 7, index: 2 }]);
     // The peers promised 1000 ms from the send time. With 100 ms of clock drift, the lease lasts 900 ms.
     harness.now += 899;
@@ -186,9 +186,9 @@ describe("a Paxos engine", () => {
     const harness = new PaxosHarness();
     harness.electAndCommit();
     harness.propose();
-    const response = { session: 1, sentAt: 0, promiseMs: 0, held: 2, firstAfterGap: 0 };
+    const response = { session: 1, sentAt: 0, promiseMs: 0, lastContiguous: 2, firstAfterGap: 0 };
     for (let i = 0; i < 90 && harness.engine.status.role === "leader"; i++) {
-      harness.receive(2n, { type: "heartbeatResponse", ...response, heartbeat: 1 });
+      harness.receive(2n, { type: "heartbeatResponse", ...response, heartbeatSeq: 1 });
       harness.tick(25);
     }
     assert.deepEqual([harness.engine.status.role, harness.engine.status.diskStalled], ["follower", true]);
@@ -216,13 +216,13 @@ describe("a Paxos engine", () => {
     const slot = fc.integer({ min: 1, max: 7 });
     const number = fc.nat({ max: 6 });
     const entries = fc.array(number, { maxLength: 4 }).chain((epochs) =>
-      slot.map((first) => ({
-        first,
+      slot.map((firstSlot) => ({
+        firstSlot,
         entries: epochs
           .toSorted((a, b) => a - b)
           .map((epoch, at) => {
-            if (epoch === 6) return change(6, first + at, createMembership([1n, 4n]));
-            return epoch % 2 === 0 ? command(epoch, first + at) : noop(epoch, first + at);
+            if (epoch === 6) return change(6, firstSlot + at, createMembership([1n, 4n]));
+            return epoch % 2 === 0 ? command(epoch, firstSlot + at) : noop(epoch, firstSlot + at);
           }),
       })),
     );
@@ -231,39 +231,51 @@ describe("a Paxos engine", () => {
       fc.record({ session, decided: number, values: entries }).map(({ values, ...rest }): Message => {
         return { type: "accept", ...rest, ...values };
       }),
-      fc.record({ session, held: number }).map((rest): Message => ({ type: "accepted", ...rest })),
+      fc.record({ session, lastContiguous: number }).map((rest): Message => ({ type: "accepted", ...rest })),
       fc
-        .record({ session, heartbeat: number, held: number, firstAfterGap: number })
+        .record({ session, heartbeatSeq: number, lastContiguous: number, firstAfterGap: number })
         .map((rest): Message => ({ type: "heartbeatResponse", sentAt: 0, promiseMs: 0, ...rest })),
       fc
-        .record({ session, heartbeat: number, decided: number, wantsResponse: fc.boolean(), trusted: fc.boolean() })
+        .record({ session, heartbeatSeq: number, decided: number, wantsResponse: fc.boolean(), trusted: fc.boolean() })
         .map((rest): Message => ({ type: "heartbeat", toIncarnation: 0, sentAt: 0, ...rest })),
-      slot.map((first): Message => ({ type: "preVote", first })),
+      slot.map((firstSlot): Message => ({ type: "preVote", firstSlot })),
       fc
         .record({ requestedRound: number, granted: fc.boolean() })
         .map((rest): Message => ({ type: "preVoteResponse", ...rest })),
-      fc.record({ first: slot, transfer: fc.boolean() }).map((rest): Message => ({ type: "prepare", ...rest })),
+      fc.record({ firstSlot: slot, transfer: fc.boolean() }).map((rest): Message => ({ type: "prepare", ...rest })),
       fc
         .record({
           decided: number,
-          reply: fc.nat({ max: 2 }),
+          replySeq: fc.nat({ max: 2 }),
           values: entries,
           rounds: fc.array(number, { minLength: 4, maxLength: 4 }),
         })
-        .map(({ decided, reply, values, rounds }): Message => {
+        .map(({ decided, replySeq, values, rounds }): Message => {
           const isUndecided = (index: number): boolean => index > decided;
           const slots = values.entries.map((entry, at) =>
             reportedSlot(entry, isUndecided(entry.index) ? 1 + ((rounds[at] ?? 0) % 4) : 0),
           );
-          const { first } = values;
-          return { type: "promise", first, decided, reply, part: 0, parts: 1, from: first, slots };
+          const { firstSlot } = values;
+          return {
+            type: "promise",
+            firstSlot,
+            decided,
+            replySeq,
+            partIndex: 0,
+            partCount: 1,
+            partFirstSlot: firstSlot,
+            slots,
+          };
         }),
       number.map((requestedRound): Message => ({ type: "nack", requestedRound })),
       fc.constant<Message>({ type: "timeoutNow" }),
       number.map((token): Message => ({ type: "readRequest", token })),
     );
     const action = fc.oneof(
-      { weight: 6, arbitrary: fc.record({ from: fc.constantFrom(2n, 3n, 4n), message, ahead: fc.nat({ max: 2 }) }) },
+      {
+        weight: 6,
+        arbitrary: fc.record({ from: fc.constantFrom(2n, 3n, 4n), message, roundSelector: fc.nat({ max: 2 }) }),
+      },
       { weight: 2, arbitrary: fc.constant("sync" as const) },
       { weight: 1, arbitrary: fc.constant("tick" as const) },
       { weight: 1, arbitrary: fc.constant("campaign" as const) },
@@ -285,7 +297,7 @@ describe("a Paxos engine", () => {
             }
           } else
             harness.receive(each.from, each.message, {
-              round: harness.engine.status.epoch + (each.ahead === 2 ? 1 : 0),
+              round: harness.engine.status.epoch + (each.roundSelector === 2 ? 1 : 0),
             });
         }
       }),

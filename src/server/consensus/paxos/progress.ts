@@ -16,8 +16,8 @@ import { BaseProgress } from "../common/progress.ts";
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
 /**
- * The slots that were in flight when a heartbeat was sent. Those that the peer's response does not report as held are
- * treated as lost.
+ * The slots that were in flight when a heartbeat was sent. Those that the peer's response does not report as accepted
+ * are treated as lost.
  */
 export interface LossCheck {
   readonly heartbeatSeq: number;

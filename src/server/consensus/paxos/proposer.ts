@@ -37,17 +37,17 @@ export function startElection(s: PaxosState, transfer: boolean): void {
   s.ack = null;
   resetElectionTimeout(s);
   const resendAt = s.now + s.options.heartbeatIntervalMs;
-  s.candidacy = new Candidacy({ first: s.decided + 1, transfer, write: s.barrier, resendAt });
+  s.candidacy = new Candidacy({ firstSlot: s.decided + 1, transfer, promiseWrite: s.barrier, resendAt });
   s.notice("info", `preparing round ${s.round} from slot ${s.decided + 1}${transfer ? " (leadership transfer)" : ""}`);
   sendPrepare(s, s.candidacy, electorate(s));
 }
 
 function sendPrepare(s: PaxosState, candidacy: Candidacy, ids: Iterable<MemberId>): void {
-  const { first, transfer, write } = candidacy;
+  const { firstSlot, transfer, promiseWrite } = candidacy;
   for (const id of ids) {
     if (id === s.id) continue;
     candidacy.contacted.add(id);
-    s.send(id, { type: "prepare", first, transfer }, s.writes.durable >= write ? 0 : write);
+    s.send(id, { type: "prepare", firstSlot, transfer }, s.writes.durable >= promiseWrite ? 0 : promiseWrite);
   }
 }
 
@@ -70,12 +70,12 @@ export function resendPrepare(s: PaxosState, candidacy: Candidacy): void {
 /** Rechecks the quorum after a write, because a candidate's own promise counts only once it is durable. */
 export function onPromiseDurable(s: PaxosState): void {
   const { candidacy } = s;
-  if (candidacy !== null && s.writes.durable >= candidacy.write) checkPhase1(s, candidacy);
+  if (candidacy !== null && s.writes.durable >= candidacy.promiseWrite) checkPhase1(s, candidacy);
 }
 
 export function onPromise(s: PaxosState, from: MemberId, envelope: Envelope, m: PromiseMessage): boolean {
   const { candidacy } = s;
-  if (candidacy === null || m.first !== candidacy.first || !candidacy.contacted.has(from)) return false;
+  if (candidacy === null || m.firstSlot !== candidacy.firstSlot || !candidacy.contacted.has(from)) return false;
   const report = candidacy.add(from, envelope.incarnation, m, s.now);
   if (report === null) return true;
   const { membership } = s;
@@ -93,15 +93,15 @@ export function onPromise(s: PaxosState, from: MemberId, envelope: Envelope, m: 
 }
 
 /** Adopts the decisions that an acceptor reported. Returns false if they contradict the local state. */
-function learnReportedDecisions(s: PaxosState, from: MemberId, { first, decided, slots }: PromiseReport): boolean {
+function learnReportedDecisions(s: PaxosState, from: MemberId, { firstSlot, decided, slots }: PromiseReport): boolean {
   if (decided <= s.decided) return true;
   const entries: Entry[] = [];
   let epoch = s.log.epochAt(s.decided) ?? 0;
   for (let index = s.decided + 1; index <= decided; index++) {
-    const { entry } = slots[index - first] as ReportedSlot;
+    const { entry } = slots[index - firstSlot] as ReportedSlot;
     if (entry.epoch < epoch) {
       s.notice("warn", `refused decided values from ${formatId(from)} whose epochs decrease`, {
-        from: index,
+        index,
         epoch: entry.epoch,
       });
       return false;
@@ -132,10 +132,10 @@ function checkPhase1(s: PaxosState, candidacy: Candidacy): void {
   if (!continueOrStepDown(s, candidacy, membership) || !hasPromiseQuorum(s, candidacy, membership)) return;
   const values = selectValues(s, candidacy);
   if (values === null) return;
-  const last = values.at(-1);
+  const lastValue = values.at(-1);
   let next: Membership | null = null;
-  if (last?.kind === EntryKind.membership) {
-    next = decodeMembershipEntry(last.data).membership;
+  if (lastValue?.kind === EntryKind.membership) {
+    next = decodeMembershipEntry(lastValue.data).membership;
     sendPrepare(
       s,
       candidacy,
@@ -144,7 +144,9 @@ function checkPhase1(s: PaxosState, candidacy: Candidacy): void {
     if (!continueOrStepDown(s, candidacy, next) || !hasPromiseQuorum(s, candidacy, next)) return;
   }
   if (s.role !== "candidate" || s.proposer !== s.id) {
-    throw new InvariantViolation(`a ${s.role} that promised to ${formatId(s.proposer)} cannot lead round ${s.round}`);
+    throw new InvariantViolation(
+      `cannot become leader of round ${s.round}: the role is ${s.role} and the round is promised to ${formatId(s.proposer)}`,
+    );
   }
   const voters = electorate(s);
   s.notice(
@@ -152,7 +154,7 @@ function checkPhase1(s: PaxosState, candidacy: Candidacy): void {
     `won the election in round ${s.round} with ${voters.filter((id) => hasPromised(s, candidacy, id)).length} of ${voters.length} promises`,
     {
       decided: s.decided,
-      open: values.length,
+      recovered: values.length,
     },
   );
   becomeLeader(s, values, candidacy.reports);
@@ -171,7 +173,7 @@ function selectValues(s: PaxosState, candidacy: Candidacy): Entry[] | null {
 }
 
 function hasPromised(s: PaxosState, candidacy: Candidacy, id: MemberId): boolean {
-  return id === s.id ? s.writes.durable >= candidacy.write : candidacy.reports.has(id);
+  return id === s.id ? s.writes.durable >= candidacy.promiseWrite : candidacy.reports.has(id);
 }
 
 function hasPromiseQuorum(s: PaxosState, candidacy: Candidacy, membership: Membership): boolean {
@@ -181,17 +183,17 @@ function hasPromiseQuorum(s: PaxosState, candidacy: Candidacy, membership: Membe
 /** Returns true if a phase 1 quorum is still possible. Otherwise becomes a follower and returns false. */
 function continueOrStepDown(s: PaxosState, { refused }: Candidacy, membership: Membership): boolean {
   if (isPhase1QuorumPossible(membership, s.phase2, (id) => refused.has(id))) return true;
-  becomeFollower(s, s.round, 0n, `refused by ${[...refused].map(formatId).join(", ")}`);
+  becomeFollower(s, s.round, 0n, `prepare rejected by ${[...refused].map(formatId).join(", ")}`);
   return false;
 }
 
 /** Returns the values that this member and each promising acceptor hold in the slots that are undecided locally. */
 function collectReports(s: PaxosState, candidacy: Candidacy): Report[] {
-  const first = s.decided + 1;
-  const reports: Report[] = [undecidedSlots(s, first)];
+  const firstSlot = s.decided + 1;
+  const reports: Report[] = [undecidedSlots(s, firstSlot)];
   for (const report of candidacy.reports.values()) {
     assert(report.decided <= s.decided, "a promise reports decided slots that were not learned");
-    const undecided = report.slots.slice(Math.max(0, first - report.first));
+    const undecided = report.slots.slice(Math.max(0, firstSlot - report.firstSlot));
     reports.push(undecided.map((slot) => (slot.round === 0 ? null : slot)));
   }
   return reports;
@@ -208,13 +210,13 @@ const maxReplies = 3;
 export function onPrepare(s: PaxosState, from: MemberId, envelope: Envelope, m: Prepare): void {
   const { round } = envelope;
   if (round < s.round || (!m.transfer && isBoundToLeader(s, from))) return sendNack(s, from, round);
-  if (round > s.round) becomeFollower(s, round, 0n, `${formatId(from)} prepares round ${round}`);
+  if (round > s.round) becomeFollower(s, round, 0n, `${formatId(from)} sent a prepare for round ${round}`);
   // Ignore a delayed prepare. This member has accepted the proposer's values in this round, so phase 1 is already
   // complete.
   if (s.proposer === from && s.ballots.runs.some((run) => run.round === round)) return;
   const canPromise = s.proposer === from || s.proposer === 0n;
   // If the requested slots were compacted here, the proposer must first catch up from a snapshot.
-  const hasRequestedSlots = m.first > s.log.base.index;
+  const hasRequestedSlots = m.firstSlot > s.log.base.index;
   if (!canPromise || s.leader !== 0n || s.untrusted || !hasRequestedSlots) return sendNack(s, from, round);
   // Each reply resets the election timer, so unlimited replies would keep this member from ever campaigning.
   if (s.promisesSent >= maxReplies) return sendNack(s, from, round);
@@ -226,7 +228,7 @@ export function onPrepare(s: PaxosState, from: MemberId, envelope: Envelope, m: 
   s.electionDeadline = s.now + s.electionTimeoutMs;
   if (s.earlyElectionAt !== null)
     s.earlyElectionAt = Math.max(s.earlyElectionAt, s.now + 2 * s.options.heartbeatIntervalMs);
-  sendPromise(s, from, m.first);
+  sendPromise(s, from, m.firstSlot);
 }
 
 /**
@@ -240,10 +242,10 @@ function sendNack(s: PaxosState, to: MemberId, requestedRound: number): void {
  * Sends a promise, split into parts that each fit in a message. The parts are held until the state that they report is
  * durable.
  */
-function sendPromise(s: PaxosState, to: MemberId, first: number): void {
+function sendPromise(s: PaxosState, to: MemberId, firstSlot: number): void {
   const parts: ReportedSlot[][] = [[]];
   let bytes = 0;
-  for (let index = first; index <= s.log.lastIndex; index++) {
+  for (let index = firstSlot; index <= s.log.lastIndex; index++) {
     const entry = s.log.at(index) as Entry;
     const size = entry.data.length + entryOverheadBytes;
     let part = parts.at(-1) as ReportedSlot[];
@@ -255,14 +257,23 @@ function sendPromise(s: PaxosState, to: MemberId, first: number): void {
     part.push({ entry, round: index <= s.decided ? 0 : s.ballots.at(index) });
     bytes += size;
   }
-  const reply = ++s.promisesSent;
-  let from = first;
-  parts.forEach((slots, part) => {
+  const replySeq = ++s.promisesSent;
+  let partFirstSlot = firstSlot;
+  parts.forEach((slots, partIndex) => {
     s.send(
       to,
-      { type: "promise", first, decided: s.decided, reply, part, parts: parts.length, from, slots },
+      {
+        type: "promise",
+        firstSlot,
+        decided: s.decided,
+        replySeq,
+        partIndex,
+        partCount: parts.length,
+        partFirstSlot,
+        slots,
+      },
       s.barrier,
     );
-    from += slots.length;
+    partFirstSlot += slots.length;
   });
 }

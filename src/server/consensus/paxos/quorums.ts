@@ -26,11 +26,11 @@ export function phase2Size(voters: number, configured: Phase2Size): number {
 }
 
 export function phase1Size(voters: number, configured: Phase2Size): number {
-  const accepting = phase2Size(voters, configured);
-  const size = Math.max(majority(voters), voters - accepting + 1);
+  const phase2 = phase2Size(voters, configured);
+  const size = Math.max(majority(voters), voters - phase2 + 1);
   assert(
-    size + accepting > voters && 2 * size > voters,
-    `quorums of ${size} and ${accepting} out of ${voters} do not intersect`,
+    size + phase2 > voters && 2 * size > voters,
+    `a phase 1 quorum of ${size} and a phase 2 quorum of ${phase2} do not guarantee intersection among ${voters} voters`,
   );
   return size;
 }
@@ -81,13 +81,13 @@ export function phase2QuorumReached(
   for (const id of voters) {
     // Insertion sort, descending: memberships have a handful of voters.
     const value = reached(id);
-    let at = values.length;
+    let i = values.length;
     values.push(value);
-    while (at > 0 && (values[at - 1] as number) < value) {
-      values[at] = values[at - 1] as number;
-      at--;
+    while (i > 0 && (values[i - 1] as number) < value) {
+      values[i] = values[i - 1] as number;
+      i--;
     }
-    values[at] = value;
+    values[i] = value;
   }
   return values[phase2Size(voters.length, configured) - 1] as number;
 }

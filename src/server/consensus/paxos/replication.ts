@@ -23,14 +23,14 @@ export function onAccepted(
   from: MemberId,
   incarnation: number,
   untrusted: boolean,
-  { session, held }: AcceptedMessage,
+  { session, lastContiguous }: AcceptedMessage,
 ): boolean {
   const { lead } = s;
   const p = lead?.progress.get(from);
   // A peer cannot hold more of this leader's values than the leader has.
-  if (lead === null || p === undefined || held > s.log.lastIndex) return false;
+  if (lead === null || p === undefined || lastContiguous > s.log.lastIndex) return false;
   if (!acceptResponse(s, lead, p, incarnation, session, untrusted)) return true;
-  const advanced = p.acknowledged(held);
+  const advanced = p.acknowledged(lastContiguous);
   if (p.lostData && p.match >= p.matchBeforeRestart) {
     p.lostData = false;
     s.notice("info", `${formatId(p.id)} has recovered all entries it had acknowledged`, {
@@ -38,7 +38,8 @@ export function onAccepted(
       match: p.match,
     });
   }
-  if (p.state === "probe" || (p.state === "snapshot" && held >= p.snapshotIndex)) p.becomeReplicate(held);
+  if (p.state === "probe" || (p.state === "snapshot" && lastContiguous >= p.snapshotIndex))
+    p.becomeReplicate(lastContiguous);
   if (advanced) maybeDecide(s, lead);
   return true;
 }
@@ -49,12 +50,12 @@ export function onAccepted(
  * this round, because they were proposed again in this round.
  */
 export function maybeDecide(s: PaxosState, lead: Leadership): void {
-  const reached = phase2QuorumReached(s.membership, s.phase2, (id) => {
+  const quorumIndex = phase2QuorumReached(s.membership, s.phase2, (id) => {
     if (id === s.id) return s.writes.durable >= lead.acceptWrite ? s.writes.durableIndex : 0;
     const p = lead.progress.get(id);
     return p === undefined || p.untrusted ? 0 : p.match;
   });
-  const index = hasPendingChange(s) ? Math.min(reached, s.memberships.activeIndex) : reached;
+  const index = hasPendingChange(s) ? Math.min(quorumIndex, s.memberships.activeIndex) : quorumIndex;
   if (index > s.decided) decide(s, index);
 }
 
@@ -80,5 +81,6 @@ export function sendAcknowledgement(s: PaxosState): void {
   if (ack === null) return;
   s.ack = null;
   if (ack.round !== s.round) return;
-  s.send(ack.to, { type: "accepted", session: ack.session, held: lastContiguousSlot(s, ack.round) }, s.barrier);
+  const lastContiguous = lastContiguousSlot(s, ack.round);
+  s.send(ack.to, { type: "accepted", session: ack.session, lastContiguous }, s.barrier);
 }

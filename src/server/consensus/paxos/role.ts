@@ -13,7 +13,7 @@ import type { PaxosState } from "./state.ts";
  * its promise to itself.
  */
 export function enterRound(s: PaxosState, round: number, proposer: MemberId): void {
-  if (round <= s.round) throw new InvariantViolation(`round ${round} does not follow ${s.round}`);
+  if (round <= s.round) throw new InvariantViolation(`round ${round} is not higher than the current round ${s.round}`);
   s.epoch = round;
   s.proposer = proposer;
   s.leaderDecided = 0;
@@ -67,9 +67,9 @@ export function resetElectionTimeout(s: PaxosState): void {
   const minTimeoutMs = s.options.electionTimeoutMs;
   let low = minTimeoutMs;
   let high = 2 * minTimeoutMs;
-  const { above, below } = rankByPriority(s);
-  if (above > 0) low = 1.5 * minTimeoutMs;
-  else if (below > 0) high = 1.5 * minTimeoutMs;
+  const { higherCount, lowerCount } = rankByPriority(s);
+  if (higherCount > 0) low = 1.5 * minTimeoutMs;
+  else if (lowerCount > 0) high = 1.5 * minTimeoutMs;
   // A non-voter may have to campaign (eligibility.ts), but it times out after all voters.
   if (!isVoter(s.membership, s.id)) [low, high] = [2 * minTimeoutMs, 3 * minTimeoutMs];
   s.electionTimeoutMs = s.random.between(low, high);
@@ -77,16 +77,16 @@ export function resetElectionTimeout(s: PaxosState): void {
 }
 
 /** Counts the other voters that announced a higher or a lower priority than this member's. */
-function rankByPriority(s: PaxosState): { readonly above: number; readonly below: number } {
-  let above = 0;
-  let below = 0;
+function rankByPriority(s: PaxosState): { readonly higherCount: number; readonly lowerCount: number } {
+  let higherCount = 0;
+  let lowerCount = 0;
   const { voters } = s.membership;
   for (const [id, priority] of s.priorities) {
     if (!voters.includes(id)) continue;
-    if (priority > s.options.priority) above++;
-    else if (priority < s.options.priority) below++;
+    if (priority > s.options.priority) higherCount++;
+    else if (priority < s.options.priority) lowerCount++;
   }
-  return { above, below };
+  return { higherCount, lowerCount };
 }
 
 /**
@@ -98,7 +98,7 @@ export function onLeaderMessage(s: PaxosState, from: MemberId, round: number): b
   if (round > s.round) {
     becomeFollower(s, round, from, `${formatId(from)} leads round ${round}`);
   } else if (s.role === "leader" || (s.leader !== 0n && s.leader !== from)) {
-    s.notice("warn", `${formatId(from)} claims to lead round ${round}, which ${formatId(s.leader)} leads`, {
+    s.notice("warn", `${formatId(from)} claims to lead round ${round}, but its leader is ${formatId(s.leader)}`, {
       from: formatId(from),
     });
     return false;

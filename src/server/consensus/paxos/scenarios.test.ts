@@ -57,16 +57,16 @@ describe("phase 1 (scenario 54)", () => {
     const harness = new PaxosHarness();
     harness.campaign();
     harness.sync();
-    const first = 2;
-    const part = (reply: number, number: number, from: number): Message => ({
+    const firstSlot = 2;
+    const part = (replySeq: number, partIndex: number, partFirstSlot: number): Message => ({
       type: "promise",
-      first,
+      firstSlot,
       decided: 1,
-      reply,
-      part: number,
-      parts: 2,
-      from,
-      slots: [reportedSlot(command(1, from), 1)],
+      replySeq,
+      partIndex,
+      partCount: 2,
+      partFirstSlot,
+      slots: [reportedSlot(command(1, partFirstSlot), 1)],
     });
     // Parts may arrive in any order, but parts of different replies are not combined.
     harness.receive(2n, part(1, 1, 3));
@@ -95,7 +95,11 @@ describe("phase 1 (scenario 54)", () => {
     c.network.lossRate = 0.4;
     const leader = c.elect(60_000);
     c.network.lossRate = 0;
-    c.runUntil(() => c.haveConverged([...c.members.keys()].filter((id) => id !== oldLeader)), 5_000, "all agree");
+    c.runUntil(
+      () => c.haveConverged([...c.members.keys()].filter((id) => id !== oldLeader)),
+      5_000,
+      "the members converge",
+    );
     assert.equal(commandAt(c, leader, c.committed - 1), "value number 5 of six");
   });
 
@@ -151,7 +155,7 @@ describe("phase 1 (scenario 54)", () => {
     harness.campaign();
     harness.sync();
     const effects = harness.promise(2n, {
-      first: 2,
+      firstSlot: 2,
       decided: 3,
       slots: [reportedSlot(command(1, 2), 0), reportedSlot(command(1, 3), 0), reportedSlot(command(1, 4), 1)],
     });
@@ -333,7 +337,7 @@ describe("slots", () => {
     const heartbeat = {
       session: 1,
       toIncarnation: 0,
-      heartbeat: 1,
+      heartbeatSeq: 1,
       sentAt: 0,
       wantsResponse: false,
       trusted: false,
@@ -349,7 +353,7 @@ describe("slots", () => {
     const { sent, write } = harness.accept(2n, 3, [command(2, 2)]);
     assert.deepEqual(write?.entries, []);
     assert.equal(ofType(sent, "accepted")[0]?.after, write?.number);
-    assert.deepEqual(decodeHardState(write?.state as Uint8Array).runs, [{ from: 2, round: 3 }]);
+    assert.deepEqual(decodeHardState(write?.state as Uint8Array).runs, [{ startSlot: 2, round: 3 }]);
   });
 
   it("a leader counts its own acceptance only once the ballot is durable", () => {
@@ -413,7 +417,7 @@ describe("reads", () => {
     c.run(5);
     c.crash(oldLeader);
     c.network.filter = (_from, _to, { type }) => type !== "accepted";
-    c.runUntil(() => c.leader !== 0n, 10_000, "a new leader");
+    c.runUntil(() => c.leader !== 0n, 10_000, "a new leader is elected");
     const call = c.read(c.leader);
     c.run(300);
     assert.equal(
@@ -424,7 +428,7 @@ describe("reads", () => {
     c.heal();
     c.start(oldLeader);
     c.runUntil(() => c.completedReads.some(({ id }) => id === call), 2_000, "the read completes");
-    c.runUntil(() => c.haveConverged([1n, 2n, 3n]), 5_000, "all agree");
+    c.runUntil(() => c.haveConverged([1n, 2n, 3n]), 5_000, "the members converge");
     for (let index = 1; index <= c.committed; index++) assert.notEqual(commandAt(c, c.leader, index), "ghost");
   });
 });
@@ -456,10 +460,10 @@ describe("flexible quorums", () => {
 
   it("a member drops messages from a peer with a different phase 2 size, and refuses to restart with a changed size", () => {
     const harness = new PaxosHarness({ options: flexible, state: { phase2: 1 } });
-    const { sent, notices } = harness.receive(2n, { type: "preVote", first: 2 }, { phase2: 2 });
+    const { sent, notices } = harness.receive(2n, { type: "preVote", firstSlot: 2 }, { phase2: 2 });
     assert.deepEqual(
       [sent, notices[0]?.message],
-      [[], "dropped a message from 2: its flexibleQuorum.phase2 is 2, here it is 1"],
+      [[], "dropped a message from 2: flexibleQuorum.phase2 mismatch (peer: 2, local: 1)"],
     );
     const start = (phase2: number | null): Paxos => {
       const flexibleQuorum = phase2 === null ? null : { phase2 };

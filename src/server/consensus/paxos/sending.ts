@@ -11,39 +11,40 @@ import type { Leadership, PaxosState } from "./state.ts";
  * reached. Requests a snapshot instead if the peer needs compacted slots.
  */
 export function sendValues(s: PaxosState, p: Progress): void {
-  const last = lastSlotFor(s, p);
+  const lastSlot = lastSlotFor(s, p);
   const burstEnd = p.burstLimit(s.options.maxMessageBytes);
-  while (p.state === "replicate" && p.inflightBytes < burstEnd && p.next <= last && !p.windowFull) {
+  while (p.state === "replicate" && p.inflightBytes < burstEnd && p.next <= lastSlot && !p.windowFull) {
     if (p.next <= s.log.base.index) return requestSnapshot(s, p);
-    const batch = sendAccept(s, p, p.next, last);
-    p.sent(Math.min(p.next + batch.count - 1, last), batch.bytes);
+    const batch = sendAccept(s, p, p.next, lastSlot);
+    p.sent(Math.min(p.next + batch.count - 1, lastSlot), batch.bytes);
   }
 }
 
 /**
- * Retransmits slots `from` to `to`, in at most `maxInflightMessages` messages. Requests a snapshot instead if slot
- * `from` has been compacted.
+ * Retransmits slots `startSlot` to `endSlot`, in at most `maxInflightMessages` messages. Requests a snapshot instead if
+ * slot `startSlot` has been compacted.
  */
-export function retransmit(s: PaxosState, p: Progress, from: number, to: number): void {
-  const last = Math.min(to, lastSlotFor(s, p));
-  for (let remaining = s.options.maxInflightMessages; remaining > 0 && from <= last; remaining--) {
-    if (from <= s.log.base.index) return requestSnapshot(s, p);
-    from += sendAccept(s, p, from, last).count;
+export function retransmit(s: PaxosState, p: Progress, startSlot: number, endSlot: number): void {
+  const lastSlot = Math.min(endSlot, lastSlotFor(s, p));
+  for (let remaining = s.options.maxInflightMessages; remaining > 0 && startSlot <= lastSlot; remaining--) {
+    if (startSlot <= s.log.base.index) return requestSnapshot(s, p);
+    startSlot += sendAccept(s, p, startSlot, lastSlot).count;
   }
 }
 
 /** Sends an accept without values, so that the peer acknowledges which slots it holds durably. */
 export function sendEmptyAccept(s: PaxosState, p: Progress): void {
   const decided = decidedIndexFor(s, p);
-  s.send(p.id, { type: "accept", session: p.session, first: p.match + 1, decided, entries: [] });
+  s.send(p.id, { type: "accept", session: p.session, firstSlot: p.match + 1, decided, entries: [] });
   p.sentCommit = decided;
 }
 
-function sendAccept(s: PaxosState, p: Progress, first: number, last: number): { count: number; bytes: number } {
-  const available = s.log.sliceBytes(first, s.options.maxMessageBytes);
-  const entries = first + available.length - 1 > last ? available.slice(0, last - first + 1) : available;
+function sendAccept(s: PaxosState, p: Progress, firstSlot: number, lastSlot: number): { count: number; bytes: number } {
+  const available = s.log.sliceBytes(firstSlot, s.options.maxMessageBytes);
+  const entries =
+    firstSlot + available.length - 1 > lastSlot ? available.slice(0, lastSlot - firstSlot + 1) : available;
   const decided = decidedIndexFor(s, p);
-  s.send(p.id, { type: "accept", session: p.session, first, decided, entries });
+  s.send(p.id, { type: "accept", session: p.session, firstSlot, decided, entries });
   p.sentCommit = decided;
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length + entryOverheadBytes;
@@ -110,7 +111,7 @@ export function sendHeartbeat(s: PaxosState, lead: Leadership, p: Progress, want
     type: "heartbeat",
     session: p.session,
     toIncarnation: p.incarnation,
-    heartbeat: lead.heartbeatRound,
+    heartbeatSeq: lead.heartbeatRound,
     sentAt: s.now,
     decided,
     wantsResponse,

@@ -27,12 +27,15 @@ export function onSnapshotSent(s: PaxosState, to: MemberId, index: number, ok: b
  * Values accepted after its index are kept, unless they cannot have been chosen.
  */
 export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: SnapshotMeta): void {
-  assert(s.applied <= s.decided, "applied is beyond decided");
+  assert(s.applied <= s.decided, "the applied index exceeds the decided index");
   const { index, epoch } = snapshot;
   if (index <= s.decided) {
     const localEpoch = s.log.epochAt(index);
     if (localEpoch !== null && localEpoch !== epoch) {
-      s.notice("warn", `refused a snapshot of epoch ${epoch} at ${index}: epoch ${localEpoch} is decided there`);
+      s.notice(
+        "warn",
+        `refused a snapshot at slot ${index}: its epoch ${epoch} conflicts with the decided epoch ${localEpoch}`,
+      );
       return;
     }
     return acknowledgeSnapshot(s, from);
@@ -60,5 +63,5 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
 function acknowledgeSnapshot(s: PaxosState, from: MemberId): void {
   const to = s.leader === 0n ? from : s.leader;
   if (to === s.id || to === 0n) return;
-  s.send(to, { type: "accepted", session: 0, held: lastContiguousSlot(s, s.round) }, s.barrier);
+  s.send(to, { type: "accepted", session: 0, lastContiguous: lastContiguousSlot(s, s.round) }, s.barrier);
 }

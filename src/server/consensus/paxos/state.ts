@@ -77,7 +77,7 @@ export class PaxosState extends EngineState<Leadership> {
     // A snapshot may have raised the round, because a member that knows of a membership change is never in a round
     // below the one that proposed it (docs/internals/paxos.md). The saved proposer applies only to the saved round.
     this.proposer = this.round === saved.round ? saved.proposer : 0n;
-    this.ballots = new Ballots(saved.runs.filter((run) => run.from <= this.log.lastIndex));
+    this.ballots = new Ballots(saved.runs.filter((run) => run.startSlot <= this.log.lastIndex));
     // If storage lost the tail of the log, the saved ballots may describe later writes than the log contains. Fall back
     // to each value's epoch, the round in which its first proposer had it accepted.
     const ballotsUnreliable = start.untrusted || start.state === null;
@@ -104,9 +104,9 @@ export class PaxosState extends EngineState<Leadership> {
     return configured;
   }
 
-  #epochsFrom(from: number): number[] {
+  #epochsFrom(startSlot: number): number[] {
     const rounds: number[] = [];
-    for (let index = from; index <= this.log.lastIndex; index++) {
+    for (let index = startSlot; index <= this.log.lastIndex; index++) {
       const entry = this.log.at(index) as Entry;
       rounds.push(entry.kind === EntryKind.hole ? 0 : entry.epoch);
     }
@@ -146,7 +146,7 @@ export class PaxosState extends EngineState<Leadership> {
   }
 
   /** The slot of the change that set `membership`, or the snapshot's index if the membership came from a snapshot. */
-  get changedAt(): number {
+  get membershipSlot(): number {
     return this.memberships.indexAt(this.decided);
   }
 
@@ -157,7 +157,7 @@ export class PaxosState extends EngineState<Leadership> {
   override get maxEmittableIndex(): number {
     const { decided, membership } = this;
     const isRemoved = membership.voters.length > 0 && !isMember(membership, this.id);
-    return isRemoved && decided === this.changedAt ? decided - 1 : decided;
+    return isRemoved && decided === this.membershipSlot ? decided - 1 : decided;
   }
 
   /** True if this member is the leader and a value of its own round is decided. */
@@ -171,8 +171,8 @@ export class PaxosState extends EngineState<Leadership> {
     return encodeHardState({ round, proposer, decided, untrusted, promiseMs, phase2, runs: this.ballots.runs });
   }
 
-  /** Queues a message. It is held until write number `after` is durable; 0 means no wait. */
-  send(to: MemberId, message: Message, after = 0): void {
+  /** Queues a message. It is held until write number `afterWrite` is durable; 0 means no wait. */
+  send(to: MemberId, message: Message, afterWrite = 0): void {
     if (to === this.id) assert(false, "a member must not send a message to itself");
     const envelope = {
       round: this.round,
@@ -183,7 +183,7 @@ export class PaxosState extends EngineState<Leadership> {
       phase2: this.phase2,
     };
     const bulk = message.type === "accept" && message.entries.length > 0;
-    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), after, bulk });
+    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), after: afterWrite, bulk });
   }
 
   sendTakeOver(to: MemberId): void {
@@ -191,7 +191,7 @@ export class PaxosState extends EngineState<Leadership> {
   }
 
   describe(): string {
-    const runs = this.ballots.runs.map(({ from, round }) => `${from}:${round}`);
-    return `promised to ${formatId(this.proposer)}, accepted in ${runs.join(" ") || "no round"}`;
+    const runs = this.ballots.runs.map(({ startSlot, round }) => `${startSlot}:${round}`);
+    return `promised to ${formatId(this.proposer)}, ballot runs (start slot:round): ${runs.join(" ") || "none"}`;
   }
 }

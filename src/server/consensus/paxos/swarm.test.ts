@@ -4,21 +4,21 @@ import { describe, it } from "node:test";
 import { generatePlan, runSwarm } from "../testing/swarm.ts";
 import { paxosKind } from "./kind.ts";
 
-const [first = 1, count = 100] = (process.env.QUORATE_SEEDS ?? "1:100").split(":").map(Number);
+const [firstSeed = 1, count = 100] = (process.env.QUORATE_SEEDS ?? "1:100").split(":").map(Number);
 
 describe("paxos swarm", () => {
   it("the same seed produces the same run", () => {
     assert.deepEqual(runSwarm(paxosKind, generatePlan(7)), runSwarm(paxosKind, generatePlan(7)));
   });
 
-  it(`paxos passes seeds ${first} to ${first + count - 1}`, () => {
+  it(`paxos passes seeds ${firstSeed} to ${firstSeed + count - 1}`, () => {
     assert.ok(
-      Number.isInteger(first) && Number.isInteger(count) && count > 0,
+      Number.isInteger(firstSeed) && Number.isInteger(count) && count > 0,
       "QUORATE_SEEDS must have the form start:count",
     );
     let committed = 0;
     let reads = 0;
-    for (let seed = first; seed < first + count; seed++) {
+    for (let seed = firstSeed; seed < firstSeed + count; seed++) {
       const result = runSwarm(paxosKind, generatePlan(seed));
       committed += result.committed;
       reads += result.reads;

@@ -58,7 +58,7 @@ describe("a new leader's values", () => {
     const decreasing = [accepted(command(4, 5), 4), accepted(command(3, 6), 4)];
     assert.throws(
       () => selectProposals(5, 1, [decreasing]),
-      /epochs decrease among one leader's values: 4\/5 of 4, 3\/6 of 4/,
+      /epochs decrease among one leader's values: slot 5 \(epoch 4, round 4\), slot 6 \(epoch 3, round 4\)/,
     );
     assert.equal(dropDecreasingEpochs(decreasing, 0), null);
   });
@@ -119,27 +119,27 @@ class Synod {
     const acceptors = this.#promised.map((_, id) => id).sort(() => this.#random.fraction() - 0.5);
     const quorum = acceptors.slice(0, this.#phase1Size);
     for (const id of quorum) this.#promised[id] = round;
-    const list = selectProposals(
+    const proposals = selectProposals(
       1,
       0,
       quorum.map((id) => this.#slots[id] as Report),
     );
     this.#chosen.forEach((value, offset) => {
       if (value !== undefined)
-        assert.equal(list[offset], value, `round ${round} lost the chosen value of slot ${offset + 1}`);
+        assert.equal(proposals[offset], value, `round ${round} lost the chosen value of slot ${offset + 1}`);
     });
-    list.reduce((epoch, entry) => {
+    proposals.reduce((epoch, entry) => {
       assert.ok(entry.epoch >= epoch, `the epochs of round ${round} decrease at slot ${entry.index}`);
       return entry.epoch;
     }, 0);
-    this.#proposalsByRound.set(round, [...list, noop(round, list.length + 1)]);
+    this.#proposalsByRound.set(round, [...proposals, noop(round, proposals.length + 1)]);
   }
 
   /** A random leader proposes a value. It may be a deposed leader that is unaware of later rounds. */
   #propose(): void {
     const round = 1 + this.#random.below(Math.max(1, this.#round));
-    const list = this.#proposalsByRound.get(round);
-    if (list !== undefined && list.length < 12) list.push(command(round, list.length + 1));
+    const proposals = this.#proposalsByRound.get(round);
+    if (proposals !== undefined && proposals.length < 12) proposals.push(command(round, proposals.length + 1));
   }
 
   /** Delivers one accept message, possibly a delayed one, to a random acceptor. */
@@ -150,25 +150,25 @@ class Synod {
     const id = this.#random.below(this.#promised.length);
     if (round < (this.#promised[id] as number)) return;
     this.#promised[id] = round;
-    const list = this.#proposalsByRound.get(round) as Entry[];
-    const from = this.#random.below(list.length);
-    const to = Math.min(list.length, from + 1 + this.#random.below(3));
+    const proposals = this.#proposalsByRound.get(round) as Entry[];
+    const start = this.#random.below(proposals.length);
+    const end = Math.min(proposals.length, start + 1 + this.#random.below(3));
     const slots = [...(this.#slots[id] as (Accepted | null)[])];
-    while (slots.length < from) slots.push(null);
-    for (let offset = from; offset < to; offset++) slots[offset] = accepted(list[offset] as Entry, round);
+    while (slots.length < start) slots.push(null);
+    for (let offset = start; offset < end; offset++) slots[offset] = accepted(proposals[offset] as Entry, round);
     const monotonic = dropDecreasingEpochs(slots, 0);
     assert.ok(monotonic !== null, `acceptor ${id} has decreasing epochs in round ${round}`);
     this.#slots[id] = monotonic;
-    this.#recordChosen(round, list);
+    this.#recordChosen(round, proposals);
   }
 
-  #recordChosen(round: number, list: readonly Entry[]): void {
+  #recordChosen(round: number, proposals: readonly Entry[]): void {
     const chosenCount = this.#slots
       .map((slots) => slots.findIndex((slot) => slot?.round !== round))
       .map((gap, id) => (gap < 0 ? (this.#slots[id] as Report).length : gap))
       .sort((a, b) => b - a)[this.#phase2Size - 1] as number;
     for (let offset = 0; offset < chosenCount; offset++) {
-      const value = list[offset] as Entry;
+      const value = proposals[offset] as Entry;
       this.#chosen[offset] ??= value;
       assert.equal(this.#chosen[offset], value, `slot ${offset + 1} has two chosen values`);
     }

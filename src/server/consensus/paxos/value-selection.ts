@@ -1,5 +1,6 @@
 /**
- * Selects the values that a new leader proposes for the open slots: Paxos phase 2a, for a whole log suffix at once.
+ * Selects the values that a new leader proposes for the undecided slots: Paxos phase 2a, for a whole log suffix at
+ * once.
  *
  * Each slot gets the value accepted in the highest round that the phase 1 quorum reports. Values that cannot have been
  * chosen are ignored (`monotonic-epochs.ts`), and gaps are filled with no-ops. The list ends at the first membership
@@ -17,24 +18,24 @@ export class ConflictingReportsError extends Error {
   override readonly name = "ConflictingReportsError";
 }
 
-/** One acceptor's open slots, starting at the first, with null for a hole. Reports may differ in length. */
+/** One acceptor's undecided slots, starting at the first, with null for a hole. Reports may differ in length. */
 export type Report = readonly (Accepted | null)[];
 
 const emptyData = new Uint8Array(0);
 
 /**
- * @param first the first open slot: all before it are decided.
+ * @param firstSlot the first undecided slot: all before it are decided.
  * @param minEpoch the epoch of the last decided entry.
- * @param reports the reports of a phase 1 quorum, each starting at `first`.
+ * @param reports the reports of a phase 1 quorum, each starting at `firstSlot`.
  * @throws ConflictingReportsError if a round has two values in a slot, or its values' epochs decrease.
  */
-export function selectProposals(first: number, minEpoch: number, reports: readonly Report[]): Entry[] {
+export function selectProposals(firstSlot: number, minEpoch: number, reports: readonly Report[]): Entry[] {
   const length = Math.max(0, ...reports.map((report) => report.length));
   const highest: (Accepted | null)[] = [];
-  for (let at = 0; at < length; at++) {
+  for (let i = 0; i < length; i++) {
     let best: Accepted | null = null;
     for (const report of reports) {
-      const slot = report[at] ?? null;
+      const slot = report[i] ?? null;
       if (slot === null) continue;
       if (best !== null && best.round === slot.round) assertSameValue(best, slot);
       if (best === null || slot.round > best.round) best = slot;
@@ -44,12 +45,12 @@ export function selectProposals(first: number, minEpoch: number, reports: readon
   const monotonic = dropDecreasingEpochs(highest, minEpoch);
   if (monotonic === null)
     throw new ConflictingReportsError(`epochs decrease among one leader's values: ${formatSlots(highest)}`);
-  const change = monotonic.findIndex((slot) => slot?.entry.kind === EntryKind.membership);
-  if (change >= 0) monotonic.length = change + 1;
+  const changeOffset = monotonic.findIndex((slot) => slot?.entry.kind === EntryKind.membership);
+  if (changeOffset >= 0) monotonic.length = changeOffset + 1;
   while (monotonic.length > 0 && monotonic.at(-1) === null) monotonic.pop();
   let epoch = minEpoch;
-  return monotonic.map((slot, at) => {
-    if (slot === null) return { epoch, index: first + at, kind: EntryKind.noop, data: emptyData };
+  return monotonic.map((slot, i) => {
+    if (slot === null) return { epoch, index: firstSlot + i, kind: EntryKind.noop, data: emptyData };
     epoch = slot.entry.epoch;
     return slot.entry;
   });
@@ -57,7 +58,9 @@ export function selectProposals(first: number, minEpoch: number, reports: readon
 
 function formatSlots(slots: readonly (Accepted | null)[]): string {
   return slots
-    .map((slot) => (slot === null ? "-" : `${slot.entry.epoch}/${slot.entry.index} of ${slot.round}`))
+    .map((slot) =>
+      slot === null ? "hole" : `slot ${slot.entry.index} (epoch ${slot.entry.epoch}, round ${slot.round})`,
+    )
     .join(", ");
 }
 
@@ -75,6 +78,6 @@ function assertSameValue(a: Accepted, b: Accepted): void {
 export function sameValue(a: Entry, b: Entry): boolean {
   if (a === b) return true;
   if (a.epoch !== b.epoch || a.kind !== b.kind || a.data.length !== b.data.length) return false;
-  for (let at = 0; at < a.data.length; at++) if (a.data[at] !== b.data[at]) return false;
+  for (let i = 0; i < a.data.length; i++) if (a.data[i] !== b.data[i]) return false;
   return true;
 }

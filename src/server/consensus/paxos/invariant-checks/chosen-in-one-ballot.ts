@@ -21,13 +21,13 @@ class Acceptances {
   #state: Uint8Array | null = null;
   #ballots = new Ballots();
 
-  /** Records the member's durable acceptances from slot `from` onwards. */
-  record({ durableState, durable }: ObservedMember, from: number): void {
+  /** Records the member's durable acceptances from slot `firstSlot` onwards. */
+  record({ durableState, durable }: ObservedMember, firstSlot: number): void {
     if (durableState !== this.#state) {
       this.#state = durableState;
       this.#ballots = new Ballots(durableState === null ? [] : decodeHardState(durableState).runs);
     }
-    for (let slot = from; slot <= durable.lastIndex; slot++) {
+    for (let slot = firstSlot; slot <= durable.lastIndex; slot++) {
       const round = this.#ballots.at(slot);
       if (round > (this.rounds[slot] ?? 0)) this.rounds[slot] = round;
     }
@@ -68,9 +68,12 @@ export class ChosenInOneBallot implements Property {
       // A step may decide slots and then change the membership, so a quorum of either membership is sufficient.
       if ([before.membership, status.membership].some((membership) => isCommitQuorum(membership, options, accepted)))
         continue;
-      const by = formatAcceptors(before.membership, accepted);
-      const description = `decides slot ${slot} in round ${round}, durably accepted by ${by}`;
-      violated(this, member, `${description}: no quorum of ${describeMembership(before.membership)}`, { slot, round });
+      const acceptors = formatAcceptors(before.membership, accepted);
+      const description = `decides slot ${slot} in round ${round}, durably accepted by ${acceptors}`;
+      violated(this, member, `${description}, which is not a quorum of ${describeMembership(before.membership)}`, {
+        slot,
+        round,
+      });
     }
   }
 }

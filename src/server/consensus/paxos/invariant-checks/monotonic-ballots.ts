@@ -31,7 +31,8 @@ export class MonotonicBallots implements Property {
     if (write === null || write.state === null) return;
     const { round } = this.#decodeState(member, write.state);
     const promised = this.#promised.get(member) ?? 0;
-    if (round < promised) violated(this, member, `writes round ${round} over ${promised}`, { promised });
+    if (round < promised)
+      violated(this, member, `lowers its persisted round from ${promised} to ${round}`, { promised });
     this.#promised.set(member, round);
   }
 

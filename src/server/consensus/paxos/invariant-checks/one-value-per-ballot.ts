@@ -31,7 +31,7 @@ export class OneValuePerBallot implements Property {
     const { runs } = decodeHardState(write.state);
     this.#ballots.set(member, new Ballots(runs));
     const { firstIndex, lastIndex } = member.status;
-    for (let slot = Math.max(firstIndex, runs[0]?.from ?? 1); slot <= lastIndex; slot++) {
+    for (let slot = Math.max(firstIndex, runs[0]?.startSlot ?? 1); slot <= lastIndex; slot++) {
       const entry = member.engine.entryAt(slot);
       if (entry !== null) this.#check(member, entry);
     }

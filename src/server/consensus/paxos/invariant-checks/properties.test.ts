@@ -51,9 +51,12 @@ const state = (rest: Partial<HardState>): Uint8Array => encodeHardState({ ...noH
 const start = (rest: Partial<EngineStart> = {}): EngineStart => {
   return { state: null, snapshot: null, entries: [], untrusted: false, ...rest };
 };
-/** Returns the durable state of an acceptor that accepted slots 2 to `last` in `round`. */
-const durableAcceptances = (round: number, last: number): object => {
-  return { durableState: state({ round, decided: 1, runs: [{ from: 2, round }] }), durable: { lastIndex: last } };
+/** Returns the durable state of an acceptor that accepted slots 2 to `lastSlot` in `round`. */
+const durableAcceptances = (round: number, lastSlot: number): object => {
+  return {
+    durableState: state({ round, decided: 1, runs: [{ startSlot: 2, round }] }),
+    durable: { lastIndex: lastSlot },
+  };
 };
 const effectsWithWrite = (rest: Partial<Write>): Effects => {
   const write = { number: 1, snapshot: null, truncateFrom: null, entries: [], state: null, ...rest };
@@ -79,10 +82,10 @@ describe("Paxos invariant checks", () => {
   it("SlotConsistency detects two different values decided in one slot", () => {
     const property = new SlotConsistency();
     const [one, other] = [new FakeMember(1n), new FakeMember(2n)];
-    const first = [command(1, 1), command(2, 2)];
-    property.started(one.withLog(first, 1), start());
-    property.advanced(one.withLog(first, 2), { from: 2, to: 2, firstNewIndex: 2 });
-    property.advanced(other.withLog(first, 2), { from: 1, to: 2, firstNewIndex: 3 });
+    const entries = [command(1, 1), command(2, 2)];
+    property.started(one.withLog(entries, 1), start());
+    property.advanced(one.withLog(entries, 2), { from: 2, to: 2, firstNewIndex: 2 });
+    property.advanced(other.withLog(entries, 2), { from: 1, to: 2, firstNewIndex: 3 });
     const wrong = other.withLog([command(1, 1), noop(2, 2)], 2);
     assertViolation(property, /decides a different value in slot 2 than member 1 did/, () =>
       property.advanced(wrong, { from: 2, to: 2, firstNewIndex: 3 }),
@@ -116,15 +119,15 @@ describe("Paxos invariant checks", () => {
     const property = new MonotonicBallots();
     const member = new FakeMember(1n);
     property.started(member.member, start({ state: state({ round: 5 }) }));
-    assertViolation(property, /writes round 4 over 5/, () =>
+    assertViolation(property, /lowers its persisted round from 5 to 4/, () =>
       property.drained(member.member, effectsWithWrite({ state: state({ round: 4 }) })),
     );
     member.durableState = state({ round: 5 });
     assertViolation(property, /restarts in round 3, but had durably promised round 5/, () =>
       property.starting(member.member, start({ state: state({ round: 3 }) })),
     );
-    const above = encodeHardState({ ...noHardState, round: 6, runs: [{ from: 2, round: 7 }] });
-    assertViolation(property, /writes an invalid hard state: .* round 7: promised is 6/, () =>
+    const above = encodeHardState({ ...noHardState, round: 6, runs: [{ startSlot: 2, round: 7 }] });
+    assertViolation(property, /writes an invalid hard state: .* round 7, above the promised round 6/, () =>
       property.drained(member.member, effectsWithWrite({ state: above })),
     );
   });
@@ -132,7 +135,7 @@ describe("Paxos invariant checks", () => {
   it("OneValuePerBallot detects two values for a slot in one round, and an accepted hole", () => {
     const property = new OneValuePerBallot();
     const [one, other] = [new FakeMember(1n), new FakeMember(2n)];
-    const runs = [{ from: 1, round: 5 }];
+    const runs = [{ startSlot: 1, round: 5 }];
     for (const each of [one, other]) property.started(each.member, start({ state: state({ round: 5, runs }) }));
     const a = command(5, 1, "a");
     property.drained(one.withLog([a]), effectsWithWrite({ entries: [a] }));
@@ -161,7 +164,7 @@ describe("Paxos invariant checks", () => {
     for (const each of [leader, peer]) property.stepped(each.member, { type: "durable", write: 1 });
     property.advanced(leader.member, { from: 2, to: 2, firstNewIndex: 2 });
     Object.assign(leader, durableAcceptances(5, 3));
-    assertViolation(property, /decides slot 3 in round 5, durably accepted by 1: no quorum/, () =>
+    assertViolation(property, /decides slot 3 in round 5, durably accepted by 1, which is not a quorum/, () =>
       property.advanced(leader.member, { from: 3, to: 3, firstNewIndex: 3 }),
     );
   });

@@ -8,7 +8,10 @@ export class SlotConsistency implements Property {
   readonly name = "slot consistency";
   readonly source = "Lamport, Paxos Made Simple §2.1; Consensus.tla and Paxos.tla, Consistency";
   /** For each slot, the decided value and the first member that decided it. */
-  readonly #decided: ({ readonly epoch: number; readonly fingerprint: number; readonly by: bigint } | undefined)[] = [];
+  readonly #decided: (
+    | { readonly epoch: number; readonly fingerprint: number; readonly decidedBy: bigint }
+    | undefined
+  )[] = [];
 
   started(member: ObservedMember, { snapshot }: EngineStart): void {
     this.#check(member, (snapshot?.index ?? 0) + 1, member.status.commit);
@@ -18,16 +21,16 @@ export class SlotConsistency implements Property {
     this.#check(member, from, to);
   }
 
-  #check(member: ObservedMember, from: number, to: number): void {
-    for (let slot = Math.max(from, member.status.firstIndex); slot <= to; slot++) {
+  #check(member: ObservedMember, firstSlot: number, lastSlot: number): void {
+    for (let slot = Math.max(firstSlot, member.status.firstIndex); slot <= lastSlot; slot++) {
       const entry = member.engine.entryAt(slot);
       if (entry === null) continue;
-      const value = { epoch: entry.epoch, fingerprint: fingerprint(entry), by: member.id };
+      const value = { epoch: entry.epoch, fingerprint: fingerprint(entry), decidedBy: member.id };
       const known = this.#decided[slot];
       if (known === undefined) this.#decided[slot] = value;
       else if (known.epoch !== value.epoch || known.fingerprint !== value.fingerprint) {
-        const by = known.by.toString(16);
-        violated(this, member, `decides a different value in slot ${slot} than member ${by} did`, {
+        const decidedBy = known.decidedBy.toString(16);
+        violated(this, member, `decides a different value in slot ${slot} than member ${decidedBy} did`, {
           slot,
           value,
           known,

@@ -48,13 +48,13 @@ export function storedSlots(slots: readonly (readonly [number, number] | null)[]
   runs: HardState["runs"];
 } {
   const entries: Entry[] = [];
-  const runs: { from: number; round: number }[] = [];
+  const runs: { startSlot: number; round: number }[] = [];
   let epoch = 1;
-  slots.forEach((slot, at) => {
-    const index = at + 2;
+  slots.forEach((slot, i) => {
+    const index = i + 2;
     const round = slot?.[1] ?? 0;
     epoch = slot?.[0] ?? epoch;
-    if (runs.at(-1)?.round !== round) runs.push({ from: index, round });
+    if (runs.at(-1)?.round !== round) runs.push({ startSlot: index, round });
     entries.push(
       slot === null ? { epoch, index, kind: EntryKind.hole, data: new Uint8Array(0) } : command(epoch, index),
     );
@@ -72,12 +72,19 @@ export class PaxosHarness {
 
   constructor(setup: HarnessSetup = {}) {
     const { voters = [1n, 2n, 3n], learners = [], slots = [] } = setup;
-    const first = voters.length > 0 ? [change(1, 1, createMembership(voters, learners))] : [];
+    const initialEntries = voters.length > 0 ? [change(1, 1, createMembership(voters, learners))] : [];
     const { entries, runs } = storedSlots(slots);
-    const round = Math.max(first.length, ...slots.map((slot) => slot?.[1] ?? 0));
-    const state = encodeHardState({ ...noHardState, phase2: 0, round, decided: first.length, runs, ...setup.state });
+    const round = Math.max(initialEntries.length, ...slots.map((slot) => slot?.[1] ?? 0));
+    const state = encodeHardState({
+      ...noHardState,
+      phase2: 0,
+      round,
+      decided: initialEntries.length,
+      runs,
+      ...setup.state,
+    });
     const options = { ...defaultEngine, id: 1n, seed: 1, ...setup.options };
-    const start = { state, snapshot: null, entries: [...first, ...entries], untrusted: false, ...setup.start };
+    const start = { state, snapshot: null, entries: [...initialEntries, ...entries], untrusted: false, ...setup.start };
     this.engine = new Paxos(options, start, this.now);
   }
 
@@ -138,14 +145,14 @@ export class PaxosHarness {
   /** Delivers a complete promise in a single part. */
   promise(
     from: MemberId,
-    report: { first?: number; decided?: number; slots?: readonly ReportedSlot[] } = {},
+    report: { firstSlot?: number; decided?: number; slots?: readonly ReportedSlot[] } = {},
     envelope: Partial<Envelope> = {},
   ): HarnessEffects {
     const { slots = [], decided = 1 } = report;
-    const first = report.first ?? this.engine.status.commit + 1;
+    const firstSlot = report.firstSlot ?? this.engine.status.commit + 1;
     return this.receive(
       from,
-      { type: "promise", first, decided, reply: 1, part: 0, parts: 1, from: first, slots },
+      { type: "promise", firstSlot, decided, replySeq: 1, partIndex: 0, partCount: 1, partFirstSlot: firstSlot, slots },
       envelope,
     );
   }
@@ -154,17 +161,17 @@ export class PaxosHarness {
   becomeLeader(supporters: readonly MemberId[] = [2n, 3n], envelope: Partial<Envelope> = {}): HarnessEffects {
     this.campaign(supporters, envelope);
     this.sync();
-    const first = this.engine.status.commit + 1;
+    const firstSlot = this.engine.status.commit + 1;
     for (const from of supporters) {
-      const effects = this.promise(from, { first }, envelope);
+      const effects = this.promise(from, { firstSlot }, envelope);
       if (this.engine.status.role === "leader") return effects;
     }
-    throw new Error(`${this.engine.status.role} after all promises`);
+    throw new Error(`expected to be leader after all promises, but the role is ${this.engine.status.role}`);
   }
 
-  /** Delivers a peer's acknowledgement of all slots up to `held`. */
+  /** Delivers a peer's acknowledgement of all slots up to `lastContiguous`. */
   accepted(from: MemberId, lastContiguous: number, envelope: Partial<Envelope> = {}, session = 1): HarnessEffects {
-    return this.receive(from, { type: "accepted", session, held: lastContiguous }, envelope);
+    return this.receive(from, { type: "accepted", session, lastContiguous }, envelope);
   }
 
   /** Becomes leader and decides a value of the new round. */
@@ -183,12 +190,12 @@ export class PaxosHarness {
 
   /** Delivers an accept from `from`, the leader of `round`. */
   accept(from: MemberId, round: number, entries: readonly Entry[], decided = 0): HarnessEffects {
-    const first = entries[0]?.index ?? 1;
-    return this.receive(from, { type: "accept", session: 1, first, decided, entries }, { round });
+    const firstSlot = entries[0]?.index ?? 1;
+    return this.receive(from, { type: "accept", session: 1, firstSlot, decided, entries }, { round });
   }
 
-  prepare(from: MemberId, round: number, first: number, transfer = false): HarnessEffects {
-    return this.receive(from, { type: "prepare", first, transfer }, { round });
+  prepare(from: MemberId, round: number, firstSlot: number, transfer = false): HarnessEffects {
+    return this.receive(from, { type: "prepare", firstSlot, transfer }, { round });
   }
 
   /**
