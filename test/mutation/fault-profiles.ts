@@ -80,7 +80,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       withMix(
         {
           ...plan,
-          faults: random.chance(0.5) ? [] : plan.faults,
+          faults: random.bernoulli(0.5) ? [] : plan.faults,
           workload: { ...plan.workload, thinkMs: 30, keys: 3 + random.below(8) },
         },
         { range: 2, history: 2, deleteRange: 3, compareAndSet: 4, multi: 6, compact: random.below(2) },
@@ -247,7 +247,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       // Some faults last about as long as a lease's TTL.
       faults: plan.faults.map((fault) => ({
         ...fault,
-        forMs: (random.chance(0.3) ? 1_000 / plan.cluster.electionMs : 1) * fault.forMs,
+        forMs: (random.bernoulli(0.3) ? 1_000 / plan.cluster.electionMs : 1) * fault.forMs,
       })),
       workload: {
         ...plan.workload,
@@ -256,7 +256,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
         readers: 4,
         leaseholders: 6,
         lockers: 2,
-        patienceMs: random.chance(0.3) ? 8_000 : 1_000,
+        patienceMs: random.bernoulli(0.3) ? 8_000 : 1_000,
       },
     }),
   },
@@ -339,7 +339,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     faults: ["kill", "isolate", "transfer", "clientCut"],
     members: [1, 3],
     forMs: [3_000, 6_000],
-    shape: (plan, random) => withRecipes(random.chance(0.5) ? { ...plan, faults: [] } : plan),
+    shape: (plan, random) => withRecipes(random.bernoulli(0.5) ? { ...plan, faults: [] } : plan),
   },
 
   /**
@@ -357,11 +357,11 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
         { thinkMs: 30, holdMs: 5, impatience: 0.6, timeoutMs: 500 },
         ({ programs, ttlMs }) =>
           Array.from({ length: Math.round(plan.durationMs / 150) }, () => ({
-            kind: random.chance(0.7) ? "slowWay" : "resetWays",
+            kind: random.bernoulli(0.7) ? "slowWay" : "resetWays",
             at: random.between(0, plan.durationMs),
             forMs: random.between(100, 0.7 * ttlMs),
             target: random.below(programs),
-            members: random.chance(0.4) ? ALL_MEMBERS : 1 + random.below(7),
+            members: random.bernoulli(0.4) ? ALL_MEMBERS : 1 + random.below(7),
             amount: random.between(400, 1_500),
           })),
       ),
@@ -454,7 +454,7 @@ function migratedLeaders(members: number): FaultProfile {
         kind: "migrate" as const,
         at: random.between(0, plan.durationMs),
         forMs: electionMs * random.between(1.5, 6),
-        target: random.chance(0.6) ? ("leader" as const) : random.below(plan.cluster.members),
+        target: random.bernoulli(0.6) ? ("leader" as const) : random.below(plan.cluster.members),
         other: members < 5 ? 0 : random.below(members),
         amount: electionMs * random.between(0, 1.5),
       }));
@@ -486,13 +486,13 @@ function workProfile(name: WorkName): FaultProfile {
     members: [1, 2],
     forMs: [2_000, 4_000],
     shape: (plan, random) => {
-      const { recipes, ...rest } = withWork(random.chance(0.5) ? { ...plan, faults: [] } : plan);
+      const { recipes, ...rest } = withWork(random.bernoulli(0.5) ? { ...plan, faults: [] } : plan);
       if (recipes === null || recipes.work === null) return { ...rest, recipes };
       const only = { ...recipes, recipes: [name], thinkMs: 150 };
-      if (name === "tasks") return { ...rest, recipes: { ...only, holdMs: random.chance(0.5) ? 2 : 400 } };
+      if (name === "tasks") return { ...rest, recipes: { ...only, holdMs: random.bernoulli(0.5) ? 2 : 400 } };
       if (name !== "queue") return { ...rest, recipes: only };
       // Consumers that hold messages for a long time often lose their claims.
-      const [holdMs, visibilityMs] = random.chance(0.5) ? [600, null] : [300, 150];
+      const [holdMs, visibilityMs] = random.bernoulli(0.5) ? [600, null] : [300, 150];
       return { ...rest, recipes: { ...only, holdMs, work: { ...recipes.work, visibilityMs } } };
     },
   };
@@ -583,11 +583,11 @@ function withSmallFiles(plan: Plan, random: SeededRandom): Plan {
     ...plan,
     cluster: {
       ...cluster,
-      snapshotCount: random.chance(0.7) ? 5 + random.below(30) : 100_000,
-      snapshotCatchupEntries: random.chance(0.6) ? 0 : random.below(10),
+      snapshotCount: random.bernoulli(0.7) ? 5 + random.below(30) : 100_000,
+      snapshotCatchupEntries: random.bernoulli(0.6) ? 0 : random.below(10),
       // A small history budget keeps snapshots small, so that a follower can catch up while clients keep writing.
       historyBudgetBytes: 10 << 10,
-      tuning: { ...cluster.tuning, segmentBytes: (random.chance(0.7) ? 4 : 64) << 10 },
+      tuning: { ...cluster.tuning, segmentBytes: (random.bernoulli(0.7) ? 4 : 64) << 10 },
     },
     workload: { ...workload, thinkMs: 30, watchers: 0, readers: 0 },
   };

@@ -7,9 +7,9 @@
  * the effects and reports the results as further inputs.
  *
  * Two rules prevent the loss of acknowledged writes:
- * - Every disk write has a number, and a message that depends on a write carries that number (`after`). Writes complete
- *   in order, so "durable up to n" identifies exactly what is on disk, even if a log index was overwritten several
- *   times.
+ * - Every disk write has a number, and a message that depends on a write carries that number (`requiredWrite`). Writes
+ *   complete in order, so "durable up to n" identifies exactly what is on disk, even if a log index was overwritten
+ *   several times.
  * - Entries are emitted as `committed` only once they are durable on a quorum.
  */
 import type { MemberId } from "../../environment.ts";
@@ -84,7 +84,7 @@ export interface EngineOptions {
    * How long the commit index, and entries that no quorum needs, may be withheld from a peer on which no client waits
    * (common/pacing.ts). Default: 0.
    */
-  readonly commitNoticeMs?: number;
+  readonly maxSendDelayMs?: number;
   /**
    * Multi-Paxos only: the number of members that must persist an entry to commit it (Flexible Paxos). A smaller quorum
    * speeds up writes, but an election then needs all but `phase2` - 1 voters, and at least a majority. Must be the same
@@ -139,7 +139,7 @@ export type Input =
    */
   | { readonly type: "read"; readonly id: number }
   /** Reports that a peer forwarded the entry that was just proposed, and is waiting for it to be committed. */
-  | { readonly type: "awaited"; readonly peer: MemberId }
+  | { readonly type: "peerWaiting"; readonly peer: MemberId }
   /**
    * Reports whether a peer has watchers, which wait for every commit. Until the first report, it is assumed to have
    * some.
@@ -186,14 +186,14 @@ export interface Write {
 }
 
 /**
- * A message for a peer's engine, to be sent once write `after` is durable. If `after` is 0, it is sent at once, ahead
- * of waiting messages.
+ * A message for a peer's engine, to be sent once write `requiredWrite` is durable. If `requiredWrite` is 0, it is sent
+ * at once, ahead of waiting messages.
  */
 export interface Outbound {
   readonly to: MemberId;
   /** The buffers that make up the message, to be sent in order. */
   readonly pieces: readonly Uint8Array[];
-  readonly after: number;
+  readonly requiredWrite: number;
   /**
    * True if the message carries entries. A congested link may silently drop it, so that small messages still get
    * through.

@@ -54,7 +54,7 @@ it("a leader checks for lost entries at most once per interval, regardless of th
   const harness = new RaftHarness();
   harness.electAndCommit();
   harness.propose();
-  const response = { type: "heartbeatResponse", session: 1, round: 0, sentAt: 0, promiseMs: 0 } as const;
+  const response = { type: "heartbeatResponse", session: 1, round: 0, sentAt: 0, leaseDurationMs: 0 } as const;
   const countProbes = (): number => ofType(harness.receive(2n, response).sent, "append").length;
   assert.deepEqual([countProbes(), countProbes(), countProbes()], [1, 0, 0]);
   harness.tick(100);

@@ -26,7 +26,7 @@ export interface InspectedMessage {
    * Lease promise in ms: for this long the sender helps to elect only the receiver, even after a restart. 0 if there is
    * none.
    */
-  readonly promiseMs: number;
+  readonly leaseDurationMs: number;
 }
 
 export interface InspectedState {
@@ -34,7 +34,7 @@ export interface InspectedState {
   /** The candidate that the member voted for in `epoch`, or 0n if it has not voted. */
   readonly vote: MemberId;
   /** How long the member honors a lease promise after a restart, in ms. 0 if there is none. */
-  readonly promiseMs: number;
+  readonly leaseDurationMs: number;
 }
 
 /** Decodes the bytes of one protocol. Both functions return null for bytes that they do not recognize. */

@@ -18,10 +18,10 @@ export function changeMembership(current: Membership, change: MembershipChange):
     return { kind: "invalid", reason: "a joint membership change is still in progress: retry when it has finished" };
   const voters = new Set(current.voters);
   const learners = new Set(current.learners);
-  const touched = new Set<MemberId>();
+  const seenIds = new Set<MemberId>();
   for (const id of [...change.set.map((member) => member.id), ...change.remove]) {
-    if (touched.has(id)) return { kind: "invalid", reason: `member ${id} is named twice in one change` };
-    touched.add(id);
+    if (seenIds.has(id)) return { kind: "invalid", reason: `member ${id} is named twice in one change` };
+    seenIds.add(id);
   }
   for (const id of change.remove) {
     if (!voters.delete(id) && !learners.delete(id)) return { kind: "unknown", member: id };

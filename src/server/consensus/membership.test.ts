@@ -85,7 +85,7 @@ describe("quorums", () => {
   });
 
   // Scenario 8 [openraft#1802]: the result is recomputed on each call and matches the definition of a quorum.
-  it("scenario 8: quorumReached is the highest index that a quorum holds", () => {
+  it("scenario 8: quorumValue returns the highest index that a quorum holds", () => {
     fc.assert(
       fc.property(joint, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (membership, reached) => {
         const matchIndexOf = (id: bigint): number => reached[Number(id)] ?? 0;

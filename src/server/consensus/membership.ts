@@ -255,6 +255,6 @@ export function encodeMembershipEntry(entry: MembershipEntry): Uint8Array {
 export function decodeMembershipEntry(data: Uint8Array): MembershipEntry {
   const reader = new ByteReader(data);
   const membership = decodeMembership(reader.raw(reader.u32()));
-  if (membership.voters.length === 0) throw new DecodeError("a membership entry names no voter");
+  if (membership.voters.length === 0) throw new DecodeError("a membership entry has no voters");
   return { membership, context: reader.raw(reader.remaining) };
 }

@@ -11,7 +11,7 @@ for (const [name, kind] of engines) {
     /** Starts a cluster with a fast and a slow follower, and lets the leader measure their round-trip times. */
     function start({ watchers = false, networkMs = 1 } = {}) {
       const voters = [1n, 2n, 3n];
-      const cluster = new Cluster(kind, { seed: 1, voters, engine: { commitNoticeMs: DELAY_MS } });
+      const cluster = new Cluster(kind, { seed: 1, voters, engine: { maxSendDelayMs: DELAY_MS } });
       const leader = cluster.elect();
       const [fast, slow] = voters.filter((id) => id !== leader) as [bigint, bigint];
       cluster.network.extraDelayMs = (from) => (from === slow ? 30 : 0) + (from === leader ? 0 : networkMs);
@@ -50,7 +50,7 @@ for (const [name, kind] of engines) {
       cluster.read(slow);
       cluster.runUntil(() => cluster.haveConverged([slow]), DELAY_MS / 2, "the read index is applied");
       const call = cluster.propose(leader, new Uint8Array(1));
-      cluster.feed(leader, { type: "awaited", peer: slow });
+      cluster.feed(leader, { type: "peerWaiting", peer: slow });
       cluster.runUntil(
         () => cluster.isCommitted(call) && cluster.haveConverged([slow]),
         DELAY_MS / 2,

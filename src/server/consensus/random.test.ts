@@ -31,7 +31,7 @@ describe("SeededRandom", () => {
       const between = random.between(10, 20);
       assert.ok(between >= 10 && between < 20);
     }
-    assert.equal(random.chance(0), false);
-    assert.equal(random.chance(1), true);
+    assert.equal(random.bernoulli(0), false);
+    assert.equal(random.bernoulli(1), true);
   });
 });

@@ -54,7 +54,7 @@ export class SeededRandom {
   }
 
   /** Returns true with the given probability. */
-  chance(probability: number): boolean {
+  bernoulli(probability: number): boolean {
     return this.fraction() < probability;
   }
 }

@@ -366,7 +366,7 @@ function engineOptions(
     maxInflightBytes: tuning.maxInflightBytes,
     maxUncommittedBytes: tuning.maxUncommittedBytes,
     priority: options.priority ?? 0,
-    commitNoticeMs: tuning.commitNoticeMs,
+    maxSendDelayMs: tuning.commitNoticeMs,
     flexibleQuorum: phase2Quorum === null ? null : { phase2: phase2Quorum },
   };
 }

@@ -36,19 +36,19 @@ async function buildFixture(seed: number): Promise<Fixture> {
       const image = history.at(-1) ?? emptyImage;
       const last = lastOf(image);
       const covered = snapshots[id]?.index ?? 0;
-      const truncateFrom = random.chance(0.1) && last.index > covered ? last.index : null;
+      const truncateFrom = random.bernoulli(0.1) && last.index > covered ? last.index : null;
       const from = truncateFrom ?? last.index + 1;
       const epoch = last.epoch + (truncateFrom !== null || last.epoch === 0 ? 1 : 0);
       const entries: Entry[] = [];
       for (let at = 0; at < random.below(4); at++) {
         entries.push(entry(from + at, epoch, Buffer.alloc(random.below(400), `${epoch}.${from + at};`)));
       }
-      const state = random.chance(0.3) ? Buffer.from(`state ${incarnation}.${step}`) : null;
+      const state = random.bernoulli(0.3) ? Buffer.from(`state ${incarnation}.${step}`) : null;
       numbers[id] = (numbers[id] ?? 0) + 1;
       const write: Write = writeOf(numbers[id] ?? 0, { truncateFrom, entries, state });
       group.write(write);
       history.push(applyWrite(image, write));
-      if (random.chance(0.5)) await machine.settle();
+      if (random.bernoulli(0.5)) await machine.settle();
       if (step % 17 === 16) {
         const { index, epoch: lastEpoch } = lastOf(history.at(-1) ?? emptyImage);
         if (index > covered) {
@@ -59,7 +59,7 @@ async function buildFixture(seed: number): Promise<Fixture> {
           );
           snapshots[id] = { index, epoch: lastEpoch };
         }
-        if (random.chance(0.5)) await group.release(Math.min(index, snapshots[id]?.index ?? 0));
+        if (random.bernoulli(0.5)) await group.release(Math.min(index, snapshots[id]?.index ?? 0));
       }
     }
     await storage.close();
@@ -87,7 +87,7 @@ function randomLocation(machine: Machine, random: SeededRandom): { path: string;
     const path = files[random.below(files.length)] ?? "";
     const content = machine.contentOf(path);
     const at = random.below(content.length);
-    if (content[at] !== 0 || random.chance(0.05)) return { path, at };
+    if (content[at] !== 0 || random.bernoulli(0.05)) return { path, at };
   }
 }
 

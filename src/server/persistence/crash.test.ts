@@ -78,8 +78,8 @@ function describe(entries: readonly Entry[], state: string | null): string {
 }
 
 function randomEntry(random: SeededRandom, index: number, epoch: number): Entry {
-  const size = random.chance(0.1) ? random.below(6000) : random.chance(0.02) ? 20_000 : random.below(200);
-  const kind = random.chance(0.1) ? 3 : 1;
+  const size = random.bernoulli(0.1) ? random.below(6000) : random.bernoulli(0.02) ? 20_000 : random.below(200);
+  const kind = random.bernoulli(0.1) ? 3 : 1;
   return { index, epoch, kind, data: kind === 3 ? Buffer.alloc(0) : Buffer.alloc(size, `${epoch}:${index};`) };
 }
 
@@ -104,23 +104,23 @@ async function randomOperation(
   model.committed = Math.max(model.committed, Math.min(durable, last.index) - random.below(3));
   const roll = random.below(100);
   if (roll < 60) {
-    const epoch = last.epoch + (random.chance(0.1) ? 1 : 0) || 1;
+    const epoch = last.epoch + (random.bernoulli(0.1) ? 1 : 0) || 1;
     const first = last.index + 1;
     let truncateFrom: number | null = null;
     let from = first;
-    if (random.chance(0.15) && last.index > model.committed) {
+    if (random.bernoulli(0.15) && last.index > model.committed) {
       from = first - 1 - random.below(last.index - model.committed);
       truncateFrom = from;
     }
     const term = truncateFrom === null ? epoch : epoch + 1;
     const entries = Array.from({ length: random.below(4) }, (_, at) => randomEntry(random, from + at, term));
-    write({ truncateFrom, entries, state: random.chance(0.3) ? Buffer.from(`state ${model.images.length}`) : null });
+    write({ truncateFrom, entries, state: random.bernoulli(0.3) ? Buffer.from(`state ${model.images.length}`) : null });
   } else if (roll < 66) {
     write({ state: Buffer.from(`vote ${model.images.length}`) });
   } else if (roll < 80) {
     // Either a local snapshot of committed entries, or a snapshot received from a leader that is ahead.
     const localEntry = model.current.entries[random.below(model.current.entries.length)];
-    const received = random.chance(0.4);
+    const received = random.bernoulli(0.4);
     const position = received
       ? { index: last.index + 1 + random.below(5), epoch: last.epoch + 1 }
       : localEntry && { index: localEntry.index, epoch: localEntry.epoch };
@@ -180,10 +180,10 @@ async function runIncarnations(seed: number, count: number): Promise<void> {
         const id = random.below(models.length);
         const model = models[id];
         if (model !== undefined) await randomOperation(machine, random, running.storage.group(id), model, running, id);
-        if (random.chance(0.2)) machine.jump(500);
-        if (random.chance(0.3)) for (let ticks = random.below(20); ticks > 0; ticks--) await Promise.resolve();
+        if (random.bernoulli(0.2)) machine.jump(500);
+        if (random.bernoulli(0.3)) for (let ticks = random.below(20); ticks > 0; ticks--) await Promise.resolve();
       }
-      if (random.chance(0.5)) {
+      if (random.bernoulli(0.5)) {
         await running.storage.close();
         return "closed";
       }

@@ -3,11 +3,11 @@ import { test } from "node:test";
 import type { Outbound } from "../consensus/engine.ts";
 import { Outbox } from "./outbox.ts";
 
-const message = (after: number): Outbound => ({ to: 1n, pieces: [], after, bulk: false });
+const message = (requiredWrite: number): Outbound => ({ to: 1n, pieces: [], requiredWrite, bulk: false });
 
 function outbox(): { box: Outbox; sent: number[] } {
   const sent: number[] = [];
-  return { box: new Outbox(({ after }) => sent.push(after)), sent };
+  return { box: new Outbox(({ requiredWrite }) => sent.push(requiredWrite)), sent };
 }
 
 test("a message is sent only after the write that it depends on is durable", () => {

@@ -15,7 +15,7 @@ export class Outbox {
   /** Sends the messages whose writes are already durable, and holds the rest. */
   post(messages: readonly Outbound[]): void {
     for (const message of messages) {
-      if (message.after <= this.#durable) this.#send(message);
+      if (message.requiredWrite <= this.#durable) this.#send(message);
       else this.#held.push(message);
     }
   }
@@ -29,7 +29,7 @@ export class Outbox {
     if (this.#held.length === 0) return;
     const remaining: Outbound[] = [];
     for (const message of this.#held) {
-      if (message.after <= write) this.#send(message);
+      if (message.requiredWrite <= write) this.#send(message);
       else remaining.push(message);
     }
     this.#held = remaining;

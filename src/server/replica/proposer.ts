@@ -119,7 +119,7 @@ export class Proposer {
       if (queued === undefined) break;
       left -= batchWeight(queued.forwarded.batch);
       this.#propose(queued.forwarded.epoch, queued.forwarded.batch, queued);
-      this.#ports.step({ type: "awaited", peer: queued.from });
+      this.#ports.step({ type: "peerWaiting", peer: queued.from });
     }
     if (this.#proposals.hasWaiting) {
       // Subtract the bytes already queued on the link to the leader, because heartbeat responses have to wait behind

@@ -89,7 +89,7 @@ export class VirtualConnection implements Connection, PipeEnd, Action {
     if (this.#closed || this.#isBlackholed) return 0;
     if (pieces.length === 0) return this.#out.queuedBytes;
     const { resetRate, random } = this.#out.link;
-    if (resetRate > 0 && random.chance(resetRate)) {
+    if (resetRate > 0 && random.bernoulli(resetRate)) {
       this.reset();
       return 0;
     }

@@ -72,7 +72,7 @@ export class VirtualDirectDescriptor implements DirectDescriptor {
     const missing = growth - this.#disk.allowedGrowth(this.#inode, growth);
     const blocks = Math.floor((length - missing) / BLOCK_BYTES);
     if (missing > 0 && blocks <= 0) this.#fail("ENOSPC", "no space left on the device");
-    const isCut = blocks > 1 && random.chance(shortWriteChance);
+    const isCut = blocks > 1 && random.bernoulli(shortWriteChance);
     return BLOCK_BYTES * (isCut ? 1 + random.below(blocks - 1) : blocks);
   }
 

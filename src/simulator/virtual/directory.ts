@@ -53,7 +53,7 @@ export class Directory {
    * file and subdirectory.
    */
   crash(random: SeededRandom): void {
-    for (const change of this.#pending) if (random.chance(0.5)) applyChange(change, this.#durable);
+    for (const change of this.#pending) if (random.bernoulli(0.5)) applyChange(change, this.#durable);
     this.#pending = [];
     this.#names = new Map(this.#durable);
     for (const node of this.#names.values()) node.crash(random);

@@ -120,7 +120,7 @@ export class DiskCall<T> implements Action, PendingCall {
       this.#isDone = true;
     } else if (step.start !== undefined) {
       this.#attempt(step.start);
-    } else if (step.inline || driver.random.chance(0.5)) {
+    } else if (step.inline || driver.random.bernoulli(0.5)) {
       this.#work();
     }
     driver.onStarted(this);

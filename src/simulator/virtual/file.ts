@@ -100,7 +100,7 @@ export class VirtualFile implements DiskFile {
   #initialBytes(bytes: number): number {
     const { random } = this.#disk;
     const pages = Math.ceil(bytes / PAGE_BYTES);
-    return Math.min(bytes, PAGE_BYTES * (random.chance(0.5) ? 0 : 1 + random.below(Math.max(1, pages))));
+    return Math.min(bytes, PAGE_BYTES * (random.bernoulli(0.5) ? 0 : 1 + random.below(Math.max(1, pages))));
   }
 
   #writeStep(pieces: readonly Uint8Array[], bytes: number, initialBytes: number, requestedOffset: number): Step<void> {

@@ -117,11 +117,13 @@ export class Inode {
    */
   crash(random: SeededRandom): void {
     const size =
-      this.#dirtyTo === 0 || (this.#size !== this.#durableSize && random.chance(0.5)) ? this.#durableSize : this.#size;
+      this.#dirtyTo === 0 || (this.#size !== this.#durableSize && random.bernoulli(0.5))
+        ? this.#durableSize
+        : this.#size;
     const surviving = new Uint8Array(size);
     surviving.set(this.#durable.subarray(0, Math.min(size, this.#durableSize)));
     for (let sector = this.#dirtyFrom; sector < this.#dirtyTo; sector++) {
-      if (this.#dirty[sector] === 0 || !random.chance(0.5)) continue;
+      if (this.#dirty[sector] === 0 || !random.bernoulli(0.5)) continue;
       const start = sector * SECTOR_BYTES;
       const end = Math.min(size, start + SECTOR_BYTES);
       // A sector that was truncated away has no new bytes. If the old size survives, so do the sector's old bytes.

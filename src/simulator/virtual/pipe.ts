@@ -292,7 +292,7 @@ export class Pipe implements Action {
   #nextPacketSize(bytes: number): number {
     const { chunking, splitRate } = this.#system;
     const { random, bytesPerMs } = this.link;
-    if (bytes > 1 && chunking && random.chance(splitRate)) return 1 + random.below(bytes - 1);
+    if (bytes > 1 && chunking && random.bernoulli(splitRate)) return 1 + random.below(bytes - 1);
     return bytesPerMs === Number.POSITIVE_INFINITY ? bytes : Math.min(bytes, SEGMENT_BYTES);
   }
 

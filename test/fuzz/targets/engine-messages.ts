@@ -24,7 +24,7 @@ const history = { epoch: 2, last: position };
 /** The fields of every envelope and message type. Each encoder reads only the fields that it needs. */
 const FIELDS = {
   ...all(["incarnation", "toIncarnation", "priority", "session", "token", "counter"], 1),
-  ...all(["prevEpoch", "lastEpoch", "hintEpoch", "commitEpoch", "phase2", "sentAt", "promiseMs"], 2),
+  ...all(["prevEpoch", "lastEpoch", "hintEpoch", "commitEpoch", "phase2", "sentAt", "leaseDurationMs"], 2),
   ...all(["epoch", "round", "proposedEpoch", "requestedRound"], 3),
   ...all(["index", "prevIndex", "lastIndex", "hintIndex", "commitIndex", "commit", "decided"], 4),
   ...all(["firstSlot", "partFirstSlot", "firstAfterGap"], 5),

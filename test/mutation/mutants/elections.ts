@@ -45,7 +45,7 @@ export const elections: readonly Mutant[] = [
     patches: [
       {
         file: election,
-        text: '  requestVotes(s, "vote", transfer, s.voteWrite);\n}',
+        text: '  requestVotes(s, "vote", transfer, s.voteWriteNumber);\n}',
         replacement: '  requestVotes(s, "vote", transfer, 0);\n  s.votes.set(s.id, true);\n  countVotes(s);\n}',
       },
     ],
@@ -191,7 +191,7 @@ export const elections: readonly Mutant[] = [
       {
         file: "src/server/consensus/raft/raft.ts",
         text:
-          "  if (!isQuorumActive(s, lead)) {\n" +
+          "  if (!isQuorumActive(s, leadership)) {\n" +
           "    const { electionTimeoutMs } = s.options;\n" +
           "    return becomeFollower(s, s.epoch, 0n, `no response from a quorum for ${electionTimeoutMs} ms`);\n" +
           "  }\n",
@@ -224,7 +224,7 @@ export const elections: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/common/base-engine.ts",
-        text: '      if (s.lead !== null && !isOnlyVoter(s)) this.#protocol.resign(s, s.lead, "its disk is stalled");\n',
+        text: '      if (s.leadership !== null && !isOnlyVoter(s)) this.#protocol.resign(s, s.leadership, "its disk is stalled");\n',
         replacement: "",
       },
     ],

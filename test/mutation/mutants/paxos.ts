@@ -273,7 +273,7 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: replication,
-        text: "    if (id === s.id) return s.writes.durable >= lead.acceptWrite ? s.writes.durableIndex : 0;",
+        text: "    if (id === s.id) return s.writes.durable >= leadership.acceptWrite ? s.writes.durableIndex : 0;",
         replacement: "    if (id === s.id) return s.log.lastIndex;",
       },
     ],
@@ -288,7 +288,7 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: replication,
-        text: "    if (id === s.id) return s.writes.durable >= lead.acceptWrite ? s.writes.durableIndex : 0;",
+        text: "    if (id === s.id) return s.writes.durable >= leadership.acceptWrite ? s.writes.durableIndex : 0;",
         replacement: "    if (id === s.id) return s.writes.durableIndex;",
       },
     ],
@@ -438,7 +438,7 @@ const acceptances: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/common/reads.ts",
-        text: "  if (!s.committedInEpoch) lead.reads.park(origin);\n  else if (hasValidLease",
+        text: "  if (!s.committedInEpoch) leadership.reads.park(origin);\n  else if (hasValidLease",
         replacement: "  if (hasValidLease",
       },
     ],

@@ -14,8 +14,8 @@ export const reads: readonly Mutant[] = [
     patches: [
       {
         file: readsFile,
-        text: "  if (!s.committedInEpoch) lead.reads.park(origin);\n  else if (hasValidLease(s, lead))",
-        replacement: "  if (hasValidLease(s, lead))",
+        text: "  if (!s.committedInEpoch) leadership.reads.park(origin);\n  else if (hasValidLease(s, leadership))",
+        replacement: "  if (hasValidLease(s, leadership))",
       },
     ],
   },
@@ -28,7 +28,7 @@ export const reads: readonly Mutant[] = [
     patches: [
       {
         file: readsFile,
-        text: "  else lead.reads.add(origin);",
+        text: "  else leadership.reads.add(origin);",
         replacement: "  else completeRead(s, origin, s.commit);",
       },
     ],
@@ -75,7 +75,7 @@ export const reads: readonly Mutant[] = [
     patches: [
       {
         file: readsFile,
-        text: "!s.options.leaseReads || lead.leaseForfeited || lead.transfer !== null || s.diskStalled)",
+        text: "!s.options.leaseReads || leadership.leaseForfeited || leadership.transfer !== null || s.diskStalled)",
         replacement: "!s.options.leaseReads || s.diskStalled)",
       },
     ],
@@ -91,8 +91,8 @@ export const reads: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/raft/heartbeat.ts",
-        text: "Math.max(p.promisedUntil, m.sentAt + promiseMs)",
-        replacement: "Math.max(p.promisedUntil, s.now + promiseMs)",
+        text: "Math.max(p.leaseExpiresAt, m.sentAt + leaseDurationMs)",
+        replacement: "Math.max(p.leaseExpiresAt, s.now + leaseDurationMs)",
       },
     ],
   },
@@ -116,8 +116,8 @@ export const reads: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/common/state.ts",
-        text: "    this.promiseUntil = saved.promiseMs > 0 ? now + saved.promiseMs : Number.NEGATIVE_INFINITY;",
-        replacement: "    this.promiseUntil = Number.NEGATIVE_INFINITY;",
+        text: "    this.grantedLeaseExpiresAt = saved.leaseDurationMs > 0 ? now + saved.leaseDurationMs : Number.NEGATIVE_INFINITY;",
+        replacement: "    this.grantedLeaseExpiresAt = Number.NEGATIVE_INFINITY;",
       },
     ],
   },
@@ -131,8 +131,8 @@ export const reads: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/raft/election.ts",
-        text: "  return s.now < s.promiseUntil && candidate !== s.promisee;",
-        replacement: "  return s.now < s.promiseUntil && candidate !== s.promisee && !s.leaderLinkLost;",
+        text: "  return s.now < s.grantedLeaseExpiresAt && candidate !== s.leaseHolder;",
+        replacement: "  return s.now < s.grantedLeaseExpiresAt && candidate !== s.leaseHolder && !s.leaderLinkLost;",
       },
     ],
   },

@@ -15,8 +15,8 @@ export const replica: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/replica/outbox.ts",
-        text: "      if (message.after <= this.#durable) this.#send(message);",
-        replacement: "      if (message.after - 1 <= this.#durable) this.#send(message);",
+        text: "      if (message.requiredWrite <= this.#durable) this.#send(message);",
+        replacement: "      if (message.requiredWrite - 1 <= this.#durable) this.#send(message);",
       },
     ],
   },

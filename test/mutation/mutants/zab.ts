@@ -52,13 +52,13 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: `${directory}/sending.ts`,
-        text: '  const requiredWrite = lead.phase === "discovery" ? lead.epochWriteNumber : 0;',
+        text: '  const requiredWrite = leadership.phase === "discovery" ? leadership.epochWriteNumber : 0;',
         replacement: "  const requiredWrite = 0;",
       },
       {
         file: discovery,
-        text: "    id === s.id ? (s.writes.durable >= lead.epochWriteNumber ? true : null) : (lead.acceptances.get(id) ?? null);",
-        replacement: "    id === s.id ? true : (lead.acceptances.get(id) ?? null);",
+        text: "    id === s.id ? ownAcceptance : (leadership.acceptances.get(id) ?? null);",
+        replacement: "    id === s.id ? true : (leadership.acceptances.get(id) ?? null);",
       },
     ],
   },
@@ -72,8 +72,8 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: discovery,
-        text: "  if (epoch === s.epoch) return s.acceptedFrom === from && s.joinedLeader === 0n && s.lead === null;",
-        replacement: "  if (epoch === s.epoch) return s.leader === 0n && s.lead === null;",
+        text: "  if (epoch === s.epoch) return s.acceptedFrom === from && s.joinedLeader === 0n && s.leadership === null;",
+        replacement: "  if (epoch === s.epoch) return s.leader === 0n && s.leadership === null;",
       },
       {
         file: discovery,
@@ -184,12 +184,12 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: `${directory}/commit.ts`,
-        text: "    if (id === s.id) return s.writes.durable >= lead.epochWriteNumber ? s.writes.durableIndex : 0;",
+        text: "    if (id === s.id) return s.writes.durable >= leadership.epochWriteNumber ? s.writes.durableIndex : 0;",
         replacement: "    if (id === s.id) return s.log.lastIndex;",
       },
       {
         file: synchronisation,
-        text: "    if (id === s.id) return s.writes.durable >= lead.epochWriteNumber;",
+        text: "    if (id === s.id) return s.writes.durable >= leadership.epochWriteNumber;",
         replacement: "    if (id === s.id) return true;",
       },
     ],
@@ -204,7 +204,7 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: synchronisation,
-        text: "    return p !== undefined && p.synced && !p.untrusted && p.match >= lead.historyIndex;",
+        text: "    return p !== undefined && p.synced && !p.untrusted && p.match >= leadership.historyIndex;",
         replacement: "    return p !== undefined && p.incarnation !== 0 && !p.untrusted;",
       },
       {
@@ -215,10 +215,10 @@ export const zab: readonly Mutant[] = [
       },
       {
         file: synchronisation,
-        text: "  maybeCommit(s, lead);\n",
+        text: "  maybeCommit(s, leadership);\n",
         replacement:
-          "  if (lead.historyIndex > s.commit) advanceCommit(s, lead.historyIndex);\n" +
-          "  else maybeCommit(s, lead);\n",
+          "  if (leadership.historyIndex > s.commit) advanceCommit(s, leadership.historyIndex);\n" +
+          "  else maybeCommit(s, leadership);\n",
       },
     ],
   },
@@ -359,8 +359,8 @@ export const zab: readonly Mutant[] = [
       },
       {
         file: afterStep,
-        text: "s.limits.entriesPerEpoch) endEpoch(s);",
-        replacement: "s.limits.entriesPerEpoch && s.commit === s.log.lastIndex) endEpoch(s, s.leading);",
+        text: "s.limits.entriesPerEpoch)\n    endEpoch(s);",
+        replacement: "s.limits.entriesPerEpoch && s.commit === s.log.lastIndex) endEpoch(s, s.activeLeadership);",
       },
       {
         file: afterStep,
@@ -368,12 +368,12 @@ export const zab: readonly Mutant[] = [
           "function endEpoch(s: ZabState): void {\n" +
           "  startDiscovery(s, s.epoch + 1, false, `epoch ${s.epoch} reached its limit of ${s.limits.entriesPerEpoch} entries`);\n",
         replacement:
-          "function endEpoch(s: ZabState, lead: Leadership): void {\n" +
+          "function endEpoch(s: ZabState, leadership: Leadership): void {\n" +
           "  s.epoch++;\n" +
           "  s.currentEpoch = s.epoch;\n" +
           "  s.saveState();\n" +
-          "  lead.historyIndex = s.log.lastIndex;\n" +
-          "  appendAsLeader(s, lead, EntryKind.noop, new Uint8Array(0));\n",
+          "  leadership.historyIndex = s.log.lastIndex;\n" +
+          "  appendAsLeader(s, leadership, EntryKind.noop, new Uint8Array(0));\n",
       },
     ],
   },
@@ -387,7 +387,7 @@ export const zab: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/consensus/common/reads.ts",
-        text: "  else lead.reads.add(origin);",
+        text: "  else leadership.reads.add(origin);",
         replacement: "  else completeRead(s, origin, s.commit);",
       },
     ],
@@ -402,7 +402,7 @@ export const zab: readonly Mutant[] = [
       {
         file: `${directory}/zab.ts`,
         text:
-          '  if (lead.phase !== "discovery" && !isQuorumActive(s, lead))\n' +
+          '  if (leadership.phase !== "discovery" && !isQuorumActive(s, leadership))\n' +
           "    return abandonEpoch(s, `no response from a quorum for ${electionTimeoutMs} ms`);\n",
         replacement: "",
       },

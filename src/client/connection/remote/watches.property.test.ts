@@ -56,14 +56,17 @@ async function runScenario(seed: number): Promise<void> {
   const world = new StoreFixture(seed);
   const scripted = world.members("a:1", "b:1", "c:1");
   const cluster = new WatchCluster(scripted, random);
-  const store = world.store(scripted, { watchSilenceMs: 2_000, watchBufferBytes: random.chance(0.5) ? 600 : 1 << 20 });
+  const store = world.store(scripted, {
+    watchSilenceMs: 2_000,
+    watchBufferBytes: random.bernoulli(0.5) ? 600 : 1 << 20,
+  });
   const key = (): string => KEYS[random.below(KEYS.length)] as string;
   const op = (): RequestOp =>
-    random.chance(0.7)
+    random.bernoulli(0.7)
       ? { type: "put", request: putRequest(key(), String(random.below(100))) }
       : { type: "deleteRange", request: { key: key(), rangeEnd: "", prevKv: false } };
   const write = (): void => {
-    if (random.chance(0.5))
+    if (random.bernoulli(0.5))
       return cluster.commit({ type: "put", request: putRequest(key(), String(random.below(100))) });
     const success = KEYS.slice(0, 1 + random.below(KEYS.length)).map((each): RequestOp => {
       const randomOp = op();
@@ -79,9 +82,9 @@ async function runScenario(seed: number): Promise<void> {
 
   for (let i = 0; i < 5; i++) write();
   for (const member of cluster.members) member.catchUp(random.below(6));
-  const without: WatchEvent["type"][] = random.chance(0.2) ? ["delete"] : [];
+  const without: WatchEvent["type"][] = random.bernoulli(0.2) ? ["delete"] : [];
   const startRevision = 1 + random.below(8);
-  const progress = random.chance(0.5);
+  const progress = random.bernoulli(0.5);
   const whole = store.watch(watchRequest("\0", { rangeEnd: "\0", startRevision, without, progress }));
   const consumer = new Consumer(whole);
   const other = new Consumer(store.watch(watchRequest("\0", { rangeEnd: "\0", startRevision: 1 })));
@@ -93,18 +96,18 @@ async function runScenario(seed: number): Promise<void> {
     const roll = random.below(100);
     if (roll < 40) write();
     else if (roll < 65) member.catchUp(1 + random.below(20));
-    else if (roll < 72) member.scripted.streams.at(-1)?.end(random.chance(0.5) ? broken() : null);
+    else if (roll < 72) member.scripted.streams.at(-1)?.end(random.bernoulli(0.5) ? broken() : null);
     else if (roll < 77) member.scripted.breakAll();
     else if (roll < 80) member.scripted.refusal = member.scripted.refusal === null ? "away" : null;
     else if (roll < 83) member.scripted.frozen = !member.scripted.frozen;
-    else if (roll < 87) (random.chance(0.5) ? consumer : other).pause();
+    else if (roll < 87) (random.bernoulli(0.5) ? consumer : other).pause();
     else if (roll < 90) consumer.resume();
     else if (roll < 92) {
       // Compact only revisions that both consumers have received.
       const safe = Math.min(consumer.lastRevision, other.lastRevision);
       if (safe > 1) cluster.commit({ type: "compact", revision: safe });
     }
-    if (random.chance(0.7)) await world.advance(random.below(random.chance(0.1) ? 4_000 : 200));
+    if (random.bernoulli(0.7)) await world.advance(random.below(random.bernoulli(0.1) ? 4_000 : 200));
   }
 
   for (const each of [consumer, other]) each.resume();

@@ -114,7 +114,7 @@ class Swarm {
   }
 
   #latency(random: SeededRandom): number {
-    if (!this.faultsStopped && random.chance(0.01)) return random.between(100, 2_000);
+    if (!this.faultsStopped && random.bernoulli(0.01)) return random.between(100, 2_000);
     return random.between(0.1, 5);
   }
 
@@ -138,13 +138,13 @@ class Swarm {
 
   /** Returns call options with either a random timeout or none. There is no timeout after the faults have stopped. */
   #randomTimeout(client: SwarmClient): { readonly timeoutMs?: number } {
-    if (this.faultsStopped || client.random.chance(0.6)) return {};
+    if (this.faultsStopped || client.random.bernoulli(0.6)) return {};
     return { timeoutMs: client.random.between(1, 5_000) };
   }
 
   async #useMutex(client: SwarmClient): Promise<void> {
     const mutex = new Mutex(client.source, "m");
-    const lock = client.random.chance(0.1)
+    const lock = client.random.bernoulli(0.1)
       ? await mutex.tryAcquire()
       : await mutex.acquire(this.#randomTimeout(client));
     if (lock === null) return;
@@ -153,7 +153,7 @@ class Swarm {
       for (let left = client.random.below(4); left > 0; left--) {
         await this.sleep(client, client.random.between(1, 200));
         if (lock.held) this.resource.write(lock);
-        if (client.random.chance(0.5)) await new Guard(client.store, [lock], plain).put("guarded", `${lock.fence}`);
+        if (client.random.bernoulli(0.5)) await new Guard(client.store, [lock], plain).put("guarded", `${lock.fence}`);
       }
     } finally {
       await this.#release(client, lock);
@@ -228,7 +228,7 @@ class Swarm {
     try {
       await counter.add(
         BASE ** BigInt(index),
-        client.random.chance(0.1) && !this.faultsStopped ? { timeoutMs: 3 } : {},
+        client.random.bernoulli(0.1) && !this.faultsStopped ? { timeoutMs: 3 } : {},
       );
       this.addOutcomes[index] = "acknowledged";
     } catch (error) {
@@ -238,7 +238,7 @@ class Swarm {
   }
 
   async #release(client: SwarmClient, hold: Hold): Promise<void> {
-    await (client.random.chance(0.2) && !this.faultsStopped
+    await (client.random.bernoulli(0.2) && !this.faultsStopped
       ? hold.release({ timeoutMs: 5 })
       : hold[Symbol.asyncDispose]());
   }
@@ -272,7 +272,7 @@ class Swarm {
           this.world.server.compact();
         break;
       default:
-        if (!random.chance(0.3)) break;
+        if (!random.bernoulli(0.3)) break;
         client.process.kill();
         this.clients = this.clients.filter((other) => other !== client);
         this.startClient();

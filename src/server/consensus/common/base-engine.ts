@@ -20,7 +20,7 @@ import { entryOverheadBytes } from "./entry-log.ts";
 import { formatId } from "./format-id.ts";
 import type { BasePreviousState } from "./invariants.ts";
 import { onCompact, onTrim } from "./log-updates.ts";
-import { onAwaited, onWatchers } from "./pacing.ts";
+import { onPeerWaiting, onWatchers } from "./pacing.ts";
 import { expireForwardedReads, forwardReads, onRead } from "./reads.ts";
 import { type ValidChange, validateChange } from "./reconfiguration.ts";
 import { type BaseLeadership, type EngineState, isOnlyVoter, leaderHint } from "./state.ts";
@@ -46,28 +46,28 @@ export interface Protocol<S, L, B> {
   onLinkLost(s: S, peer: MemberId): void;
   onLinkUp(s: S, peer: MemberId): void;
 
-  /** Handles a tick while `s.lead` is null. */
+  /** Handles a tick while `s.leadership` is null. */
   tickElection(s: S): void;
-  tickLeader(s: S, lead: L): void;
+  tickLeader(s: S, leadership: L): void;
   /** Called instead of the first tick after the process was paused. */
-  afterPause(s: S): void;
-  resign(s: S, lead: L, reason: string): void;
+  onResume(s: S): void;
+  resign(s: S, leadership: L, reason: string): void;
 
   /** Assigns the next index to an entry of the leader's epoch. */
-  propose(s: S, lead: L, kind: EntryKind, data: Uint8Array): Entry;
-  proposeMembership(s: S, lead: L, change: ValidChange, context: Uint8Array): Entry;
+  propose(s: S, leadership: L, kind: EntryKind, data: Uint8Array): Entry;
+  proposeMembership(s: S, leadership: L, change: ValidChange, context: Uint8Array): Entry;
 
   /** Runs after every input, followed by the two invariant checks. */
   afterStep(s: S, commitBefore: number): void;
   checkBasic(s: S): void;
-  checkChange(before: B, s: S): void;
+  checkChange(previous: B, s: S): void;
 
   /**
    * `effects()` calls this on a non-leader, and `sendAsLeader` on a leader. Messages are sent from `effects()` instead
    * of from each step, so that a batch of steps can share them.
    */
   sendAcknowledgement(s: S): void;
-  sendAsLeader(s: S, lead: L): void;
+  sendAsLeader(s: S, leadership: L): void;
   /** Returns the value of `Effects.wakeAt`. */
   wakeTime(s: S): number | null;
 }
@@ -90,37 +90,37 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
 {
   readonly #protocol: Protocol<S, L, B>;
   readonly #state: S;
-  readonly #before: B;
+  readonly #previous: B;
   readonly #statusTracker = new StatusTracker();
   #status: EngineStatus | null = null;
 
-  constructor(protocol: Protocol<S, L, B>, state: S, before: B) {
+  constructor(protocol: Protocol<S, L, B>, state: S, previous: B) {
     this.#protocol = protocol;
     this.#state = state;
-    this.#before = before;
+    this.#previous = previous;
     protocol.checkBasic(state);
     this.#statusTracker.changed(state);
   }
 
   step(input: Input, now: number): void {
     const s = this.#state;
-    if (now < s.now) throw new InvariantViolation(`time went from ${s.now} back to ${now}`);
+    if (now < s.now) throw new InvariantViolation(`the clock moved backwards from ${s.now} to ${now}`);
     s.now = now;
     this.#status = null;
-    this.#before.capture(s);
+    this.#previous.capture(s);
     this.#dispatch(input);
-    this.#protocol.afterStep(s, this.#before.commit);
+    this.#protocol.afterStep(s, this.#previous.commit);
     this.#protocol.checkBasic(s);
-    this.#protocol.checkChange(this.#before, s);
+    this.#protocol.checkChange(this.#previous, s);
   }
 
   effects(): Effects {
     const s = this.#state;
-    if (s.lead === null) {
+    if (s.leadership === null) {
       forwardReads(s);
       this.#protocol.sendAcknowledgement(s);
     } else {
-      this.#protocol.sendAsLeader(s, s.lead);
+      this.#protocol.sendAsLeader(s, s.leadership);
     }
     const write = s.writes.issue(s.log, () => s.encodeState(), s.now);
     const committed = s.commit > s.emitted ? emitCommitted(s) : NO_ENTRIES;
@@ -157,8 +157,8 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
         return this.#onReconfigure(input.id, input.change, input.context);
       case "read":
         return onRead(s, input.id);
-      case "awaited":
-        return onAwaited(s, input.peer, s.log.lastIndex);
+      case "peerWaiting":
+        return onPeerWaiting(s, input.peer, s.log.lastIndex);
       case "watchers":
         return onWatchers(s, input.peer, input.present);
       case "transfer":
@@ -168,7 +168,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
         return;
       case "applied":
         if (input.index > s.emitted)
-          throw new InvariantViolation(`applied ${input.index}, but only ${s.emitted} were emitted`);
+          throw new InvariantViolation(`applied index ${input.index} exceeds the emitted index ${s.emitted}`);
         s.applied = Math.max(s.applied, input.index);
         s.log.pack(Math.min(s.applied, s.writes.durableIndex) - UNPACKED_ENTRIES);
         return;
@@ -192,16 +192,16 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
 
   #onTick(): void {
     const s = this.#state;
-    const gap = s.now - s.lastTickAt;
+    const elapsedMs = s.now - s.lastTickAt;
     s.lastTickAt = s.now;
     // After a pause, messages may be waiting to be delivered, so skip the timeout checks. Never skip them twice in a
     // row: on a machine where every tick is late, they would never run.
-    s.paused = gap > s.options.electionTimeoutMs / 2 && !s.paused;
-    if (s.paused) return this.#protocol.afterPause(s);
+    s.paused = elapsedMs > s.options.electionTimeoutMs / 2 && !s.paused;
+    if (s.paused) return this.#protocol.onResume(s);
     this.#checkDisk();
     expireForwardedReads(s);
-    if (s.lead === null) this.#protocol.tickElection(s);
-    else this.#protocol.tickLeader(s, s.lead);
+    if (s.leadership === null) this.#protocol.tickElection(s);
+    else this.#protocol.tickLeader(s, s.leadership);
   }
 
   /**
@@ -216,7 +216,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     if (!s.diskStalled && age > limit) {
       s.diskStalled = true;
       s.notice("warn", `the disk has not finished a write for ${Math.round(age)} ms (limit ${limit})`, { ageMs: age });
-      if (s.lead !== null && !isOnlyVoter(s)) this.#protocol.resign(s, s.lead, "its disk is stalled");
+      if (s.leadership !== null && !isOnlyVoter(s)) this.#protocol.resign(s, s.leadership, "its disk is stalled");
     } else if (s.diskStalled && age <= limit / 2) {
       s.diskStalled = false;
       s.notice("info", "the disk has recovered", {});
@@ -229,41 +229,48 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
    */
   #leadershipOrRefuse(id: number, epoch: number): L | null {
     const s = this.#state;
-    const { leading: lead, out } = s;
-    if (lead === null) {
+    const { activeLeadership: leadership, out } = s;
+    if (leadership === null) {
       out.refuse(id, "not leader", leaderHint(s));
     } else if (epoch !== s.epoch) {
       out.refuse(id, "stale epoch", `proposed for epoch ${epoch}, but this member leads epoch ${s.epoch}`);
-    } else if (lead.transfer !== null) {
-      out.refuse(id, "transferring leadership", `leadership is being transferred to ${formatId(lead.transfer.to)}`);
+    } else if (leadership.transfer !== null) {
+      out.refuse(
+        id,
+        "transferring leadership",
+        `leadership is being transferred to ${formatId(leadership.transfer.to)}`,
+      );
     } else if (s.diskStalled) {
       out.refuse(id, "disk stalled", "this member's disk is not responding");
     } else {
-      return lead;
+      return leadership;
     }
     return null;
   }
 
   #onPropose(id: number, epoch: number, data: Uint8Array): void {
     const s = this.#state;
-    const lead = this.#leadershipOrRefuse(id, epoch);
-    if (lead === null) return;
+    const leadership = this.#leadershipOrRefuse(id, epoch);
+    if (leadership === null) return;
     const { maxUncommittedBytes } = s.options;
-    if (lead.uncommittedBytes > 0 && lead.uncommittedBytes + data.length + entryOverheadBytes > maxUncommittedBytes) {
-      const detail = `${lead.uncommittedBytes} bytes are uncommitted, the limit is ${maxUncommittedBytes}`;
+    if (
+      leadership.uncommittedBytes > 0 &&
+      leadership.uncommittedBytes + data.length + entryOverheadBytes > maxUncommittedBytes
+    ) {
+      const detail = `${leadership.uncommittedBytes} bytes are uncommitted, the limit is ${maxUncommittedBytes}`;
       return s.out.refuse(id, "too many uncommitted bytes", detail);
     }
-    const entry = this.#protocol.propose(s, lead, EntryKind.command, data);
+    const entry = this.#protocol.propose(s, leadership, EntryKind.command, data);
     s.out.accepted.push({ id, epoch: entry.epoch, index: entry.index });
   }
 
   #onReconfigure(id: number, change: MembershipChange, context: Uint8Array): void {
     const s = this.#state;
-    const lead = this.#leadershipOrRefuse(id, s.epoch);
-    if (lead === null) return;
-    const valid = validateChange(s, lead, id, change);
+    const leadership = this.#leadershipOrRefuse(id, s.epoch);
+    if (leadership === null) return;
+    const valid = validateChange(s, leadership, id, change);
     if (valid === null) return;
-    const entry = this.#protocol.proposeMembership(s, lead, valid, context);
+    const entry = this.#protocol.proposeMembership(s, leadership, valid, context);
     s.out.accepted.push({ id, epoch: entry.epoch, index: entry.index });
   }
 }

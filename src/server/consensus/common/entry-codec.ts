@@ -33,17 +33,18 @@ export function finishWithEntries(writer: ByteWriter, entries: readonly Entry[])
  */
 export function readEntries(reader: ByteReader, prevIndex: number, prevEpoch: number, epoch: number): Entry[] {
   const count = reader.u32();
-  if (count * entryHeaderSize > reader.remaining) throw new DecodeError(`${count} entries do not fit`);
-  if (prevEpoch > epoch) throw new DecodeError(`previous entry of epoch ${prevEpoch} in a message of epoch ${epoch}`);
+  if (count * entryHeaderSize > reader.remaining)
+    throw new DecodeError(`${count} entries do not fit in the remaining ${reader.remaining} bytes`);
+  if (prevEpoch > epoch) throw new DecodeError(`previous entry epoch ${prevEpoch} exceeds the message epoch ${epoch}`);
   if (prevIndex + count > Number.MAX_SAFE_INTEGER) throw new DecodeError(`index ${prevIndex} is too large`);
   const headers: { kind: EntryKind; epoch: number; size: number }[] = [];
-  let newest = prevEpoch;
+  let minEpoch = prevEpoch;
   for (let i = 0; i < count; i++) {
     const header = { kind: entryKind(reader.u8()), epoch: reader.u53(), size: reader.u32() };
-    if (header.epoch < newest || header.epoch > epoch) {
-      throw new DecodeError(`an entry of epoch ${header.epoch} after ${newest}, in a message of epoch ${epoch}`);
+    if (header.epoch < minEpoch || header.epoch > epoch) {
+      throw new DecodeError(`entry epoch ${header.epoch} is out of range [${minEpoch}, ${epoch}]`);
     }
-    newest = header.epoch;
+    minEpoch = header.epoch;
     headers.push(header);
   }
   const entries: Entry[] = [];

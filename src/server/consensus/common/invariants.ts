@@ -43,8 +43,8 @@ export function assertInvariant(condition: boolean, description: string, s: Engi
 
 function describeState(s: EngineState): string {
   const { log, writes } = s;
-  const peers = [...(s.lead?.progress.values() ?? [])].map(
-    (p) => `; ${formatId(p.id)} ${p.state} ${p.match}/${p.next}`,
+  const peers = [...(s.leadership?.progress.values() ?? [])].map(
+    (p) => `; ${formatId(p.id)} ${p.state} match ${p.match} next ${p.next}`,
   );
   return (
     `${s.role} ${formatId(s.id)} in epoch ${s.epoch}, leader ${formatId(s.leader)}, ${s.describe()}, ` +
@@ -55,7 +55,7 @@ function describeState(s: EngineState): string {
 }
 
 export function checkCommon(s: EngineState): void {
-  const { log, lead } = s;
+  const { log, leadership } = s;
   const isLeader = s.role === "leader";
   assertInvariant(s.applied <= s.emitted, "the applied index exceeds the emitted index", s);
   assertInvariant(s.emitted <= s.commit, "the emitted index exceeds the commit index", s);
@@ -67,13 +67,13 @@ export function checkCommon(s: EngineState): void {
   assertInvariant(s.memberships.activeIndex <= log.lastIndex, "the membership's entry is not in the log", s);
   assertInvariant(isLeader === (s.leader === s.id), "the role and the known leader disagree", s);
   assertInvariant(s.role !== "preCandidate" || s.leader === 0n, "a preCandidate still follows a leader", s);
-  if (lead === null) return;
-  assertInvariant(lead.uncommittedBytes >= 0, "a negative number of bytes is uncommitted", s);
-  for (const p of lead.progress.values()) {
-    assertInvariant(p.match < p.next, "a peer's match is not below its next", s);
-    assertInvariant(p.next <= log.lastIndex + 1, "a peer's next is beyond the log", s);
+  if (leadership === null) return;
+  assertInvariant(leadership.uncommittedBytes >= 0, "the uncommitted size is negative", s);
+  for (const p of leadership.progress.values()) {
+    assertInvariant(p.match < p.next, "a peer's match index is not below its next index", s);
+    assertInvariant(p.next <= log.lastIndex + 1, "a peer's next index is beyond the end of the log", s);
     assertInvariant(p.id !== s.id, "a leader tracks itself as a peer", s);
-    assertInvariant(p.inflightMessages <= s.options.maxInflightMessages, "a peer's window holds too many messages", s);
+    assertInvariant(p.inflightMessages <= s.options.maxInflightMessages, "a peer has too many messages in flight", s);
   }
 }
 

@@ -19,37 +19,37 @@ import type { BaseLeadership, EngineState } from "./state.ts";
 
 export function appendMembership<S extends EngineState, L extends BaseLeadership>(
   s: S,
-  lead: L,
+  leadership: L,
   membership: Membership,
   context: Uint8Array,
   addPeer: AddPeer<S, L>,
 ): Entry {
-  const entry = appendAsLeader(s, lead, EntryKind.membership, encodeMembershipEntry({ membership, context }));
+  const entry = appendAsLeader(s, leadership, EntryKind.membership, encodeMembershipEntry({ membership, context }));
   s.memberships.append(entry.index, membership);
   s.notice("info", `new membership at index ${entry.index}: ${describeMembership(membership)}`, {
     index: entry.index,
   });
-  updateProgress(s, lead, membership, entry.index, addPeer);
+  updateProgress(s, leadership, membership, entry.index, addPeer);
   return entry;
 }
 
 /** Leaves a committed joint membership. Unlike a requested change, this is never refused. */
 export function leaveJointMembership<S extends EngineState, L extends BaseLeadership>(
   s: S,
-  lead: L,
+  leadership: L,
   addPeer: AddPeer<S, L>,
 ): void {
   const { active, activeIndex } = s.memberships;
   assert(isJoint(active) && activeIndex <= s.commit, "only a committed joint membership can be left");
-  appendMembership(s, lead, leaveJoint(active), new Uint8Array(0), addPeer);
+  appendMembership(s, leadership, leaveJoint(active), new Uint8Array(0), addPeer);
 }
 
 /** Stops replicating to peers whose removal is committed, once they have been notified of it or have timed out. */
-export function dropRemovedPeers(s: EngineState, lead: BaseLeadership): void {
-  for (const [id, p] of lead.progress) {
-    const { departing } = p;
-    if (departing === null || s.commit < departing.index) continue;
-    const notified = p.match >= departing.index && p.sentCommit >= departing.index;
-    if (notified || s.now >= departing.until) lead.progress.delete(id);
+export function dropRemovedPeers(s: EngineState, leadership: BaseLeadership): void {
+  for (const [id, p] of leadership.progress) {
+    const { removal } = p;
+    if (removal === null || s.commit < removal.index) continue;
+    const notified = p.match >= removal.index && p.sentCommit >= removal.index;
+    if (notified || s.now >= removal.deadline) leadership.progress.delete(id);
   }
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LeaderReads, type ReadOrigin } from "./leader-reads.ts";
 
-const local = (id: number): ReadOrigin => ({ from: "owner", id });
+const local = (id: number): ReadOrigin => ({ kind: "local", id });
 
 describe("reads at a leader", () => {
   it("count individually towards the waiting total until they are batched, after which the whole batch counts as one", () => {

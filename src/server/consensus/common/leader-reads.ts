@@ -4,15 +4,14 @@
  *     parked --(first commit of the epoch)--> queued --(heartbeat round starts)--> batched --(quorum responds)--> confirmed
  *
  * All reads that are queued between two calls to the engine's `effects()` share one heartbeat round.
- * Lease reads are handled in reads.ts and are never queued
- * here.
+ * Lease reads are handled in reads.ts and are never queued here.
  */
 import type { MemberId } from "../../../environment.ts";
 
-/** The origin of a read index request: this member's replica ("owner"), or a peer that forwarded its reads. */
+/** The origin of a read index request: this member's replica ("local"), or a peer that forwarded its reads. */
 export type ReadOrigin =
-  | { readonly from: "owner"; readonly id: number }
-  | { readonly from: "peer"; readonly peer: MemberId; readonly token: number };
+  | { readonly kind: "local"; readonly id: number }
+  | { readonly kind: "peer"; readonly peer: MemberId; readonly token: number };
 
 /** Reads that are confirmed by the same heartbeat round. */
 export interface ReadBatch {

@@ -9,24 +9,25 @@ import { formatId } from "./format-id.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
 /** Appends an entry of the leader's epoch. The next `effects()` sends and writes it. */
-export function appendAsLeader(s: EngineState, lead: BaseLeadership, kind: EntryKind, data: Uint8Array): Entry {
+export function appendAsLeader(s: EngineState, leadership: BaseLeadership, kind: EntryKind, data: Uint8Array): Entry {
   const entry: Entry = { epoch: s.epoch, index: s.log.lastIndex + 1, kind, data };
   s.log.append(entry);
-  lead.uncommittedBytes += data.length + entryOverheadBytes;
+  leadership.uncommittedBytes += data.length + entryOverheadBytes;
   return entry;
 }
 
 /** Commits everything up to `index`. The next `effects()` emits the entries. */
 export function advanceCommit(s: EngineState, index: number): void {
-  if (index <= s.commit) throw new InvariantViolation(`commit cannot go from ${s.commit} back to ${index}`);
+  if (index <= s.commit)
+    throw new InvariantViolation(`cannot commit index ${index}: the commit index is already ${s.commit}`);
   if (index > s.log.lastIndex)
     throw new InvariantViolation(`cannot commit ${index}: the log ends at ${s.log.lastIndex}`);
-  const lead = s.leading;
-  const before = s.commit;
+  const leadership = s.activeLeadership;
+  const previousIndex = s.commit;
   s.commit = index;
-  if (lead === null) return;
-  lead.deferredSendAt ??= s.now + (s.options.commitNoticeMs ?? 0);
-  for (let at = before + 1; at <= index; at++) lead.uncommittedBytes -= entryBytes(s, at);
+  if (leadership === null) return;
+  leadership.deferredSendAt ??= s.now + (s.options.maxSendDelayMs ?? 0);
+  for (let at = previousIndex + 1; at <= index; at++) leadership.uncommittedBytes -= entryBytes(s, at);
 }
 
 function entryBytes(s: EngineState, index: number): number {
@@ -51,17 +52,22 @@ export function installSnapshot(s: EngineState, from: MemberId, snapshot: Snapsh
 export function onCompact(s: EngineState, snapshot: SnapshotMeta, upTo: number): void {
   const { index } = snapshot;
   if (index > s.emitted)
-    throw new InvariantViolation(`a snapshot at ${index} covers entries that were never emitted (up to ${s.emitted})`);
-  if (upTo > index) throw new InvariantViolation(`cannot discard entries up to ${upTo}: the snapshot covers ${index}`);
+    throw new InvariantViolation(
+      `a snapshot at ${index} covers entries that were never emitted (the emitted index is ${s.emitted})`,
+    );
+  if (upTo > index)
+    throw new InvariantViolation(`cannot discard entries up to ${upTo}: the snapshot ends at index ${index}`);
   if (index <= s.snapshotIndex) return;
   s.snapshotIndex = index;
   // There is nothing to discard if the log was trimmed past this index while the snapshot was being written.
   if (index < s.log.base.index) return;
   const epoch = s.log.epochAt(index);
   if (epoch !== snapshot.epoch)
-    throw new InvariantViolation(`the snapshot at ${index} is of epoch ${snapshot.epoch}, the entry of ${epoch}`);
+    throw new InvariantViolation(
+      `the snapshot at ${index} has epoch ${snapshot.epoch}, but the log entry has epoch ${epoch}`,
+    );
   if (!sameMembership(s.memberships.at(index), snapshot.membership))
-    throw new InvariantViolation(`the snapshot at ${index} has a wrong membership`);
+    throw new InvariantViolation(`the membership of the snapshot at ${index} does not match the log`);
   s.log.compact(upTo);
   s.memberships.compact(s.log.base.index);
 }
@@ -71,8 +77,8 @@ export function onCompact(s: EngineState, snapshot: SnapshotMeta, upTo: number):
  * them gets a snapshot, which the replica takes on demand.
  */
 export function onTrim(s: EngineState, upTo: number): boolean {
-  const before = s.log.base.index;
+  const previousIndex = s.log.base.index;
   s.log.compact(Math.min(upTo, s.applied, s.writes.durableIndex));
   s.memberships.compact(s.log.base.index);
-  return s.log.base.index > before;
+  return s.log.base.index > previousIndex;
 }

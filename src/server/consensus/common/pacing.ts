@@ -2,7 +2,7 @@
  * Decides when a leader sends entries and the commit index to each peer.
  *
  * Peers with waiting clients get both immediately. Entries also go immediately to as many fast peers as a quorum needs.
- * The other peers get them up to `commitNoticeMs` later, so that several commits share one message and one fsync. This
+ * The other peers get them up to `maxSendDelayMs` later, so that several commits share one message and one fsync. This
  * only delays messages, as the network may, so the commit rule is unaffected.
  */
 import type { MemberId } from "../../../environment.ts";
@@ -16,59 +16,59 @@ const MAX_DEFERRED_BYTES = 4096;
 
 /** The protocol-specific operations that `sendPaced` uses to send entries and the commit index to a peer. */
 export interface Sender<S, L, P> {
-  sendEntries(s: S, p: P, lead: L): void;
+  sendEntries(s: S, p: P, leadership: L): void;
   lacksCommit(s: S, p: P): boolean;
-  sendCommit(s: S, p: P, lead: L): void;
+  sendCommit(s: S, p: P, leadership: L): void;
 }
 
-/** Sends the messages that are due, and sets `lead.noticeAt` to when the next deferred one is due. */
+/** Sends the messages that are due, and sets `leadership.deferredSendAt` to when the next deferred one is due. */
 export function sendPaced<S extends EngineState, L extends BaseLeadership<P>, P extends BaseProgress>(
   s: S,
-  lead: L,
+  leadership: L,
   sender: Sender<S, L, P>,
 ): void {
   const { lastIndex } = s.log;
-  const delayMs = s.options.commitNoticeMs ?? 0;
+  const delayMs = s.options.maxSendDelayMs ?? 0;
   const peers: P[] = [];
-  let unsent = false;
-  for (const p of lead.progress.values()) {
+  let hasUnsentEntries = false;
+  for (const p of leadership.progress.values()) {
     peers.push(p);
     p.roundTrip.recordDurable(Math.min(p.match, s.writes.durableIndex), s.now, delayMs);
-    unsent ||= p.next <= lastIndex;
+    hasUnsentEntries ||= p.next <= lastIndex;
   }
-  const deferred = unsent ? deferrablePeers(s, lead, peers, delayMs) : NO_PEERS;
+  const deferred = hasUnsentEntries ? deferrablePeers(s, leadership, peers, delayMs) : NO_PEERS;
   for (const p of peers) {
     if (deferred.includes(p)) continue;
     const { next } = p;
-    sender.sendEntries(s, p, lead);
+    sender.sendEntries(s, p, leadership);
     if (p.next > next) p.roundTrip.recordSend(p.next - 1, s.now);
   }
-  let noticeAt: number | null = null;
+  let nextSendAt: number | null = null;
   for (const p of peers) {
-    let withheld = deferred.includes(p);
-    if (!withheld && lead.deferredSendAt !== null && sender.lacksCommit(s, p)) {
-      withheld = delayMs > 0 && !isDue(s, p);
-      if (!withheld) sender.sendCommit(s, p, lead);
+    let isDeferred = deferred.includes(p);
+    if (!isDeferred && leadership.deferredSendAt !== null && sender.lacksCommit(s, p)) {
+      isDeferred = delayMs > 0 && !isDue(s, p);
+      if (!isDeferred) sender.sendCommit(s, p, leadership);
     }
-    p.dueAt = withheld ? (p.dueAt ?? s.now + delayMs) : null;
-    if (p.dueAt !== null) noticeAt = Math.min(p.dueAt, noticeAt ?? p.dueAt);
+    p.dueAt = isDeferred ? (p.dueAt ?? s.now + delayMs) : null;
+    if (p.dueAt !== null) nextSendAt = Math.min(p.dueAt, nextSendAt ?? p.dueAt);
   }
-  lead.deferredSendAt = noticeAt;
+  leadership.deferredSendAt = nextSendAt;
 }
 
 /**
  * Records that a client of `peer` is waiting for `index` to be applied on that peer. Also extends the peer's
  * `eagerUntil` to one election timeout from now.
  */
-export function onAwaited(s: EngineState, peer: MemberId, index: number): void {
-  const p = s.leading?.progress.get(peer);
+export function onPeerWaiting(s: EngineState, peer: MemberId, index: number): void {
+  const p = s.activeLeadership?.progress.get(peer);
   if (p === undefined) return;
   p.awaitedIndex = Math.max(p.awaitedIndex, index);
   p.eagerUntil = s.now + s.options.electionTimeoutMs;
 }
 
 export function onWatchers(s: EngineState, peer: MemberId, present: boolean): void {
-  const p = s.leading?.progress.get(peer);
+  const p = s.activeLeadership?.progress.get(peer);
   if (p !== undefined) p.hasWatchers = present;
 }
 
@@ -82,17 +82,18 @@ function isDue(s: EngineState, p: BaseProgress): boolean {
 /** Returns the peers whose new entries can be deferred, because faster peers form a quorum. */
 function deferrablePeers(
   s: EngineState,
-  lead: BaseLeadership,
+  leadership: BaseLeadership,
   peers: readonly BaseProgress[],
   delayMs: number,
 ): readonly BaseProgress[] {
-  if (delayMs === 0 || lead.uncommittedBytes > MAX_DEFERRED_BYTES || lead.transfer !== null) return NO_PEERS;
+  if (delayMs === 0 || leadership.uncommittedBytes > MAX_DEFERRED_BYTES || leadership.transfer !== null)
+    return NO_PEERS;
   const { lastIndex } = s.log;
   const deferred = peers.filter((p) => p.next <= lastIndex && canDefer(s, p));
   if (deferred.length === 0 || s.commit === lastIndex) return deferred;
   deferred.sort((a, b) => b.roundTrip.averageMs - a.roundTrip.averageMs);
   const acknowledgesSoon = (id: MemberId): boolean => {
-    const p = lead.progress.get(id);
+    const p = leadership.progress.get(id);
     if (p === undefined) return id === s.id;
     return isHealthy(p) && p.roundTrip.isBelow(delayMs, s.now) && !deferred.includes(p);
   };
@@ -109,5 +110,5 @@ function canDefer(s: EngineState, p: BaseProgress): boolean {
 }
 
 function isHealthy(p: BaseProgress): boolean {
-  return p.state === "replicate" && p.isFollowing && !p.learner && !p.untrusted && !p.stalled && p.departing === null;
+  return p.state === "replicate" && p.isFollowing && !p.learner && !p.untrusted && !p.stalled && p.removal === null;
 }

@@ -12,7 +12,7 @@ import type { BaseLeadership, EngineState } from "./state.ts";
  */
 export function acceptResponse(
   s: EngineState,
-  lead: BaseLeadership,
+  leadership: BaseLeadership,
   p: BaseProgress,
   incarnation: number,
   session: number,
@@ -27,25 +27,25 @@ export function acceptResponse(
     }
     p.incarnation = incarnation;
   }
-  recordTrust(s, lead, p, untrusted);
+  recordTrust(s, leadership, p, untrusted);
   return true;
 }
 
 export function recordRestart(s: EngineState, p: BaseProgress): void {
   s.notice("info", `${formatId(p.id)} restarted: probing its log again`, { peer: formatId(p.id), match: p.match });
-  p.restarted();
+  p.resetAfterRestart();
 }
 
 /** Records whether the peer reports that it may have lost acknowledged entries. */
-export function recordTrust(s: EngineState, lead: BaseLeadership, p: BaseProgress, untrusted: boolean): void {
+export function recordTrust(s: EngineState, leadership: BaseLeadership, p: BaseProgress, untrusted: boolean): void {
   if (untrusted && p.recovery === null) {
-    p.recovery = { heartbeatRound: lead.heartbeatRound + 1, index: s.log.lastIndex };
+    p.recovery = { heartbeatRound: leadership.heartbeatRound + 1, index: s.log.lastIndex };
     s.notice(
       "warn",
       `${formatId(p.id)} may have lost acknowledged entries: excluded from quorums until it catches up`,
       {
         peer: formatId(p.id),
-        until: s.log.lastIndex,
+        recoveryIndex: s.log.lastIndex,
       },
     );
   } else if (!untrusted && p.untrusted) {
@@ -56,19 +56,19 @@ export function recordTrust(s: EngineState, lead: BaseLeadership, p: BaseProgres
 }
 
 /** Whether a quorum responded within the last election timeout. Untrusted peers do not count. */
-export function isQuorumActive(s: EngineState, lead: BaseLeadership): boolean {
-  return s.hasCommitQuorum((id) => id === s.id || isRecentlyActive(s, lead.progress.get(id)));
+export function isQuorumActive(s: EngineState, leadership: BaseLeadership): boolean {
+  return s.hasCommitQuorum((id) => id === s.id || isRecentlyActive(s, leadership.progress.get(id)));
 }
 
 /**
  * Whether another leader might make progress where this one cannot: entries await commit and too few reachable peers
  * can write, but the other members that are not known to be stalled could elect a leader and commit.
  */
-export function isBlockedByStalledPeers(s: EngineState, lead: BaseLeadership): boolean {
+export function isBlockedByStalledPeers(s: EngineState, leadership: BaseLeadership): boolean {
   if (s.log.lastIndex === s.commit) return false;
-  const isStalled = (id: MemberId): boolean => lead.progress.get(id)?.stalled === true;
+  const isStalled = (id: MemberId): boolean => leadership.progress.get(id)?.stalled === true;
   const canWrite = (id: MemberId): boolean =>
-    id === s.id || (isRecentlyActive(s, lead.progress.get(id)) && !isStalled(id));
+    id === s.id || (isRecentlyActive(s, leadership.progress.get(id)) && !isStalled(id));
   if (s.hasCommitQuorum(canWrite)) return false;
   const isOtherWritableMember = (id: MemberId): boolean => id !== s.id && !isStalled(id);
   return s.hasElectionQuorum(isOtherWritableMember) && s.hasCommitQuorum(isOtherWritableMember);

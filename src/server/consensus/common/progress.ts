@@ -72,14 +72,14 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   /** The latest heartbeat round that the peer responded to. */
   heartbeatRound = 0;
   /** End of the peer's lease promise on the leader's clock, with no margin for drift. */
-  promisedUntil: number = Number.NEGATIVE_INFINITY;
+  leaseExpiresAt: number = Number.NEGATIVE_INFINITY;
   /** The time since which the peer has kept up with the log, or Infinity if it lags. */
   caughtUpSince: number = Number.POSITIVE_INFINITY;
   /**
    * Set for a removed member: the index of its removal entry, which the leader still replicates to it, and the deadline
    * for doing so.
    */
-  departing: { readonly index: number; readonly until: number } | null = null;
+  removal: { readonly index: number; readonly deadline: number } | null = null;
 
   readonly #maxMessages: number;
   readonly #maxBytes: number;
@@ -123,15 +123,15 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   }
 
   /** Records that everything up to `index` is durable on the peer. Returns whether `match` advanced. */
-  acknowledged(index: number): boolean {
-    let freed = 0;
-    while (freed < this.#inflight.length) {
-      const message = this.#inflight[freed] as M;
+  recordAck(index: number): boolean {
+    let ackedCount = 0;
+    while (ackedCount < this.#inflight.length) {
+      const message = this.#inflight[ackedCount] as M;
       if (message.lastIndex > index) break;
       this.#inflightBytes -= message.bytes;
-      freed++;
+      ackedCount++;
     }
-    if (freed > 0) this.#inflight.splice(0, freed);
+    if (ackedCount > 0) this.#inflight.splice(0, ackedCount);
     const advanced = index > this.match;
     if (advanced) this.match = index;
     this.next = Math.max(this.next, index + 1);
@@ -139,13 +139,13 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   }
 
   /** Discards what the peer acknowledged before it restarted: its disk may have been wiped or rolled back. */
-  restarted(): void {
+  resetAfterRestart(): void {
     this.matchBeforeRestart = Math.max(this.matchBeforeRestart, this.match);
     this.match = 0;
     this.incarnation = 0;
     this.recovery = null;
     this.untrusted = false;
-    this.promisedUntil = Number.NEGATIVE_INFINITY;
+    this.leaseExpiresAt = Number.NEGATIVE_INFINITY;
     this.sentCommit = 0;
   }
 

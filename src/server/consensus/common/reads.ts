@@ -19,14 +19,14 @@ import type { MemberId } from "../../../environment.ts";
 import { formatId } from "./format-id.ts";
 import { maxForwardedReads } from "./forwarded-reads.ts";
 import { maxPeerReads, type ReadOrigin } from "./leader-reads.ts";
-import { onAwaited } from "./pacing.ts";
+import { onPeerWaiting } from "./pacing.ts";
 import type { BaseProgress } from "./progress.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
 /** Handles a read requested on this member. */
 export function onRead(s: EngineState, id: number): void {
-  if (s.leading !== null) {
-    readAsLeader(s, s.leading, { from: "owner", id });
+  if (s.activeLeadership !== null) {
+    readAsLeader(s, s.activeLeadership, { kind: "local", id });
   } else if (s.leader === 0n) {
     s.out.refuse(id, "no leader", "no leader is known: retry after the election");
   } else if (!s.forwardedReads.add(id)) {
@@ -34,73 +34,73 @@ export function onRead(s: EngineState, id: number): void {
   }
 }
 
-function readAsLeader(s: EngineState, lead: BaseLeadership, origin: ReadOrigin): void {
-  if (!s.committedInEpoch) lead.reads.park(origin);
-  else if (hasValidLease(s, lead)) completeRead(s, origin, s.commit);
-  else lead.reads.add(origin);
+function readAsLeader(s: EngineState, leadership: BaseLeadership, origin: ReadOrigin): void {
+  if (!s.committedInEpoch) leadership.reads.park(origin);
+  else if (hasValidLease(s, leadership)) completeRead(s, origin, s.commit);
+  else leadership.reads.add(origin);
 }
 
 /** Whether the leader's lease is valid, which guarantees that no other member has been elected. */
-function hasValidLease(s: EngineState, lead: BaseLeadership): boolean {
-  if (!s.options.leaseReads || lead.leaseForfeited || lead.transfer !== null || s.diskStalled) return false;
-  return s.now < leaseUntil(s, lead);
+function hasValidLease(s: EngineState, leadership: BaseLeadership): boolean {
+  if (!s.options.leaseReads || leadership.leaseForfeited || leadership.transfer !== null || s.diskStalled) return false;
+  return s.now < leaseUntil(s, leadership);
 }
 
-function leaseUntil(s: EngineState, lead: BaseLeadership): number {
+function leaseUntil(s: EngineState, leadership: BaseLeadership): number {
   const until = s.commitQuorumValue((id) => {
     if (id === s.id) return Number.POSITIVE_INFINITY;
-    const p = lead.progress.get(id);
-    return p === undefined || p.untrusted ? Number.NEGATIVE_INFINITY : p.promisedUntil;
+    const p = leadership.progress.get(id);
+    return p === undefined || p.untrusted ? Number.NEGATIVE_INFINITY : p.leaseExpiresAt;
   });
   return until - s.options.clockDriftMs;
 }
 
 /** The latest heartbeat round that a quorum has responded to. */
-export function confirmedRound(s: EngineState, lead: BaseLeadership): number {
+export function confirmedRound(s: EngineState, leadership: BaseLeadership): number {
   return s.commitQuorumValue((id) => {
-    if (id === s.id) return lead.heartbeatRound;
-    const p = lead.progress.get(id);
+    if (id === s.id) return leadership.heartbeatRound;
+    const p = leadership.progress.get(id);
     return p === undefined || p.untrusted ? 0 : p.heartbeatRound;
   });
 }
 
 /** Resumes the reads that waited for the leader's first commit. */
-export function releaseParkedReads(s: EngineState, lead: BaseLeadership): void {
-  for (const origin of lead.reads.takeParked()) readAsLeader(s, lead, origin);
+export function releaseParkedReads(s: EngineState, leadership: BaseLeadership): void {
+  for (const origin of leadership.reads.takeParked()) readAsLeader(s, leadership, origin);
 }
 
 /** Whether new reads need a heartbeat round. A leader that is a quorum by itself completes them here. */
-export function readsNeedRound(s: EngineState, lead: BaseLeadership): boolean {
-  if (!lead.reads.hasQueued) return false;
+export function readsNeedRound(s: EngineState, leadership: BaseLeadership): boolean {
+  if (!leadership.reads.hasQueued) return false;
   if (!s.hasCommitQuorum((id) => id === s.id)) return true;
-  for (const origin of lead.reads.takeQueued()) completeRead(s, origin, s.commit);
+  for (const origin of leadership.reads.takeQueued()) completeRead(s, origin, s.commit);
   return false;
 }
 
 /** Completes the reads whose round is confirmed. Called after a heartbeat response. */
-export function confirmReads(s: EngineState, lead: BaseLeadership): void {
-  if (lead.reads.waitingCount === 0) return;
-  for (const { index, origins } of lead.reads.takeConfirmed(confirmedRound(s, lead))) {
+export function confirmReads(s: EngineState, leadership: BaseLeadership): void {
+  if (leadership.reads.waitingCount === 0) return;
+  for (const { index, origins } of leadership.reads.takeConfirmed(confirmedRound(s, leadership))) {
     for (const origin of origins) completeRead(s, origin, index);
   }
 }
 
 function completeRead(s: EngineState, origin: ReadOrigin, index: number): void {
-  if (origin.from === "owner") s.out.reads.push({ id: origin.id, index });
+  if (origin.kind === "local") s.out.reads.push({ id: origin.id, index });
   else {
     s.send(origin.peer, { type: "readResponse", token: origin.token, index, ok: true });
-    onAwaited(s, origin.peer, index);
+    onPeerWaiting(s, origin.peer, index);
   }
 }
 
 function refuse(s: EngineState, origin: ReadOrigin, detail: string): void {
-  if (origin.from === "owner") s.out.refuse(origin.id, "leadership lost", detail);
+  if (origin.kind === "local") s.out.refuse(origin.id, "leadership lost", detail);
   else s.send(origin.peer, { type: "readResponse", token: origin.token, index: 0, ok: false });
 }
 
 /** Fails all pending reads when the leadership ends. */
-export function refuseLeaderReads(s: EngineState, lead: BaseLeadership, reason: string): void {
-  for (const origin of lead.reads.takeAll()) refuse(s, origin, `this member is no longer the leader: ${reason}`);
+export function refuseLeaderReads(s: EngineState, leadership: BaseLeadership, reason: string): void {
+  for (const origin of leadership.reads.takeAll()) refuse(s, origin, `this member is no longer the leader: ${reason}`);
 }
 
 /** Requests one read index from the leader for all of this follower's new reads. */
@@ -128,12 +128,12 @@ function requestConfirmsLeadership(s: EngineState, p: BaseProgress, requester: R
 }
 
 export function onReadRequest(s: EngineState, from: MemberId, token: number, requester: Requester): void {
-  const origin: ReadOrigin = { from: "peer", peer: from, token };
-  const { leading } = s;
-  if (leading === null || leading.reads.waitingCount >= maxPeerReads) return refuse(s, origin, "");
-  const p = leading.progress.get(from);
+  const origin: ReadOrigin = { kind: "peer", peer: from, token };
+  const { activeLeadership } = s;
+  if (activeLeadership === null || activeLeadership.reads.waitingCount >= maxPeerReads) return refuse(s, origin, "");
+  const p = activeLeadership.progress.get(from);
   if (p !== undefined && requestConfirmsLeadership(s, p, requester)) completeRead(s, origin, s.commit);
-  else readAsLeader(s, leading, origin);
+  else readAsLeader(s, activeLeadership, origin);
 }
 
 /**

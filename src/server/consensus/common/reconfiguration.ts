@@ -16,12 +16,12 @@ import { abortTransfer } from "./transfer.ts";
 export type ValidChange = Extract<ReturnType<typeof changeMembership>, { readonly next: Membership }>;
 
 /** Starts replication to a member that the entry at `index` adds. */
-export type AddPeer<S, L> = (s: S, lead: L, id: MemberId, index: number) => void;
+export type AddPeer<S, L> = (s: S, leadership: L, id: MemberId, index: number) => void;
 
 /** Returns the membership that `change` leads to, or refuses request `id` and returns null. */
 export function validateChange(
   s: EngineState,
-  lead: BaseLeadership,
+  leadership: BaseLeadership,
   id: number,
   change: MembershipChange,
 ): ValidChange | null {
@@ -41,7 +41,7 @@ export function validateChange(
     } else if (step.kind === "invalid") {
       out.refuse(id, "invalid change", step.reason);
     } else {
-      const blocker = promotionBlocker(s, lead, change);
+      const blocker = promotionBlocker(s, leadership, change);
       if (blocker === null) return step;
       out.refuse(id, "learner not ready", blocker);
     }
@@ -53,10 +53,10 @@ export function validateChange(
  * Returns the reason why a learner cannot be promoted yet, or null. A lagging voter could stall commits, but under load
  * some entries are always in flight, so a lag of up to `maxInflightBytes` is allowed.
  */
-function promotionBlocker(s: EngineState, lead: BaseLeadership, change: MembershipChange): string | null {
+function promotionBlocker(s: EngineState, leadership: BaseLeadership, change: MembershipChange): string | null {
   for (const { id, role } of change.set) {
     if (role !== "voter" || !s.membership.learners.includes(id)) continue;
-    const p = lead.progress.get(id);
+    const p = leadership.progress.get(id);
     const lag = p === undefined ? s.log.lastIndex : s.log.lastIndex - p.match;
     const isActive = p !== undefined && p.lastResponseAt >= s.now - s.options.electionTimeoutMs && p.incarnation !== 0;
     const canCatchUpFromLog = p !== undefined && p.match + 1 >= s.log.firstIndex;
@@ -74,27 +74,27 @@ function promotionBlocker(s: EngineState, lead: BaseLeadership, change: Membersh
 
 /**
  * Updates the leader's peers for the membership at `index`: adds new peers, updates learner flags, and marks removed
- * peers as departing, so that they still receive their removal. Aborts a leadership transfer whose target is no longer
- * a voter.
+ * peers as being removed, so that they still receive their removal. Aborts a leadership transfer whose target is no
+ * longer a voter.
  */
 export function updateProgress<S extends EngineState, L extends BaseLeadership>(
   s: S,
-  lead: L,
+  leadership: L,
   next: Membership,
   index: number,
   addPeer: AddPeer<S, L>,
 ): void {
-  for (const [id, p] of lead.progress) {
+  for (const [id, p] of leadership.progress) {
     if (isMember(next, id)) {
       p.learner = next.learners.includes(id);
-      p.departing = null;
+      p.removal = null;
     } else {
-      p.departing ??= { index, until: s.now + 4 * s.options.electionTimeoutMs };
+      p.removal ??= { index, deadline: s.now + 4 * s.options.electionTimeoutMs };
     }
   }
   for (const id of [...next.voters, ...next.outgoing, ...next.learners]) {
-    if (id !== s.id && !lead.progress.has(id)) addPeer(s, lead, id, index);
+    if (id !== s.id && !leadership.progress.has(id)) addPeer(s, leadership, id, index);
   }
-  const to = lead.transfer?.to;
-  if (to !== undefined && !next.voters.includes(to)) abortTransfer(s, lead, "the target is no longer a voter");
+  const to = leadership.transfer?.to;
+  if (to !== undefined && !next.voters.includes(to)) abortTransfer(s, leadership, "the target is no longer a voter");
 }

@@ -48,7 +48,7 @@ interface SavedState {
   readonly epoch: number;
   readonly commit: number;
   readonly untrusted: boolean;
-  readonly promiseMs: number;
+  readonly leaseDurationMs: number;
 }
 
 /** The messages for forwarded reads, which every protocol's codec supports. */
@@ -85,17 +85,17 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   /** True if the disk may have lost entries that this member acknowledged. */
   untrusted: boolean;
   diskStalled = false;
-  lead: L | null = null;
+  leadership: L | null = null;
 
-  /** Until this time, this member helps to elect only `promisee`, which may be serving lease reads. */
-  promiseUntil: number;
-  promisee: MemberId = 0n;
+  /** Until this time, this member helps to elect only `leaseHolder`, which may be serving lease reads. */
+  grantedLeaseExpiresAt: number;
+  leaseHolder: MemberId = 0n;
   /**
-   * The duration in ms of the lease promise in the persisted state. `#promiseWrite` is the number of the write that
+   * The duration in ms of the lease promise in the persisted state. `#leaseWriteNumber` is the number of the write that
    * persists it.
    */
-  #savedPromiseMs: number;
-  #promiseWrite = 0;
+  #savedLeaseMs: number;
+  #leaseWriteNumber = 0;
 
   readonly forwardedReads: ForwardedReads;
   readonly priorities: Map<MemberId, number> = new Map();
@@ -134,12 +134,12 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     this.commit = start.untrusted ? base.index : Math.max(base.index, Math.min(saved.commit, this.log.lastIndex));
     this.untrusted = saved.untrusted || start.untrusted;
     if (this.untrusted && !saved.untrusted) this.saveState();
-    this.#savedPromiseMs = saved.promiseMs;
-    const wantedPromiseMs = options.leaseReads ? options.electionTimeoutMs : 0;
+    this.#savedLeaseMs = saved.leaseDurationMs;
+    const wantedLeaseMs = options.leaseReads ? options.electionTimeoutMs : 0;
     // The time of the last lease promise before the restart is unknown, so honor the promise for its full duration from
     // now.
-    this.promiseUntil = saved.promiseMs > 0 ? now + saved.promiseMs : Number.NEGATIVE_INFINITY;
-    if (wantedPromiseMs > saved.promiseMs) this.saveState();
+    this.grantedLeaseExpiresAt = saved.leaseDurationMs > 0 ? now + saved.leaseDurationMs : Number.NEGATIVE_INFINITY;
+    if (wantedLeaseMs > saved.leaseDurationMs) this.saveState();
   }
 
   /** Whether this member leads and has committed an entry of its own epoch. */
@@ -156,9 +156,9 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   /** Protocol-specific details for the report of a violated invariant. */
   abstract describe(): string;
 
-  /** The leader state once leadership is established, or null. In Zab, a candidate already has a `lead`. */
-  get leading(): L | null {
-    return this.role === "leader" ? this.lead : null;
+  /** The leader state once leadership is established, or null. In Zab, a candidate already has a `leadership`. */
+  get activeLeadership(): L | null {
+    return this.role === "leader" ? this.leadership : null;
   }
 
   /** The membership in effect. */
@@ -173,7 +173,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
 
   /** The target of the leadership transfer in progress, or 0n if there is none. */
   get transferee(): MemberId {
-    return this.lead?.transfer?.to ?? 0n;
+    return this.leadership?.transfer?.to ?? 0n;
   }
 
   /** The size of a flexible commit quorum, or undefined if commits need a majority. */
@@ -204,23 +204,23 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
    * Returns the duration of the lease promise to persist, in ms, and records which write carries it. Called by
    * `encodeState`.
    */
-  protected savePromise(): number {
+  protected saveLeaseDuration(): number {
     const { leaseReads, electionTimeoutMs } = this.options;
-    const wanted = leaseReads ? Math.ceil(electionTimeoutMs) : 0;
+    const wantedMs = leaseReads ? Math.ceil(electionTimeoutMs) : 0;
     // A longer promise from before a restart stays on disk until it expires.
-    this.#savedPromiseMs = this.now < this.promiseUntil ? Math.max(this.#savedPromiseMs, wanted) : wanted;
-    this.#promiseWrite = this.writes.issued;
-    return this.#savedPromiseMs;
+    this.#savedLeaseMs = this.now < this.grantedLeaseExpiresAt ? Math.max(this.#savedLeaseMs, wantedMs) : wantedMs;
+    this.#leaseWriteNumber = this.writes.issued;
+    return this.#savedLeaseMs;
   }
 
   /**
    * The duration in ms of the lease promise that this member may make now. It is 0 unless the member would honor the
    * promise after a crash.
    */
-  get grantablePromiseMs(): number {
+  get grantableLeaseMs(): number {
     const { leaseReads, electionTimeoutMs } = this.options;
-    if (!leaseReads || this.#savedPromiseMs < electionTimeoutMs) return 0;
-    return this.writes.durable >= this.#promiseWrite ? Math.floor(electionTimeoutMs) : 0;
+    if (!leaseReads || this.#savedLeaseMs < electionTimeoutMs) return 0;
+    return this.writes.durable >= this.#leaseWriteNumber ? Math.floor(electionTimeoutMs) : 0;
   }
 
   /** The number of the write that covers all changes so far. */

@@ -54,8 +54,8 @@ export class EngineStatus implements Status {
 
 function peersOf(s: EngineState): ReadonlyMap<MemberId, PeerProgress> {
   const peers = new Map<MemberId, PeerProgress>();
-  for (const p of s.leading?.progress.values() ?? []) {
-    if (p.departing !== null) continue;
+  for (const p of s.activeLeadership?.progress.values() ?? []) {
+    if (p.removal !== null) continue;
     const { learner, match, next, inflightMessages, inflightBytes, lostData, untrusted } = p;
     const state = p.state === "idle" ? "probe" : p.state;
     const active = p.incarnation !== 0 && p.lastResponseAt >= s.now - s.options.electionTimeoutMs;

@@ -10,65 +10,65 @@ import { type BaseLeadership, type EngineState, leaderHint } from "./state.ts";
 
 /** Handles a transfer request. If `to` is 0n, the best successor is selected. */
 export function onTransfer(s: EngineState, id: number, to: MemberId): void {
-  const { leading: lead, out } = s;
-  if (lead === null) {
+  const { activeLeadership: leadership, out } = s;
+  if (leadership === null) {
     out.refuse(id, "not leader", leaderHint(s));
     return;
   }
-  const target = to === 0n ? (bestSuccessor(s, lead)?.id ?? 0n) : to;
+  const target = to === 0n ? (bestSuccessor(s, leadership)?.id ?? 0n) : to;
   if (target === 0n) {
     out.refuse(id, "bad transferee", "no other voter is available to take over");
   } else if (target === s.id) {
     // A transfer to the leader itself only cancels the transfer in progress.
-    if (lead.transfer !== null) abortTransfer(s, lead, "a transfer to the current leader was requested");
+    if (leadership.transfer !== null) abortTransfer(s, leadership, "a transfer to the current leader was requested");
   } else if (!s.membership.voters.includes(target)) {
     out.refuse(id, "bad transferee", `${formatId(target)} is not a voter`);
-  } else if (lead.progress.get(target)?.untrusted === true) {
+  } else if (leadership.progress.get(target)?.untrusted === true) {
     out.refuse(id, "bad transferee", `${formatId(target)} has not recovered from the loss of entries`);
-  } else if (lead.transfer?.to !== target) {
-    startTransfer(s, lead, target);
+  } else if (leadership.transfer?.to !== target) {
+    startTransfer(s, leadership, target);
   }
 }
 
-function startTransfer(s: EngineState, lead: BaseLeadership, to: MemberId): void {
-  lead.transfer = { to, deadline: s.now + s.options.electionTimeoutMs, takeOverSent: false };
+function startTransfer(s: EngineState, leadership: BaseLeadership, to: MemberId): void {
+  leadership.transfer = { to, deadline: s.now + s.options.electionTimeoutMs, takeOverSent: false };
   s.notice("info", `transferring leadership to ${formatId(to)}`, { to: formatId(to) });
 }
 
 /** Tells the target to take over as soon as it has the whole log. */
-export function continueTransfer(s: EngineState, lead: BaseLeadership): void {
-  const { transfer } = lead;
+export function continueTransfer(s: EngineState, leadership: BaseLeadership): void {
+  const { transfer } = leadership;
   if (transfer === null || transfer.takeOverSent) return;
-  const p = lead.progress.get(transfer.to);
+  const p = leadership.progress.get(transfer.to);
   if (p === undefined || !p.isFollowing || p.match < s.log.lastIndex) return;
   transfer.takeOverSent = true;
-  requestTakeOver(s, lead, p.id);
+  requestTakeOver(s, leadership, p.id);
 }
 
-function requestTakeOver(s: EngineState, lead: BaseLeadership, to: MemberId): void {
+function requestTakeOver(s: EngineState, leadership: BaseLeadership, to: MemberId): void {
   // The target may now win at any time in this epoch, even after the transfer is aborted here.
-  lead.leaseForfeited = true;
+  leadership.leaseForfeited = true;
   s.sendTakeOver(to);
 }
 
-export function abortTransfer(s: EngineState, lead: BaseLeadership, reason: string): void {
-  if (lead.transfer === null) return;
-  s.notice("warn", `leadership transfer aborted: ${reason}`, { to: formatId(lead.transfer.to) });
-  lead.transfer = null;
+export function abortTransfer(s: EngineState, leadership: BaseLeadership, reason: string): void {
+  if (leadership.transfer === null) return;
+  s.notice("warn", `leadership transfer aborted: ${reason}`, { to: formatId(leadership.transfer.to) });
+  leadership.transfer = null;
 }
 
-export function tickTransfer(s: EngineState, lead: BaseLeadership): void {
-  const { transfer } = lead;
+export function tickTransfer(s: EngineState, leadership: BaseLeadership): void {
+  const { transfer } = leadership;
   if (transfer !== null && s.now >= transfer.deadline) {
-    abortTransfer(s, lead, `${formatId(transfer.to)} did not take over within ${s.options.electionTimeoutMs} ms`);
+    abortTransfer(s, leadership, `${formatId(transfer.to)} did not take over within ${s.options.electionTimeoutMs} ms`);
   }
 }
 
 /** The healthy, recently active voter with the longest log. Priority breaks ties. */
-function bestSuccessor(s: EngineState, lead: BaseLeadership): BaseProgress | null {
+function bestSuccessor(s: EngineState, leadership: BaseLeadership): BaseProgress | null {
   let best: BaseProgress | null = null;
   const priorityOf = (p: BaseProgress): number => s.priorities.get(p.id) ?? 0;
-  for (const p of lead.progress.values()) {
+  for (const p of leadership.progress.values()) {
     if (!s.membership.voters.includes(p.id) || p.untrusted || p.stalled || !p.isFollowing) continue;
     if (p.lastResponseAt < s.now - s.options.electionTimeoutMs) continue;
     if (best === null || p.match > best.match || (p.match === best.match && priorityOf(p) > priorityOf(best))) best = p;
@@ -80,10 +80,10 @@ function bestSuccessor(s: EngineState, lead: BaseLeadership): BaseProgress | nul
  * Before stepping down, tells the best successor, if any, to take over. Returns `reason` with the successor's ID
  * appended, for logging.
  */
-export function nominateSuccessor(s: EngineState, lead: BaseLeadership, reason: string): string {
-  const successor = bestSuccessor(s, lead);
+export function nominateSuccessor(s: EngineState, leadership: BaseLeadership, reason: string): string {
+  const successor = bestSuccessor(s, leadership);
   if (successor === null) return reason;
-  requestTakeOver(s, lead, successor.id);
+  requestTakeOver(s, leadership, successor.id);
   return `${reason}; asked ${formatId(successor.id)} to take over`;
 }
 
@@ -92,12 +92,12 @@ export function nominateSuccessor(s: EngineState, lead: BaseLeadership, reason: 
  * timeouts. Attempts back off (transfer-backoff.ts).
  * @param reconfiguring true while a membership change is in progress, which rules out a transfer.
  */
-export function maybeTransferToPreferred(s: EngineState, lead: BaseLeadership, reconfiguring: boolean): void {
+export function maybeTransferToPreferred(s: EngineState, leadership: BaseLeadership, reconfiguring: boolean): void {
   const { electionTimeoutMs, priority } = s.options;
   let best: BaseProgress | null = null;
-  for (const p of lead.progress.values()) {
+  for (const p of leadership.progress.values()) {
     const isActive = p.lastResponseAt >= s.now - electionTimeoutMs && !p.untrusted && !p.stalled;
-    const isCaughtUp = isActive && p.state === "replicate" && p.match >= lead.commitAtHeartbeat;
+    const isCaughtUp = isActive && p.state === "replicate" && p.match >= leadership.commitAtHeartbeat;
     if (!isCaughtUp) p.caughtUpSince = Number.POSITIVE_INFINITY;
     else if (p.caughtUpSince === Number.POSITIVE_INFINITY) p.caughtUpSince = s.now;
     const peerPriority = s.priorities.get(p.id) ?? priority;
@@ -105,9 +105,9 @@ export function maybeTransferToPreferred(s: EngineState, lead: BaseLeadership, r
     if (!s.membership.voters.includes(p.id)) continue;
     if (best === null || peerPriority > (s.priorities.get(best.id) ?? priority)) best = p;
   }
-  lead.commitAtHeartbeat = s.commit;
-  if (best === null || lead.transfer !== null || !s.transferBackoff.hasElapsed(s.now)) return;
+  leadership.commitAtHeartbeat = s.commit;
+  if (best === null || leadership.transfer !== null || !s.transferBackoff.hasElapsed(s.now)) return;
   if (!s.committedInEpoch || reconfiguring) return;
   s.transferBackoff.begin(s.now);
-  startTransfer(s, lead, best.id);
+  startTransfer(s, leadership, best.id);
 }

@@ -75,7 +75,7 @@ export class ObservedMember {
   /** The highest epoch ever persisted, and the persisted votes by epoch. */
   durableEpoch = 0;
   readonly durableVotes: Map<number, MemberId> = new Map();
-  durablePromiseMs = 0;
+  durableLeaseMs = 0;
   /**
    * Whether a fault destroyed durable data, so that the next start may recover less. The storage must report a
    * `detectable` loss. A `hidden` loss may look as if the data had never been written.
@@ -196,11 +196,11 @@ export class ObservedMember {
     if (state !== null) this.#recordHardState(state);
   }
 
-  #recordHardState({ epoch, vote, promiseMs }: InspectedState): void {
+  #recordHardState({ epoch, vote, leaseDurationMs }: InspectedState): void {
     if (epoch > this.durableEpoch) this.formerLogs.length = 0;
     this.durableEpoch = Math.max(this.durableEpoch, epoch);
     if (vote !== 0n && !this.durableVotes.has(epoch)) this.durableVotes.set(epoch, vote);
-    this.durablePromiseMs = Math.max(this.durablePromiseMs, promiseMs);
+    this.durableLeaseMs = Math.max(this.durableLeaseMs, leaseDurationMs);
   }
 
   /** Records a durable snapshot and compacts both logs up to it. */

@@ -65,8 +65,14 @@ describe("persist before send", () => {
 
   it("is violated if a lease promise is longer than the persisted one", () => {
     const cluster = new FakeCluster();
-    const heartbeatResponse = { type: "heartbeatResponse", session: 1, round: 1, sentAt: 0, promiseMs: 500 } as const;
-    cluster.store(2n, [], { state: hardState({ epoch: 1, promiseMs: 499 }) });
+    const heartbeatResponse = {
+      type: "heartbeatResponse",
+      session: 1,
+      round: 1,
+      sentAt: 0,
+      leaseDurationMs: 500,
+    } as const;
+    cluster.store(2n, [], { state: hardState({ epoch: 1, leaseDurationMs: 499 }) });
     assertViolation("persist before send", /sends member 1 a lease promise of 500 ms/, () =>
       cluster.deliver(2n, 1n, 1, heartbeatResponse),
     );

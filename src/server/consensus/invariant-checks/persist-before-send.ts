@@ -1,7 +1,7 @@
 /**
  * A member persists state before it sends a message that depends on it: votes, acknowledged entries, the log that a
- * candidate advertises, and lease promises. A message that waits for a write (`Outbound.after`) is sent only once that
- * write is durable.
+ * candidate advertises, and lease promises. A message that waits for a write (`Outbound.requiredWrite`) is sent only
+ * once that write is durable.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Outbound } from "../engine.ts";
@@ -15,7 +15,10 @@ export class PersistBeforeSend implements Property {
     "Raft figure 2 (persistent state); etcd-io/raft send(); openraft io_ordering; NodeDB-Lab/nodedb#161";
   readonly #group: ObservedGroup;
   /** Messages that wait for a write, keyed by their `pieces` array. */
-  readonly #waiting = new WeakMap<readonly Uint8Array[], { readonly incarnation: number; readonly after: number }>();
+  readonly #waiting = new WeakMap<
+    readonly Uint8Array[],
+    { readonly incarnation: number; readonly requiredWrite: number }
+  >();
 
   constructor(group: ObservedGroup) {
     this.#group = group;
@@ -23,21 +26,24 @@ export class PersistBeforeSend implements Property {
 
   drained(member: ObservedMember, { messages }: Effects): void {
     const { incarnation, durableWrite } = member;
-    for (const { pieces, after } of messages)
-      if (after > durableWrite) this.#waiting.set(pieces, { incarnation, after });
+    for (const { pieces, requiredWrite } of messages)
+      if (requiredWrite > durableWrite) this.#waiting.set(pieces, { incarnation, requiredWrite });
   }
 
   sent(sender: ObservedMember, { to, pieces }: Pick<Outbound, "to" | "pieces">): void {
     const waiting = this.#waiting.get(pieces);
-    if (waiting === undefined || (waiting.incarnation === sender.incarnation && waiting.after <= sender.durableWrite))
+    if (
+      waiting === undefined ||
+      (waiting.incarnation === sender.incarnation && waiting.requiredWrite <= sender.durableWrite)
+    )
       return;
     violated(
       this,
       sender,
-      `sends member ${to.toString(16)} a message that requires write ${waiting.after}, but its last durable write is ${sender.durableWrite}`,
+      `sends member ${to.toString(16)} a message that requires write ${waiting.requiredWrite}, but its last durable write is ${sender.durableWrite}`,
       {
         to,
-        after: waiting.after,
+        requiredWrite: waiting.requiredWrite,
         durableWrite: sender.durableWrite,
         messageIncarnation: waiting.incarnation,
       },
@@ -45,13 +51,13 @@ export class PersistBeforeSend implements Property {
   }
 
   messageSeen(sender: ObservedMember, to: MemberId, message: InspectedMessage): void {
-    const { type, epoch, vote, durableIndex, promiseMs } = message;
-    if (promiseMs > sender.durablePromiseMs) {
+    const { type, epoch, vote, durableIndex, leaseDurationMs } = message;
+    if (leaseDurationMs > sender.durableLeaseMs) {
       violated(
         this,
         sender,
-        `sends member ${to.toString(16)} a lease promise of ${promiseMs} ms, but has persisted only ${sender.durablePromiseMs} ms`,
-        { to, promiseMs },
+        `sends member ${to.toString(16)} a lease promise of ${leaseDurationMs} ms, but has persisted only ${sender.durableLeaseMs} ms`,
+        { to, leaseDurationMs },
       );
     }
     // Once a later epoch is durable, the member never takes part in this one again, so a crash cannot undo the message.

@@ -69,7 +69,7 @@ describe("an acceptor", () => {
           assert.equal(ofType(sent, "nack").length, shouldPromise ? 0 : 1, description);
           if (!shouldPromise || (round === promised && proposer === 2n)) continue;
           // The promise is sent only once it is durable.
-          assert.equal(ofType(sent, "promise")[0]?.after, write?.number, description);
+          assert.equal(ofType(sent, "promise")[0]?.requiredWrite, write?.number, description);
           const state = decodeHardState(write?.state as Uint8Array);
           assert.deepEqual([state.round, state.proposer], [round, 2n], description);
         }
@@ -130,7 +130,7 @@ describe("an acceptor", () => {
       { startSlot: 4, round: 3 },
     ]);
     assert.deepEqual(ofType(reproposed.sent, "accepted")[0]?.message.lastContiguous, 3);
-    assert.equal(ofType(reproposed.sent, "accepted")[0]?.after, reproposed.write?.number);
+    assert.equal(ofType(reproposed.sent, "accepted")[0]?.requiredWrite, reproposed.write?.number);
     // The leader's own value in slot 4 proves that the old values from that slot on were not chosen.
     harness.accept(2n, 5, [noop(5, 4)]);
     assert.deepEqual(harness.slots, ["3/2", "3/3", "=5/4"]);

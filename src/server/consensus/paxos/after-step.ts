@@ -9,19 +9,19 @@ import { stepDownWithTransfer } from "./transfer.ts";
 
 /** @param decidedBefore the decided index before the step. */
 export function afterStep(s: PaxosState, decidedBefore: number): void {
-  if (s.lead !== null && s.decided > decidedBefore) afterDecision(s, s.lead, decidedBefore);
-  if (s.lead !== null && !hasPendingChange(s)) continueTransfer(s, s.lead);
+  if (s.leadership !== null && s.decided > decidedBefore) afterDecision(s, s.leadership, decidedBefore);
+  if (s.leadership !== null && !hasPendingChange(s)) continueTransfer(s, s.leadership);
 }
 
-function afterDecision(s: PaxosState, lead: Leadership, decidedBefore: number): void {
-  if (decidedBefore < lead.noopIndex && s.decided >= lead.noopIndex) {
-    s.notice("info", `decided the first value of round ${s.round}`, { index: lead.noopIndex });
-    releaseParkedReads(s, lead);
+function afterDecision(s: PaxosState, leadership: Leadership, decidedBefore: number): void {
+  if (decidedBefore < leadership.noopIndex && s.decided >= leadership.noopIndex) {
+    s.notice("info", `decided the first value of round ${s.round}`, { index: leadership.noopIndex });
+    releaseParkedReads(s, leadership);
   }
   if (hasPendingChange(s)) return;
-  if (lead.queued.length > 0) proposeQueued(s, lead);
+  if (leadership.queued.length > 0) proposeQueued(s, leadership);
   // Step down only once a slot after the removal is decided. A quorum of the remaining voters has then persisted the
   // removal.
   if (!isVoter(s.membership, s.id) && s.decided > s.membershipSlot)
-    stepDownWithTransfer(s, lead, "it is no longer a voter");
+    stepDownWithTransfer(s, leadership, "it is no longer a voter");
 }

@@ -67,7 +67,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       writer.u32(message.session);
       writer.u53(message.heartbeatSeq);
       writer.f64(message.sentAt);
-      writer.u32(message.promiseMs);
+      writer.u32(message.leaseDurationMs);
       writer.u53(message.lastContiguous);
       writer.u53(message.firstAfterGap);
       return [writer.finish()];
@@ -188,7 +188,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, round: numb
         session: reader.u32(),
         heartbeatSeq: reader.u53(),
         sentAt: reader.f64(),
-        promiseMs: reader.u32(),
+        leaseDurationMs: reader.u32(),
         lastContiguous: reader.u53(),
         firstAfterGap: reader.u53(),
       };

@@ -49,7 +49,7 @@ export function onMessage(s: PaxosState, from: MemberId, bytes: Uint8Array): voi
 function recordPeerState(s: PaxosState, from: MemberId, envelope: Envelope): void {
   const { priority } = envelope;
   if (s.priorities.get(from) !== priority && isMember(s.membership, from)) s.priorities.set(from, priority);
-  const p = s.lead?.progress.get(from);
+  const p = s.leadership?.progress.get(from);
   if (p !== undefined) p.stalled = envelope.stalled;
 }
 
@@ -107,7 +107,7 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
  */
 function onHigherRound(s: PaxosState, from: MemberId, round: number): boolean {
   if (!isMember(s.membership, from) && !isMember(s.memberships.active, from)) return false;
-  const wasDeposed = s.lead !== null && s.lead.transfer === null;
+  const wasDeposed = s.leadership !== null && s.leadership.transfer === null;
   becomeFollower(s, round, 0n, `${formatId(from)} promised round ${round}`);
   if (wasDeposed && canCampaign(s)) scheduleEarlyElection(s, 0);
   return true;

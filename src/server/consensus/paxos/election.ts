@@ -45,8 +45,8 @@ export function tickElection(s: PaxosState): void {
     return;
   }
   if (isBlockedByLease(s, s.id)) {
-    if (s.earlyElectionAt !== null) s.earlyElectionAt = s.promiseUntil;
-    s.electionDeadline = Math.max(s.electionDeadline, s.promiseUntil);
+    if (s.earlyElectionAt !== null) s.earlyElectionAt = s.grantedLeaseExpiresAt;
+    s.electionDeadline = Math.max(s.electionDeadline, s.grantedLeaseExpiresAt);
     return;
   }
   if (isEarlyElectionDue) {

@@ -33,7 +33,7 @@ function isNeededToFinishChange(s: PaxosState): boolean {
 
 /** Returns true if a lease promise to a leader currently forbids this member to help elect `candidate`. */
 export function isBlockedByLease(s: PaxosState, candidate: MemberId): boolean {
-  return s.now < s.promiseUntil && candidate !== s.promisee;
+  return s.now < s.grantedLeaseExpiresAt && candidate !== s.leaseHolder;
 }
 
 /**
@@ -48,7 +48,7 @@ export function isBlockedByLease(s: PaxosState, candidate: MemberId): boolean {
  */
 export function isBoundToLeader(s: PaxosState, candidate: MemberId): boolean {
   if (isBlockedByLease(s, candidate)) return true;
-  if (s.lead !== null) return isQuorumActive(s, s.lead);
+  if (s.leadership !== null) return isQuorumActive(s, s.leadership);
   // Do not reject the current leader itself: if it is campaigning, it has already stepped down.
   if (s.leader === 0n || s.leader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.leaderContact + s.options.electionTimeoutMs;
@@ -119,6 +119,6 @@ export function scheduleEarlyElection(s: PaxosState, delayMs: number): void {
     (isVoter(s.membership, s.id) ? 0 : s.membership.voters.length);
   const staggerMs = s.options.heartbeatIntervalMs / 5;
   // Wait for the lease promise to expire, with a margin because the other members' promises may expire slightly later.
-  const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + staggerMs / 2 : s.now;
+  const earliest = isBlockedByLease(s, s.id) ? s.grantedLeaseExpiresAt + staggerMs / 2 : s.now;
   s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + staggerMs * rank + s.random.between(0, staggerMs / 4);
 }

@@ -17,7 +17,7 @@ describe("the hard state", () => {
       proposer: fc.bigInt({ min: 0n, max: (1n << 64n) - 1n }),
       decided: numbers,
       untrusted: fc.boolean(),
-      promiseMs: fc.nat({ max: 2 ** 32 - 1 }),
+      leaseDurationMs: fc.nat({ max: 2 ** 32 - 1 }),
       phase2: fc.option(fc.nat({ max: 65535 })),
       runs,
     });

@@ -3,7 +3,7 @@
  * and the other fields of `HardState`.
  *
  *     version u8 (1) | flags u8 (1: untrusted | 2: phase 2 size known) | round u64 | proposer u64 | decided u64
- *     | lease promise ms u32 | phase 2 size u16 | count u32 | count x (start slot u64 | round u64)
+ *     | lease duration ms u32 | phase 2 size u16 | count u32 | count x (start slot u64 | round u64)
  *
  * The runs are those of `ballots.ts` at the time of the write. The last run also covers slots appended later. `decided`
  * may be stale, but it always covers the latest membership change known to be decided (see decided.ts).
@@ -24,7 +24,7 @@ export interface HardState {
    * Duration in ms of this member's lease promises, or 0 if it makes none. During a promise, it does not help elect
    * another leader, which makes lease reads safe.
    */
-  readonly promiseMs: number;
+  readonly leaseDurationMs: number;
   /**
    * The phase 2 quorum size (see quorums.ts). Null before the member's first start, which takes the size from the
    * options.
@@ -38,7 +38,7 @@ export const noHardState: HardState = {
   proposer: 0n,
   decided: 0,
   untrusted: false,
-  promiseMs: 0,
+  leaseDurationMs: 0,
   phase2: null,
   runs: [],
 };
@@ -54,7 +54,7 @@ export function encodeHardState(state: HardState): Uint8Array {
   writer.u53(state.round);
   writer.memberId(state.proposer);
   writer.u53(state.decided);
-  writer.u32(state.promiseMs);
+  writer.u32(state.leaseDurationMs);
   writer.u16(state.phase2 ?? 0);
   writer.u32(state.runs.length);
   for (const { startSlot, round } of state.runs) {
@@ -75,7 +75,7 @@ export function decodeHardState(bytes: Uint8Array): HardState {
   const round = reader.u53();
   const proposer = reader.memberId();
   const decided = reader.u53();
-  const promiseMs = reader.u32();
+  const leaseDurationMs = reader.u32();
   const size = reader.u16();
   const count = reader.u32();
   if (count * runSize !== reader.remaining)
@@ -97,5 +97,5 @@ export function decodeHardState(bytes: Uint8Array): HardState {
     runs.push(run);
   }
   const phase2 = (flags & 2) === 0 ? null : size;
-  return { round, proposer, decided, untrusted: (flags & 1) !== 0, promiseMs, phase2, runs };
+  return { round, proposer, decided, untrusted: (flags & 1) !== 0, leaseDurationMs, phase2, runs };
 }

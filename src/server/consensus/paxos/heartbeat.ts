@@ -26,18 +26,19 @@ export function onHeartbeatResponse(
   untrusted: boolean,
   m: HeartbeatResponse,
 ): boolean {
-  const { lead } = s;
-  const p = lead?.progress.get(from);
-  if (lead === null || p === undefined) return false;
+  const { leadership } = s;
+  const p = leadership?.progress.get(from);
+  if (leadership === null || p === undefined) return false;
   // Drop impossible responses: a future heartbeat round or send time, or more slots than the leader has.
-  if (m.heartbeatSeq > lead.heartbeatRound || m.sentAt > s.now || m.lastContiguous > s.log.lastIndex) return false;
-  if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
+  if (m.heartbeatSeq > leadership.heartbeatRound || m.sentAt > s.now || m.lastContiguous > s.log.lastIndex)
+    return false;
+  if (!acceptResponse(s, leadership, p, incarnation, m.session, untrusted)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.heartbeatSeq);
   // The clock drift allowance assumes this member's election timeout, so cap longer promises at that value.
-  const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
-  if (promiseMs > 0) p.promisedUntil = Math.max(p.promisedUntil, m.sentAt + promiseMs);
+  const leaseDurationMs = Math.min(m.leaseDurationMs, s.options.electionTimeoutMs);
+  if (leaseDurationMs > 0) p.leaseExpiresAt = Math.max(p.leaseExpiresAt, m.sentAt + leaseDurationMs);
   updatePeerProgress(s, p, m);
-  confirmReads(s, lead);
+  confirmReads(s, leadership);
   return true;
 }
 
@@ -99,13 +100,21 @@ export function onHeartbeat(s: PaxosState, from: MemberId, round: number, m: Hea
     s.notice("info", `${formatId(from)} has brought this member up to date: it can vote again`, {});
   }
   if (!m.wantsResponse) return true;
-  const promiseMs = s.grantablePromiseMs;
-  if (promiseMs > 0) {
-    s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);
-    s.promisee = from;
+  const leaseDurationMs = s.grantableLeaseMs;
+  if (leaseDurationMs > 0) {
+    s.grantedLeaseExpiresAt = Math.max(s.grantedLeaseExpiresAt, s.now + leaseDurationMs);
+    s.leaseHolder = from;
   }
   const [lastContiguous, firstAfterGap] = [lastContiguousSlot(s, round), firstSlotAfterGap(s, round)];
   const { session, heartbeatSeq, sentAt } = m;
-  s.send(from, { type: "heartbeatResponse", session, heartbeatSeq, sentAt, promiseMs, lastContiguous, firstAfterGap });
+  s.send(from, {
+    type: "heartbeatResponse",
+    session,
+    heartbeatSeq,
+    sentAt,
+    leaseDurationMs,
+    lastContiguous,
+    firstAfterGap,
+  });
   return true;
 }

@@ -43,14 +43,14 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const { type } = layout;
   const epoch = u53(bytes, roundOffset);
   const body = headerSize;
-  const base = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
+  const base = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, leaseDurationMs: 0 };
   switch (type) {
     case "accept":
       return { ...base, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 20) - 1 };
     case "accepted":
       return { ...base, durableIndex: u53(bytes, body + 4) };
     case "heartbeatResponse":
-      return { ...base, promiseMs: u32(bytes, body + 20) };
+      return { ...base, leaseDurationMs: u32(bytes, body + 20) };
     case "prepare":
       return { ...base, vote: "sender" };
     case "promise":
@@ -62,8 +62,8 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
 
 function inspectState(bytes: Uint8Array): InspectedState | null {
   try {
-    const { round, proposer, promiseMs } = decodeHardState(bytes);
-    return { epoch: round, vote: proposer, promiseMs };
+    const { round, proposer, leaseDurationMs } = decodeHardState(bytes);
+    return { epoch: round, vote: proposer, leaseDurationMs };
   } catch (error) {
     if (error instanceof DecodeError) return null;
     throw error;

@@ -18,10 +18,10 @@ export class PreviousState extends BasePreviousState {
 }
 
 export function checkBasic(s: PaxosState): void {
-  const { log, lead, ballots } = s;
+  const { log, leadership, ballots } = s;
   const isLeader = s.role === "leader";
   assertInvariant(ballots.lastRound <= s.round, "accepted in a round above the promised one", s);
-  assertInvariant(isLeader === (lead !== null), "the leader role and the leadership state disagree", s);
+  assertInvariant(isLeader === (leadership !== null), "the leader role and the leadership state disagree", s);
   checkCommon(s);
   assertInvariant(
     (s.role === "candidate") === (s.candidacy !== null),
@@ -32,15 +32,19 @@ export function checkBasic(s: PaxosState): void {
     assertInvariant(s.proposer === s.id, "proposing in a round promised to another member", s);
     assertInvariant(!s.untrusted, "proposing while untrusted", s);
   }
-  if (lead === null) return;
-  assertInvariant(lead.noopIndex <= log.lastIndex + lead.queued.length, "the leader's initial no-op is missing", s);
+  if (leadership === null) return;
+  assertInvariant(
+    leadership.noopIndex <= log.lastIndex + leadership.queued.length,
+    "the leader's initial no-op is missing",
+    s,
+  );
   assertInvariant(
     lastContiguousSlot(s, s.round) === log.lastIndex,
     "a leader has undecided slots that it did not propose",
     s,
   );
   assertInvariant(
-    lead.queued.length === 0 || s.memberships.activeIndex === log.lastIndex,
+    leadership.queued.length === 0 || s.memberships.activeIndex === log.lastIndex,
     "values are queued without a pending membership change",
     s,
   );

@@ -36,7 +36,7 @@ export function becomeLeader(
   s.role = "leader";
   s.candidacy = null;
   s.earlyElectionAt = null;
-  const lead: Leadership = {
+  const leadership: Leadership = {
     progress: new Map(),
     noopIndex: s.log.lastIndex + 1,
     acceptWrite: 0,
@@ -50,22 +50,22 @@ export function becomeLeader(
     reads: new LeaderReads(),
     deferredSendAt: null,
   };
-  s.lead = lead;
+  s.leadership = leadership;
   setLeader(s, s.id);
   for (const id of new Set([...allMembers(s.membership), ...allMembers(s.memberships.active)].sort(compareIds))) {
     if (id === s.id) continue;
     const p = newProgress(s, id);
-    lead.progress.set(id, p);
+    leadership.progress.set(id, p);
     const report = reports.get(id);
     if (report === undefined) continue;
     // The peer holds every slot that it reported as decided. It must accept the later slots again in this round.
     p.incarnation = report.incarnation;
-    p.acknowledged(report.decided);
+    p.recordAck(report.decided);
     p.becomeReplicate(report.decided);
   }
-  proposeAsLeader(s, lead, EntryKind.noop, new Uint8Array(0));
-  lead.acceptWrite = s.barrier;
-  startHeartbeatRound(s, lead, true);
+  proposeAsLeader(s, leadership, EntryKind.noop, new Uint8Array(0));
+  leadership.acceptWrite = s.barrier;
+  startHeartbeatRound(s, leadership, true);
 }
 
 /**
@@ -73,10 +73,10 @@ export function becomeLeader(
  * While a membership change is undecided, the value is assigned its slot but queued, because its acceptors are not
  * known yet.
  */
-export function proposeAsLeader(s: PaxosState, lead: Leadership, kind: EntryKind, data: Uint8Array): Entry {
-  const entry: Entry = { epoch: s.round, index: s.log.lastIndex + lead.queued.length + 1, kind, data };
-  lead.uncommittedBytes += proposalSize(data);
-  if (hasPendingChange(s)) lead.queued.push(entry);
+export function proposeAsLeader(s: PaxosState, leadership: Leadership, kind: EntryKind, data: Uint8Array): Entry {
+  const entry: Entry = { epoch: s.round, index: s.log.lastIndex + leadership.queued.length + 1, kind, data };
+  leadership.uncommittedBytes += proposalSize(data);
+  if (hasPendingChange(s)) leadership.queued.push(entry);
   else acceptLocally(s, entry);
   return entry;
 }
@@ -87,9 +87,9 @@ export function hasPendingChange(s: PaxosState): boolean {
 }
 
 /** Proposes the values that were queued behind a membership change, once that change is decided. */
-export function proposeQueued(s: PaxosState, lead: Leadership): void {
-  const { queued } = lead;
-  lead.queued = [];
+export function proposeQueued(s: PaxosState, leadership: Leadership): void {
+  const { queued } = leadership;
+  leadership.queued = [];
   for (const entry of queued) acceptLocally(s, entry);
 }
 

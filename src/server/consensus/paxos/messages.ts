@@ -10,7 +10,7 @@
  *      2 accepted           session u32 | last contiguous u64
  *      3 heartbeat          session u32 | to incarnation u32 | heartbeat seq u64 | sent at f64 | decided u64
  *                                                                    flags 1: wants response | 2: trusted again
- *      4 heartbeatResponse  session u32 | heartbeat seq u64 | sent at f64 | lease promise ms u32
+ *      4 heartbeatResponse  session u32 | heartbeat seq u64 | sent at f64 | lease duration ms u32
  *                           | last contiguous u64 | first after gap u64
  *      5 preVote            first slot u64
  *      6 preVoteResponse    requested round u64                              flags 1: granted
@@ -87,7 +87,7 @@ export interface HeartbeatResponse {
    * The sender will not help elect another leader for this many ms after receiving the heartbeat. 0 means no lease
    * promise.
    */
-  readonly promiseMs: number;
+  readonly leaseDurationMs: number;
   /**
    * As in `AcceptedMessage`, but not necessarily durable. It guides retransmission and does not count towards a quorum.
    */

@@ -100,7 +100,14 @@ describe("a Paxos engine", () => {
       harness.step({ type: "reconfigure", id: 1, change: promote, context }).refused[0]?.reason,
       "learner not ready",
     );
-    const response = { session: 1, heartbeatSeq: 1, sentAt: 0, promiseMs: 0, lastContiguous: 2, firstAfterGap: 0 };
+    const response = {
+      session: 1,
+      heartbeatSeq: 1,
+      sentAt: 0,
+      leaseDurationMs: 0,
+      lastContiguous: 2,
+      firstAfterGap: 0,
+    };
     const accepts = ofType(harness.receive(4n, { type: "heartbeatResponse", ...response }).sent, "accept");
     assert.deepEqual([accepts[0]?.to, accepts[0]?.message.entries], [4n, []]);
     harness.accepted(4n, 2);
@@ -116,7 +123,14 @@ describe("a Paxos engine", () => {
     harness.step({ type: "applied", index: 6 });
     const snapshot = { index: 5, epoch: 2, membership: createMembership([1n, 2n, 3n]) };
     harness.step({ type: "compact", snapshot, upTo: 5 });
-    const response = { session: 1, heartbeatSeq: 1, sentAt: 0, promiseMs: 0, lastContiguous: 1, firstAfterGap: 0 };
+    const response = {
+      session: 1,
+      heartbeatSeq: 1,
+      sentAt: 0,
+      leaseDurationMs: 0,
+      lastContiguous: 1,
+      firstAfterGap: 0,
+    };
     const effects = harness.receive(3n, { type: "heartbeatResponse", ...response });
     assert.deepEqual(effects.sendSnapshot, [{ to: 3n, index: 5 }]);
     assert.equal(harness.engine.status.peers.get(3n)?.state, "snapshot");
@@ -137,7 +151,7 @@ describe("a Paxos engine", () => {
     const requested = harness.step({ type: "read", id: 7 });
     const [heartbeat] = ofType(requested.sent, "heartbeat");
     assert.deepEqual(requested.reads, []);
-    const response = { session: 1, sentAt: harness.now, promiseMs: 1000, lastContiguous: 2, firstAfterGap: 0 };
+    const response = { session: 1, sentAt: harness.now, leaseDurationMs: 1000, lastContiguous: 2, firstAfterGap: 0 };
     const heartbeatSeq = heartbeat?.message.heartbeatSeq ?? 0;
     assert.deepEqual(
       harness.receive(2n, { type: "heartbeatResponse", ...response, heartbeatSeq: heartbeatSeq - 1 }).reads,
@@ -153,7 +167,7 @@ describe("a Paxos engine", () => {
   });
 
   it("after a restart, rejects prepare requests until its lease promise has expired, except for a leadership transfer", () => {
-    const harness = new PaxosHarness({ options: { leaseReads: true }, state: { promiseMs: 1000 } });
+    const harness = new PaxosHarness({ options: { leaseReads: true }, state: { leaseDurationMs: 1000 } });
     assert.equal(ofType(harness.prepare(2n, 9, 2).sent, "nack").length, 1);
     assert.equal(ofType(harness.prepare(2n, 9, 2, true).sent, "promise").length, 1);
     harness.now += 1001;
@@ -186,7 +200,7 @@ describe("a Paxos engine", () => {
     const harness = new PaxosHarness();
     harness.electAndCommit();
     harness.propose();
-    const response = { session: 1, sentAt: 0, promiseMs: 0, lastContiguous: 2, firstAfterGap: 0 };
+    const response = { session: 1, sentAt: 0, leaseDurationMs: 0, lastContiguous: 2, firstAfterGap: 0 };
     for (let i = 0; i < 90 && harness.engine.status.role === "leader"; i++) {
       harness.receive(2n, { type: "heartbeatResponse", ...response, heartbeatSeq: 1 });
       harness.tick(25);
@@ -234,7 +248,7 @@ describe("a Paxos engine", () => {
       fc.record({ session, lastContiguous: number }).map((rest): Message => ({ type: "accepted", ...rest })),
       fc
         .record({ session, heartbeatSeq: number, lastContiguous: number, firstAfterGap: number })
-        .map((rest): Message => ({ type: "heartbeatResponse", sentAt: 0, promiseMs: 0, ...rest })),
+        .map((rest): Message => ({ type: "heartbeatResponse", sentAt: 0, leaseDurationMs: 0, ...rest })),
       fc
         .record({ session, heartbeatSeq: number, decided: number, wantsResponse: fc.boolean(), trusted: fc.boolean() })
         .map((rest): Message => ({ type: "heartbeat", toIncarnation: 0, sentAt: 0, ...rest })),

@@ -60,7 +60,7 @@ const protocol: Protocol<PaxosState, Leadership, PreviousState> = {
   onLinkUp,
   tickElection,
   tickLeader,
-  afterPause,
+  onResume,
   resign: stepDownWithTransfer,
   propose: proposeAsLeader,
   proposeMembership,
@@ -93,41 +93,41 @@ export class Paxos extends BaseEngine<PaxosState, Leadership, PreviousState> {
  * scheduled. A candidate schedules no wake-up for an early election.
  */
 function wakeTime(s: PaxosState): number | null {
-  if (s.lead !== null) return s.lead.deferredSendAt;
+  if (s.leadership !== null) return s.leadership.deferredSendAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
 }
 
-function afterPause(s: PaxosState): void {
-  if (s.lead === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
-  else sendPeriodicHeartbeat(s, s.lead);
+function onResume(s: PaxosState): void {
+  if (s.leadership === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
+  else sendPeriodicHeartbeat(s, s.leadership);
 }
 
-function tickLeader(s: PaxosState, lead: Leadership): void {
-  if (!isQuorumActive(s, lead)) {
+function tickLeader(s: PaxosState, leadership: Leadership): void {
+  if (!isQuorumActive(s, leadership)) {
     const { electionTimeoutMs } = s.options;
     return becomeFollower(s, s.round, 0n, `no response from a quorum for ${electionTimeoutMs} ms`);
   }
-  if (isBlockedByStalledPeers(s, lead))
-    return stepDownWithTransfer(s, lead, "too many reachable peers have stalled disks");
-  tickTransfer(s, lead);
-  dropRemovedPeers(s, lead);
-  if (s.now < lead.nextHeartbeatAt) return;
-  maybeTransferToPreferred(s, lead, hasPendingChange(s));
-  sendPeriodicHeartbeat(s, lead);
+  if (isBlockedByStalledPeers(s, leadership))
+    return stepDownWithTransfer(s, leadership, "too many reachable peers have stalled disks");
+  tickTransfer(s, leadership);
+  dropRemovedPeers(s, leadership);
+  if (s.now < leadership.nextHeartbeatAt) return;
+  maybeTransferToPreferred(s, leadership, hasPendingChange(s));
+  sendPeriodicHeartbeat(s, leadership);
 }
 
-function sendPeriodicHeartbeat(s: PaxosState, lead: Leadership): void {
-  lead.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
-  startHeartbeatRound(s, lead, true);
+function sendPeriodicHeartbeat(s: PaxosState, leadership: Leadership): void {
+  leadership.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
+  startHeartbeatRound(s, leadership, true);
 }
 
 function onDurable(s: PaxosState): void {
   onPromiseDurable(s);
-  if (s.lead !== null) maybeDecide(s, s.lead);
+  if (s.leadership !== null) maybeDecide(s, s.leadership);
 }
 
 function onLinkLost(s: PaxosState, peer: MemberId): void {
-  const p = s.lead?.progress.get(peer);
+  const p = s.leadership?.progress.get(peer);
   if (p !== undefined) {
     // Messages in flight are lost. The next heartbeat response reports the peer's position.
     if (p.state === "replicate") p.becomeProbe();
@@ -137,11 +137,11 @@ function onLinkLost(s: PaxosState, peer: MemberId): void {
 }
 
 function onLinkUp(s: PaxosState, peer: MemberId): void {
-  const { lead } = s;
-  if (lead !== null) {
-    const p = lead.progress.get(peer);
+  const { leadership } = s;
+  if (leadership !== null) {
+    const p = leadership.progress.get(peer);
     if (p === undefined) return;
-    sendHeartbeat(s, lead, p, true);
+    sendHeartbeat(s, leadership, p, true);
   } else if (peer === s.leader) {
     s.leaderLinkLost = false;
     s.earlyElectionAt = null;
@@ -153,13 +153,13 @@ function onLinkUp(s: PaxosState, peer: MemberId): void {
 }
 
 /** Sends the leader's pending messages at the end of an event-loop iteration. */
-function sendAsLeader(s: PaxosState, lead: Leadership): void {
-  if (readsNeedRound(s, lead)) startHeartbeatRound(s, lead, false);
-  sendPaced(s, lead, sender);
+function sendAsLeader(s: PaxosState, leadership: Leadership): void {
+  if (readsNeedRound(s, leadership)) startHeartbeatRound(s, leadership, false);
+  sendPaced(s, leadership, sender);
 }
 
 const sender: Sender<PaxosState, Leadership, Progress> = {
   sendEntries: sendValues,
   lacksCommit: (s, p) => p.sentCommit < decidedIndexFor(s, p) && p.state === "replicate",
-  sendCommit: (s, p, lead) => sendHeartbeat(s, lead, p, false),
+  sendCommit: (s, p, leadership) => sendHeartbeat(s, leadership, p, false),
 };

@@ -59,8 +59,8 @@ export class Progress extends BaseProgress {
     this.snapshotIndex = index;
   }
 
-  override restarted(): void {
-    super.restarted();
+  override resetAfterRestart(): void {
+    super.resetAfterRestart();
     this.session++;
     this.becomeProbe();
   }

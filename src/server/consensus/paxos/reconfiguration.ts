@@ -19,27 +19,37 @@ import { describeMembership, encodeMembershipEntry } from "../membership.ts";
 import { newProgress, proposeAsLeader } from "./leadership.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
-export function proposeMembership(s: PaxosState, lead: Leadership, change: ValidChange, context: Uint8Array): Entry {
+export function proposeMembership(
+  s: PaxosState,
+  leadership: Leadership,
+  change: ValidChange,
+  context: Uint8Array,
+): Entry {
   const next = change.kind === "joint" ? change.target : change.next;
-  const entry = proposeAsLeader(s, lead, EntryKind.membership, encodeMembershipEntry({ membership: next, context }));
-  proposeAsLeader(s, lead, EntryKind.noop, new Uint8Array(0));
+  const entry = proposeAsLeader(
+    s,
+    leadership,
+    EntryKind.membership,
+    encodeMembershipEntry({ membership: next, context }),
+  );
+  proposeAsLeader(s, leadership, EntryKind.noop, new Uint8Array(0));
   s.notice("info", `new membership at slot ${entry.index}: ${describeMembership(next)}`, { index: entry.index });
-  updateProgress(s, lead, next, entry.index, addPeer);
+  updateProgress(s, leadership, next, entry.index, addPeer);
   return entry;
 }
 
-function addPeer(s: PaxosState, lead: Leadership, id: MemberId): void {
-  lead.progress.set(id, newProgress(s, id));
+function addPeer(s: PaxosState, leadership: Leadership, id: MemberId): void {
+  leadership.progress.set(id, newProgress(s, id));
 }
 
 /**
  * Stops replicating to removed peers that have been notified of their removal or whose deadline has passed. A peer is
  * kept until a slot after its removal is decided.
  */
-export function dropRemovedPeers(s: PaxosState, lead: Leadership): void {
-  for (const [id, { departing, match, sentCommit }] of lead.progress) {
-    if (departing === null || s.decided <= departing.index) continue;
-    const notified = match > departing.index && sentCommit > departing.index;
-    if (notified || s.now >= departing.until) lead.progress.delete(id);
+export function dropRemovedPeers(s: PaxosState, leadership: Leadership): void {
+  for (const [id, { removal, match, sentCommit }] of leadership.progress) {
+    if (removal === null || s.decided <= removal.index) continue;
+    const notified = match > removal.index && sentCommit > removal.index;
+    if (notified || s.now >= removal.deadline) leadership.progress.delete(id);
   }
 }

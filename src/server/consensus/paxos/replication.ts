@@ -25,12 +25,12 @@ export function onAccepted(
   untrusted: boolean,
   { session, lastContiguous }: AcceptedMessage,
 ): boolean {
-  const { lead } = s;
-  const p = lead?.progress.get(from);
+  const { leadership } = s;
+  const p = leadership?.progress.get(from);
   // A peer cannot hold more of this leader's values than the leader has.
-  if (lead === null || p === undefined || lastContiguous > s.log.lastIndex) return false;
-  if (!acceptResponse(s, lead, p, incarnation, session, untrusted)) return true;
-  const advanced = p.acknowledged(lastContiguous);
+  if (leadership === null || p === undefined || lastContiguous > s.log.lastIndex) return false;
+  if (!acceptResponse(s, leadership, p, incarnation, session, untrusted)) return true;
+  const advanced = p.recordAck(lastContiguous);
   if (p.lostData && p.match >= p.matchBeforeRestart) {
     p.lostData = false;
     s.notice("info", `${formatId(p.id)} has recovered all entries it had acknowledged`, {
@@ -40,7 +40,7 @@ export function onAccepted(
   }
   if (p.state === "probe" || (p.state === "snapshot" && lastContiguous >= p.snapshotIndex))
     p.becomeReplicate(lastContiguous);
-  if (advanced) maybeDecide(s, lead);
+  if (advanced) maybeDecide(s, leadership);
   return true;
 }
 
@@ -49,10 +49,10 @@ export function onAccepted(
  * later slots have different acceptors. Unlike in Raft, values from earlier rounds need not be followed by a value of
  * this round, because they were proposed again in this round.
  */
-export function maybeDecide(s: PaxosState, lead: Leadership): void {
+export function maybeDecide(s: PaxosState, leadership: Leadership): void {
   const quorumIndex = phase2QuorumReached(s.membership, s.phase2, (id) => {
-    if (id === s.id) return s.writes.durable >= lead.acceptWrite ? s.writes.durableIndex : 0;
-    const p = lead.progress.get(id);
+    if (id === s.id) return s.writes.durable >= leadership.acceptWrite ? s.writes.durableIndex : 0;
+    const p = leadership.progress.get(id);
     return p === undefined || p.untrusted ? 0 : p.match;
   });
   const index = hasPendingChange(s) ? Math.min(quorumIndex, s.memberships.activeIndex) : quorumIndex;

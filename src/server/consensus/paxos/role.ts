@@ -32,9 +32,9 @@ export function becomeFollower(s: PaxosState, round: number, leader: MemberId, r
       leader: formatId(leader),
     });
   }
-  if (s.lead !== null) {
-    refuseLeaderReads(s, s.lead, reason);
-    s.lead = null;
+  if (s.leadership !== null) {
+    refuseLeaderReads(s, s.leadership, reason);
+    s.leadership = null;
   }
   s.role = "follower";
   s.candidacy = null;

@@ -35,7 +35,7 @@ describe("phase 1 (scenario 54)", () => {
     const { epoch } = harness.engine.status;
     assert.equal(prepares.length, 2);
     // Prepares are held until the round is durable.
-    assert.ok(prepares.every(({ after }) => after > 0));
+    assert.ok(prepares.every(({ requiredWrite }) => requiredWrite > 0));
     const state = { round: epoch, proposer: 1n };
     const restarted = new PaxosHarness({ state });
     restarted.campaign();
@@ -352,7 +352,7 @@ describe("slots", () => {
     // The same value in a later round is not written again, but the acknowledgement waits for the ballot to be durable.
     const { sent, write } = harness.accept(2n, 3, [command(2, 2)]);
     assert.deepEqual(write?.entries, []);
-    assert.equal(ofType(sent, "accepted")[0]?.after, write?.number);
+    assert.equal(ofType(sent, "accepted")[0]?.requiredWrite, write?.number);
     assert.deepEqual(decodeHardState(write?.state as Uint8Array).runs, [{ startSlot: 2, round: 3 }]);
   });
 

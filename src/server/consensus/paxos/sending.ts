@@ -56,7 +56,7 @@ function sendAccept(s: PaxosState, p: Progress, firstSlot: number, lastSlot: num
  * Once that extra slot is decided, the peer knows that it can shut down.
  */
 function lastSlotFor(s: PaxosState, p: Progress): number {
-  return p.departing === null ? s.log.lastIndex : Math.min(s.log.lastIndex, p.departing.index + 1);
+  return p.removal === null ? s.log.lastIndex : Math.min(s.log.lastIndex, p.removal.index + 1);
 }
 
 /**
@@ -64,9 +64,9 @@ function lastSlotFor(s: PaxosState, p: Progress): number {
  * decided, so the leader withholds that decision until a later slot is decided. By then, a quorum of the remaining
  * members has durably recorded the change.
  */
-export function decidedIndexFor(s: PaxosState, { departing }: Progress): number {
-  if (departing === null) return s.decided;
-  return s.decided > departing.index ? departing.index + 1 : Math.min(s.decided, departing.index - 1);
+export function decidedIndexFor(s: PaxosState, { removal }: Progress): number {
+  if (removal === null) return s.decided;
+  return s.decided > removal.index ? removal.index + 1 : Math.min(s.decided, removal.index - 1);
 }
 
 /**
@@ -93,29 +93,29 @@ function requestSnapshot(s: PaxosState, p: Progress): void {
  * Starts a heartbeat round, which confirms all reads that arrived before it. `periodic` is true for the regular
  * heartbeat, whose responses are also used to detect lost messages.
  */
-export function startHeartbeatRound(s: PaxosState, lead: Leadership, periodic: boolean): void {
-  lead.heartbeatRound++;
-  lead.reads.batch(lead.heartbeatRound, s.decided);
-  for (const p of lead.progress.values()) {
+export function startHeartbeatRound(s: PaxosState, leadership: Leadership, periodic: boolean): void {
+  leadership.heartbeatRound++;
+  leadership.reads.batch(leadership.heartbeatRound, s.decided);
+  for (const p of leadership.progress.values()) {
     if (periodic && p.lossCheck === null && p.state === "replicate" && p.next > p.match + 1) {
-      p.lossCheck = { heartbeatSeq: lead.heartbeatRound, next: p.next };
+      p.lossCheck = { heartbeatSeq: leadership.heartbeatRound, next: p.next };
     }
-    sendHeartbeat(s, lead, p, true);
+    sendHeartbeat(s, leadership, p, true);
   }
 }
 
 /** Sends a heartbeat with the decided index. The peer responds only if `wantsResponse` is true. */
-export function sendHeartbeat(s: PaxosState, lead: Leadership, p: Progress, wantsResponse: boolean): void {
+export function sendHeartbeat(s: PaxosState, leadership: Leadership, p: Progress, wantsResponse: boolean): void {
   const decided = decidedIndexFor(s, p);
   s.send(p.id, {
     type: "heartbeat",
     session: p.session,
     toIncarnation: p.incarnation,
-    heartbeatSeq: lead.heartbeatRound,
+    heartbeatSeq: leadership.heartbeatRound,
     sentAt: s.now,
     decided,
     wantsResponse,
-    trusted: p.untrusted && isRecovered(s, lead, p),
+    trusted: p.untrusted && isRecovered(s, leadership, p),
   });
   p.sentCommit = decided;
 }
@@ -126,8 +126,10 @@ export function sendHeartbeat(s: PaxosState, lead: Leadership, p: Progress, want
  * had proposed when the peer returned, and the peer holds those slots. They include every value that its lost
  * acceptances helped to choose.
  */
-function isRecovered(s: PaxosState, lead: Leadership, p: Progress): boolean {
+function isRecovered(s: PaxosState, leadership: Leadership, p: Progress): boolean {
   const { recovery } = p;
   if (recovery === null || p.incarnation === 0) return false;
-  return s.decided >= recovery.index && p.match >= recovery.index && confirmedRound(s, lead) >= recovery.heartbeatRound;
+  return (
+    s.decided >= recovery.index && p.match >= recovery.index && confirmedRound(s, leadership) >= recovery.heartbeatRound
+  );
 }

@@ -15,7 +15,7 @@ import type { PaxosState } from "./state.ts";
  * retry loop.
  */
 export function onSnapshotSent(s: PaxosState, to: MemberId, index: number, ok: boolean): void {
-  const p = s.lead?.progress.get(to);
+  const p = s.leadership?.progress.get(to);
   if (p === undefined || p.state !== "snapshot") return;
   p.becomeProbe();
   if (!ok) s.notice("warn", `a snapshot did not reach ${formatId(to)}: retrying`, { peer: formatId(to), index });
@@ -40,7 +40,7 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
     }
     return acknowledgeSnapshot(s, from);
   }
-  if (s.lead !== null) return;
+  if (s.leadership !== null) return;
   // A member that knows of a membership change must not be in a lower round than the one that proposed it. A phase 1
   // that started without the snapshot's membership must be restarted.
   if (epoch > s.round) becomeFollower(s, epoch, 0n, `a snapshot of epoch ${epoch} arrived`);

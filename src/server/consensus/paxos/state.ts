@@ -1,6 +1,7 @@
 /**
  * The state of one Multi-Paxos member, which is both acceptor and learner. `candidacy` exists exactly while it runs
- * phase 1, and `lead` exactly while it leads. The log holds each slot's accepted value, or an entry of kind `hole`.
+ * phase 1, and `leadership` exactly while it leads. The log holds each slot's accepted value, or an entry of kind
+ * `hole`.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -162,13 +163,13 @@ export class PaxosState extends EngineState<Leadership> {
 
   /** True if this member is the leader and a value of its own round is decided. */
   get committedInEpoch(): boolean {
-    return this.lead !== null && this.decided >= this.lead.noopIndex;
+    return this.leadership !== null && this.decided >= this.leadership.noopIndex;
   }
 
   encodeState(): Uint8Array {
-    const promiseMs = this.savePromise();
+    const leaseDurationMs = this.saveLeaseDuration();
     const { round, proposer, decided, untrusted, phase2 } = this;
-    return encodeHardState({ round, proposer, decided, untrusted, promiseMs, phase2, runs: this.ballots.runs });
+    return encodeHardState({ round, proposer, decided, untrusted, leaseDurationMs, phase2, runs: this.ballots.runs });
   }
 
   /** Queues a message. It is held until write number `afterWrite` is durable; 0 means no wait. */
@@ -183,7 +184,7 @@ export class PaxosState extends EngineState<Leadership> {
       phase2: this.phase2,
     };
     const bulk = message.type === "accept" && message.entries.length > 0;
-    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), after: afterWrite, bulk });
+    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), requiredWrite: afterWrite, bulk });
   }
 
   sendTakeOver(to: MemberId): void {

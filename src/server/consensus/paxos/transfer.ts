@@ -14,14 +14,14 @@ import type { Leadership, PaxosState } from "./state.ts";
 /**
  * Steps down and hands leadership to the best successor, if there is one. First sends the decided index to all peers.
  */
-export function stepDownWithTransfer(s: PaxosState, lead: Leadership, reason: string): void {
-  for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, false);
-  becomeFollower(s, s.round, 0n, nominateSuccessor(s, lead, reason));
+export function stepDownWithTransfer(s: PaxosState, leadership: Leadership, reason: string): void {
+  for (const p of leadership.progress.values()) sendHeartbeat(s, leadership, p, false);
+  becomeFollower(s, s.round, 0n, nominateSuccessor(s, leadership, reason));
 }
 
 /** Starts an election immediately at the request of this round's leader. Returns false if the message is ignored. */
 export function onTimeoutNow(s: PaxosState, from: MemberId, round: number): boolean {
-  if (round !== s.round || s.lead !== null || s.role === "candidate" || !canCampaign(s)) return false;
+  if (round !== s.round || s.leadership !== null || s.role === "candidate" || !canCampaign(s)) return false;
   if (s.leader !== 0n && s.leader !== from) return false;
   startElection(s, true);
   return true;

@@ -12,16 +12,16 @@ import { stepDownWithTransfer } from "./transfer.ts";
 
 /** @param commitBefore the commit index before the step. */
 export function afterStep(s: RaftState, commitBefore: number): void {
-  if (s.lead !== null && s.commit > commitBefore) afterCommit(s, s.lead, commitBefore);
-  if (s.lead !== null) continueTransfer(s, s.lead);
+  if (s.leadership !== null && s.commit > commitBefore) afterCommit(s, s.leadership, commitBefore);
+  if (s.leadership !== null) continueTransfer(s, s.leadership);
 }
 
-function afterCommit(s: RaftState, lead: Leadership, before: number): void {
-  if (before < lead.noopIndex && s.commit >= lead.noopIndex) {
-    s.notice("info", `committed the first entry of epoch ${s.epoch}`, { index: lead.noopIndex });
-    releaseParkedReads(s, lead);
+function afterCommit(s: RaftState, leadership: Leadership, commitBefore: number): void {
+  if (commitBefore < leadership.noopIndex && s.commit >= leadership.noopIndex) {
+    s.notice("info", `committed the first entry of epoch ${s.epoch}`, { index: leadership.noopIndex });
+    releaseParkedReads(s, leadership);
   }
   if (s.memberships.activeIndex > s.commit) return;
-  if (isJoint(s.memberships.active)) leaveJointMembership(s, lead, addPeer);
-  else if (!isVoter(s.memberships.active, s.id)) stepDownWithTransfer(s, lead, "it is no longer a voter");
+  if (isJoint(s.memberships.active)) leaveJointMembership(s, leadership, addPeer);
+  else if (!isVoter(s.memberships.active, s.id)) stepDownWithTransfer(s, leadership, "it is no longer a voter");
 }

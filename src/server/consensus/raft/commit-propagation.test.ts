@@ -5,8 +5,8 @@ import { type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harnes
 /**
  * Elects a leader, then commits its no-op and one more entry. Returns the effects of the step that commits the latter.
  */
-function electAndCommitEntry(commitNoticeMs: number): { harness: RaftHarness; index: number; effects: HarnessEffects } {
-  const harness = new RaftHarness({ options: { commitNoticeMs } });
+function electAndCommitEntry(maxSendDelayMs: number): { harness: RaftHarness; index: number; effects: HarnessEffects } {
+  const harness = new RaftHarness({ options: { maxSendDelayMs } });
   harness.electAndCommit();
   harness.tick(20);
   harness.propose();
@@ -18,7 +18,7 @@ function electAndCommitEntry(commitNoticeMs: number): { harness: RaftHarness; in
 const notifiedPeers = (effects: HarnessEffects): bigint[] => ofType(effects.sent, "heartbeat").map(({ to }) => to);
 
 describe("commit index propagation", () => {
-  it("sends the commit index immediately if commitNoticeMs is 0", () => {
+  it("sends the commit index immediately if maxSendDelayMs is 0", () => {
     const { effects, index } = electAndCommitEntry(0);
     assert.deepEqual(notifiedPeers(effects), [2n, 3n]);
     assert.deepEqual(
@@ -28,7 +28,7 @@ describe("commit index propagation", () => {
     assert.equal(effects.wakeAt, null);
   });
 
-  it("requests a wake-up and sends the commit index after commitNoticeMs", () => {
+  it("requests a wake-up and sends the commit index after maxSendDelayMs", () => {
     const { harness, effects } = electAndCommitEntry(5);
     assert.deepEqual([notifiedPeers(effects), effects.wakeAt], [[], harness.now + 5]);
     assert.deepEqual(notifiedPeers(harness.tick(4)), []);
@@ -51,10 +51,10 @@ describe("commit index propagation", () => {
   });
 
   it("sends the commit index immediately to a peer that waits for it, and later to the others", () => {
-    const harness = new RaftHarness({ options: { commitNoticeMs: 5 } });
+    const harness = new RaftHarness({ options: { maxSendDelayMs: 5 } });
     harness.electAndCommit();
     harness.tick(20);
-    harness.step({ type: "awaited", peer: 3n });
+    harness.step({ type: "peerWaiting", peer: 3n });
     harness.propose();
     const index = harness.engine.status.lastIndex;
     harness.sync();
@@ -63,7 +63,7 @@ describe("commit index propagation", () => {
   });
 
   it("sends the commit index immediately to a peer that has requested a read index", () => {
-    const harness = new RaftHarness({ options: { commitNoticeMs: 5 } });
+    const harness = new RaftHarness({ options: { maxSendDelayMs: 5 } });
     harness.electAndCommit();
     harness.tick(20);
     harness.receive(2n, { type: "readRequest", token: 1 });

@@ -46,7 +46,7 @@ export function onMessage(s: RaftState, from: MemberId, bytes: Uint8Array): void
 function recordPeerState(s: RaftState, from: MemberId, envelope: Envelope): void {
   const { priority } = envelope;
   if (s.priorities.get(from) !== priority && isMember(s.memberships.active, from)) s.priorities.set(from, priority);
-  const p = s.lead?.progress.get(from);
+  const p = s.leadership?.progress.get(from);
   if (p !== undefined) p.stalled = envelope.stalled;
 }
 
@@ -105,7 +105,7 @@ function dispatch(s: RaftState, from: MemberId, envelope: Envelope, m: Message):
  */
 function onHigherEpoch(s: RaftState, from: MemberId, epoch: number): boolean {
   if (!isMember(s.memberships.active, from)) return false;
-  const wasDeposed = s.lead !== null && s.lead.transfer === null;
+  const wasDeposed = s.leadership !== null && s.leadership.transfer === null;
   becomeFollower(s, epoch, 0n, `${formatId(from)} is in epoch ${epoch}`);
   if (wasDeposed && canCampaign(s)) scheduleEarlyElection(s, 0);
   return true;

@@ -40,7 +40,7 @@ export function canCampaign(s: RaftState): boolean {
 
 /** Returns true if a lease promise to a leader currently forbids this member to help elect `candidate`. */
 function isBlockedByLease(s: RaftState, candidate: MemberId): boolean {
-  return s.now < s.promiseUntil && candidate !== s.promisee;
+  return s.now < s.grantedLeaseExpiresAt && candidate !== s.leaseHolder;
 }
 
 /**
@@ -52,13 +52,13 @@ function isBlockedByLease(s: RaftState, candidate: MemberId): boolean {
  * depose the leader, because the members that are still connected reject the candidate.
  *
  * This shortcut does not apply to the lease promise that lease reads depend on (../common/reads.ts), which holds until
- * it expires even if the link is lost. `promiseUntil` is set when this member responds to a heartbeat, uses the same
- * clock as this check, and survives a restart through the hard state. While a leader's lease is valid, a quorum
- * therefore rejects every other candidate at the first check below.
+ * it expires even if the link is lost. `grantedLeaseExpiresAt` is set when this member responds to a heartbeat, uses
+ * the same clock as this check, and survives a restart through the hard state. While a leader's lease is valid, a
+ * quorum therefore rejects every other candidate at the first check below.
  */
 function isBoundToLeader(s: RaftState, candidate: MemberId): boolean {
   if (isBlockedByLease(s, candidate)) return true;
-  if (s.lead !== null) return isQuorumActive(s, s.lead);
+  if (s.leadership !== null) return isQuorumActive(s, s.leadership);
   // Do not reject the current leader itself: if it is campaigning, it has already stepped down.
   if (s.leader === 0n || s.leader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.lastLeaderContactAt + s.options.electionTimeoutMs;
@@ -69,19 +69,19 @@ function isBoundToLeader(s: RaftState, candidate: MemberId): boolean {
  * not campaign or is bound by a lease promise. Called on every member except the leader.
  */
 export function tickElection(s: RaftState): void {
-  const early = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUnopposedCandidate(s);
-  if (!early && s.now < s.electionDeadline) return;
+  const isEarly = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUnopposedCandidate(s);
+  if (!isEarly && s.now < s.electionDeadline) return;
   if (!canCampaign(s)) {
     s.earlyElectionAt = null;
     s.electionDeadline = s.now + s.electionTimeoutMs;
     return;
   }
   if (isBlockedByLease(s, s.id)) {
-    if (s.earlyElectionAt !== null) s.earlyElectionAt = s.promiseUntil;
-    s.electionDeadline = Math.max(s.electionDeadline, s.promiseUntil);
+    if (s.earlyElectionAt !== null) s.earlyElectionAt = s.grantedLeaseExpiresAt;
+    s.electionDeadline = Math.max(s.electionDeadline, s.grantedLeaseExpiresAt);
     return;
   }
-  if (early) {
+  if (isEarly) {
     s.earlyElectionAttempts++;
     const retryIntervalMs = s.options.heartbeatIntervalMs;
     s.earlyElectionAt =
@@ -116,7 +116,7 @@ export function scheduleEarlyElection(s: RaftState, delayMs: number): void {
   const rank = rivals.filter((id) => hasPrecedence(s, id)).length;
   const staggerMs = s.options.heartbeatIntervalMs / 5;
   // Wait for the lease promise to expire, with a margin because the other members' promises may expire slightly later.
-  const earliest = isBlockedByLease(s, s.id) ? s.promiseUntil + staggerMs / 2 : s.now;
+  const earliest = isBlockedByLease(s, s.id) ? s.grantedLeaseExpiresAt + staggerMs / 2 : s.now;
   s.earlyElectionAt = Math.max(s.now + delayMs, earliest) + staggerMs * rank + s.random.between(0, staggerMs / 4);
 }
 
@@ -125,9 +125,9 @@ export function scheduleEarlyElection(s: RaftState, delayMs: number): void {
  * ID.
  */
 function hasPrecedence(s: RaftState, peer: MemberId): boolean {
-  const own = s.options.priority;
-  const priority = s.priorities.get(peer) ?? own;
-  return priority > own || (priority === own && peer < s.id);
+  const ownPriority = s.options.priority;
+  const priority = s.priorities.get(peer) ?? ownPriority;
+  return priority > ownPriority || (priority === ownPriority && peer < s.id);
 }
 
 function startPreVote(s: RaftState): void {
@@ -151,15 +151,15 @@ export function startElection(s: RaftState, transfer: boolean): void {
   s.votes.clear();
   s.ack = null;
   resetElectionTimeout(s);
-  s.voteWrite = s.barrier;
+  s.voteWriteNumber = s.barrier;
   s.notice("info", `starting an election in epoch ${s.epoch}${transfer ? " (leadership transfer)" : ""}`);
-  requestVotes(s, "vote", transfer, s.voteWrite);
+  requestVotes(s, "vote", transfer, s.voteWriteNumber);
 }
 
-function requestVotes(s: RaftState, type: "preVote" | "vote", transfer: boolean, after: number): void {
+function requestVotes(s: RaftState, type: "preVote" | "vote", transfer: boolean, requiredWrite: number): void {
   const { lastIndex, lastEpoch } = s.log;
   for (const id of allVoters(s.memberships.active)) {
-    if (id !== s.id) s.send(id, { type, lastIndex, lastEpoch, transfer }, after);
+    if (id !== s.id) s.send(id, { type, lastIndex, lastEpoch, transfer }, requiredWrite);
   }
 }
 
@@ -178,7 +178,7 @@ function countVotes(s: RaftState): void {
 
 /** Counts a candidate's own vote once it is durable. */
 export function onVoteDurable(s: RaftState): void {
-  if (s.role !== "candidate" || s.writes.durable < s.voteWrite || s.votes.has(s.id)) return;
+  if (s.role !== "candidate" || s.writes.durable < s.voteWriteNumber || s.votes.has(s.id)) return;
   s.votes.set(s.id, true);
   countVotes(s);
 }
@@ -247,7 +247,7 @@ function recordVote(s: RaftState, from: MemberId, granted: boolean): void {
 
 function becomeLeader(s: RaftState): void {
   if (!(s.role === "candidate" && s.vote === s.id))
-    throw new InvariantViolation(`a ${s.role} that voted for ${formatId(s.vote)} cannot lead`);
+    throw new InvariantViolation(`invalid transition from ${s.role} to leader (voted for ${formatId(s.vote)})`);
   assert(
     hasQuorum(s.memberships.active, (id) => s.votes.get(id) === true),
     "elected without a quorum",
@@ -255,14 +255,14 @@ function becomeLeader(s: RaftState): void {
   const { options, log, now } = s;
   const voters = allVoters(s.memberships.active);
   const grantedVotes = voters.filter((id) => s.votes.get(id) === true).length;
-  const pending = log.lastIndex - s.commit;
+  const uncommittedCount = log.lastIndex - s.commit;
   s.role = "leader";
   s.votes.clear();
   s.earlyElectionAt = null;
-  s.lead = {
+  s.leadership = {
     progress: new Map(),
     noopIndex: log.lastIndex + 1,
-    uncommittedBytes: log.bytesFrom(s.commit + 1) + pending * entryOverheadBytes,
+    uncommittedBytes: log.bytesFrom(s.commit + 1) + uncommittedCount * entryOverheadBytes,
     heartbeatRound: 0,
     nextHeartbeatAt: now + options.heartbeatIntervalMs,
     commitAtHeartbeat: s.commit,
@@ -273,10 +273,10 @@ function becomeLeader(s: RaftState): void {
   };
   setLeader(s, s.id);
   for (const id of allMembers(s.memberships.active)) {
-    if (id !== s.id) addPeer(s, s.lead, id, s.lead.noopIndex);
+    if (id !== s.id) addPeer(s, s.leadership, id, s.leadership.noopIndex);
   }
   s.notice("info", `won the election in epoch ${s.epoch} with ${grantedVotes} of ${voters.length} votes`, {
     votes: grantedVotes,
   });
-  appendAsLeader(s, s.lead, EntryKind.noop, new Uint8Array(0));
+  appendAsLeader(s, s.leadership, EntryKind.noop, new Uint8Array(0));
 }

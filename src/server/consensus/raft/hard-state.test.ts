@@ -19,13 +19,13 @@ describe("hard state", () => {
       vote: fc.bigInt({ min: 0n, max: (1n << 64n) - 1n }),
       commit: fc.maxSafeNat(),
       untrusted: fc.boolean(),
-      promiseMs: fc.nat(),
+      leaseDurationMs: fc.nat(),
     });
     fc.assert(fc.property(arbitraryState, (state) => assert.deepEqual(decodeHardState(encodeHardState(state)), state)));
   });
 
   it("rejects a wrong length, an unknown version and unknown flags", () => {
-    const valid = encodeHardState({ epoch: 3, vote: 1n, commit: 2, untrusted: false, promiseMs: 0 });
+    const valid = encodeHardState({ epoch: 3, vote: 1n, commit: 2, untrusted: false, leaseDurationMs: 0 });
     for (let size = 0; size < valid.length; size++)
       assert.throws(() => decodeHardState(valid.subarray(0, size)), DecodeError);
     assert.throws(() => decodeHardState(new Uint8Array([...valid, 0])), DecodeError);

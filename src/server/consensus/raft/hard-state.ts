@@ -1,7 +1,7 @@
 /**
  * The state that a member persists across crashes: its epoch, vote, commit index, untrusted flag and lease promise.
  *
- *     version u8 (1) | flags u8 (1: untrusted) | epoch u64 | vote u64 | commit u64 | lease promise ms u32
+ *     version u8 (1) | flags u8 (1: untrusted) | epoch u64 | vote u64 | commit u64 | lease duration ms u32
  *
  * `commit` only speeds up restarts. It is saved only together with other changes, so it may be stale.
  */
@@ -19,10 +19,10 @@ export interface HardState {
    * Duration in ms of this member's lease promises, or 0 if it makes none. During a promise, it does not help elect
    * another leader, which makes lease reads safe.
    */
-  readonly promiseMs: number;
+  readonly leaseDurationMs: number;
 }
 
-export const noHardState: HardState = { epoch: 0, vote: 0n, commit: 0, untrusted: false, promiseMs: 0 };
+export const noHardState: HardState = { epoch: 0, vote: 0n, commit: 0, untrusted: false, leaseDurationMs: 0 };
 
 const version = 1;
 
@@ -33,7 +33,7 @@ export function encodeHardState(state: HardState): Uint8Array {
   writer.u53(state.epoch);
   writer.memberId(state.vote);
   writer.u53(state.commit);
-  writer.u32(state.promiseMs);
+  writer.u32(state.leaseDurationMs);
   return writer.finish();
 }
 
@@ -48,7 +48,7 @@ export function decodeHardState(bytes: Uint8Array): HardState {
   const epoch = reader.u53();
   const vote = reader.memberId();
   const commit = reader.u53();
-  const promiseMs = reader.u32();
+  const leaseDurationMs = reader.u32();
   reader.end();
-  return { epoch, vote, commit, untrusted: flags === 1, promiseMs };
+  return { epoch, vote, commit, untrusted: flags === 1, leaseDurationMs };
 }

@@ -25,19 +25,19 @@ export function onHeartbeatResponse(
   untrusted: boolean,
   m: HeartbeatResponse,
 ): boolean {
-  const { lead } = s;
-  const p = lead?.progress.get(from);
-  if (lead === null || p === undefined || m.round > lead.heartbeatRound || m.sentAt > s.now) return false;
-  if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
+  const { leadership } = s;
+  const p = leadership?.progress.get(from);
+  if (leadership === null || p === undefined || m.round > leadership.heartbeatRound || m.sentAt > s.now) return false;
+  if (!acceptResponse(s, leadership, p, incarnation, m.session, untrusted)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.round);
   // The clock drift allowance assumes this member's election timeout, so cap longer promises at that value.
-  const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
-  if (promiseMs > 0) p.promisedUntil = Math.max(p.promisedUntil, m.sentAt + promiseMs);
+  const leaseDurationMs = Math.min(m.leaseDurationMs, s.options.electionTimeoutMs);
+  if (leaseDurationMs > 0) p.leaseExpiresAt = Math.max(p.leaseExpiresAt, m.sentAt + leaseDurationMs);
   p.paused = false;
   // Appends in flight may have been lost. An empty append detects that, even when the window is full.
   if (p.state === "probe") sendAppend(s, p);
   else if (p.state === "replicate") checkForLoss(s, p);
-  confirmReads(s, lead);
+  confirmReads(s, leadership);
   return true;
 }
 
@@ -47,8 +47,8 @@ export function onHeartbeatResponse(
  */
 function checkForLoss(s: RaftState, p: Progress): void {
   const isAwaitingAck = p.windowFull || (p.match < s.log.lastIndex && p.next > s.log.lastIndex);
-  if (!isAwaitingAck || s.now < p.nextLossCheck) return;
-  p.nextLossCheck = s.now + s.options.heartbeatIntervalMs / 2;
+  if (!isAwaitingAck || s.now < p.nextLossCheckAt) return;
+  p.nextLossCheckAt = s.now + s.options.heartbeatIntervalMs / 2;
   sendAppend(s, p);
 }
 
@@ -58,7 +58,7 @@ export function onHeartbeat(s: RaftState, from: MemberId, epoch: number, m: Hear
   if (epoch < s.epoch) {
     // The response carries the higher epoch, which makes the stale leader step down. This also lets this member rejoin
     // if it is the only one in that epoch.
-    s.send(from, { type: "heartbeatResponse", session: m.session, round: 0, sentAt: 0, promiseMs: 0 });
+    s.send(from, { type: "heartbeatResponse", session: m.session, round: 0, sentAt: 0, leaseDurationMs: 0 });
     return true;
   }
   if (!onLeaderMessage(s, from, epoch)) return false;
@@ -74,11 +74,11 @@ export function onHeartbeat(s: RaftState, from: MemberId, epoch: number, m: Hear
     s.notice("info", `${formatId(from)} has brought this member up to date: it can vote again`, {});
   }
   if (!m.wantsResponse) return true;
-  const promiseMs = s.grantablePromiseMs;
-  if (promiseMs > 0) {
-    s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);
-    s.promisee = from;
+  const leaseDurationMs = s.grantableLeaseMs;
+  if (leaseDurationMs > 0) {
+    s.grantedLeaseExpiresAt = Math.max(s.grantedLeaseExpiresAt, s.now + leaseDurationMs);
+    s.leaseHolder = from;
   }
-  s.send(from, { type: "heartbeatResponse", session: m.session, round: m.round, sentAt: m.sentAt, promiseMs });
+  s.send(from, { type: "heartbeatResponse", session: m.session, round: m.round, sentAt: m.sentAt, leaseDurationMs });
   return true;
 }

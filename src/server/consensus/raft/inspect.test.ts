@@ -10,7 +10,7 @@ import { encodeMessage, type Message } from "./messages.ts";
 const epoch = 2 ** 40 + 3;
 const encodeFirstBuffer = (message: Message): Uint8Array =>
   encodeMessage({ epoch, incarnation: 9, priority: -1, untrusted: true, stalled: false }, message)[0] as Uint8Array;
-const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 } as const;
+const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, leaseDurationMs: 0 } as const;
 const largeIndex = 2 ** 45 + 7;
 
 describe("raftInspector", () => {
@@ -43,7 +43,10 @@ describe("raftInspector", () => {
         },
         { lastEntry: largeIndex + 2 },
       ],
-      [{ type: "heartbeatResponse", session: 1, round: 2, sentAt: 0.5, promiseMs: 900 }, { promiseMs: 900 }],
+      [
+        { type: "heartbeatResponse", session: 1, round: 2, sentAt: 0.5, leaseDurationMs: 900 },
+        { leaseDurationMs: 900 },
+      ],
       [{ type: "timeoutNow" }, {}],
     ];
     for (const [message, expected] of cases) {
@@ -57,8 +60,13 @@ describe("raftInspector", () => {
   });
 
   it("reads the epoch, vote and lease promise from a hard state", () => {
-    const state = { ...noHardState, epoch, vote: 3n, promiseMs: 8 };
+    const state = { ...noHardState, epoch, vote: 3n, leaseDurationMs: 8 };
     assert.deepEqual(raftInspector.state(encodeHardState(state)), state);
+  });
+
+  it("reads an append that has no entries", () => {
+    const bytes = encodeFirstBuffer({ type: "append", session: 1, prevIndex: 7, prevEpoch: 1, commit: 7, entries: [] });
+    assert.equal(raftInspector.message(bytes)?.lastEntry, 7);
   });
 
   it("never throws on arbitrary bytes, and returns null for truncated input", () => {

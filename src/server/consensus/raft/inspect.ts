@@ -12,7 +12,7 @@ const headerSize = 20;
 
 /** Body size in bytes, up to the end of the last field that this module reads. */
 const bodySizes: { readonly [T in Message["type"]]?: number } = {
-  append: 36,
+  append: 32,
   appendResponse: 12,
   heartbeatResponse: 24,
   vote: 16,
@@ -45,14 +45,14 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const flag = ((bytes[2] as number) & 1) !== 0;
   const epoch = u53(bytes, 12);
   const body = headerSize;
-  const base = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
+  const base = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, leaseDurationMs: 0 };
   switch (type) {
     case "append":
       return { ...base, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 28) };
     case "appendResponse":
       return flag ? { ...base, durableIndex: u53(bytes, body + 4) } : base;
     case "heartbeatResponse":
-      return { ...base, promiseMs: u32(bytes, body + 20) };
+      return { ...base, leaseDurationMs: u32(bytes, body + 20) };
     case "vote":
       return { ...base, vote: "sender", durableIndex: u53(bytes, body), durableIndexEpoch: u53(bytes, body + 8) };
     case "voteResponse":

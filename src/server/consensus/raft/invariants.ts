@@ -14,16 +14,16 @@ export class PreviousState extends BasePreviousState {
 }
 
 export function checkBasic(s: RaftState): void {
-  const { log, lead } = s;
+  const { log, leadership } = s;
   const isLeader = s.role === "leader";
-  assertInvariant(isLeader === (lead !== null), "the leader role and the leadership state disagree", s);
+  assertInvariant(isLeader === (leadership !== null), "the leader role and the leadership state disagree", s);
   checkCommon(s);
   if (isLeader || s.role === "candidate") {
     assertInvariant(s.vote === s.id, "candidate or leader did not vote for itself", s);
     assertInvariant(!s.untrusted, "candidate or leader is untrusted", s);
   }
-  if (lead === null) return;
-  assertInvariant(lead.noopIndex <= log.lastIndex, "the leader's first entry is missing", s);
+  if (leadership === null) return;
+  assertInvariant(leadership.noopIndex <= log.lastIndex, "the leader's first entry is missing", s);
   assertInvariant(log.lastEpoch === s.epoch, "the leader's last entry is not from its epoch", s);
 }
 

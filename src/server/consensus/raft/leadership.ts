@@ -5,7 +5,7 @@ import { Progress } from "./progress.ts";
 import type { Leadership, RaftState } from "./state.ts";
 
 /** Starts replication to a peer, probing its log from `next`. */
-export function addPeer(s: RaftState, lead: Leadership, id: MemberId, next: number): void {
+export function addPeer(s: RaftState, leadership: Leadership, id: MemberId, next: number): void {
   const p = new Progress(id, {
     learner: s.memberships.active.learners.includes(id),
     next,
@@ -13,5 +13,5 @@ export function addPeer(s: RaftState, lead: Leadership, id: MemberId, next: numb
     maxMessages: s.options.maxInflightMessages,
     maxBytes: s.options.maxInflightBytes,
   });
-  lead.progress.set(id, p);
+  leadership.progress.set(id, p);
 }

@@ -55,7 +55,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     session: u32,
     round: nat,
     sentAt: fc.double({ noNaN: true, noDefaultInfinity: true }),
-    promiseMs: u32,
+    leaseDurationMs: u32,
   }),
   plainRecord({
     type: fc.constantFrom("preVote" as const, "vote" as const),
@@ -143,12 +143,12 @@ describe("messages", () => {
     );
 
   it("are rejected if their entries have impossible epochs or an invalid membership", () => {
+    assert.throws(() => decodeMessage(encodedAppend([command(10, 5)])), /entry epoch 10 is out of range \[2, 9\]/);
     assert.throws(
-      () => decodeMessage(encodedAppend([command(10, 5)])),
-      /an entry of epoch 10 after 2, in a message of epoch 9/,
+      () => decodeMessage(encodedAppend([command(5, 5), command(4, 6)])),
+      /entry epoch 4 is out of range \[5,/,
     );
-    assert.throws(() => decodeMessage(encodedAppend([command(5, 5), command(4, 6)])), /an entry of epoch 4 after 5/);
-    assert.throws(() => decodeMessage(encodedAppend([], 10)), /previous entry of epoch 10/);
+    assert.throws(() => decodeMessage(encodedAppend([], 10)), /previous entry epoch 10 exceeds the message epoch/);
     const garbage = { ...command(5, 5), kind: EntryKind.membership };
     assert.throws(() => decodeMessage(encodedAppend([garbage])), DecodeError);
     const data = encodeMembershipEntry({ membership: createMembership([1n]), context: new Uint8Array(0) });

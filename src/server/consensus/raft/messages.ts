@@ -10,7 +10,7 @@
  *     2 appendResponse    session u32 | index u64 | hint index u64 | hint epoch u64 | last index u64     flags 1: ok
  *     3 heartbeat         session u32 | to incarnation u32 | round u64 | sent f64 | commit index u64
  *                         | commit epoch u64                            flags 1: wants response | 2: trusted again
- *     4 heartbeatResponse session u32 | round u64 | sent f64 | promise ms u32
+ *     4 heartbeatResponse session u32 | round u64 | sent f64 | lease duration ms u32
  *     5 preVote           last index u64 | last epoch u64
  *     6 preVoteResponse   proposed epoch u64                                                         flags 1: granted
  *     7 vote              last index u64 | last epoch u64                                           flags 1: transfer
@@ -92,7 +92,7 @@ export interface HeartbeatResponse {
    * The sender will not help elect another leader for this many ms after receiving the heartbeat. 0 means no lease
    * promise.
    */
-  readonly promiseMs: number;
+  readonly leaseDurationMs: number;
 }
 
 export interface VoteRequest<T extends "preVote" | "vote" = "preVote" | "vote"> {
@@ -184,7 +184,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       writer.u32(message.session);
       writer.u53(message.round);
       writer.f64(message.sentAt);
-      writer.u32(message.promiseMs);
+      writer.u32(message.leaseDurationMs);
       return [writer.finish()];
     }
     case "preVote":
@@ -242,7 +242,7 @@ export function decodeMessage(bytes: Uint8Array): { readonly envelope: Envelope;
   if (senderFlags > 3) throw new DecodeError(`unknown sender flags ${senderFlags}`);
   const priority = reader.i32();
   const incarnation = reader.u32();
-  if (incarnation === 0) throw new DecodeError("incarnation 0");
+  if (incarnation === 0) throw new DecodeError("incarnation 0 is invalid");
   const epoch = reader.u53();
   if (epoch > maxEpoch) throw new DecodeError(`epoch ${epoch} is out of range`);
   const envelope = {
@@ -291,7 +291,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, epoch: numb
         session: reader.u32(),
         round: reader.u53(),
         sentAt: reader.f64(),
-        promiseMs: reader.u32(),
+        leaseDurationMs: reader.u32(),
       };
     case typeNumbers.preVote:
     case typeNumbers.vote:

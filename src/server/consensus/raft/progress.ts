@@ -22,7 +22,7 @@ export class Progress extends BaseProgress {
   /** In the probe state, true while the leader waits for a response to its probe or to the next heartbeat. */
   paused = false;
   /** In the replicate state, the earliest time to send the next empty append that detects lost messages. */
-  nextLossCheck: number = Number.NEGATIVE_INFINITY;
+  nextLossCheckAt: number = Number.NEGATIVE_INFINITY;
 
   get canSend(): boolean {
     switch (this.state) {
@@ -71,8 +71,8 @@ export class Progress extends BaseProgress {
   }
 
   /** Resets the progress after the peer restarts. The first probe assumes that its log is intact. */
-  override restarted(): void {
-    super.restarted();
+  override resetAfterRestart(): void {
+    super.resetAfterRestart();
     this.session++;
     this.becomeProbe(this.matchBeforeRestart + 1);
   }

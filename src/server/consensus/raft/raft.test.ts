@@ -120,7 +120,7 @@ describe("a Raft engine's assertions", () => {
   it("detect invalid durable and applied inputs from the caller", () => {
     const invalidCases: [Input, RegExp][] = [
       [{ type: "durable", write: 5 }, /write 5 cannot be durable/],
-      [{ type: "applied", index: 9 }, /applied 9, but only/],
+      [{ type: "applied", index: 9 }, /applied index 9 exceeds the emitted index/],
     ];
     for (const [input, pattern] of invalidCases) {
       assert.throws(
@@ -230,7 +230,7 @@ describe("a Raft engine that receives messages", () => {
         trusted,
       }),
     ),
-    small.map((round): Message => ({ type: "heartbeatResponse", session: 1, round, sentAt: 0, promiseMs: 500 })),
+    small.map((round): Message => ({ type: "heartbeatResponse", session: 1, round, sentAt: 0, leaseDurationMs: 500 })),
     fc
       .tuple(small, small, fc.boolean(), fc.constantFrom("vote" as const, "preVote" as const))
       .map(([lastIndex, lastEpoch, transfer, type]): Message => ({ type, lastIndex, lastEpoch, transfer })),

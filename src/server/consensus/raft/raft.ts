@@ -51,10 +51,10 @@ const protocol: Protocol<RaftState, Leadership, PreviousState> = {
   onLinkUp,
   tickElection,
   tickLeader,
-  afterPause,
+  onResume,
   resign: stepDownWithTransfer,
   propose: appendAsLeader,
-  proposeMembership: (s, lead, change, context) => appendMembership(s, lead, change.next, context, addPeer),
+  proposeMembership: (s, leadership, change, context) => appendMembership(s, leadership, change.next, context, addPeer),
   afterStep,
   checkBasic,
   checkChange,
@@ -84,41 +84,41 @@ export class Raft extends BaseEngine<RaftState, Leadership, PreviousState> {
  * A candidate schedules no wake-up for an early election.
  */
 function wakeTime(s: RaftState): number | null {
-  if (s.lead !== null) return s.lead.deferredSendAt;
+  if (s.leadership !== null) return s.leadership.deferredSendAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
 }
 
-function afterPause(s: RaftState): void {
-  if (s.lead === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
-  else broadcastHeartbeat(s, s.lead);
+function onResume(s: RaftState): void {
+  if (s.leadership === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
+  else broadcastHeartbeat(s, s.leadership);
 }
 
-function tickLeader(s: RaftState, lead: Leadership): void {
-  if (!isQuorumActive(s, lead)) {
+function tickLeader(s: RaftState, leadership: Leadership): void {
+  if (!isQuorumActive(s, leadership)) {
     const { electionTimeoutMs } = s.options;
     return becomeFollower(s, s.epoch, 0n, `no response from a quorum for ${electionTimeoutMs} ms`);
   }
-  if (isBlockedByStalledPeers(s, lead))
-    return stepDownWithTransfer(s, lead, "too many reachable peers have stalled disks");
-  tickTransfer(s, lead);
-  dropRemovedPeers(s, lead);
-  if (s.now < lead.nextHeartbeatAt) return;
-  maybeTransferToPreferred(s, lead, isJoint(s.membership));
-  broadcastHeartbeat(s, lead);
+  if (isBlockedByStalledPeers(s, leadership))
+    return stepDownWithTransfer(s, leadership, "too many reachable peers have stalled disks");
+  tickTransfer(s, leadership);
+  dropRemovedPeers(s, leadership);
+  if (s.now < leadership.nextHeartbeatAt) return;
+  maybeTransferToPreferred(s, leadership, isJoint(s.membership));
+  broadcastHeartbeat(s, leadership);
 }
 
-function broadcastHeartbeat(s: RaftState, lead: Leadership): void {
-  lead.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
-  startHeartbeatRound(s, lead);
+function broadcastHeartbeat(s: RaftState, leadership: Leadership): void {
+  leadership.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
+  startHeartbeatRound(s, leadership);
 }
 
 function onDurable(s: RaftState): void {
   onVoteDurable(s);
-  if (s.lead !== null) maybeCommit(s, s.lead);
+  if (s.leadership !== null) maybeCommit(s, s.leadership);
 }
 
 function onLinkLost(s: RaftState, peer: MemberId): void {
-  const p = s.lead?.progress.get(peer);
+  const p = s.leadership?.progress.get(peer);
   if (p !== undefined) {
     // Messages in flight are lost. Replication resumes on the next heartbeat response or when the link is restored.
     if (p.state === "replicate") p.becomeProbe(p.match + 1);
@@ -129,12 +129,12 @@ function onLinkLost(s: RaftState, peer: MemberId): void {
 }
 
 function onLinkUp(s: RaftState, peer: MemberId): void {
-  const { lead } = s;
-  if (lead !== null) {
-    const p = lead.progress.get(peer);
+  const { leadership } = s;
+  if (leadership !== null) {
+    const p = leadership.progress.get(peer);
     if (p === undefined) return;
     p.paused = false;
-    sendHeartbeat(s, lead, p, true);
+    sendHeartbeat(s, leadership, p, true);
   } else if (peer === s.leader) {
     s.leaderLinkLost = false;
     s.earlyElectionAt = null;
@@ -146,13 +146,13 @@ function onLinkUp(s: RaftState, peer: MemberId): void {
 }
 
 /** Sends the leader's pending messages at the end of an event-loop iteration. */
-function sendAsLeader(s: RaftState, lead: Leadership): void {
-  if (readsNeedRound(s, lead)) startHeartbeatRound(s, lead);
-  sendPaced(s, lead, sender);
+function sendAsLeader(s: RaftState, leadership: Leadership): void {
+  if (readsNeedRound(s, leadership)) startHeartbeatRound(s, leadership);
+  sendPaced(s, leadership, sender);
 }
 
 const sender: Sender<RaftState, Leadership, Progress> = {
   sendEntries: sendAppends,
   lacksCommit: (s, p) => p.sentCommit < s.commit && p.state === "replicate",
-  sendCommit: (s, p, lead) => sendHeartbeat(s, lead, p, false),
+  sendCommit: (s, p, leadership) => sendHeartbeat(s, leadership, p, false),
 };

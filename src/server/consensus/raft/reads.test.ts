@@ -13,14 +13,14 @@ const respondToHeartbeat = (
   harness: RaftHarness,
   from: bigint,
   effects: HarnessEffects,
-  promiseMs = 0,
+  leaseDurationMs = 0,
 ): HarnessEffects => {
   const [heartbeat] = ofType(effects.sent, "heartbeat").filter(
     ({ to, message }) => to === from && message.wantsResponse,
   );
   assert.ok(heartbeat, "a heartbeat round is in flight");
   const { session, round, sentAt } = heartbeat.message;
-  return harness.receive(from, { type: "heartbeatResponse", session, round, sentAt, promiseMs });
+  return harness.receive(from, { type: "heartbeatResponse", session, round, sentAt, leaseDurationMs });
 };
 const leaseOptions = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 100 };
 
@@ -72,7 +72,7 @@ describe("read index", () => {
     const [heartbeat] = ofType(effects.sent, "heartbeat");
     assert.ok(heartbeat);
     const { session, round, sentAt } = heartbeat.message;
-    const response = { type: "heartbeatResponse" as const, session, round, sentAt, promiseMs: 0 };
+    const response = { type: "heartbeatResponse" as const, session, round, sentAt, leaseDurationMs: 0 };
     assert.equal(harness.receive(2n, response, { untrusted: true }).reads.length, 0);
     assert.equal(harness.receive(3n, response).reads.length, 1);
   });
@@ -205,7 +205,7 @@ describe("lease reads", () => {
       ofType(
         follower.receive(2n, { ...heartbeat, wantsResponse: true, trusted: false }, { epoch: 2 }).sent,
         "heartbeatResponse",
-      )[0]?.message.promiseMs;
+      )[0]?.message.leaseDurationMs;
     const follower = new RaftHarness({ options: leaseOptions });
     assert.equal(promisedMs(follower), 0, "the follower makes no lease promise until the promise duration is durable");
     follower.sync();

@@ -158,7 +158,7 @@ describe("flow control", () => {
     const harness = new RaftHarness();
     harness.electAndCommit();
     harness.ack(2n, 99);
-    harness.receive(2n, { type: "heartbeatResponse", session: 1, round: 99, sentAt: 0, promiseMs: 0 });
+    harness.receive(2n, { type: "heartbeatResponse", session: 1, round: 99, sentAt: 0, leaseDurationMs: 0 });
     assert.deepEqual([harness.engine.status.peers.get(2n)?.match, harness.engine.status.droppedMessages], [2, 2]);
   });
 

@@ -27,22 +27,22 @@ export function onAppendResponse(
   untrusted: boolean,
   m: AppendResponse,
 ): boolean {
-  const { lead } = s;
-  const p = lead?.progress.get(from);
-  if (lead === null || p === undefined) return false;
-  if (!acceptResponse(s, lead, p, incarnation, m.session, untrusted)) return true;
+  const { leadership } = s;
+  const p = leadership?.progress.get(from);
+  if (leadership === null || p === undefined) return false;
+  if (!acceptResponse(s, leadership, p, incarnation, m.session, untrusted)) return true;
   if (m.ok) {
     // A peer cannot match more of the log than the leader has.
     if (m.index > s.log.lastIndex) return false;
-    onAcknowledged(s, lead, p, m.index);
+    onAcknowledged(s, leadership, p, m.index);
   } else if (m.session === p.session) {
     onRejected(s, p, m);
   }
   return true;
 }
 
-function onAcknowledged(s: RaftState, lead: Leadership, p: Progress, index: number): void {
-  const advanced = p.acknowledged(index);
+function onAcknowledged(s: RaftState, leadership: Leadership, p: Progress, index: number): void {
+  const advanced = p.recordAck(index);
   if (p.lostData && p.match >= p.matchBeforeRestart) {
     p.lostData = false;
     s.notice("info", `${formatId(p.id)} has recovered all entries it had acknowledged`, {
@@ -51,7 +51,7 @@ function onAcknowledged(s: RaftState, lead: Leadership, p: Progress, index: numb
     });
   }
   if (p.state === "probe" || (p.state === "snapshot" && s.log.epochAt(p.match) !== null)) p.becomeReplicate();
-  if (advanced) maybeCommit(s, lead);
+  if (advanced) maybeCommit(s, leadership);
 }
 
 function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
@@ -93,10 +93,10 @@ function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
  * Commits the highest index that is durable on a quorum, if that entry is from the current epoch (Raft paper §5.4.2 and
  * figure 8).
  */
-export function maybeCommit(s: RaftState, lead: Leadership): void {
+export function maybeCommit(s: RaftState, leadership: Leadership): void {
   const index = quorumValue(s.memberships.active, (id) => {
     if (id === s.id) return s.writes.durableIndex;
-    const p = lead.progress.get(id);
+    const p = leadership.progress.get(id);
     return p === undefined || p.untrusted ? 0 : p.match;
   });
   if (index > s.commit && s.log.epochAt(index) === s.epoch) advanceCommit(s, index);
@@ -136,8 +136,8 @@ function onAppendBelowCommit(s: RaftState, from: MemberId, m: AppendMessage): bo
       `refused entries from ${formatId(from)} that conflict with the entries committed up to ${s.commit}`,
       {
         from: formatId(from),
-        committed: s.log.epochAt(s.commit),
-        theirs: entry.epoch,
+        localEpoch: s.log.epochAt(s.commit),
+        leaderEpoch: entry.epoch,
       },
     );
     return false;
@@ -191,7 +191,7 @@ export function sendAcknowledgement(s: RaftState): void {
   s.ack = null;
   if (ack.epoch !== s.epoch) return;
   if (ack.index > s.log.lastIndex)
-    throw new InvariantViolation(`acknowledged ${ack.index}, but the log ends at ${s.log.lastIndex}`);
+    throw new InvariantViolation(`acknowledged index ${ack.index} exceeds the last index ${s.log.lastIndex}`);
   const response = { type: "appendResponse", ok: true, session: ack.session, index: ack.index } as const;
   s.send(ack.to, { ...response, hintIndex: 0, hintEpoch: 0, lastIndex: s.log.lastIndex }, s.barrier);
 }

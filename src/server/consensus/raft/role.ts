@@ -12,7 +12,8 @@ import type { RaftState } from "./state.ts";
  * nats-server#5314).
  */
 export function enterEpoch(s: RaftState, epoch: number, vote: MemberId): void {
-  if (epoch <= s.epoch) throw new InvariantViolation(`epoch ${epoch} does not follow ${s.epoch}`);
+  if (epoch <= s.epoch)
+    throw new InvariantViolation(`new epoch ${epoch} is not greater than the current epoch ${s.epoch}`);
   s.epoch = epoch;
   s.vote = vote;
   s.saveState();
@@ -26,9 +27,9 @@ export function becomeFollower(s: RaftState, epoch: number, leader: MemberId, re
       leader: formatId(leader),
     });
   }
-  if (s.lead !== null) {
-    refuseLeaderReads(s, s.lead, reason);
-    s.lead = null;
+  if (s.leadership !== null) {
+    refuseLeaderReads(s, s.leadership, reason);
+    s.leadership = null;
   }
   s.role = "follower";
   s.votes.clear();
@@ -58,24 +59,24 @@ export function resetElectionTimeout(s: RaftState): void {
   const minTimeoutMs = s.options.electionTimeoutMs;
   let low = minTimeoutMs;
   let high = 2 * minTimeoutMs;
-  const { above, below } = rankByPriority(s);
-  if (above > 0) low = 1.5 * minTimeoutMs;
-  else if (below > 0) high = 1.5 * minTimeoutMs;
+  const { higherCount, lowerCount } = rankByPriority(s);
+  if (higherCount > 0) low = 1.5 * minTimeoutMs;
+  else if (lowerCount > 0) high = 1.5 * minTimeoutMs;
   s.electionTimeoutMs = s.random.between(low, high);
   s.electionDeadline = s.now + s.electionTimeoutMs;
 }
 
 /** Counts the other voters that announced a higher or a lower priority than this member's. */
-export function rankByPriority(s: RaftState): { readonly above: number; readonly below: number } {
-  let above = 0;
-  let below = 0;
+export function rankByPriority(s: RaftState): { readonly higherCount: number; readonly lowerCount: number } {
+  let higherCount = 0;
+  let lowerCount = 0;
   for (const [id, priority] of s.priorities) {
     const { voters, outgoing } = s.memberships.active;
     if (!voters.includes(id) && !outgoing.includes(id)) continue;
-    if (priority > s.options.priority) above++;
-    else if (priority < s.options.priority) below++;
+    if (priority > s.options.priority) higherCount++;
+    else if (priority < s.options.priority) lowerCount++;
   }
-  return { above, below };
+  return { higherCount, lowerCount };
 }
 
 /**

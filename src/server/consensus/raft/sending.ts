@@ -70,28 +70,28 @@ export function requestSnapshot(s: RaftState, p: Progress): void {
 /**
  * Starts a heartbeat round. Once a quorum has responded, the round confirms all reads that arrived before it started.
  */
-export function startHeartbeatRound(s: RaftState, lead: Leadership): void {
-  lead.heartbeatRound++;
-  lead.reads.batch(lead.heartbeatRound, s.commit);
-  for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, true);
+export function startHeartbeatRound(s: RaftState, leadership: Leadership): void {
+  leadership.heartbeatRound++;
+  leadership.reads.batch(leadership.heartbeatRound, s.commit);
+  for (const p of leadership.progress.values()) sendHeartbeat(s, leadership, p, true);
 }
 
 /**
  * Sends a heartbeat with the commit index. If `wantsResponse` is false, the peer responds only if it is in a higher
  * epoch.
  */
-export function sendHeartbeat(s: RaftState, lead: Leadership, p: Progress, wantsResponse: boolean): void {
+export function sendHeartbeat(s: RaftState, leadership: Leadership, p: Progress, wantsResponse: boolean): void {
   const commitEpoch = s.log.epochAt(s.commit) ?? 0;
   s.send(p.id, {
     type: "heartbeat",
     session: p.session,
     toIncarnation: p.incarnation,
-    round: lead.heartbeatRound,
+    round: leadership.heartbeatRound,
     sentAt: s.now,
     commitIndex: s.commit,
     commitEpoch,
     wantsResponse,
-    trusted: p.untrusted && isRecovered(s, lead, p),
+    trusted: p.untrusted && isRecovered(s, leadership, p),
   });
   p.sentCommit = s.commit;
 }
@@ -102,8 +102,10 @@ export function sendHeartbeat(s: RaftState, lead: Leadership, p: Progress, wants
  * the leader held when the peer returned, and the peer holds those entries. They include every entry that its lost
  * acknowledgements helped to commit.
  */
-function isRecovered(s: RaftState, lead: Leadership, p: Progress): boolean {
+function isRecovered(s: RaftState, leadership: Leadership, p: Progress): boolean {
   const { recovery } = p;
   if (recovery === null || p.incarnation === 0) return false;
-  return s.commit >= recovery.index && p.match >= recovery.index && confirmedRound(s, lead) >= recovery.heartbeatRound;
+  return (
+    s.commit >= recovery.index && p.match >= recovery.index && confirmedRound(s, leadership) >= recovery.heartbeatRound
+  );
 }

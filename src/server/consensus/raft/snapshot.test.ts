@@ -66,7 +66,7 @@ describe("sending a snapshot", () => {
     harness.receive(3n, refusal);
     const failed = harness.step({ type: "snapshotSent", to: 3n, index: 8, ok: false });
     assert.deepEqual(failed.sendSnapshot, []);
-    const response = { type: "heartbeatResponse" as const, session: 1, round: 0, sentAt: 0, promiseMs: 0 };
+    const response = { type: "heartbeatResponse" as const, session: 1, round: 0, sentAt: 0, leaseDurationMs: 0 };
     assert.deepEqual(harness.receive(3n, response).sendSnapshot, [{ to: 3n, index: 8 }]);
   });
 
@@ -118,7 +118,7 @@ describe("receiving a snapshot", () => {
       [meta(3, 20), meta(3, 20), []],
     );
     const [response] = ofType(effects.sent, "appendResponse");
-    assert.deepEqual([response?.to, response?.message.index, response?.after], [2n, 20, effects.write?.number]);
+    assert.deepEqual([response?.to, response?.message.index, response?.requiredWrite], [2n, 20, effects.write?.number]);
     const { commit, applied, firstIndex, lastIndex } = harness.engine.status;
     assert.deepEqual([commit, applied, firstIndex, lastIndex], [20, 20, 21, 20]);
     const next = harness.append(2n, 3, { index: 20, epoch: 3 }, [command(3, 21)], 21);
@@ -183,8 +183,11 @@ describe("compaction", () => {
       return () => harness.step({ type: "compact", snapshot, upTo });
     };
     assert.throws(compactAt(meta(1, 9)), /covers entries that were never emitted/);
-    assert.throws(compactAt(meta(7, 2)), /is of epoch 7, the entry of 1/);
-    assert.throws(compactAt(meta(1, 2, createMembership([9n]))), /wrong membership/);
+    assert.throws(compactAt(meta(7, 2)), /has epoch 7, but the log entry has epoch 1/);
+    assert.throws(
+      compactAt(meta(1, 2, createMembership([9n]))),
+      /membership of the snapshot at 2 does not match the log/,
+    );
     assert.throws(compactAt(meta(1, 2), 3), /cannot discard entries up to 3/);
   });
 

@@ -13,7 +13,7 @@ import type { RaftState } from "./state.ts";
  * retry loop.
  */
 export function onSnapshotSent(s: RaftState, to: MemberId, index: number, ok: boolean): void {
-  const p = s.lead?.progress.get(to);
+  const p = s.leadership?.progress.get(to);
   if (p === undefined || p.state !== "snapshot") return;
   const sentIndex = Math.min(Math.max(index, p.snapshotIndex), s.log.lastIndex);
   p.becomeProbe(ok ? sentIndex + 1 : p.match + 1);
@@ -27,7 +27,7 @@ export function onSnapshotSent(s: RaftState, to: MemberId, index: number, ok: bo
  * and the log does not already contain the snapshot's last entry.
  */
 export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: SnapshotMeta): void {
-  assert(s.applied <= s.commit, "applied is beyond commit");
+  assert(s.applied <= s.commit, "the applied index exceeds the commit index");
   if (snapshot.index <= s.commit) {
     const localEpoch = s.log.epochAt(snapshot.index);
     if (localEpoch !== null && localEpoch !== snapshot.epoch) {
@@ -40,7 +40,7 @@ export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: Snaps
     acknowledgeSnapshot(s, from);
     return;
   }
-  if (s.lead !== null) return;
+  if (s.leadership !== null) return;
   if (s.log.contains(snapshot)) {
     // The log already contains the snapshot's entries, so only the commit index needs to advance.
     advanceCommit(s, snapshot.index);

@@ -1,4 +1,4 @@
-/** The state of one Raft member. `lead` exists exactly while the role is leader. */
+/** The state of one Raft member. `leadership` exists exactly while the role is leader. */
 
 import type { MemberId } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
@@ -36,7 +36,7 @@ export class RaftState extends EngineState<Leadership> {
    */
   readonly votes: Map<MemberId, boolean> = new Map();
   /** The number of the write that persists this candidate's own vote. */
-  voteWrite = 0;
+  voteWriteNumber = 0;
 
   /** The acknowledgement to send at the end of the event-loop iteration. */
   ack: { readonly to: MemberId; readonly epoch: number; session: number; index: number } | null = null;
@@ -49,17 +49,17 @@ export class RaftState extends EngineState<Leadership> {
 
   /** True if this member is the leader and an entry of its own epoch is committed. */
   get committedInEpoch(): boolean {
-    return this.lead !== null && this.commit >= this.lead.noopIndex;
+    return this.leadership !== null && this.commit >= this.leadership.noopIndex;
   }
 
   encodeState(): Uint8Array {
-    const promiseMs = this.savePromise();
+    const leaseDurationMs = this.saveLeaseDuration();
     const { epoch, vote, commit, untrusted } = this;
-    return encodeHardState({ epoch, vote, commit, untrusted, promiseMs });
+    return encodeHardState({ epoch, vote, commit, untrusted, leaseDurationMs });
   }
 
-  /** Queues a message. It is held until write number `after` is durable; 0 means no wait. */
-  send(to: MemberId, message: Message, after = 0): void {
+  /** Queues a message. It is held until write number `requiredWrite` is durable; 0 means no wait. */
+  send(to: MemberId, message: Message, requiredWrite = 0): void {
     assert(to !== this.id, "a member must not send a message to itself");
     const envelope = {
       epoch: this.epoch,
@@ -69,7 +69,7 @@ export class RaftState extends EngineState<Leadership> {
       stalled: this.diskStalled,
     };
     const bulk = message.type === "append" && message.entries.length > 0;
-    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), after, bulk });
+    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), requiredWrite, bulk });
   }
 
   sendTakeOver(to: MemberId): void {

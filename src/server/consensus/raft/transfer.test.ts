@@ -49,7 +49,7 @@ describe("leadership transfer (scenario 17)", () => {
 
   // Seed 1000423 and others: the target's responses to older messages arrive before its vote request.
   it("the old leader starts no early election if it sees the target's epoch before the vote request", () => {
-    const response = { type: "heartbeatResponse" as const, session: 1, round: 0, sentAt: 0, promiseMs: 0 };
+    const response = { type: "heartbeatResponse" as const, session: 1, round: 0, sentAt: 0, leaseDurationMs: 0 };
     const observeHigherEpoch = (isTransferring: boolean): HarnessEffects => {
       const harness = new RaftHarness();
       harness.electAndCommit();
@@ -71,7 +71,7 @@ describe("leadership transfer (scenario 17)", () => {
     assert.equal(harness.engine.status.role, "follower");
     const { sent } = harness.receive(2n, { type: "timeoutNow" }, { epoch: 2 });
     assert.equal(harness.engine.status.role, "candidate");
-    assert.ok(ofType(sent, "vote").every(({ message, after }) => message.transfer && after > 0));
+    assert.ok(ofType(sent, "vote").every(({ message, requiredWrite }) => message.transfer && requiredWrite > 0));
 
     const learner = new RaftHarness({ voters: [2n, 3n], learners: [1n] });
     learner.append(2n, 2, { index: 1, epoch: 1 }, []);

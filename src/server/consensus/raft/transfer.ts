@@ -13,14 +13,14 @@ import type { Leadership, RaftState } from "./state.ts";
 /**
  * Steps down and hands leadership to the best successor, if there is one. First sends the commit index to all peers.
  */
-export function stepDownWithTransfer(s: RaftState, lead: Leadership, reason: string): void {
-  for (const p of lead.progress.values()) sendHeartbeat(s, lead, p, false);
-  becomeFollower(s, s.epoch, 0n, nominateSuccessor(s, lead, reason));
+export function stepDownWithTransfer(s: RaftState, leadership: Leadership, reason: string): void {
+  for (const p of leadership.progress.values()) sendHeartbeat(s, leadership, p, false);
+  becomeFollower(s, s.epoch, 0n, nominateSuccessor(s, leadership, reason));
 }
 
 /** Starts an election immediately at the request of this epoch's leader. Returns false if the message is ignored. */
 export function onTimeoutNow(s: RaftState, from: MemberId, epoch: number): boolean {
-  if (epoch !== s.epoch || s.lead !== null || s.role === "candidate" || !canCampaign(s)) return false;
+  if (epoch !== s.epoch || s.leadership !== null || s.role === "candidate" || !canCampaign(s)) return false;
   if (s.leader !== 0n && s.leader !== from) return false;
   startElection(s, true);
   return true;

@@ -389,7 +389,7 @@ export class Cluster {
     this.after(this.random.between(5, 50), () => {
       const target = this.member(to);
       const lost =
-        !target.up || target.paused || this.network.isCut(id, to) || this.random.chance(this.network.lossRate);
+        !target.up || target.paused || this.network.isCut(id, to) || this.random.bernoulli(this.network.lossRate);
       if (!lost) {
         target.disk.publish(file);
         target.receivedSnapshotHashes.set(file.meta.index, file.hash);

@@ -174,9 +174,9 @@ export class FakeCluster {
     return bytes;
   }
 
-  message(to: MemberId, epoch: number, message: Message, after = 0): Outbound {
+  message(to: MemberId, epoch: number, message: Message, requiredWrite = 0): Outbound {
     const envelope = { epoch, incarnation: 1, priority: 0, untrusted: false, stalled: false };
-    return { to, pieces: encodeMessage(envelope, message), after, bulk: false };
+    return { to, pieces: encodeMessage(envelope, message), requiredWrite, bulk: false };
   }
 }
 

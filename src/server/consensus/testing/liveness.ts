@@ -64,7 +64,7 @@ export class LivenessCheck {
     const outside = this.#ids.filter((id) => !quorum.includes(id));
     const { random } = this.#context;
     const leader = this.#context.runningLeader();
-    if (leader !== 0n && random.chance(0.4)) cluster.transfer(leader, this.#context.randomMember());
+    if (leader !== 0n && random.bernoulli(0.4)) cluster.transfer(leader, this.#context.randomMember());
     for (const id of outside) this.#injectFault(id);
     // Some faults take effect only after a delay. Run for a random time first, so that a write that commits before then
     // does not count as progress.
@@ -140,8 +140,8 @@ export class LivenessCheck {
     else if (kind === 4) for (const other of others) cluster.network.cutOneWay(id, other);
     else if (kind === 5) {
       for (const other of others) {
-        if (random.chance(0.5)) cluster.network.cutOneWay(other, id);
-        if (random.chance(0.5)) cluster.network.cutOneWay(id, other);
+        if (random.bernoulli(0.5)) cluster.network.cutOneWay(other, id);
+        if (random.bernoulli(0.5)) cluster.network.cutOneWay(id, other);
       }
     } else cluster.isolate(id);
   }

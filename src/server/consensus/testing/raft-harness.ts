@@ -9,7 +9,7 @@ import { concatBytes, defaultEngine } from "./cluster.ts";
 
 export interface SentMessage {
   readonly to: MemberId;
-  readonly after: number;
+  readonly requiredWrite: number;
   readonly envelope: Envelope;
   readonly message: Message;
 }
@@ -76,9 +76,9 @@ export class RaftHarness {
   takeEffects(): HarnessEffects {
     const effects = this.engine.effects();
     if (effects.write !== null) this.#lastWriteNumber = effects.write.number;
-    const sent = effects.messages.map(({ to, after, pieces }) => ({
+    const sent = effects.messages.map(({ to, requiredWrite, pieces }) => ({
       to,
-      after,
+      requiredWrite,
       ...decodeMessage(concatBytes(pieces)),
     }));
     return { ...effects, sent };

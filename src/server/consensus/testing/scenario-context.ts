@@ -31,7 +31,7 @@ export class ScenarioContext {
   }
 
   randomSubset<T>(list: readonly T[], probability: number): T[] {
-    return list.filter(() => this.random.chance(probability));
+    return list.filter(() => this.random.bernoulli(probability));
   }
 
   /** Returns the leader, or 0n if there is none or it is paused. */
@@ -52,7 +52,7 @@ export class ScenarioContext {
   /** Proposes a unique command with `bytes` bytes of padding (random by default). */
   propose(
     id: MemberId,
-    bytes: number = this.random.chance(0.1) ? this.random.below(1500) : this.random.below(40),
+    bytes: number = this.random.bernoulli(0.1) ? this.random.below(1500) : this.random.below(40),
   ): void {
     const data = new Uint8Array(4 + bytes);
     new DataView(data.buffer).setUint32(0, this.#nextValue++);

@@ -103,7 +103,7 @@ export class SimMember {
     const effects = this.engine.effects();
     if (effects.write !== null) this.disk.begin(effects.write);
     for (const message of effects.messages) {
-      if (message.after <= this.#lastDurableWrite) events.send(this, message);
+      if (message.requiredWrite <= this.#lastDurableWrite) events.send(this, message);
       else this.#messagesAfterWrite.push(message);
     }
     events.effects(this, effects);
@@ -113,7 +113,7 @@ export class SimMember {
     const messages = this.#messagesAfterWrite;
     this.#messagesAfterWrite = [];
     for (const message of messages) {
-      if (message.after <= this.#lastDurableWrite) events.send(this, message);
+      if (message.requiredWrite <= this.#lastDurableWrite) events.send(this, message);
       else this.#messagesAfterWrite.push(message);
     }
   }

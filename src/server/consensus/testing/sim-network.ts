@@ -54,9 +54,9 @@ export class SimNetwork implements NetworkFaults {
     if (message !== null && !this.filter(from, to, message, bytes)) return;
     const extraMs = message === null ? 0 : this.extraDelayMs(from, to, message);
     const random = this.#random;
-    const copies = random.chance(this.duplicateRate) ? 2 : 1;
+    const copies = random.bernoulli(this.duplicateRate) ? 2 : 1;
     for (let i = 0; i < copies; i++) {
-      if (random.chance(this.lossRate)) continue;
+      if (random.bernoulli(this.lossRate)) continue;
       this.#schedule(random.between(this.minDelayMs, this.maxDelayMs) + extraMs, () => {
         if (!this.isCut(from, to)) deliver();
       });

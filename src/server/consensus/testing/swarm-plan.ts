@@ -39,7 +39,7 @@ const leaseScenarios: readonly TargetedScenarioName[] = ["leaseAfterRestart", "d
 
 export function generatePlan(seed: number): SwarmPlan {
   const random = new SeededRandom(seed ^ 0x5eed);
-  const withProbability = (probability: number): boolean => random.chance(probability);
+  const withProbability = (probability: number): boolean => random.bernoulli(probability);
   const members = 1 + random.below(5);
   const leaseReads = withProbability(0.4);
   const damage = members >= 3 && withProbability(0.25);
@@ -79,7 +79,7 @@ export function generatePlan(seed: number): SwarmPlan {
  */
 function choosePhase2Quorum(seed: number, members: number, damage: boolean): number | null {
   const random = new SeededRandom(seed ^ 0x71756f72);
-  if (!random.chance(0.3)) return null;
+  if (!random.bernoulli(0.3)) return null;
   const size = 1 + random.below(members);
   // With disk damage enabled, the quorums must tolerate at least one faulty member.
   return damage && faultTolerance(members, { flexibleQuorum: { phase2: size } }) < 1 ? null : size;

@@ -35,7 +35,7 @@ export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
       leaseReads: plan.leaseReads,
       clockDriftMs: plan.clockDriftMs,
       // Odd seeds delay commit notifications by up to 40 ms.
-      commitNoticeMs: plan.seed % 2 === 0 ? 0 : plan.seed % 41,
+      maxSendDelayMs: plan.seed % 2 === 0 ? 0 : plan.seed % 41,
       flexibleQuorum: protocol.flexibleQuorums === true && plan.phase2 !== null ? { phase2: plan.phase2 } : null,
     },
     perMember: (id) => (plan.priorities ? { priority: Number(id % 3n) } : {}),
@@ -95,21 +95,21 @@ class Swarm {
   step(): void {
     const random = this.#random;
     const { targetedScenarios, targetedRate } = this.#plan;
-    if (targetedScenarios.length > 0 && random.chance(targetedRate))
+    if (targetedScenarios.length > 0 && random.bernoulli(targetedRate))
       runTargetedScenario(this.#context.randomElement(targetedScenarios), this.#context);
     const requests = random.below(4);
     for (let i = 0; i < requests; i++) this.#sendRequest();
-    if (random.chance(0.5)) this.#injectFault();
-    this.#cluster.run(random.chance(0.2) ? random.between(200, 2500) : random.between(0, 60));
+    if (random.bernoulli(0.5)) this.#injectFault();
+    this.#cluster.run(random.bernoulli(0.2) ? random.between(200, 2500) : random.between(0, 60));
     this.#context.clearDamageIfRecovered();
   }
 
   #sendRequest(): void {
     const context = this.#context;
     const { leader } = this.#cluster;
-    const id = this.#random.chance(0.6) && leader !== 0n ? leader : context.randomMember();
+    const id = this.#random.bernoulli(0.6) && leader !== 0n ? leader : context.randomMember();
     if (!context.isRunning(id)) return;
-    if (this.#random.chance(0.4)) this.#cluster.read(id);
+    if (this.#random.bernoulli(0.4)) this.#cluster.read(id);
     else context.propose(id);
   }
 
@@ -129,25 +129,25 @@ class Swarm {
   #partition(): void {
     const random = this.#random;
     const cluster = this.#cluster;
-    if (random.chance(0.4)) return cluster.heal();
+    if (random.bernoulli(0.4)) return cluster.heal();
     const kind = random.below(4);
     if (kind === 0)
-      cluster.isolate(random.chance(0.5) && cluster.leader !== 0n ? cluster.leader : this.#context.randomMember());
+      cluster.isolate(random.bernoulli(0.5) && cluster.leader !== 0n ? cluster.leader : this.#context.randomMember());
     else if (kind === 1) {
       for (const a of this.#ids) {
-        if (!random.chance(0.5)) continue;
-        for (const b of this.#ids) if (random.chance(0.5)) cluster.cutBetween(a, b);
+        if (!random.bernoulli(0.5)) continue;
+        for (const b of this.#ids) if (random.bernoulli(0.5)) cluster.cutBetween(a, b);
       }
     } else {
       // Asymmetric partition: cut links in one direction only.
       const a = this.#context.randomMember();
       for (const b of this.#ids)
-        if (random.chance(0.6)) cluster.network.cutLinks.add(kind === 2 ? `${a}>${b}` : `${b}>${a}`);
+        if (random.bernoulli(0.6)) cluster.network.cutLinks.add(kind === 2 ? `${a}>${b}` : `${b}>${a}`);
     }
     if (!this.#plan.reportLinks) return;
     for (const key of cluster.network.cutLinks) {
       const [a, b] = key.split(">").map(BigInt) as [MemberId, MemberId];
-      if (random.chance(0.5))
+      if (random.bernoulli(0.5))
         cluster.after(random.fraction() * 10, () => cluster.feed(a, { type: "linkLost", peer: b }));
     }
   }
@@ -155,15 +155,15 @@ class Swarm {
   #crash(): void {
     const random = this.#random;
     const cluster = this.#cluster;
-    const id = random.chance(0.3) && cluster.leader !== 0n ? cluster.leader : this.#context.randomMember();
-    if (random.chance(0.1)) for (const each of this.#ids) cluster.crash(each, "keepRandomPrefix");
+    const id = random.bernoulli(0.3) && cluster.leader !== 0n ? cluster.leader : this.#context.randomMember();
+    if (random.bernoulli(0.1)) for (const each of this.#ids) cluster.crash(each, "keepRandomPrefix");
     else if (cluster.member(id).up) return cluster.crash(id, "keepRandomPrefix");
-    for (const each of this.#ids) if (random.chance(0.8)) cluster.start(each);
+    for (const each of this.#ids) if (random.bernoulli(0.8)) cluster.start(each);
   }
 
   #pause(): void {
     const id =
-      this.#random.chance(0.5) && this.#cluster.leader !== 0n ? this.#cluster.leader : this.#context.randomMember();
+      this.#random.bernoulli(0.5) && this.#cluster.leader !== 0n ? this.#cluster.leader : this.#context.randomMember();
     if (this.#cluster.member(id).paused) this.#cluster.resume(id);
     else this.#cluster.pause(id);
   }
@@ -173,9 +173,9 @@ class Swarm {
     const id = this.#context.randomMember();
     const member = this.#cluster.member(id);
     const previousDelayMs = member.diskDelayMs;
-    member.diskDelayMs = random.chance(0.4)
+    member.diskDelayMs = random.bernoulli(0.4)
       ? 1
-      : random.chance(0.5)
+      : random.bernoulli(0.5)
         ? random.between(5, 300)
         : Number.POSITIVE_INFINITY;
     if (previousDelayMs === Number.POSITIVE_INFINITY) this.#cluster.finishWrites(id, 1);
@@ -200,6 +200,6 @@ class Swarm {
   #transfer(): void {
     const leader = this.#context.runningLeader();
     if (leader === 0n) return;
-    this.#cluster.transfer(leader, this.#random.chance(0.3) ? 0n : this.#context.randomMember());
+    this.#cluster.transfer(leader, this.#random.bernoulli(0.3) ? 0n : this.#context.randomMember());
   }
 }

@@ -18,20 +18,21 @@ import { stepDownWithTransfer } from "./transfer.ts";
 export function afterStep(s: ZabState, commitBefore: number): void {
   const epoch = epochToPrepare(s);
   if (epoch !== null) startDiscovery(s, epoch, false, `elected in round ${s.round} with ${describeHistory(s.history)}`);
-  if (s.leading !== null && s.commit > commitBefore) afterCommit(s, s.leading, commitBefore);
-  if (s.leading !== null) continueTransfer(s, s.leading);
-  if (s.leading !== null && s.log.lastIndex - s.leading.historyIndex >= s.limits.entriesPerEpoch) endEpoch(s);
+  if (s.activeLeadership !== null && s.commit > commitBefore) afterCommit(s, s.activeLeadership, commitBefore);
+  if (s.activeLeadership !== null) continueTransfer(s, s.activeLeadership);
+  if (s.activeLeadership !== null && s.log.lastIndex - s.activeLeadership.historyIndex >= s.limits.entriesPerEpoch)
+    endEpoch(s);
 }
 
-function afterCommit(s: ZabState, lead: Leadership, commitBefore: number): void {
+function afterCommit(s: ZabState, leadership: Leadership, commitBefore: number): void {
   if (!s.committedInEpoch) return;
-  if (commitBefore <= lead.historyIndex) {
-    s.notice("info", `committed the first entry of epoch ${s.epoch}`, { index: lead.historyIndex + 1 });
-    releaseParkedReads(s, lead);
+  if (commitBefore <= leadership.historyIndex) {
+    s.notice("info", `committed the first entry of epoch ${s.epoch}`, { index: leadership.historyIndex + 1 });
+    releaseParkedReads(s, leadership);
   }
   if (s.memberships.activeIndex > s.commit) return;
-  if (isJoint(s.memberships.active)) leaveJointMembership(s, lead, addPeer);
-  else if (!isVoter(s.memberships.active, s.id)) stepDownWithTransfer(s, lead, "it is no longer a voter");
+  if (isJoint(s.memberships.active)) leaveJointMembership(s, leadership, addPeer);
+  else if (!isVoter(s.memberships.active, s.id)) stepDownWithTransfer(s, leadership, "it is no longer a voter");
 }
 
 /**

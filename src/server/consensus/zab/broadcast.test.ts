@@ -124,7 +124,7 @@ describe("a follower", () => {
       entries: [command(2, 2)],
     });
     const [ack] = ofType(sent, "ack");
-    assert.deepEqual([ack?.message.position.index, ack?.message.adopted, ack?.after], [2, true, write?.number]);
+    assert.deepEqual([ack?.message.position.index, ack?.message.adopted, ack?.requiredWrite], [2, true, write?.number]);
   });
 
   it("acknowledges a duplicate proposal again without writing it", () => {

@@ -29,18 +29,18 @@ import { maybeBecomeLeader, onAdopted, restartSession } from "./synchronisation.
 // The leader's side.
 
 export function onAck(s: ZabState, from: MemberId, envelope: Envelope, m: Ack): boolean {
-  const { lead } = s;
-  const p = lead?.progress.get(from);
-  if (lead === null || p === undefined) return false;
-  if (!checkIncarnation(s, lead, p, envelope, m.session)) return true;
+  const { leadership } = s;
+  const p = leadership?.progress.get(from);
+  if (leadership === null || p === undefined) return false;
+  if (!checkIncarnation(s, leadership, p, envelope, m.session)) return true;
   if (m.session !== p.session || !p.isStreaming) return false;
   if (!m.ok) {
-    restartSession(s, lead, p, m.position);
+    restartSession(s, leadership, p, m.position);
     return true;
   }
   // A follower cannot acknowledge entries that the leader has not sent to it.
   if (m.position.index >= p.next) return false;
-  const advanced = p.acknowledged(m.position.index);
+  const advanced = p.recordAck(m.position.index);
   if (p.lostData && p.match >= p.matchBeforeRestart) {
     p.lostData = false;
     s.notice("info", `${formatId(p.id)} has recovered all entries it had acknowledged`, {
@@ -48,9 +48,9 @@ export function onAck(s: ZabState, from: MemberId, envelope: Envelope, m: Ack): 
       match: p.match,
     });
   }
-  if (m.adopted && !p.synced) onAdopted(s, lead, p);
-  if (lead.phase !== "broadcast") maybeBecomeLeader(s, lead);
-  else if (advanced || m.adopted) maybeCommit(s, lead);
+  if (m.adopted && !p.synced) onAdopted(s, leadership, p);
+  if (leadership.phase !== "broadcast") maybeBecomeLeader(s, leadership);
+  else if (advanced || m.adopted) maybeCommit(s, leadership);
   return true;
 }
 
@@ -58,7 +58,7 @@ export function onAck(s: ZabState, from: MemberId, envelope: Envelope, m: Ack): 
 
 export function onPropose(s: ZabState, from: MemberId, envelope: Envelope, m: Propose): boolean {
   const { epoch, isEstablishedLeader } = envelope;
-  if (epoch !== s.epoch || from !== s.joinedLeader || s.lead !== null || m.toIncarnation !== s.incarnation) {
+  if (epoch !== s.epoch || from !== s.joinedLeader || s.leadership !== null || m.toIncarnation !== s.incarnation) {
     return onUnexpectedLeaderMessage(s, from, envelope, m.session);
   }
   recordLeaderContact(s, isEstablishedLeader);

@@ -9,7 +9,7 @@ describe("a prospective leader", () => {
     const effects = harness.prepareEpoch();
     const leaderInfos = ofType(effects.sent, "leaderInfo");
     assert.deepEqual(
-      leaderInfos.map(({ to, after }) => [to, after > 0]),
+      leaderInfos.map(({ to, requiredWrite }) => [to, requiredWrite > 0]),
       [
         [2n, true],
         [3n, true],
@@ -81,7 +81,7 @@ describe("a member that receives LEADERINFO", () => {
     const { sent, write } = harness.receiveLeaderInfo(2n, 5);
     const [ack] = ofType(sent, "ackEpoch");
     assert.deepEqual(ack?.message.history, { epoch: 1, last: { epoch: 1, index: 3 } });
-    assert.deepEqual([ack?.message.countsTowardQuorum, ack?.after], [true, write?.number]);
+    assert.deepEqual([ack?.message.countsTowardQuorum, ack?.requiredWrite], [true, write?.number]);
     const { acceptedEpoch, acceptedFrom, currentEpoch } = decodeHardState(harness.state);
     assert.deepEqual([acceptedEpoch, acceptedFrom, currentEpoch], [5, 2n, 1]);
     assert.deepEqual([harness.engine.status.epoch, harness.engine.status.leader], [5, 0n]);
@@ -132,7 +132,7 @@ describe("a member that receives LEADERINFO", () => {
 
   it("refuses a new epoch while its promise not to replace the leader is in effect, even after a link loss or a restart", () => {
     const options = { leaseReads: true };
-    const harness = new ZabHarness({ options, state: { promiseMs: 1000 } });
+    const harness = new ZabHarness({ options, state: { leaseDurationMs: 1000 } });
     harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });
     harness.sync();
     harness.receive(
@@ -160,7 +160,7 @@ describe("a member that receives LEADERINFO", () => {
     harness.receiveLeaderInfo(3n, 3);
     assert.equal(harness.engine.status.epoch, 3);
 
-    const restarted = new ZabHarness({ options, state: { acceptedEpoch: 2, currentEpoch: 2, promiseMs: 1000 } });
+    const restarted = new ZabHarness({ options, state: { acceptedEpoch: 2, currentEpoch: 2, leaseDurationMs: 1000 } });
     restarted.receiveLeaderInfo(3n, 3);
     assert.equal(restarted.engine.status.epoch, 2);
     restarted.tick(1001);

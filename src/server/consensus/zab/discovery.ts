@@ -60,23 +60,24 @@ export function startDiscovery(s: ZabState, epoch: number, isTransfer: boolean, 
   s.earlyElectionAt = null;
   setLeader(s, 0n);
   resetElectionTimeout(s);
-  const lead = newLeadership(s, isTransfer);
-  s.lead = lead;
+  const leadership = newLeadership(s, isTransfer);
+  s.leadership = leadership;
   for (const id of allMembers(s.memberships.active)) {
-    if (id !== s.id) lead.progress.set(id, newProgress(s, lead, id));
+    if (id !== s.id) leadership.progress.set(id, newProgress(s, leadership, id));
   }
   s.notice("info", `preparing epoch ${epoch}: ${reason}`, { round: s.round });
-  for (const p of lead.progress.values()) sendLeaderInfo(s, lead, p);
+  for (const p of leadership.progress.values()) sendLeaderInfo(s, leadership, p);
 }
 
 /**
  * Starts synchronisation if a quorum has accepted the epoch, or a new election if no quorum is possible. This member's
  * own acceptance counts once it is durable.
  */
-export function countAcceptances(s: ZabState, lead: Leadership): void {
-  if (lead.phase !== "discovery") return;
+export function countAcceptances(s: ZabState, leadership: Leadership): void {
+  if (leadership.phase !== "discovery") return;
+  const ownAcceptance = s.writes.durable >= leadership.epochWriteNumber ? true : null;
   const accepted = (id: MemberId): boolean | null =>
-    id === s.id ? (s.writes.durable >= lead.epochWriteNumber ? true : null) : (lead.acceptances.get(id) ?? null);
+    id === s.id ? ownAcceptance : (leadership.acceptances.get(id) ?? null);
   const outcome = voteOutcome(s.memberships.active, accepted);
   if (outcome === "lost") {
     backOff(s);
@@ -86,36 +87,36 @@ export function countAcceptances(s: ZabState, lead: Leadership): void {
       hasQuorum(s.memberships.active, (id) => accepted(id) === true),
       "the epoch was not accepted by a quorum",
     );
-    startSynchronisation(s, lead);
+    startSynchronisation(s, leadership);
   }
 }
 
 export function onAckEpoch(s: ZabState, from: MemberId, envelope: Envelope, m: AckEpoch): boolean {
-  const { lead } = s;
-  const p = lead?.progress.get(from);
-  if (lead === null || p === undefined || m.session !== p.session) return false;
+  const { leadership } = s;
+  const p = leadership?.progress.get(from);
+  if (leadership === null || p === undefined || m.session !== p.session) return false;
   p.lastResponseAt = s.now;
   if (p.incarnation !== 0 && p.incarnation !== envelope.incarnation) {
-    onPeerRestarted(s, lead, p);
+    onPeerRestarted(s, leadership, p);
     return false;
   }
   p.incarnation = envelope.incarnation;
-  recordTrust(s, lead, p, envelope.untrusted);
+  recordTrust(s, leadership, p, envelope.untrusted);
   detectLostData(s, p, m);
-  if (lead.phase === "discovery") return onAcceptance(s, lead, p, m);
-  if (p.state === "idle") startSession(s, lead, p, m.history.last);
+  if (leadership.phase === "discovery") return onAcceptance(s, leadership, p, m);
+  if (p.state === "idle") startSession(s, leadership, p, m.history.last);
   return true;
 }
 
-function onAcceptance(s: ZabState, lead: Leadership, p: Progress, m: AckEpoch): boolean {
+function onAcceptance(s: ZabState, leadership: Leadership, p: Progress, m: AckEpoch): boolean {
   p.reportedLast = m.history.last;
   if (!m.countsTowardQuorum || p.untrusted) return true;
   if (compareHistories(m.history, s.history) > 0) {
     startLooking(s, `${formatId(p.id)} has a later history: ${describeHistory(m.history)}`);
     return true;
   }
-  lead.acceptances.set(p.id, true);
-  countAcceptances(s, lead);
+  leadership.acceptances.set(p.id, true);
+  countAcceptances(s, leadership);
   return true;
 }
 
@@ -141,31 +142,31 @@ function detectLostData(s: ZabState, p: Progress, { history }: AckEpoch): void {
  */
 export function onNotificationAsLeader(
   s: ZabState,
-  lead: Leadership,
+  leadership: Leadership,
   from: MemberId,
   envelope: Envelope,
   m: Notification,
 ): boolean {
   if (envelope.untrusted) return false;
-  if (!m.hasLeader) return onJoinRequest(s, lead, from, envelope, 0);
-  return m.vote.leader !== s.id && onEpochRejected(s, lead, from);
+  if (!m.hasLeader) return onJoinRequest(s, leadership, from, envelope, 0);
+  return m.vote.leader !== s.id && onEpochRejected(s, leadership, from);
 }
 
 /**
  * Records that a member refuses the epoch being prepared. Returns false if discovery is over or the member has already
  * responded.
  */
-function onEpochRejected(s: ZabState, lead: Leadership, from: MemberId): boolean {
-  if (lead.phase !== "discovery" || lead.acceptances.has(from)) return false;
-  lead.acceptances.set(from, false);
-  countAcceptances(s, lead);
+function onEpochRejected(s: ZabState, leadership: Leadership, from: MemberId): boolean {
+  if (leadership.phase !== "discovery" || leadership.acceptances.has(from)) return false;
+  leadership.acceptances.set(from, false);
+  countAcceptances(s, leadership);
   return true;
 }
 
 /** Handles FOLLOWERINFO: the sender either asks to join or refuses this epoch. */
 export function onFollowerInfo(s: ZabState, from: MemberId, envelope: Envelope, m: FollowerInfo): boolean {
-  const { lead } = s;
-  if (lead === null) {
+  const { leadership } = s;
+  if (leadership === null) {
     if (m.rejected || s.leader === 0n || s.leader === from) return false;
     sendCurrentLeader(s, from);
     return true;
@@ -177,12 +178,12 @@ export function onFollowerInfo(s: ZabState, from: MemberId, envelope: Envelope, 
     const reason = `${formatId(from)} has accepted epoch ${envelope.epoch}`;
     // During a leadership transfer the later epoch is the expected one, and starting an election would undo the
     // transfer.
-    if (canCampaign(s) && lead.transfer === null) startLooking(s, reason);
+    if (canCampaign(s) && leadership.transfer === null) startLooking(s, reason);
     else stepDown(s, reason);
     return true;
   }
-  if (m.rejected) return onEpochRejected(s, lead, from);
-  return onJoinRequest(s, lead, from, envelope, m.session);
+  if (m.rejected) return onEpochRejected(s, leadership, from);
+  return onJoinRequest(s, leadership, from, envelope, m.session);
 }
 
 /**
@@ -190,14 +191,20 @@ export function onFollowerInfo(s: ZabState, from: MemberId, envelope: Envelope, 
  * it resumes its stream. Returns false if the sender is not a tracked peer. The request does not prove that the sender
  * receives this member's messages, so `lastResponseAt` is not updated.
  */
-function onJoinRequest(s: ZabState, lead: Leadership, from: MemberId, envelope: Envelope, session: number): boolean {
-  const p = lead.progress.get(from);
+function onJoinRequest(
+  s: ZabState,
+  leadership: Leadership,
+  from: MemberId,
+  envelope: Envelope,
+  session: number,
+): boolean {
+  const p = leadership.progress.get(from);
   if (p === undefined) return false;
-  if (p.state === "idle") sendLeaderInfo(s, lead, p);
-  else if (envelope.incarnation !== p.incarnation && session === p.session) onPeerRestarted(s, lead, p);
+  if (p.state === "idle") sendLeaderInfo(s, leadership, p);
+  else if (envelope.incarnation !== p.incarnation && session === p.session) onPeerRestarted(s, leadership, p);
   // The sender may have restarted. If so, it sees that the ping is for another incarnation and replies with
   // FOLLOWERINFO.
-  else sendPing(s, lead, p, { wantsResponse: true, expectedCount: 0 });
+  else sendPing(s, leadership, p, { wantsResponse: true, expectedCount: 0 });
   return true;
 }
 
@@ -210,7 +217,7 @@ export function onLeaderInfo(
   { epoch, isEstablishedLeader }: Envelope,
   m: { readonly session: number; readonly transfer: boolean },
 ): boolean {
-  const joined = s.lead === null && s.joinedLeader === from && s.epoch === epoch;
+  const joined = s.leadership === null && s.joinedLeader === from && s.epoch === epoch;
   if (!joined && !canJoin(s, from, epoch, isEstablishedLeader, m.transfer)) return rejectEpoch(s, from, epoch);
   if (!joined)
     joinLeader(
@@ -230,8 +237,9 @@ function canJoin(s: ZabState, from: MemberId, epoch: number, isEstablishedLeader
   if (epoch < s.epoch) return false;
   // An epoch has only one established leader, so join that leader even if this member accepted the epoch from another
   // candidate.
-  if (isEstablishedLeader) return epoch > s.epoch || (s.lead === null && s.leader === 0n) || s.role === "candidate";
-  if (epoch === s.epoch) return s.acceptedFrom === from && s.joinedLeader === 0n && s.lead === null;
+  if (isEstablishedLeader)
+    return epoch > s.epoch || (s.leadership === null && s.leader === 0n) || s.role === "candidate";
+  if (epoch === s.epoch) return s.acceptedFrom === from && s.joinedLeader === 0n && s.leadership === null;
   // The current leader requested a transfer, which overrides leader stickiness and lease promises.
   return !s.untrusted && (transfer || !isBoundToLeader(s, from));
 }
@@ -256,7 +264,7 @@ export function onUnexpectedLeaderMessage(
     s.send(from, { type: "followerInfo", session, rejected: true });
     return true;
   }
-  if (!isEstablishedLeader && (epoch > s.epoch || s.acceptedFrom !== from || s.lead !== null)) return false;
+  if (!isEstablishedLeader && (epoch > s.epoch || s.acceptedFrom !== from || s.leadership !== null)) return false;
   if (epoch === s.epoch && s.leader !== 0n && s.leader !== from) return false;
   s.send(from, { type: "followerInfo", session, rejected: false });
   return true;

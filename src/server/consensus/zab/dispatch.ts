@@ -37,7 +37,7 @@ function recordPeerStatus(s: ZabState, from: MemberId, envelope: Envelope): void
   const { priority } = envelope;
   if (s.priorities.get(from) !== priority && isMember(s.memberships.active, from)) s.priorities.set(from, priority);
   if (s.disconnected.size > 0) s.disconnected.delete(from);
-  const p = s.lead?.progress.get(from);
+  const p = s.leadership?.progress.get(from);
   if (p !== undefined) p.stalled = envelope.stalled;
 }
 
@@ -54,8 +54,8 @@ function dispatch(s: ZabState, from: MemberId, envelope: Envelope, m: Message): 
     case "leaderInfo":
       return onLeaderInfo(s, from, envelope, m);
     case "notification":
-      if (s.lead !== null && (s.role === "candidate" || isQuorumActive(s, s.lead))) {
-        return onNotificationAsLeader(s, s.lead, from, envelope, m);
+      if (s.leadership !== null && (s.role === "candidate" || isQuorumActive(s, s.leadership))) {
+        return onNotificationAsLeader(s, s.leadership, from, envelope, m);
       }
       return onNotification(s, from, envelope, m);
     case "followerInfo":

@@ -32,7 +32,7 @@ export function canCampaign(s: ZabState): boolean {
  * member with a stalled disk cannot lead, but can still vote.
  */
 function canVote(s: ZabState): boolean {
-  return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && s.now >= s.promiseUntil;
+  return s.memberships.canCampaign(s.id, s.commit) && !s.untrusted && s.now >= s.grantedLeaseExpiresAt;
 }
 
 /**
@@ -45,8 +45,8 @@ function canVote(s: ZabState): boolean {
  * even if the link is lost.
  */
 export function isBoundToLeader(s: ZabState, candidate: MemberId): boolean {
-  if (s.now < s.promiseUntil && candidate !== s.promisee) return true;
-  if (s.lead !== null) return s.role === "leader" && isQuorumActive(s, s.lead);
+  if (s.now < s.grantedLeaseExpiresAt && candidate !== s.leaseHolder) return true;
+  if (s.leadership !== null) return s.role === "leader" && isQuorumActive(s, s.leadership);
   // If the candidate is this member's own leader, it has stepped down, so leader stickiness does not apply.
   if (s.role !== "follower" || s.joinedLeader === 0n || s.joinedLeader === candidate) return false;
   return !s.leaderLinkLost && s.now < s.lastLeaderContact + s.options.electionTimeoutMs;
@@ -65,8 +65,8 @@ export function tickElection(s: ZabState): void {
       return startLooking(s, looking ? "the last election timed out" : "no contact with a leader");
     }
     if (looking) s.role = "follower";
-    s.earlyElectionAt = earlyElectionDue && s.promiseUntil > s.now ? s.promiseUntil : null;
-    s.electionDeadline = Math.max(s.now + s.randomizedTimeoutMs, s.promiseUntil);
+    s.earlyElectionAt = earlyElectionDue && s.grantedLeaseExpiresAt > s.now ? s.grantedLeaseExpiresAt : null;
+    s.electionDeadline = Math.max(s.now + s.randomizedTimeoutMs, s.grantedLeaseExpiresAt);
   } else if (looking && s.now >= s.nextNotificationAt) {
     broadcastVote(s);
   }
@@ -79,7 +79,7 @@ export function tickElection(s: ZabState): void {
 export function onLeaderLinkLost(s: ZabState): void {
   s.leaderLinkLost = true;
   if (canVote(s)) return startLooking(s, `the link to ${formatId(s.joinedLeader)} was lost`);
-  if (s.now < s.promiseUntil) s.earlyElectionAt ??= s.promiseUntil;
+  if (s.now < s.grantedLeaseExpiresAt) s.earlyElectionAt ??= s.grantedLeaseExpiresAt;
 }
 
 /**
@@ -89,7 +89,7 @@ export function onLeaderLinkLost(s: ZabState): void {
  */
 export function onVoterLinkUp(s: ZabState, peer: MemberId): void {
   if (s.role === "preCandidate") sendVote(s, peer);
-  else if (s.leader === 0n && s.lead === null) s.earlyElectionAt ??= s.now + s.options.heartbeatIntervalMs;
+  else if (s.leader === 0n && s.leadership === null) s.earlyElectionAt ??= s.now + s.options.heartbeatIntervalMs;
 }
 
 /** Enters the LOOKING state: starts a new election round and broadcasts this member's vote. */
@@ -165,7 +165,7 @@ export function backOff(s: ZabState): void {
  * after a restart with a lease promise.
  */
 export function sendCurrentLeader(s: ZabState, to: MemberId): void {
-  const leader = s.lead !== null ? s.id : s.joinedLeader;
+  const leader = s.leadership !== null ? s.id : s.joinedLeader;
   if (leader === 0n) return;
   const vote = { leader, history: s.history, priority: s.priorities.get(leader) ?? 0 };
   s.send(to, { type: "notification", round: s.round, vote, hasLeader: true });
@@ -184,7 +184,7 @@ export function onNotification(s: ZabState, from: MemberId, envelope: Envelope, 
   }
   // Ignore a stale notification that the leader sent before this epoch.
   if (from === s.joinedLeader && envelope.epoch < s.epoch) return false;
-  if (s.untrusted || s.now < s.promiseUntil) return false;
+  if (s.untrusted || s.now < s.grantedLeaseExpiresAt) return false;
   if (!canVote(s)) {
     // This member is not a voter according to its own membership, which may be stale. It therefore echoes the vote if
     // it would support that candidate.
@@ -264,7 +264,7 @@ export function epochToPrepare(s: ZabState): number | null {
 
 /** Handles a notification from a peer that already has a leader. */
 function onPeerHasLeader(s: ZabState, from: MemberId, leader: MemberId): boolean {
-  if (s.lead !== null || s.leader !== 0n) return false;
+  if (s.leadership !== null || s.leader !== 0n) return false;
   s.receivedVotes.delete(from);
   // Ask that leader to admit this member. The request is rate-limited, because several peers may name the same leader.
   if (leader !== s.id && leader !== s.joinedLeader && s.now >= s.nextJoinRequestAt && !s.disconnected.has(leader)) {

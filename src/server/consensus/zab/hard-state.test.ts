@@ -18,8 +18,8 @@ describe("hard state", () => {
         fc.nat(),
         fc.boolean(),
         fc.nat(0xffffffff),
-        ([currentEpoch, acceptedEpoch], acceptedFrom, commit, untrusted, promiseMs) => {
-          const state = { acceptedEpoch, acceptedFrom, currentEpoch, commit, untrusted, promiseMs };
+        ([currentEpoch, acceptedEpoch], acceptedFrom, commit, untrusted, leaseDurationMs) => {
+          const state = { acceptedEpoch, acceptedFrom, currentEpoch, commit, untrusted, leaseDurationMs };
           assert.deepEqual(decodeHardState(encodeHardState(state)), state);
         },
       ),

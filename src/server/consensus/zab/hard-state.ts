@@ -2,7 +2,7 @@
  * A Zab member's persistent state apart from the log. It is encoded as:
  *
  *     version u8 (1) | flags u8 (1: untrusted) | accepted epoch u64 | accepted from u64 | current epoch u64
- *     | commit u64 | lease promise ms u32
+ *     | commit u64 | lease duration ms u32
  *
  * `commit` is only a hint that speeds up restarts. It is saved only when another field changes.
  */
@@ -26,7 +26,7 @@ export interface HardState {
    * How long this member promises a leader not to support another candidate (for lease reads), in ms. 0 means no
    * promise.
    */
-  readonly promiseMs: number;
+  readonly leaseDurationMs: number;
 }
 
 export const noHardState: HardState = {
@@ -35,7 +35,7 @@ export const noHardState: HardState = {
   currentEpoch: 0,
   commit: 0,
   untrusted: false,
-  promiseMs: 0,
+  leaseDurationMs: 0,
 };
 
 const version = 1;
@@ -48,7 +48,7 @@ export function encodeHardState(state: HardState): Uint8Array {
   writer.memberId(state.acceptedFrom);
   writer.u53(state.currentEpoch);
   writer.u53(state.commit);
-  writer.u32(state.promiseMs);
+  writer.u32(state.leaseDurationMs);
   return writer.finish();
 }
 
@@ -64,10 +64,10 @@ export function decodeHardState(bytes: Uint8Array): HardState {
   const acceptedFrom = reader.memberId();
   const currentEpoch = reader.u53();
   const commit = reader.u53();
-  const promiseMs = reader.u32();
+  const leaseDurationMs = reader.u32();
   reader.end();
   if (currentEpoch > acceptedEpoch) {
     throw new DecodeError(`current epoch ${currentEpoch} is above the accepted epoch ${acceptedEpoch}`);
   }
-  return { acceptedEpoch, acceptedFrom, currentEpoch, commit, untrusted: flags === 1, promiseMs };
+  return { acceptedEpoch, acceptedFrom, currentEpoch, commit, untrusted: flags === 1, leaseDurationMs };
 }

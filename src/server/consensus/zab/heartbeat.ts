@@ -21,15 +21,15 @@ import type { ZabState } from "./state.ts";
 // The leader's side.
 
 export function onPong(s: ZabState, from: MemberId, envelope: Envelope, m: Pong): boolean {
-  const { lead } = s;
-  const p = lead?.progress.get(from);
-  if (lead === null || p === undefined || m.round > lead.heartbeatRound || m.sentAt > s.now) return false;
-  if (!checkIncarnation(s, lead, p, envelope, m.session)) return true;
+  const { leadership } = s;
+  const p = leadership?.progress.get(from);
+  if (leadership === null || p === undefined || m.round > leadership.heartbeatRound || m.sentAt > s.now) return false;
+  if (!checkIncarnation(s, leadership, p, envelope, m.session)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.round);
   // Cap the promise at this member's election timeout, because the clock drift allowance covers only that period.
-  const promiseMs = Math.min(m.promiseMs, s.options.electionTimeoutMs);
-  if (promiseMs > 0) p.promisedUntil = Math.max(p.promisedUntil, m.sentAt + promiseMs);
-  if (s.role === "leader") confirmReads(s, lead);
+  const leaseDurationMs = Math.min(m.leaseDurationMs, s.options.electionTimeoutMs);
+  if (leaseDurationMs > 0) p.leaseExpiresAt = Math.max(p.leaseExpiresAt, m.sentAt + leaseDurationMs);
+  if (s.role === "leader") confirmReads(s, leadership);
   return true;
 }
 
@@ -37,7 +37,7 @@ export function onPong(s: ZabState, from: MemberId, envelope: Envelope, m: Pong)
 
 export function onPing(s: ZabState, from: MemberId, envelope: Envelope, m: Ping): boolean {
   const { epoch, isEstablishedLeader } = envelope;
-  if (epoch !== s.epoch || from !== s.joinedLeader || s.lead !== null || m.toIncarnation !== s.incarnation) {
+  if (epoch !== s.epoch || from !== s.joinedLeader || s.leadership !== null || m.toIncarnation !== s.incarnation) {
     return onUnexpectedLeaderMessage(s, from, envelope, m.session);
   }
   recordLeaderContact(s, isEstablishedLeader);
@@ -53,11 +53,11 @@ export function onPing(s: ZabState, from: MemberId, envelope: Envelope, m: Ping)
   }
   if (m.expectedCount > 0) resendAckOrResync(s, from, m.session, m.expectedCount);
   if (!m.wantsResponse) return true;
-  const promiseMs = isEstablishedLeader ? s.grantablePromiseMs : 0;
-  if (promiseMs > 0) {
-    s.promiseUntil = Math.max(s.promiseUntil, s.now + promiseMs);
-    s.promisee = from;
+  const leaseDurationMs = isEstablishedLeader ? s.grantableLeaseMs : 0;
+  if (leaseDurationMs > 0) {
+    s.grantedLeaseExpiresAt = Math.max(s.grantedLeaseExpiresAt, s.now + leaseDurationMs);
+    s.leaseHolder = from;
   }
-  s.send(from, { type: "pong", session: m.session, round: m.round, sentAt: m.sentAt, promiseMs });
+  s.send(from, { type: "pong", session: m.session, round: m.round, sentAt: m.sentAt, leaseDurationMs });
   return true;
 }

@@ -18,7 +18,7 @@ const envelope: Envelope = {
 };
 const firstBuffer = (message: Message, isEstablishedLeader = false): Uint8Array =>
   encodeMessage({ ...envelope, isEstablishedLeader }, message)[0] as Uint8Array;
-const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 } as const;
+const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, leaseDurationMs: 0 } as const;
 const largeIndex = 2 ** 45 + 7;
 
 describe("inspecting Zab messages and state", () => {
@@ -42,7 +42,7 @@ describe("inspecting Zab messages and state", () => {
       ],
       [{ type: "ack", session: 1, ok: true, adopted: true, position }, { durableIndex: largeIndex }],
       [{ type: "ack", session: 1, ok: false, adopted: false, position }, {}],
-      [{ type: "pong", session: 1, round: 2, sentAt: 0.5, promiseMs: 900 }, { promiseMs: 900 }],
+      [{ type: "pong", session: 1, round: 2, sentAt: 0.5, leaseDurationMs: 900 }, { leaseDurationMs: 900 }],
       [{ type: "timeoutNow" }, {}],
     ];
     for (const [message, fields] of cases) {
@@ -60,8 +60,8 @@ describe("inspecting Zab messages and state", () => {
   });
 
   it("reads the accepted epoch, its proposer and the lease promise from the hard state", () => {
-    const state = { ...noHardState, acceptedEpoch: epoch, acceptedFrom: 3n, currentEpoch: 2, promiseMs: 8 };
-    assert.deepEqual(zabInspector.state(encodeHardState(state)), { epoch, vote: 3n, promiseMs: 8 });
+    const state = { ...noHardState, acceptedEpoch: epoch, acceptedFrom: 3n, currentEpoch: 2, leaseDurationMs: 8 };
+    assert.deepEqual(zabInspector.state(encodeHardState(state)), { epoch, vote: 3n, leaseDurationMs: 8 });
   });
 
   it("never throws on arbitrary bytes, and returns null for truncated input", () => {
@@ -72,7 +72,7 @@ describe("inspecting Zab messages and state", () => {
         assert.ok(inspected === null || bytes.length >= 20);
       }),
     );
-    const pong = firstBuffer({ type: "pong", session: 1, round: 1, sentAt: 0, promiseMs: 0 });
+    const pong = firstBuffer({ type: "pong", session: 1, round: 1, sentAt: 0, leaseDurationMs: 0 });
     assert.equal(zabInspector.message(pong.subarray(0, pong.length - 1)), null);
     assert.equal(zabInspector.state(new Uint8Array(3)), null);
   });

@@ -47,7 +47,15 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const isEstablishedLeader = ((bytes[3] as number) & 4) !== 0;
   const epoch = readU53(bytes, 12);
   const bodyOffset = headerSize;
-  const fields = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
+  const fields = {
+    type,
+    epoch,
+    vote: null,
+    lastEntry: 0,
+    durableIndex: 0,
+    durableIndexEpoch: null,
+    leaseDurationMs: 0,
+  };
   switch (type) {
     case "leaderInfo":
       return isEstablishedLeader ? fields : { ...fields, vote: "sender" };
@@ -65,7 +73,7 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
     case "ack":
       return flag ? { ...fields, durableIndex: readU53(bytes, bodyOffset + 4) } : fields;
     case "pong":
-      return { ...fields, promiseMs: readU32(bytes, bodyOffset + 20) };
+      return { ...fields, leaseDurationMs: readU32(bytes, bodyOffset + 20) };
     default:
       return fields;
   }
@@ -73,8 +81,8 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
 
 function inspectState(bytes: Uint8Array): InspectedState | null {
   try {
-    const { acceptedEpoch, acceptedFrom, promiseMs } = decodeHardState(bytes);
-    return { epoch: acceptedEpoch, vote: acceptedFrom, promiseMs };
+    const { acceptedEpoch, acceptedFrom, leaseDurationMs } = decodeHardState(bytes);
+    return { epoch: acceptedEpoch, vote: acceptedFrom, leaseDurationMs };
   } catch (error) {
     if (error instanceof DecodeError) return null;
     throw error;

@@ -16,11 +16,11 @@ export class PreviousState extends BasePreviousState {
 }
 
 export function checkBasic(s: ZabState): void {
-  const { log, lead } = s;
+  const { log, leadership } = s;
   const isLeader = s.role === "leader";
   assertInvariant(s.currentEpoch <= s.epoch, "the current epoch is higher than the accepted epoch", s);
   assertInvariant(
-    (isLeader || s.role === "candidate") === (lead !== null),
+    (isLeader || s.role === "candidate") === (leadership !== null),
     "the role and the leadership state disagree",
     s,
   );
@@ -31,27 +31,27 @@ export function checkBasic(s: ZabState): void {
     s,
   );
   assertInvariant(s.leader === 0n || s.role === "follower" || isLeader, "a pre-candidate or candidate has a leader", s);
-  if (lead === null) return;
+  if (leadership === null) return;
   assertInvariant(s.acceptedFrom === s.id, "the epoch of a leader or candidate was accepted from another member", s);
   assertInvariant(!s.untrusted, "an untrusted member is a leader or candidate", s);
   assertInvariant(
-    isLeader === (lead.phase === "broadcast"),
+    isLeader === (leadership.phase === "broadcast"),
     "the role must be leader if and only if the phase is broadcast",
     s,
   );
   assertInvariant(
-    (lead.phase === "discovery") === s.currentEpoch < s.epoch,
+    (leadership.phase === "discovery") === s.currentEpoch < s.epoch,
     "the current epoch must be below the accepted epoch if and only if the phase is discovery",
     s,
   );
   assertInvariant(
-    lead.phase !== "synchronisation" || log.lastIndex === lead.historyIndex,
+    leadership.phase !== "synchronisation" || log.lastIndex === leadership.historyIndex,
     "the last log index changed during synchronisation",
     s,
   );
   if (isLeader) {
-    assertInvariant(s.commit >= lead.historyIndex, "the leader's initial history is not committed", s);
-    assertInvariant(log.lastIndex > lead.historyIndex, "the leader has no entry after its initial history", s);
+    assertInvariant(s.commit >= leadership.historyIndex, "the leader's initial history is not committed", s);
+    assertInvariant(log.lastIndex > leadership.historyIndex, "the leader has no entry after its initial history", s);
     assertInvariant(log.lastEpoch === s.epoch, "the leader's last entry is from another epoch", s);
   }
 }

@@ -7,11 +7,11 @@ import { sendLeaderInfo } from "./sending.ts";
 import type { Leadership, ZabState } from "./state.ts";
 
 /** Creates the initial progress for a peer. */
-export function newProgress(s: ZabState, lead: Leadership, id: MemberId): Progress {
+export function newProgress(s: ZabState, leadership: Leadership, id: MemberId): Progress {
   return new Progress(id, {
     learner: s.memberships.active.learners.includes(id),
     now: s.now,
-    newSession: () => ++lead.lastSession,
+    newSession: () => ++leadership.lastSession,
     maxMessages: s.options.maxInflightMessages,
     maxBytes: s.options.maxInflightBytes,
   });
@@ -39,8 +39,8 @@ export function newLeadership(s: ZabState, isTransfer: boolean): Leadership {
 }
 
 /** Starts tracking a new member and immediately sends it LEADERINFO. */
-export function addPeer(s: ZabState, lead: Leadership, id: MemberId): void {
-  const p = newProgress(s, lead, id);
-  lead.progress.set(id, p);
-  sendLeaderInfo(s, lead, p);
+export function addPeer(s: ZabState, leadership: Leadership, id: MemberId): void {
+  const p = newProgress(s, leadership, id);
+  leadership.progress.set(id, p);
+  sendLeaderInfo(s, leadership, p);
 }

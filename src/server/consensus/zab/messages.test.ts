@@ -66,7 +66,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     wantsResponse: fc.boolean(),
     trusted: fc.boolean(),
   }),
-  plainRecord({ type: fc.constant("pong" as const), session: u32, round: nat, sentAt: time, promiseMs: u32 }),
+  plainRecord({ type: fc.constant("pong" as const), session: u32, round: nat, sentAt: time, leaseDurationMs: u32 }),
   plainRecord({ type: fc.constant("timeoutNow" as const) }),
   plainRecord({ type: fc.constant("readRequest" as const), token: nat }),
   plainRecord({ type: fc.constant("readResponse" as const), token: nat, index: nat, ok: fc.boolean() }),
@@ -142,10 +142,10 @@ describe("messages", () => {
       const bytes = concatBytes(encodeMessage({ ...sampleEnvelope, ...header }, { ...base, entries }));
       assert.throws(() => decodeMessage(bytes), pattern);
     };
-    assertRejected([command(2, 2)], /an entry of epoch 2 after 3/);
-    assertRejected([command(4, 2), command(3, 3)], /an entry of epoch 3 after 4/);
-    assertRejected([command(10, 2)], /in a message of epoch 9/);
-    assertRejected([], /previous entry of epoch 3 in a message of epoch 2/, { epoch: 2 });
+    assertRejected([command(2, 2)], /entry epoch 2 is out of range \[3,/);
+    assertRejected([command(4, 2), command(3, 3)], /entry epoch 3 is out of range \[4,/);
+    assertRejected([command(10, 2)], /entry epoch 10 is out of range \[3, 9\]/);
+    assertRejected([], /previous entry epoch 3 exceeds the message epoch 2/, { epoch: 2 });
     assertRejected([], /incarnation 0/, { incarnation: 0 });
     assertRejected([], /epoch 9007199254740991 is out of range/, { epoch: Number.MAX_SAFE_INTEGER });
     assertRejected([{ ...command(3, 2), kind: EntryKind.membership }], /./);
@@ -156,7 +156,7 @@ describe("messages", () => {
     });
     assert.equal(decodeMessage(concatBytes(validMessage)).message.type, "propose");
     const pong = concatBytes(
-      encodeMessage(sampleEnvelope, { type: "pong", session: 1, round: 1, sentAt: 0, promiseMs: 0 }),
+      encodeMessage(sampleEnvelope, { type: "pong", session: 1, round: 1, sentAt: 0, leaseDurationMs: 0 }),
     );
     pong[2] = 1;
     assert.throws(() => decodeMessage(pong), /unknown flags 1/);

@@ -16,7 +16,7 @@
  *     6 ack           session u32 | index u64 | epoch u64      flags 1: ok | 2: the sender adopted the epoch
  *     7 ping          session u32 | to incarnation u32 | round u64 | sent at f64 | commit index u64 | commit epoch u64
  *                     | expected count u64                     flags 1: response requested | 2: trusted again
- *     8 pong          session u32 | round u64 | sent at f64 | promise ms u32
+ *     8 pong          session u32 | round u64 | sent at f64 | lease duration ms u32
  *     9 timeoutNow    -
  *    10 readRequest   token u64
  *    11 readResponse  token u64 | index u64                    flags 1: ok
@@ -141,7 +141,7 @@ export interface Pong {
   readonly round: number;
   readonly sentAt: number;
   /** The sender will not support another candidate for this long after receiving the ping. 0 means no promise. */
-  readonly promiseMs: number;
+  readonly leaseDurationMs: number;
 }
 
 export type Message =
@@ -247,7 +247,7 @@ export function encodeMessage(envelope: Envelope, message: Message): Uint8Array[
       writer.u32(message.session);
       writer.u53(message.round);
       writer.f64(message.sentAt);
-      writer.u32(message.promiseMs);
+      writer.u32(message.leaseDurationMs);
       return [writer.finish()];
     }
     case "timeoutNow":
@@ -359,7 +359,7 @@ function decodeBody(reader: ByteReader, type: number, flags: number, epoch: numb
         session: reader.u32(),
         round: reader.u53(),
         sentAt: reader.f64(),
-        promiseMs: reader.u32(),
+        leaseDurationMs: reader.u32(),
       };
     case typeNumbers.timeoutNow:
       return { type: "timeoutNow" };

@@ -16,7 +16,7 @@ import type { Leadership, ZabState } from "./state.ts";
  */
 export function checkIncarnation(
   s: ZabState,
-  lead: Leadership,
+  leadership: Leadership,
   p: Progress,
   envelope: Envelope,
   session: number,
@@ -24,16 +24,16 @@ export function checkIncarnation(
   p.lastResponseAt = s.now;
   if (p.incarnation === 0) return false;
   if (envelope.incarnation !== p.incarnation) {
-    if (session === p.session) onPeerRestarted(s, lead, p);
+    if (session === p.session) onPeerRestarted(s, leadership, p);
     return false;
   }
-  recordTrust(s, lead, p, envelope.untrusted);
+  recordTrust(s, leadership, p, envelope.untrusted);
   return true;
 }
 
 /** Resets the state of a restarted peer and sends it LEADERINFO again. */
-export function onPeerRestarted(s: ZabState, lead: Leadership, p: Progress): void {
+export function onPeerRestarted(s: ZabState, leadership: Leadership, p: Progress): void {
   recordRestart(s, p);
-  lead.acceptances.delete(p.id);
-  sendLeaderInfo(s, lead, p);
+  leadership.acceptances.delete(p.id);
+  sendLeaderInfo(s, leadership, p);
 }

@@ -22,11 +22,11 @@ describe("a peer's progress", () => {
     p.sent(6, 10);
     p.sent(7, 10);
     assert.deepEqual([p.next, p.counter, p.canSend, p.inflightMessages], [8, 2, false, 2]);
-    assert.equal(p.acknowledged(6), true);
+    assert.equal(p.recordAck(6), true);
     assert.deepEqual([p.match, p.canSend, p.inflightBytes], [6, true, 10]);
     p.sent(9, 200);
     assert.equal(p.canSend, false);
-    assert.equal(p.acknowledged(6), false);
+    assert.equal(p.recordAck(6), false);
   });
 
   it("allows one in-flight probe until the base entry is confirmed", () => {
@@ -35,7 +35,7 @@ describe("a peer's progress", () => {
     assert.deepEqual([p.state, p.canSend], ["probe", true]);
     p.sent(4, 0);
     assert.equal(p.canSend, false);
-    p.acknowledged(4);
+    p.recordAck(4);
     assert.deepEqual([p.state, p.canSend, p.next, p.match], ["replicate", true, 5, 4]);
   });
 
@@ -43,7 +43,7 @@ describe("a peer's progress", () => {
     const p = createProgress();
     p.startStream(4, true);
     p.sent(9, 1);
-    p.acknowledged(9);
+    p.recordAck(9);
     p.renewSession();
     p.startStream(5, true);
     assert.equal(p.next, 10);
@@ -57,7 +57,7 @@ describe("a peer's progress", () => {
     assert.equal(p.checkOverdue(), 0);
     p.sent(2, 1);
     assert.equal(p.checkOverdue(), 1);
-    p.acknowledged(2);
+    p.recordAck(2);
     assert.equal(p.checkOverdue(), 0);
   });
 
@@ -66,7 +66,7 @@ describe("a peer's progress", () => {
     p.startStream(3, true);
     p.sent(3, 0);
     p.checkOverdue();
-    p.acknowledged(3);
+    p.recordAck(3);
     assert.equal(p.checkOverdue(), 1);
     p.synced = true;
     assert.equal(p.checkOverdue(), 0);
@@ -78,9 +78,9 @@ describe("a peer's progress", () => {
     p.synced = true;
     p.startStream(0, true);
     p.sent(5, 1);
-    p.acknowledged(5);
+    p.recordAck(5);
     const { session } = p;
-    p.restarted();
+    p.resetAfterRestart();
     assert.deepEqual([p.match, p.matchBeforeRestart, p.incarnation, p.synced, p.state], [0, 5, 0, false, "idle"]);
     assert.ok(p.session > session);
   });

@@ -82,9 +82,9 @@ export class Progress extends BaseProgress<NumberedInflight> {
     this.counter++;
   }
 
-  override acknowledged(index: number): boolean {
+  override recordAck(index: number): boolean {
     if (this.state === "probe") this.state = "replicate";
-    return super.acknowledged(index);
+    return super.recordAck(index);
   }
 
   /**
@@ -138,8 +138,8 @@ export class Progress extends BaseProgress<NumberedInflight> {
     this.snapshotIndex = index;
   }
 
-  override restarted(): void {
-    super.restarted();
+  override resetAfterRestart(): void {
+    super.resetAfterRestart();
     this.next = 1;
     this.synced = false;
     this.becomeIdle();

@@ -10,13 +10,13 @@ const pong = (
   harness: ZabHarness,
   from: bigint,
   effects: HarnessEffects,
-  promiseMs = 0,
+  leaseDurationMs = 0,
   untrusted = false,
 ): HarnessEffects => {
   const [ping] = ofType(effects.sent, "ping").filter(({ to, message }) => to === from && message.wantsResponse);
   assert.ok(ping, "a heartbeat round is in flight");
   const { session, round, sentAt } = ping.message;
-  return harness.receive(from, { type: "pong", session, round, sentAt, promiseMs }, { untrusted });
+  return harness.receive(from, { type: "pong", session, round, sentAt, leaseDurationMs }, { untrusted });
 };
 const leaseOptions = { leaseReads: true, electionTimeoutMs: 1000, clockDriftMs: 100 };
 

@@ -28,10 +28,10 @@ export function resetElectionTimeout(s: ZabState): void {
 
 /** Ends this member's leadership or its attempt to lead, and refuses the pending reads. */
 export function endLeadership(s: ZabState, reason: string): void {
-  if (s.lead === null) return;
+  if (s.leadership === null) return;
   s.notice(s.role === "leader" ? "warn" : "debug", `${s.role} steps down in epoch ${s.epoch}: ${reason}`);
-  refuseLeaderReads(s, s.lead, reason);
-  s.lead = null;
+  refuseLeaderReads(s, s.leadership, reason);
+  s.leadership = null;
 }
 
 /** Becomes a follower without a leader. */

@@ -42,7 +42,7 @@ describe("write ordering", () => {
     const first = harness.receivePropose(2n, 2, { counter: 0, prevIndex: 1, prevEpoch: 1, entries: history });
     const last = harness.receivePropose(2n, 2, { counter: 1, prevIndex: 3, prevEpoch: 1, newLeader: true });
     const [adopted] = ofType(last.sent, "ack");
-    assert.deepEqual([adopted?.message.adopted, adopted?.after], [true, last.write?.number]);
+    assert.deepEqual([adopted?.message.adopted, adopted?.requiredWrite], [true, last.write?.number]);
     assert.ok((first.write?.number ?? 9) < (last.write?.number ?? 0), "the history was written first");
   });
 

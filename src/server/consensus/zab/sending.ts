@@ -17,10 +17,10 @@ const noEntries: readonly Entry[] = Object.freeze([]);
  * Sends LEADERINFO once this member's own acceptance of the epoch is durable. A prospective leader sends it only to
  * voters.
  */
-export function sendLeaderInfo(s: ZabState, lead: Leadership, p: Progress): void {
-  if (lead.phase !== "broadcast" && !isVoter(s.memberships.active, p.id)) return;
-  const requiredWrite = lead.phase === "discovery" ? lead.epochWriteNumber : 0;
-  s.send(p.id, { type: "leaderInfo", session: p.session, transfer: lead.isTransfer }, requiredWrite);
+export function sendLeaderInfo(s: ZabState, leadership: Leadership, p: Progress): void {
+  if (leadership.phase !== "broadcast" && !isVoter(s.memberships.active, p.id)) return;
+  const requiredWrite = leadership.phase === "discovery" ? leadership.epochWriteNumber : 0;
+  s.send(p.id, { type: "leaderInfo", session: p.session, transfer: leadership.isTransfer }, requiredWrite);
 }
 
 /**
@@ -28,7 +28,7 @@ export function sendLeaderInfo(s: ZabState, lead: Leadership, p: Progress): void
  * whole log (PROPOSE).
  */
 export function lastIndexToSend(s: ZabState, p: Progress): number {
-  return p.learner && p.departing === null ? s.commit : s.log.lastIndex;
+  return p.learner && p.removal === null ? s.commit : s.log.lastIndex;
 }
 
 /**
@@ -36,23 +36,23 @@ export function lastIndexToSend(s: ZabState, p: Progress): number {
  * `requestSnapshot` if the entries are compacted. A session's first message and NEWLEADER are sent even without
  * entries.
  */
-export function sendProposals(s: ZabState, lead: Leadership, p: Progress): void {
+export function sendProposals(s: ZabState, leadership: Leadership, p: Progress): void {
   const burstLimit = p.burstLimit(s.options.maxMessageBytes);
   while (
     p.canSend &&
     p.inflightBytes < burstLimit &&
     (p.counter === 0 || p.newLeaderIndex !== null || p.next <= lastIndexToSend(s, p))
   ) {
-    if (!sendPropose(s, lead, p)) return;
+    if (!sendPropose(s, leadership, p)) return;
   }
 }
 
 /** Sends the session's next message. Returns false if the entries are compacted and the peer needs a snapshot. */
-function sendPropose(s: ZabState, lead: Leadership, p: Progress): boolean {
+function sendPropose(s: ZabState, leadership: Leadership, p: Progress): boolean {
   const prevIndex = p.next - 1;
   const prevEpoch = s.log.epochAt(prevIndex);
   if (prevEpoch === null) {
-    requestSnapshot(s, lead, p);
+    requestSnapshot(s, leadership, p);
     return false;
   }
   const isProbe = p.state === "probe";
@@ -93,11 +93,11 @@ function entriesInRange(s: ZabState, firstIndex: number, lastIndex: number): rea
  * Requests a snapshot for a peer that needs compacted entries. If the peer has not responded within an election
  * timeout, resets it to idle and sends LEADERINFO instead.
  */
-export function requestSnapshot(s: ZabState, lead: Leadership, p: Progress): void {
+export function requestSnapshot(s: ZabState, leadership: Leadership, p: Progress): void {
   if (p.lastResponseAt < s.now - s.options.electionTimeoutMs) {
     // The peer is unreachable. Send LEADERINFO instead until it responds.
     p.becomeIdle();
-    sendLeaderInfo(s, lead, p);
+    sendLeaderInfo(s, leadership, p);
     return;
   }
   const { index } = s.log.base;
@@ -111,24 +111,24 @@ export function requestSnapshot(s: ZabState, lead: Leadership, p: Progress): voi
 }
 
 /** Starts a heartbeat round. A quorum of responses confirms all reads that arrived before the round started. */
-export function startHeartbeatRound(s: ZabState, lead: Leadership): void {
-  lead.heartbeatRound++;
-  lead.reads.batch(lead.heartbeatRound, s.commit);
-  for (const p of lead.progress.values())
-    if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: 0 });
+export function startHeartbeatRound(s: ZabState, leadership: Leadership): void {
+  leadership.heartbeatRound++;
+  leadership.reads.batch(leadership.heartbeatRound, s.commit);
+  for (const p of leadership.progress.values())
+    if (p.incarnation !== 0) sendPing(s, leadership, p, { wantsResponse: true, expectedCount: 0 });
 }
 
 /**
  * Sends the periodic heartbeat round. Each ping asks the peer to check for lost messages if its acknowledgements are
  * overdue. Also resends LEADERINFO to peers that have not acknowledged the epoch.
  */
-export function sendHeartbeats(s: ZabState, lead: Leadership): void {
-  lead.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
-  lead.heartbeatRound++;
-  lead.reads.batch(lead.heartbeatRound, s.commit);
-  for (const p of lead.progress.values()) {
-    if (p.state === "idle" && p.reportedLast === null) sendLeaderInfo(s, lead, p);
-    if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: p.checkOverdue() });
+export function sendHeartbeats(s: ZabState, leadership: Leadership): void {
+  leadership.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
+  leadership.heartbeatRound++;
+  leadership.reads.batch(leadership.heartbeatRound, s.commit);
+  for (const p of leadership.progress.values()) {
+    if (p.state === "idle" && p.reportedLast === null) sendLeaderInfo(s, leadership, p);
+    if (p.incarnation !== 0) sendPing(s, leadership, p, { wantsResponse: true, expectedCount: p.checkOverdue() });
   }
 }
 
@@ -138,7 +138,7 @@ export function sendHeartbeats(s: ZabState, lead: Leadership): void {
  */
 export function sendPing(
   s: ZabState,
-  lead: Leadership,
+  leadership: Leadership,
   p: Progress,
   { wantsResponse, expectedCount }: { readonly wantsResponse: boolean; readonly expectedCount: number },
 ): void {
@@ -147,13 +147,13 @@ export function sendPing(
     type: "ping",
     session: p.session,
     toIncarnation: p.incarnation,
-    round: lead.heartbeatRound,
+    round: leadership.heartbeatRound,
     sentAt: s.now,
     commitIndex,
     commitEpoch: s.log.epochAt(commitIndex) ?? 0,
     expectedCount,
     wantsResponse,
-    trusted: p.untrusted && isRecovered(s, lead, p),
+    trusted: p.untrusted && isRecovered(s, leadership, p),
   });
   if (commitIndex > 0) p.sentCommit = commitIndex;
 }
@@ -164,8 +164,10 @@ export function sendPing(
  * the leader had when the peer returned, and the peer has those entries. They include every entry that its lost
  * acknowledgements helped to commit.
  */
-function isRecovered(s: ZabState, lead: Leadership, p: Progress): boolean {
+function isRecovered(s: ZabState, leadership: Leadership, p: Progress): boolean {
   const { recovery } = p;
   if (recovery === null || !p.synced || s.role !== "leader") return false;
-  return s.commit >= recovery.index && p.match >= recovery.index && confirmedRound(s, lead) >= recovery.heartbeatRound;
+  return (
+    s.commit >= recovery.index && p.match >= recovery.index && confirmedRound(s, leadership) >= recovery.heartbeatRound
+  );
 }

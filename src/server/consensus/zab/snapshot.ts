@@ -14,12 +14,12 @@ import type { ZabState } from "./state.ts";
 
 /** Handles the end of a snapshot transfer, successful or not. A new session then determines what the peer has. */
 export function onSnapshotSent(s: ZabState, to: MemberId, index: number, ok: boolean): void {
-  const { lead } = s;
-  const p = lead?.progress.get(to);
-  if (lead === null || p === undefined || p.state !== "snapshot") return;
+  const { leadership } = s;
+  const p = leadership?.progress.get(to);
+  if (leadership === null || p === undefined || p.state !== "snapshot") return;
   p.becomeIdle();
   // After a failure, wait for the next heartbeat to avoid a busy retry loop.
-  if (ok) sendLeaderInfo(s, lead, p);
+  if (ok) sendLeaderInfo(s, leadership, p);
   else s.notice("warn", `a snapshot did not reach ${formatId(to)}: retrying`, { peer: formatId(to), index });
 }
 
@@ -38,7 +38,7 @@ export function onSnapshotReceived(s: ZabState, from: MemberId, snapshot: Snapsh
     s.notice("warn", `refused a snapshot of epoch ${snapshot.epoch} at index ${snapshot.index}: ${conflict}`);
     return;
   }
-  if (s.lead !== null) return;
+  if (s.leadership !== null) return;
   if (s.log.contains(snapshot)) {
     // The log already has all the entries, so only the commit index needs to advance.
     advanceCommit(s, snapshot.index);

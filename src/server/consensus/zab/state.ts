@@ -1,6 +1,6 @@
 /**
  * The state of one Zab member. A preCandidate is looking for a leader, and a candidate is preparing its own epoch.
- * `lead` exists exactly while the role is candidate or leader.
+ * `leadership` exists exactly while the role is candidate or leader.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -119,8 +119,8 @@ export class ZabState extends EngineState<Leadership> {
 
   /** True if this member is the leader and has committed an entry of its own epoch. */
   get committedInEpoch(): boolean {
-    const { leading } = this;
-    return leading !== null && this.commit > leading.historyIndex;
+    const { activeLeadership } = this;
+    return activeLeadership !== null && this.commit > activeLeadership.historyIndex;
   }
 
   get history(): History {
@@ -129,9 +129,9 @@ export class ZabState extends EngineState<Leadership> {
   }
 
   encodeState(): Uint8Array {
-    const promiseMs = this.savePromise();
+    const leaseDurationMs = this.saveLeaseDuration();
     const { epoch: acceptedEpoch, acceptedFrom, currentEpoch, commit, untrusted } = this;
-    return encodeHardState({ acceptedEpoch, acceptedFrom, currentEpoch, commit, untrusted, promiseMs });
+    return encodeHardState({ acceptedEpoch, acceptedFrom, currentEpoch, commit, untrusted, leaseDurationMs });
   }
 
   /**
@@ -149,7 +149,7 @@ export class ZabState extends EngineState<Leadership> {
       isEstablishedLeader: this.role === "leader",
     };
     const bulk = message.type === "propose" && message.entries.length > 0;
-    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), after: requiredWrite, bulk });
+    this.out.messages.push({ to, pieces: encodeMessage(envelope, message), requiredWrite, bulk });
   }
 
   sendTakeOver(to: MemberId): void {
@@ -159,7 +159,7 @@ export class ZabState extends EngineState<Leadership> {
   describe(): string {
     return (
       `accepted from ${formatId(this.acceptedFrom)}, current epoch ${this.currentEpoch}, ` +
-      `joined leader ${formatId(this.joinedLeader)}, phase ${this.lead?.phase ?? "none"}`
+      `joined leader ${formatId(this.joinedLeader)}, phase ${this.leadership?.phase ?? "none"}`
     );
   }
 }

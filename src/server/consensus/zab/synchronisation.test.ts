@@ -176,8 +176,8 @@ describe("synchronisation", () => {
             adopted = true;
             assert.deepEqual(epochsOf(fixture.follower.disk).slice(0, pair.leader.length), pair.leader);
           }
-          for (const { message, after } of ofType(sent, "ack")) {
-            if (message.ok && message.adopted) assert.ok(adopted && (write === null || after === write.number));
+          for (const { message, requiredWrite } of ofType(sent, "ack")) {
+            if (message.ok && message.adopted) assert.ok(adopted && (write === null || requiredWrite === write.number));
           }
         });
         fixture.run();

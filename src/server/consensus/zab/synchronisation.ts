@@ -59,64 +59,65 @@ export function findCommonPoint(log: EntryLog, hint: Position): CommonPoint | nu
  * Called when a quorum has accepted the epoch. Adopts the epoch and starts a session with each peer that has
  * acknowledged it.
  */
-export function startSynchronisation(s: ZabState, lead: Leadership): void {
-  lead.phase = "synchronisation";
-  lead.historyIndex = s.log.lastIndex;
+export function startSynchronisation(s: ZabState, leadership: Leadership): void {
+  leadership.phase = "synchronisation";
+  leadership.historyIndex = s.log.lastIndex;
   s.currentEpoch = s.epoch;
   s.saveState();
-  lead.epochWriteNumber = s.barrier;
-  s.notice("info", `epoch ${s.epoch} was accepted: synchronising followers up to entry ${lead.historyIndex}`, {
-    index: lead.historyIndex,
+  leadership.epochWriteNumber = s.barrier;
+  s.notice("info", `epoch ${s.epoch} was accepted: synchronising followers up to entry ${leadership.historyIndex}`, {
+    index: leadership.historyIndex,
   });
-  for (const p of lead.progress.values()) if (p.reportedLast !== null) startSession(s, lead, p, p.reportedLast);
+  for (const p of leadership.progress.values())
+    if (p.reportedLast !== null) startSession(s, leadership, p, p.reportedLast);
 }
 
 /**
  * Starts a stream for a peer whose log contains `hint`, or calls `requestSnapshot` if the entries that it needs are
  * compacted. The stream's messages are sent at the end of the event-loop iteration.
  */
-export function startSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
+export function startSession(s: ZabState, leadership: Leadership, p: Progress, hint: Position): void {
   const commonPoint = findCommonPoint(s.log, hint);
-  if (commonPoint === null) return requestSnapshot(s, lead, p);
+  if (commonPoint === null) return requestSnapshot(s, leadership, p);
   p.startStream(commonPoint.index, commonPoint.confirmed);
   p.newLeaderIndex = p.synced ? null : Math.max(lastIndexToSend(s, p), p.next - 1);
 }
 
 /** Starts a new session after the peer reported a gap or a missing base entry. */
-export function restartSession(s: ZabState, lead: Leadership, p: Progress, hint: Position): void {
+export function restartSession(s: ZabState, leadership: Leadership, p: Progress, hint: Position): void {
   if (!p.isStreaming) return;
   p.renewSession();
-  startSession(s, lead, p, hint);
+  startSession(s, leadership, p, hint);
 }
 
 /** Records that a peer has adopted the epoch. An established leader replies with its latest commit index (UPTODATE). */
-export function onAdopted(s: ZabState, lead: Leadership, p: Progress): void {
+export function onAdopted(s: ZabState, leadership: Leadership, p: Progress): void {
   p.synced = true;
-  if (lead.phase === "broadcast") sendPing(s, lead, p, { wantsResponse: false, expectedCount: 0 });
+  if (leadership.phase === "broadcast") sendPing(s, leadership, p, { wantsResponse: false, expectedCount: 0 });
 }
 
 /**
  * Becomes the established leader if a quorum has durably adopted the history. This member's own adoption counts once it
  * is durable. The new leader commits the history, appends a no-op entry and sends heartbeats.
  */
-export function maybeBecomeLeader(s: ZabState, lead: Leadership): void {
-  if (lead.phase !== "synchronisation") return;
+export function maybeBecomeLeader(s: ZabState, leadership: Leadership): void {
+  if (leadership.phase !== "synchronisation") return;
   const adopted = (id: MemberId): boolean => {
-    if (id === s.id) return s.writes.durable >= lead.epochWriteNumber;
-    const p = lead.progress.get(id);
-    return p !== undefined && p.synced && !p.untrusted && p.match >= lead.historyIndex;
+    if (id === s.id) return s.writes.durable >= leadership.epochWriteNumber;
+    const p = leadership.progress.get(id);
+    return p !== undefined && p.synced && !p.untrusted && p.match >= leadership.historyIndex;
   };
   if (!hasQuorum(s.memberships.active, adopted)) return;
-  lead.phase = "broadcast";
+  leadership.phase = "broadcast";
   s.role = "leader";
   setLeader(s, s.id);
   const uncommittedCount = s.log.lastIndex - s.commit;
-  lead.uncommittedBytes = s.log.bytesFrom(s.commit + 1) + uncommittedCount * entryOverheadBytes;
+  leadership.uncommittedBytes = s.log.bytesFrom(s.commit + 1) + uncommittedCount * entryOverheadBytes;
   s.notice("info", `won the election: a quorum has adopted epoch ${s.epoch}`, {
     voters: s.memberships.active.voters.map(formatId),
   });
   // Adoption by a quorum is enough to commit the history.
-  maybeCommit(s, lead);
-  appendAsLeader(s, lead, EntryKind.noop, new Uint8Array(0));
-  sendHeartbeats(s, lead);
+  maybeCommit(s, leadership);
+  appendAsLeader(s, leadership, EntryKind.noop, new Uint8Array(0));
+  sendHeartbeats(s, leadership);
 }

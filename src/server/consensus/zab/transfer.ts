@@ -18,16 +18,16 @@ import type { Leadership, ZabState } from "./state.ts";
  * Sends the commit index to the followers and steps down, transferring leadership to the best successor if there is
  * one.
  */
-export function stepDownWithTransfer(s: ZabState, lead: Leadership, reason: string): void {
-  for (const p of lead.progress.values()) {
-    if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: false, expectedCount: 0 });
+export function stepDownWithTransfer(s: ZabState, leadership: Leadership, reason: string): void {
+  for (const p of leadership.progress.values()) {
+    if (p.incarnation !== 0) sendPing(s, leadership, p, { wantsResponse: false, expectedCount: 0 });
   }
-  stepDown(s, nominateSuccessor(s, lead, reason));
+  stepDown(s, nominateSuccessor(s, leadership, reason));
 }
 
 /** Handles the leader's request to take over leadership. Returns false if the request is ignored. */
 export function onTimeoutNow(s: ZabState, from: MemberId, epoch: number): boolean {
-  if (epoch !== s.epoch || s.lead !== null || s.joinedLeader !== from || !canCampaign(s)) return false;
+  if (epoch !== s.epoch || s.leadership !== null || s.joinedLeader !== from || !canCampaign(s)) return false;
   startDiscovery(s, s.epoch + 1, true, `requested by ${formatId(from)} (leadership transfer)`);
   return true;
 }

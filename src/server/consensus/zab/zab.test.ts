@@ -154,7 +154,7 @@ describe("a Zab engine's assertions", () => {
         session: nat,
         round: nat,
         sentAt: nat,
-        promiseMs: nat,
+        leaseDurationMs: nat,
       }),
       fc.record({ type: fc.constant("timeoutNow" as const) }),
       fc

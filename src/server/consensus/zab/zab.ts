@@ -59,10 +59,11 @@ const protocol: Protocol<ZabState, Leadership, PreviousState> = {
   onLinkUp,
   tickElection,
   tickLeader,
-  afterPause,
-  resign: (s, lead, reason) => (s.role === "leader" ? stepDownWithTransfer(s, lead, reason) : stepDown(s, reason)),
+  onResume,
+  resign: (s, leadership, reason) =>
+    s.role === "leader" ? stepDownWithTransfer(s, leadership, reason) : stepDown(s, reason),
   propose: appendAsLeader,
-  proposeMembership: (s, lead, change, context) => appendMembership(s, lead, change.next, context, addPeer),
+  proposeMembership: (s, leadership, change, context) => appendMembership(s, leadership, change.next, context, addPeer),
   afterStep,
   checkBasic,
   checkChange,
@@ -96,32 +97,32 @@ function checkLimits({ entriesPerEpoch }: ZabLimits): void {
 
 /** Returns the time of the next delayed commit notification or early election, or null if there is none. */
 function wakeTime(s: ZabState): number | null {
-  if (s.lead !== null) return s.lead.deferredSendAt;
+  if (s.leadership !== null) return s.leadership.deferredSendAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now ? s.earlyElectionAt : null;
 }
 
-function afterPause(s: ZabState): void {
+function onResume(s: ZabState): void {
   s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
-  if (s.lead !== null) sendHeartbeats(s, s.lead);
+  if (s.leadership !== null) sendHeartbeats(s, s.leadership);
 }
 
-function tickLeader(s: ZabState, lead: Leadership): void {
+function tickLeader(s: ZabState, leadership: Leadership): void {
   const { electionTimeoutMs } = s.options;
-  if (lead.phase === "discovery" && s.now >= s.electionDeadline)
+  if (leadership.phase === "discovery" && s.now >= s.electionDeadline)
     return abandonEpoch(s, `no quorum accepted epoch ${s.epoch}`);
-  if (lead.phase !== "discovery" && !isQuorumActive(s, lead))
+  if (leadership.phase !== "discovery" && !isQuorumActive(s, leadership))
     return abandonEpoch(s, `no response from a quorum for ${electionTimeoutMs} ms`);
-  if (lead.phase === "broadcast") {
-    if (isBlockedByStalledPeers(s, lead)) {
+  if (leadership.phase === "broadcast") {
+    if (isBlockedByStalledPeers(s, leadership)) {
       backOff(s);
       return abandonEpoch(s, "too many reachable peers have stalled disks");
     }
-    tickTransfer(s, lead);
-    dropRemovedPeers(s, lead);
+    tickTransfer(s, leadership);
+    dropRemovedPeers(s, leadership);
   }
-  if (s.now < lead.nextHeartbeatAt) return;
-  if (lead.phase === "broadcast") maybeTransferToPreferred(s, lead, isJoint(s.membership));
-  sendHeartbeats(s, lead);
+  if (s.now < leadership.nextHeartbeatAt) return;
+  if (leadership.phase === "broadcast") maybeTransferToPreferred(s, leadership, isJoint(s.membership));
+  sendHeartbeats(s, leadership);
 }
 
 /**
@@ -135,18 +136,18 @@ function abandonEpoch(s: ZabState, reason: string): void {
 }
 
 function onDurable(s: ZabState): void {
-  if (s.lead === null) return;
-  const { lead } = s;
-  if (lead.phase === "discovery") countAcceptances(s, lead);
-  else if (lead.phase === "synchronisation") maybeBecomeLeader(s, lead);
-  else maybeCommit(s, lead);
+  if (s.leadership === null) return;
+  const { leadership } = s;
+  if (leadership.phase === "discovery") countAcceptances(s, leadership);
+  else if (leadership.phase === "synchronisation") maybeBecomeLeader(s, leadership);
+  else maybeCommit(s, leadership);
 }
 
 function onLinkLost(s: ZabState, peer: MemberId): void {
   s.disconnected.add(peer);
-  if (s.lead !== null) {
+  if (s.leadership !== null) {
     // In-flight messages are lost. Send LEADERINFO until the peer reconnects and reports its history.
-    const p = s.lead.progress.get(peer);
+    const p = s.leadership.progress.get(peer);
     if (p?.isStreaming === true) p.becomeIdle();
   } else if (peer === s.joinedLeader && s.role === "follower") {
     onLeaderLinkLost(s);
@@ -157,12 +158,12 @@ function onLinkLost(s: ZabState, peer: MemberId): void {
 
 function onLinkUp(s: ZabState, peer: MemberId): void {
   s.disconnected.delete(peer);
-  const { lead } = s;
-  if (lead !== null) {
-    const p = lead.progress.get(peer);
+  const { leadership } = s;
+  if (leadership !== null) {
+    const p = leadership.progress.get(peer);
     if (p === undefined) return;
-    if (p.state === "idle" && p.reportedLast === null) sendLeaderInfo(s, lead, p);
-    else if (p.incarnation !== 0) sendPing(s, lead, p, { wantsResponse: true, expectedCount: 0 });
+    if (p.state === "idle" && p.reportedLast === null) sendLeaderInfo(s, leadership, p);
+    else if (p.incarnation !== 0) sendPing(s, leadership, p, { wantsResponse: true, expectedCount: 0 });
     return;
   }
   if (peer === s.joinedLeader) {
@@ -173,14 +174,14 @@ function onLinkUp(s: ZabState, peer: MemberId): void {
 }
 
 /** Sends the pending messages of a leader or prospective leader at the end of an event-loop iteration. */
-function sendAsLeader(s: ZabState, lead: Leadership): void {
-  if (lead.phase === "discovery") return;
-  if (readsNeedRound(s, lead)) startHeartbeatRound(s, lead);
-  sendPaced(s, lead, sender);
+function sendAsLeader(s: ZabState, leadership: Leadership): void {
+  if (leadership.phase === "discovery") return;
+  if (readsNeedRound(s, leadership)) startHeartbeatRound(s, leadership);
+  sendPaced(s, leadership, sender);
 }
 
 const sender: Sender<ZabState, Leadership, Progress> = {
-  sendEntries: (s, p, lead) => sendProposals(s, lead, p),
+  sendEntries: (s, p, leadership) => sendProposals(s, leadership, p),
   lacksCommit: (s, p) => p.sentCommit < s.commit && p.synced && p.state === "replicate",
-  sendCommit: (s, p, lead) => sendPing(s, lead, p, { wantsResponse: false, expectedCount: 0 }),
+  sendCommit: (s, p, leadership) => sendPing(s, leadership, p, { wantsResponse: false, expectedCount: 0 }),
 };

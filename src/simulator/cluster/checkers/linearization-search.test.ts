@@ -130,9 +130,9 @@ function randomOperations(random: SeededRandom, count: number): Operation<Regist
   return Array.from({ length: count }, (_, at) => {
     const [a = 0, b = 0] = times.slice(2 * at, 2 * at + 2);
     const value = random.below(3);
-    const isWrite = random.chance(0.5);
+    const isWrite = random.bernoulli(0.5);
     const call = isWrite ? { write: value, read: null } : { write: null, read: value };
-    return { call, invoked: Math.min(a, b), returned: isWrite && random.chance(0.3) ? null : Math.max(a, b) };
+    return { call, invoked: Math.min(a, b), returned: isWrite && random.bernoulli(0.3) ? null : Math.max(a, b) };
   });
 }
 

@@ -73,9 +73,9 @@ export class WriteErrors {
       throw responseFailure(etcdErrors.timeout);
     if (needsSpace && this.full) throw responseFailure(etcdErrors.noSpace);
     const deletes = path === methods.deleteRange.path || path === methods.leaseRevoke.path || has("deleteRange");
-    if (!(needsSpace || deletes) || !this.#random.chance(this.share)) return response;
+    if (!(needsSpace || deletes) || !this.#random.bernoulli(this.share)) return response;
     throw responseFailure(
-      needsSpace && this.#random.chance(NO_SPACE_SHARE) ? etcdErrors.noSpace : pick(this.#random, AFTER_APPLY),
+      needsSpace && this.#random.bernoulli(NO_SPACE_SHARE) ? etcdErrors.noSpace : pick(this.#random, AFTER_APPLY),
     );
   }
 }

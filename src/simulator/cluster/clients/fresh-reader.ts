@@ -54,7 +54,8 @@ export class FreshReader {
   }
 
   #randomRequest(): ClientRequest {
-    if (!this.#random.chance(LEASE_CALL_PROBABILITY)) return { type: "range", request: rangeRequest(`${KEY_PREFIX}0`) };
+    if (!this.#random.bernoulli(LEASE_CALL_PROBABILITY))
+      return { type: "range", request: rangeRequest(`${KEY_PREFIX}0`) };
     if (this.#lease !== 0n) return { type: "leaseKeepAlive", id: this.#lease };
     const id = BigInt(this.#caller.client) * 1_000_000n + BigInt(++this.#grantCount);
     return { type: "leaseGrant", id, ttl: this.#ttl };
@@ -64,7 +65,7 @@ export class FreshReader {
     if (outcome.type !== "succeeded") return;
     const { result } = outcome;
     if (request.type === "leaseGrant") this.#lease = request.id;
-    else if (result.type === "leaseKeepAlive" && (result.ttl <= 0 || this.#random.chance(LAST_RENEWAL_PROBABILITY)))
+    else if (result.type === "leaseKeepAlive" && (result.ttl <= 0 || this.#random.bernoulli(LAST_RENEWAL_PROBABILITY)))
       this.#lease = 0n;
   }
 
@@ -72,7 +73,7 @@ export class FreshReader {
   #chooseMember(): void {
     const { world } = this.#caller;
     const { leader } = world;
-    const stay = this.#member !== null && this.#member.up && !this.#random.chance(SWITCH_PROBABILITY);
+    const stay = this.#member !== null && this.#member.up && !this.#random.bernoulli(SWITCH_PROBABILITY);
     if (stay || leader === null || leader === this.#member) return;
     this.#member = leader;
     this.#caller.pin(world.linkToMember(leader));

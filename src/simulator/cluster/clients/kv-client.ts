@@ -84,12 +84,12 @@ export class KvClient {
     const key = this.#key();
     switch (this.#operations[random.below(this.#operations.length)] ?? "put") {
       case "put":
-        return { type: "put", request: putRequest(key, this.#value(0), { prevKv: random.chance(0.3) }) };
+        return { type: "put", request: putRequest(key, this.#value(0), { prevKv: random.bernoulli(0.3) }) };
       case "get":
         return { type: "range", request: rangeRequest(key) };
       case "range": {
-        const limit = random.chance(0.3) ? 1 + random.below(3) : 0;
-        const keysOnly = random.chance(0.1);
+        const limit = random.bernoulli(0.3) ? 1 + random.below(3) : 0;
+        const keysOnly = random.bernoulli(0.1);
         return { type: "range", request: rangeRequest(KEY_PREFIX, { rangeEnd: KEY_END, limit, keysOnly }) };
       }
       case "history": {
@@ -104,7 +104,7 @@ export class KvClient {
       case "deleteRange":
         return { type: "deleteRange", request: this.#deletion(key) };
       case "compareAndSet": {
-        const keys = random.chance(0.4) ? [key, this.#key()] : [key];
+        const keys = random.bernoulli(0.4) ? [key, this.#key()] : [key];
         return {
           type: "txn",
           request: {
@@ -124,7 +124,7 @@ export class KvClient {
   /** Returns a request that deletes one key, all keys from `key` on, or a half-open range between two keys. */
   #deletion(key: ByteString): Extract<ClientRequest, { type: "deleteRange" }>["request"] {
     const random = this.#random;
-    const prevKv = random.chance(0.5);
+    const prevKv = random.bernoulli(0.5);
     const choice = random.fraction();
     if (choice < 0.3) return { key, rangeEnd: KEY_END, prevKv };
     const other = choice < 0.6 ? this.#key() : key;
@@ -143,17 +143,18 @@ export class KvClient {
     let part = 0;
     const writes = [...others].map(
       (other): RequestOp =>
-        random.chance(0.2)
+        random.bernoulli(0.2)
           ? { type: "deleteRange", request: { key: other, rangeEnd: "", prevKv: true } }
           : { type: "put", request: putRequest(other, this.#value(part++), { prevKv: true }) },
     );
-    if (random.chance(0.15)) return { compare: [], success: [...writes, this.#invalidOperation(key)], failure: [] };
+    if (random.bernoulli(0.15)) return { compare: [], success: [...writes, this.#invalidOperation(key)], failure: [] };
     const reads = [...others].map((other): RequestOp => ({ type: "range", request: rangeRequest(other) }));
     const exists = compare(CompareTarget.version, key, { result: CompareResult.greater });
-    if (random.chance(0.2)) return { compare: [exists], success: reads, failure: reads.slice(0, 1) };
+    if (random.bernoulli(0.2)) return { compare: [exists], success: reads, failure: reads.slice(0, 1) };
     const inner = { compare: [exists], success: writes, failure: reads };
-    if (random.chance(0.2)) return { compare: [], success: [{ type: "txn", request: inner }, ...reads], failure: [] };
-    return random.chance(0.5) ? inner : { compare: [], success: [...reads, ...writes], failure: [] };
+    if (random.bernoulli(0.2))
+      return { compare: [], success: [{ type: "txn", request: inner }, ...reads], failure: [] };
+    return random.bernoulli(0.5) ? inner : { compare: [], success: [...reads, ...writes], failure: [] };
   }
 
   /**
@@ -161,7 +162,7 @@ export class KvClient {
    * revision.
    */
   #invalidOperation(key: ByteString): RequestOp {
-    if (this.#random.chance(0.5)) {
+    if (this.#random.bernoulli(0.5)) {
       return { type: "put", request: putRequest(`${key}+`, this.#value(9), { lease: NO_LEASE }) };
     }
     return { type: "range", request: rangeRequest(key, { revision: FAR_REVISION }) };

@@ -59,9 +59,9 @@ export class Leaseholder {
     const id = this.#lease;
     if (this.#steps-- <= 0) {
       this.#lease = 0n;
-      if (random.chance(0.5)) return this.#caller.call({ type: "leaseRevoke", id }, next);
+      if (random.bernoulli(0.5)) return this.#caller.call({ type: "leaseRevoke", id }, next);
       // The leases that are not revoked are left to expire, most of them after one final renewal.
-      return random.chance(0.7) ? this.#caller.call({ type: "leaseKeepAlive", id }, next) : next();
+      return random.bernoulli(0.7) ? this.#caller.call({ type: "leaseKeepAlive", id }, next) : next();
     }
     const key = `${LEASE_PREFIX}${this.#caller.client}/${random.below(2)}`;
     const choice = random.fraction();
@@ -80,7 +80,7 @@ export class Leaseholder {
       this.#caller.call({ type: "put", request: putRequest(key, "", { ignoreValue: true }) }, next);
     } else if (choice < 0.85) {
       // A key that is deleted and recreated must not stay attached to the lease.
-      const then = random.chance(0.6) ? (): void => put({}) : next;
+      const then = random.bernoulli(0.6) ? (): void => put({}) : next;
       this.#caller.call({ type: "deleteRange", request: { key, rangeEnd: "", prevKv: false } }, then);
     } else {
       this.#caller.call({ type: "range", request: rangeRequest(key) }, next);

@@ -86,7 +86,7 @@ export class Locker {
     // Some holders sleep without renewing the lease. Once a newer holder has written, the resource must reject their
     // stale fencing tokens.
     const again = (): void => this.#later(this.#random.between(100, 1_200), () => this.#hold(lease, fence, writes - 1));
-    if (this.#random.chance(0.6)) this.#caller.call({ type: "leaseKeepAlive", id: lease }, again);
+    if (this.#random.bernoulli(0.6)) this.#caller.call({ type: "leaseKeepAlive", id: lease }, again);
     else again();
   }
 

@@ -75,16 +75,16 @@ export class WatchClient {
   #open(): void {
     const { link, recorder, client } = this.#caller;
     const random = this.#random;
-    const single = random.chance(0.2);
+    const single = random.bernoulli(0.2);
     const record: Mutable<WatchRecord> = {
       client,
       member: link.member.id,
       key: single ? `${KEY_PREFIX}0` : KEY_PREFIX,
       rangeEnd: single ? "" : KEY_END,
       startRevision: this.#startRevision(),
-      prevKv: random.chance(0.4),
-      noPut: random.chance(0.05),
-      noDelete: random.chance(0.1),
+      prevKv: random.bernoulli(0.4),
+      noPut: random.bernoulli(0.05),
+      noDelete: random.bernoulli(0.1),
       messages: [],
       ended: null,
     };
@@ -100,8 +100,8 @@ export class WatchClient {
           rangeEnd: bytesOf(record.rangeEnd),
           startRevision: BigInt(record.startRevision),
           prevKv: record.prevKv,
-          progressNotify: random.chance(0.5),
-          fragment: random.chance(0.3),
+          progressNotify: random.bernoulli(0.5),
+          fragment: random.bernoulli(0.3),
           filters: [...(record.noPut ? [FilterType.NOPUT] : []), ...(record.noDelete ? [FilterType.NODELETE] : [])],
         },
       },
@@ -120,7 +120,9 @@ export class WatchClient {
    */
   #startRevision(): number {
     const next = this.#nextRevision;
-    return next > 0 && this.#random.chance(0.3) ? Math.max(1, next - this.#random.below(MAX_REWIND_REVISIONS)) : next;
+    return next > 0 && this.#random.bernoulli(0.3)
+      ? Math.max(1, next - this.#random.below(MAX_REWIND_REVISIONS))
+      : next;
   }
 
   #handleResponse(record: Mutable<WatchRecord>, response: WatchResponse): void {
@@ -192,15 +194,15 @@ export class WatchClient {
 
   #randomAction(call: LinkCall, record: Mutable<WatchRecord>): void {
     const random = this.#random;
-    if (random.chance(0.3)) {
+    if (random.bernoulli(0.3)) {
       call.pause();
       this.#later(random.between(100, 1_500), () => call.resume());
-    } else if (random.chance(0.4)) {
+    } else if (random.bernoulli(0.4)) {
       call.send(encodeMessage(WatchRequestSchema, { requestUnion: { case: "progressRequest", value: {} } }));
-    } else if (random.chance(0.2) && this.#watchId !== null) {
+    } else if (random.bernoulli(0.2) && this.#watchId !== null) {
       const value = { watchId: this.#watchId };
       call.send(encodeMessage(WatchRequestSchema, { requestUnion: { case: "cancelRequest", value } }));
-    } else if (random.chance(0.2)) {
+    } else if (random.bernoulli(0.2)) {
       call.cancel();
       this.#handleEnd(record, "moved");
     }

@@ -27,7 +27,7 @@ export function damageFile(
   const candidates = damageable(disk, cleanShutdown);
   // Prefer the last batch, which a uniform choice would rarely hit. Damage there can be told from a torn write only by
   // the tail hint, which records the last batch known to be durable.
-  const tail = candidates.find(({ lastBatchAt }) => lastBatchAt !== null && random.chance(TAIL_PROBABILITY));
+  const tail = candidates.find(({ lastBatchAt }) => lastBatchAt !== null && random.bernoulli(TAIL_PROBABILITY));
   const chosen = tail ?? candidates[random.below(Math.max(1, candidates.length))];
   if (chosen === undefined) return null;
   const count = Math.max(1, Math.floor(bits));

@@ -27,7 +27,7 @@ const between =
 
 /** Targets the current leader 45% of the time, because faults on the leader have the most impact. */
 const mostlyLeader = (random: SeededRandom, members: number): Target =>
-  random.chance(0.45) ? "leader" : random.chance(0.2) ? "follower" : random.below(members);
+  random.bernoulli(0.45) ? "leader" : random.bernoulli(0.2) ? "follower" : random.below(members);
 
 /** Returns a random bitmask that splits the members into two non-empty sides. */
 const randomSides = (random: SeededRandom, members: number): number => 1 + random.below(2 ** members - 2);
@@ -110,11 +110,11 @@ export interface FaultDrawOptions {
 export function drawFaults(random: SeededRandom, { members, durationMs, electionMs, only }: FaultDrawOptions): Fault[] {
   const all = Object.keys(profiles) as FaultKind[];
   const kinds = all.filter((kind) => {
-    const chosen = random.chance(profiles[kind].probability);
+    const chosen = random.bernoulli(profiles[kind].probability);
     return (only === null ? chosen : only.includes(kind)) && members >= profiles[kind].members;
   });
   const timeScale = electionMs / 1_000;
-  const stretch = timeScale * (random.chance(STRETCH_PROBABILITY) ? STRETCH : 1);
+  const stretch = timeScale * (random.bernoulli(STRETCH_PROBABILITY) ? STRETCH : 1);
   const pauseMs = timeScale * random.between(MIN_PAUSE_MS, MAX_PAUSE_MS);
   const faults: Fault[] = [];
   if (kinds.length === 0) return faults;

@@ -35,7 +35,7 @@ const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 export async function damageMajority(world: World): Promise<void> {
   const random = new SeededRandom(world.plan.seed ^ 0x6d616a6f);
   if (
-    !random.chance(PROBABILITY) ||
+    !random.bernoulli(PROBABILITY) ||
     world.observer.reference.index === 0 ||
     world.members.some(({ damaged }) => damaged)
   )
@@ -123,9 +123,9 @@ class ClusterCopy {
     const first = random.below(this.#members.length);
     for (const [at, { original, machine }] of this.#members.entries()) {
       if ((first + at) % this.#members.length < spared) continue;
-      const description = random.chance(0.7)
+      const description = random.bernoulli(0.7)
         ? damageFile(machine.disk, random, random.between(1, 4), false)
-        : random.chance(0.5)
+        : random.bernoulli(0.5)
           ? misdirectWrite(machine.disk, random, random.between(512, 8_192))
           : loseFile(machine.disk, random);
       this.#world.trace.note("nemesis", `in a copy of ${original.name}: ${description ?? "nothing to damage"}`);
@@ -143,7 +143,7 @@ class ClusterCopy {
       // A member may refuse to start. Only what it leaves on its disk matters.
       process.enter(() => void assemble(original.options, parts).catch(() => undefined));
     }
-    await this.#timeline.run(this.#random.between(0, this.#random.chance(0.3) ? 100 : 3 * electionMs));
+    await this.#timeline.run(this.#random.between(0, this.#random.bernoulli(0.3) ? 100 : 3 * electionMs));
     for (const { machine } of this.#members) machine.crash({ reset: true });
   }
 

@@ -296,7 +296,7 @@ export class Nemesis {
       for (const other of hosts) network.blackhole(host, other);
       this.#world.later(this.#random.between(0.5, MAX_FORGET_INTERVAL_MS), forget);
     };
-    if (this.#random.chance(0.5)) for (const other of hosts) network.reset(host, other);
+    if (this.#random.bernoulli(0.5)) for (const other of hosts) network.reset(host, other);
     forget();
     return this.#undoAfter(forMs, () => {
       stopped = true;
@@ -324,12 +324,12 @@ export class Nemesis {
   #mangle(maxProbability: number): () => void {
     const world = this.#world;
     const random = this.#random;
-    const randomRate = (): number => (random.chance(0.7) ? random.between(0, maxProbability) : 0);
+    const randomRate = (): number => (random.bernoulli(0.7) ? random.between(0, maxProbability) : 0);
     world.messageFaults = {
       loss: randomRate(),
       duplication: randomRate(),
       delay: randomRate(),
-      maxDelayMs: random.chance(0.5) ? 30 : MANGLE_DELAY_ELECTIONS * world.plan.cluster.electionMs,
+      maxDelayMs: random.bernoulli(0.5) ? 30 : MANGLE_DELAY_ELECTIONS * world.plan.cluster.electionMs,
     };
     return () => {
       world.messageFaults = { loss: 0, duplication: 0, delay: 0, maxDelayMs: 0 };
@@ -359,7 +359,7 @@ export class Nemesis {
     let stopped = false;
     const crash = (): void => {
       if (stopped || member.state === "removed" || member.state === "refusing") return;
-      member.die(this.#random.chance(0.7));
+      member.die(this.#random.bernoulli(0.7));
       world.later(this.#random.between(1, 150), () => {
         if (!stopped) member.start();
       });
@@ -425,7 +425,7 @@ export class Nemesis {
   #damage(fault: Fault, member: WorldMember): boolean {
     if (!this.damageBudget.canDamage(member) || member.state === "refusing" || member.id === 0n) return false;
     member.supervised = false;
-    if (member.serving && this.#random.chance(CLEAN_SHUTDOWN_PROBABILITY)) {
+    if (member.serving && this.#random.bernoulli(CLEAN_SHUTDOWN_PROBABILITY)) {
       member.terminate();
       this.#world.later(SHUTDOWN_GRACE_MS, () => {
         if (member.state === "removed" || member.state === "refusing") return;

@@ -12,10 +12,10 @@ const KIB = 1024;
 
 export function withFastPaths(seed: number, drawn: Omit<ClusterPlan, keyof FastPaths>): ClusterPlan {
   const random = new SeededRandom(seed ^ 0x66617374);
-  const watchPaceMsPerWatcher = random.chance(0.3) ? pick(random, [20, 60, 200]) : null;
+  const watchPaceMsPerWatcher = random.bernoulli(0.3) ? pick(random, [20, 60, 200]) : null;
   let cluster: ClusterPlan = { ...drawn, watchPaceMsPerWatcher, directIo: null };
-  if (random.chance(0.35)) cluster = withSegmentReuse(cluster, random);
-  if (random.chance(drawn.members === 1 ? 0.8 : 0.6)) cluster = withDirectIo(cluster, random);
+  if (random.bernoulli(0.35)) cluster = withSegmentReuse(cluster, random);
+  if (random.bernoulli(drawn.members === 1 ? 0.8 : 0.6)) cluster = withDirectIo(cluster, random);
   return cluster;
 }
 
@@ -36,9 +36,9 @@ function withSegmentReuse(cluster: ClusterPlan, random: SeededRandom): ClusterPl
 function withDirectIo(cluster: ClusterPlan, random: SeededRandom): ClusterPlan {
   const directIo = {
     bufferBytes: pick(random, [8, 32, 32]) * KIB,
-    alignmentBytes: random.chance(0.1) ? 8 * KIB : 4 * KIB,
+    alignmentBytes: random.bernoulli(0.1) ? 8 * KIB : 4 * KIB,
     shortWriteChance: pick(random, [0, 0.1, 0.5]),
-    ownsThread: random.chance(0.8),
+    ownsThread: random.bernoulli(0.8),
   };
   // In a single-member cluster whose member owns its thread, use a fast disk, because appends block the thread only if
   // the disk is fast.

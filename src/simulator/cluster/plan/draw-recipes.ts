@@ -97,7 +97,7 @@ export function drawClientProcesses(
   { names, maxClients }: ClientDrawOptions,
 ): RecipePlan {
   const share = random.between(0.15, 0.7);
-  const drawn = names.filter(() => random.chance(share));
+  const drawn = names.filter(() => random.bernoulli(share));
   const minTtlSeconds = Math.ceil((1.5 * electionMs) / 1_000);
   const programs = 2 + random.below(maxClients - 1);
   const ttlMs = 1_000 * (minTtlSeconds + random.below(3));
@@ -109,7 +109,7 @@ export function drawClientProcesses(
     thinkMs: pick(random, [30, 150, 500]),
     holdMs: pick(random, [5, 50, 300, 2_000]),
     impatience: pick(random, [0, 0.2, 0.6]),
-    compacts: random.chance(0.4),
+    compacts: random.bernoulli(0.4),
     store: {
       timeoutMs: pick(random, [500, 2_000, 5_000]),
       dialTimeoutMs: pick(random, [200, 2_000]),
@@ -139,7 +139,7 @@ function drawClientFaults(
   const all = Object.keys(profiles) as DrawnKind[];
   const weightedKinds = all.flatMap((kind) => {
     const { probability, weight } = profiles[kind];
-    return random.chance(probability) ? Array.from({ length: weight }, () => kind) : [];
+    return random.bernoulli(probability) ? Array.from({ length: weight }, () => kind) : [];
   });
   const pauseMs = random.between(100, 1_500);
   const faults: ClientFault[] = [];
@@ -155,7 +155,7 @@ function drawClientFaults(
       forMs: random.between(...forMs) * (inTtls === true ? ttlMs : 1),
       target: random.below(programs),
       // 40% of the faults affect the links to all members.
-      members: random.chance(0.4) ? 2 ** 16 - 1 : 1 + random.below(2 ** members - 1),
+      members: random.bernoulli(0.4) ? 2 ** 16 - 1 : 1 + random.below(2 ** members - 1),
       amount: amount === undefined ? 0 : random.between(...amount),
     });
   }

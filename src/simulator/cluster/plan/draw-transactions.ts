@@ -27,7 +27,7 @@ export function withTransactions(plan: Plan): Plan {
   const faults = [
     ...programs.faults.map((fault) => ({ ...fault, members: drawAffectedHosts(random, fault, transactions) })),
     ...drawDatabaseFaults(random, transactions, plan.durationMs),
-    ...(random.chance(0.5) ? [drawCutAtDecision(random, programs, plan.durationMs)] : []),
+    ...(random.bernoulli(0.5) ? [drawCutAtDecision(random, programs, plan.durationMs)] : []),
   ];
   faults.sort((a, b) => a.at - b.at);
   return withClientProcesses(plan, { ...programs, transactions, faults });

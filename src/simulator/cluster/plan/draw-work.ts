@@ -18,7 +18,7 @@ export function withWork(plan: Plan): Plan {
   const pace = { thinkMs: pick(random, [100, 300, 1_000]), holdMs: pick(random, [2, 20, 100, 300]) };
   const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: workNames, maxClients: 3 });
   const recipes = { ...programs, ...pace, work: drawWork(random) };
-  const handoffs = new SeededRandom(plan.seed ^ 0x68616e64).chance(0.3);
+  const handoffs = new SeededRandom(plan.seed ^ 0x68616e64).bernoulli(0.3);
   return withClientProcesses(plan, handoffs ? withHandoffs(recipes) : recipes);
 }
 
@@ -60,7 +60,7 @@ function drawWork(random: SeededRandom): WorkPlan {
     retryMs: pick(random, [0, 30, 400]),
     sharedIds: pick(random, [0, 0.3, 0.8]),
     maxLength: pick(random, [null, null, 6]),
-    ballast: random.chance(0.1) ? LARGE_BYTES : random.below(100),
+    ballast: random.bernoulli(0.1) ? LARGE_BYTES : random.below(100),
     receiveMs: 300,
     consumerLifeMs: 6_000,
     steadyFlow: { chance: 0.15, pauseMs: 60 },

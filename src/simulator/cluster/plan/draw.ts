@@ -107,11 +107,11 @@ function drawPhase2Quorum(
 ): number | null {
   if (engines.get(engine)?.flexibleQuorums !== true) return null;
   if (phase2Quorum !== undefined) return Math.min(phase2Quorum, members);
-  return random.chance(0.25) ? 1 + random.below(members) : null;
+  return random.bernoulli(0.25) ? 1 + random.below(members) : null;
 }
 
 function drawCluster(random: SeededRandom, options: PlanOptions): Omit<ClusterPlan, "phase2Quorum" | keyof FastPaths> {
-  const withProbability = (probability: number): boolean => random.chance(probability);
+  const withProbability = (probability: number): boolean => random.bernoulli(probability);
   const members = options.members ?? pick(random, [1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
   // Other times, such as the heartbeat interval and fault durations, scale with the election timeout, so a shorter
   // election timeout covers the same behaviour in less time.
@@ -170,7 +170,7 @@ function drawLinks(random: SeededRandom, electionMs: number): Partial<TransportL
 }
 
 function drawWorkload(random: SeededRandom): WorkloadPlan {
-  const withProbability = (probability: number): boolean => random.chance(probability);
+  const withProbability = (probability: number): boolean => random.bernoulli(probability);
   const weight = (probability: number, max: number): number =>
     withProbability(probability) ? 1 + random.below(max) : 0;
   return {

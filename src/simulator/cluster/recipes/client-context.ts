@@ -91,7 +91,9 @@ export class ClientContext {
   callOptions(): CallOptions {
     const { faultsEnded, plan } = this.shared;
     const limit =
-      faultsEnded || !this.random.chance(plan.impatience) ? {} : { timeoutMs: this.random.between(1, MAX_TIMEOUT_MS) };
+      faultsEnded || !this.random.bernoulli(plan.impatience)
+        ? {}
+        : { timeoutMs: this.random.between(1, MAX_TIMEOUT_MS) };
     return { signal: this.stopping, ...limit };
   }
 

@@ -41,7 +41,7 @@ export const useAtomicValue: Operation = async (ctx) => {
   const value = ctx.quorate.atomicValue(name);
   await recordChange(ctx, `${namePrefix("value", name)}value`, async (sequence) => {
     const append = (text: string | null): string => `${text ?? ""}${sequence},`;
-    if (ctx.random.chance(0.6)) {
+    if (ctx.random.bernoulli(0.6)) {
       let written = "";
       await value.update((text) => {
         written = append(text);
@@ -81,7 +81,7 @@ async function recordChange(
 
 export const useIds: Operation = async (ctx) => {
   const { quorate, recorder, incarnation } = ctx;
-  const blocks = ctx.random.chance(0.5);
+  const blocks = ctx.random.bernoulli(0.5);
   const name = ctx.name(blocks ? "block" : "flake");
   const ids = ctx.cached(`ids ${name}`, () =>
     blocks ? quorate.blockIds(name, { blockSize: BLOCK_SIZE }) : quorate.snowflakeIds(name),
@@ -96,8 +96,8 @@ export const useBarrier: Operation = async (ctx) => {
   const { recorder, incarnation } = ctx;
   const barrier = ctx.quorate.barrier(name);
   if (ctx.shared.faultsEnded) await barrier.open(ctx.callOptions());
-  else if (ctx.random.chance(0.3)) return void (await barrier.close(ctx.callOptions()));
-  else if (ctx.random.chance(0.4)) return void (await barrier.open(ctx.callOptions()));
+  else if (ctx.random.bernoulli(0.3)) return void (await barrier.close(ctx.callOptions()));
+  else if (ctx.random.bernoulli(0.4)) return void (await barrier.open(ctx.callOptions()));
   const began = recorder.timestamp();
   await barrier.wait(ctx.shared.faultsEnded ? ctx.callOptions() : ctx.callOptionsWithTimeout());
   const key = `${namePrefix("barrier", name)}closed`;

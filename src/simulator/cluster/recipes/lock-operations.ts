@@ -25,14 +25,14 @@ function mutexMode(name: string): HoldMode {
 export const useMutex: Operation = async (ctx) => {
   const name = ctx.name("m");
   const mutex = ctx.quorate.lock(name, { label: ctx.incarnation.name });
-  const lock = ctx.random.chance(0.15) ? await mutex.tryAcquire() : await mutex.acquire(ctx.callOptions());
+  const lock = ctx.random.bernoulli(0.15) ? await mutex.tryAcquire() : await mutex.acquire(ctx.callOptions());
   if (lock !== null) await holdAndRelease(ctx, [[lock, mutexMode(name)]]);
 };
 
 export const useMultiLock: Operation = async (ctx) => {
-  const names = ctx.random.chance(0.5) ? ["m1", "m0"] : ["m2", "m0"];
+  const names = ctx.random.bernoulli(0.5) ? ["m1", "m0"] : ["m2", "m0"];
   const multi = ctx.quorate.multiLock(names);
-  const hold = ctx.random.chance(0.1) ? await multi.tryAcquire() : await multi.acquire(ctx.callOptions());
+  const hold = ctx.random.bernoulli(0.1) ? await multi.tryAcquire() : await multi.acquire(ctx.callOptions());
   if (hold === null) return;
   await holdAndRelease(
     ctx,
@@ -42,10 +42,10 @@ export const useMultiLock: Operation = async (ctx) => {
 
 export const useReadWriteLock: Operation = async (ctx) => {
   const name = ctx.name("r");
-  const shares = ctx.random.chance(0.6);
+  const shares = ctx.random.bernoulli(0.6);
   const lock = ctx.quorate.readWriteLock(name);
   const side = shares ? lock.read : lock.write;
-  const hold = ctx.random.chance(0.1) ? await side.tryAcquire() : await side.acquire(ctx.callOptions());
+  const hold = ctx.random.bernoulli(0.1) ? await side.tryAcquire() : await side.acquire(ctx.callOptions());
   if (hold === null) return;
   const blocking = namePrefix("rw", name) + (shares ? "write/" : "");
   const resource = `read-write lock ${name}`;
@@ -58,7 +58,7 @@ export const useSemaphore: Operation = async (ctx) => {
   const name = ctx.name("s");
   const weight = 1 + ctx.random.below(PERMITS);
   const semaphore = ctx.quorate.semaphore(name, { permits: PERMITS, label: ctx.incarnation.name });
-  const permit = ctx.random.chance(0.15)
+  const permit = ctx.random.bernoulli(0.15)
     ? await semaphore.tryAcquire({ permits: weight })
     : await semaphore.acquire({ permits: weight, ...ctx.callOptions() });
   if (permit === null) return;
@@ -71,7 +71,7 @@ export const useElection: Operation = async (ctx) => {
   const name = ctx.name("e");
   const leadership = await ctx.quorate.election(name).campaign(ctx.incarnation.name, ctx.callOptions());
   const waitQueue = { blocking: namePrefix("election", name), permits: null };
-  const proclaims = ctx.random.chance(0.3);
+  const proclaims = ctx.random.bernoulli(0.3);
   await holdAndRelease(ctx, [[leadership, { ...EXCLUSIVE, resource: `election ${name}`, waitQueue }]], async () => {
     if (proclaims) await leadership.proclaim(`${ctx.incarnation.name} again`, ctx.callOptions());
   });
@@ -123,11 +123,11 @@ async function holdAndRelease(
 async function write(ctx: ClientContext, hold: Hold, holding: Holding): Promise<void> {
   const { recorder, random, quorate } = ctx;
   if (holding.ordered && hold.held) {
-    if (random.chance(0.7)) recorder.wrote(holding, true);
+    if (random.bernoulli(0.7)) recorder.wrote(holding, true);
     // A delayed write is already in flight, so it arrives even if the lock is lost.
     else ctx.shared.later(random.between(1, MAX_WRITE_DELAY_MS), () => recorder.wrote(holding, false));
   }
-  if (random.chance(0.3)) {
+  if (random.bernoulli(0.3)) {
     const key = `${GUARDED_PREFIX}${holding.resource}`;
     await quorate.guard(hold).put(key, `${hold.key} ${hold.fence}`, ctx.callOptions());
   }
@@ -135,5 +135,5 @@ async function write(ctx: ClientContext, hold: Hold, holding: Holding): Promise<
 
 async function release(ctx: ClientContext, hold: Hold): Promise<void> {
   const { random, shared } = ctx;
-  await (random.chance(0.2) && !shared.faultsEnded ? hold.release({ timeoutMs: 5 }) : hold[Symbol.asyncDispose]());
+  await (random.bernoulli(0.2) && !shared.faultsEnded ? hold.release({ timeoutMs: 5 }) : hold[Symbol.asyncDispose]());
 }

@@ -72,13 +72,13 @@ function faultsOf(ctx: ClientContext, database: SimDatabase): DatabaseCallFaults
   const { random, shared } = ctx;
   const { lost = 0, repeated = 0 } = shared.plan.transactions ?? {};
   return {
-    shouldDrop: () => !shared.faultsEnded && random.chance(lost / 2),
+    shouldDrop: () => !shared.faultsEnded && random.bernoulli(lost / 2),
     beforeRecordUpdate: async () => {
-      if (!shared.faultsEnded && random.chance(0.5)) await ctx.sleep(RECORD_DELAY_MS);
+      if (!shared.faultsEnded && random.bernoulli(0.5)) await ctx.sleep(RECORD_DELAY_MS);
       for (const listener of shared.recordListeners) listener();
     },
     sent: (request) => {
-      if (shared.faultsEnded || !random.chance(repeated)) return;
+      if (shared.faultsEnded || !random.bernoulli(repeated)) return;
       shared.later(random.between(0, MAX_DUPLICATE_DELAY_MS), () => database.redeliver(request));
     },
   };

@@ -39,13 +39,13 @@ export const useSagas: Operation = async (ctx) => {
   const { sagas } = shared.transactions;
   const id = String(shared.nextNumber("saga"));
   const drawStep = (): SagaStep | null =>
-    random.chance(0.3) ? pick(random, ["hold", "pay", "pack", "send"] as const) : null;
+    random.bernoulli(0.3) ? pick(random, ["hold", "pay", "pack", "send"] as const) : null;
   const order: Order = { refuses: drawStep(), delays: drawStep() };
   const started = sagas.start(ctx.incarnation, id);
   try {
     const handle = await definitionOf(ctx).start(order, { id, ...ctx.callOptions() });
     started.outcome = "acknowledged";
-    if (random.chance(0.2)) {
+    if (random.bernoulli(0.2)) {
       await ctx.sleep(shared.plan.holdMs);
       if (await handle.cancel(ctx.callOptions())) started.cancelled = true;
     }
@@ -95,7 +95,7 @@ async function serve(
   shared.transactions.sagas.called(incarnation, { id, step, kind });
   if (kind === "run" && refuses === step) throw refused(`there is no ${step}`);
   await ctx.sleep(holdMs / 4);
-  const fails = (): boolean => !shared.faultsEnded && random.chance(lost / 2);
+  const fails = (): boolean => !shared.faultsEnded && random.bernoulli(lost / 2);
   const barrier = ctx.cached("barrier", () => storeBarrier(ctx.quorate.kv, SERVICE));
   const call = async (options: CallOptions): Promise<void> => {
     await barrier.once(key, (tx) => tx.put(`${SERVED}${id}/${step}/${kind}`, String(fence)), options);
@@ -104,10 +104,10 @@ async function serve(
   const deliverLater = (): void => {
     incarnation.clock.after(random.between(0, MAX_DUPLICATE_DELAY_MS), () => void call({}).catch(() => undefined));
   };
-  if (!shared.faultsEnded && random.chance(repeated)) deliverLater();
+  if (!shared.faultsEnded && random.bernoulli(repeated)) deliverLater();
   const isDelayed = !shared.faultsEnded && kind === "run" && delays === step;
   if (isDelayed || fails()) {
-    if (random.chance(0.5)) deliverLater();
+    if (random.bernoulli(0.5)) deliverLater();
     throw unavailable("exceeded its timeout");
   }
   await call({ signal });

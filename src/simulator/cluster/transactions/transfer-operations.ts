@@ -31,7 +31,7 @@ export const useTransfers: Operation = async (ctx) => {
   const { atOnce, crossing } = planOf(ctx);
   const count = shared.faultsEnded ? 1 : 1 + random.below(atOnce);
   const batch = Array.from({ length: count }, () =>
-    !shared.faultsEnded && random.chance(crossing)
+    !shared.faultsEnded && random.bernoulli(crossing)
       ? startTogether(ctx, drawWriteSkew(ctx))
       : [transfer(ctx, drawMoves(ctx, participantsOf(ctx).names))],
   );
@@ -62,12 +62,12 @@ async function transfer(
   const { incarnation, random, shared } = ctx;
   const { transactions: recorder } = shared;
   const { attempts, timeoutMs, pessimistic, failing, threePhase } = planOf(ctx);
-  const protocol = threePhase !== undefined && random.chance(threePhase.share) ? "3pc" : "2pc";
+  const protocol = threePhase !== undefined && random.bernoulli(threePhase.share) ? "3pc" : "2pc";
   const participants = participantsOf(ctx);
-  const locking: TransactionKvOptions = random.chance(pessimistic)
+  const locking: TransactionKvOptions = random.bernoulli(pessimistic)
     ? { locking: "pessimistic", lockTimeoutMs: random.between(1, MAX_LOCK_WAIT_MS) }
     : {};
-  const fails = !shared.faultsEnded && random.chance(failing);
+  const fails = !shared.faultsEnded && random.bernoulli(failing);
   let last: OpenTransfer | null = null;
   const recordOutcome = (outcome: OpenTransfer["reported"]): void => {
     if (last !== null) recorder.reported(last, outcome);
@@ -117,7 +117,7 @@ async function applyMove(
  * anomaly.
  */
 function drawWriteSkew({ random, shared }: ClientContext): readonly (readonly Move[])[] {
-  const accounts = [random.chance(0.3) ? "0" : `pair${shared.nextNumber("write skew")}`];
+  const accounts = [random.bernoulli(0.3) ? "0" : `pair${shared.nextNumber("write skew")}`];
   const half = (read: string, written: string): readonly Move[] => [
     { participant: read, accounts, delta: null },
     { participant: written, accounts, delta: 0 },
@@ -129,7 +129,7 @@ function drawWriteSkew({ random, shared }: ClientContext): readonly (readonly Mo
 function drawMoves(ctx: ClientContext, names: readonly string[]): readonly Move[] {
   const { random } = ctx;
   const { accounts, mostPlaces, threePhase } = planOf(ctx);
-  const withStores = threePhase === undefined || random.chance(threePhase.withStores);
+  const withStores = threePhase === undefined || random.bernoulli(threePhase.withStores);
   const chosen = names.filter((name) => withStores || (name !== STORE && name !== OTHER_STORE));
   const minParticipants = threePhase === undefined ? 1 : 2;
   const count = minParticipants + random.below(mostPlaces - minParticipants + 1);
@@ -140,8 +140,8 @@ function drawMoves(ctx: ClientContext, names: readonly string[]): readonly Move[
     const first = random.below(accounts);
     // Scan less often in three-phase runs. Otherwise conflicts would abort most transactions before the phases under
     // test.
-    const read = random.chance(threePhase === undefined ? SCAN_PROBABILITY : SCAN_PROBABILITY / 10) ? accounts : 1;
-    const delta = random.chance(0.3) ? null : 1 + random.below(MAX_AMOUNT);
+    const read = random.bernoulli(threePhase === undefined ? SCAN_PROBABILITY : SCAN_PROBABILITY / 10) ? accounts : 1;
+    const delta = random.bernoulli(0.3) ? null : 1 + random.below(MAX_AMOUNT);
     const all = Array.from({ length: read }, (_, at) => String((first + at) % accounts));
     found.set(`${participant} ${first}`, { participant, accounts: all, delta });
   }

@@ -44,11 +44,11 @@ function queueOf(ctx: ClientContext, name: string): Queue<Message> {
 async function sendSome(ctx: ClientContext, name: string, keyOf: () => string | null): Promise<void> {
   const { random, shared } = ctx;
   while (shared.work.backlog(name) > MAX_BACKLOG && !shared.faultsEnded) await ctx.sleep(RETRY_DELAY_MS);
-  if (!shared.faultsEnded && random.chance(0.1)) await replaySome(ctx, name);
+  if (!shared.faultsEnded && random.bernoulli(0.1)) await replaySome(ctx, name);
   await Promise.all(Array.from({ length: 1 + random.below(4) }, () => sendOne(ctx, name, keyOf())));
   // A steady flow of single messages leads to direct handoffs.
   const { chance, pauseMs } = workPlanOf(ctx).steadyFlow;
-  for (let left = name !== "lines" && random.chance(chance) ? 20 : 0; left > 0; left--) {
+  for (let left = name !== "lines" && random.bernoulli(chance) ? 20 : 0; left > 0; left--) {
     if (shared.faultsEnded || shared.work.backlog(name) > MAX_BACKLOG) return;
     await ctx.sleep(pauseMs);
     await sendOne(ctx, name, keyOf());
@@ -60,9 +60,9 @@ async function sendOne(ctx: ClientContext, name: string, key: string | null): Pr
   const { random, shared, incarnation } = ctx;
   const { sharedIds, ballast } = workPlanOf(ctx);
   const queue = queueOf(ctx, name);
-  const id = random.chance(sharedIds) ? `i${Math.floor(shared.nextNumber(`id of ${name}`) / 2)}` : null;
-  const delayMs = random.chance(0.15) ? random.between(1, MAX_DELAY_MS) : 0;
-  const priority = key === null && random.chance(0.3) ? { priority: random.below(10) } : {};
+  const id = random.bernoulli(sharedIds) ? `i${Math.floor(shared.nextNumber(`id of ${name}`) / 2)}` : null;
+  const delayMs = random.bernoulli(0.15) ? random.between(1, MAX_DELAY_MS) : 0;
+  const priority = key === null && random.bernoulli(0.3) ? { priority: random.below(10) } : {};
   for (;;) {
     const send = shared.work.send(incarnation, name, { key, id, isDelayed: delayMs > 0 });
     const options = { ...priority, ...(key === null ? {} : { key }), ...(id === null ? {} : { id }), delayMs };
@@ -83,7 +83,7 @@ async function replaySome(ctx: ClientContext, name: string): Promise<void> {
   const { deadLetters } = queueOf(ctx, name);
   try {
     for await (const { token } of deadLetters.list(ctx.callOptionsWithTimeout())) {
-      if (ctx.random.chance(0.5)) await deadLetters.replay(token);
+      if (ctx.random.bernoulli(0.5)) await deadLetters.replay(token);
     }
   } catch (error) {
     // As with any paginated read, the revision being listed may be compacted.
@@ -129,22 +129,24 @@ async function processMessage(ctx: ClientContext, queue: string, delivery: Deliv
   try {
     for (let steps = random.below(3); steps > 0; steps--) {
       await ctx.sleep(shared.plan.holdMs);
-      if (random.chance(0.3)) await delivery.write([markerPut(`${GUARDED_PREFIX}${queue}/${delivery.token}`, record)]);
-      if (random.chance(0.2)) delivery.extend();
+      if (random.bernoulli(0.3))
+        await delivery.write([markerPut(`${GUARDED_PREFIX}${queue}/${delivery.token}`, record)]);
+      if (random.bernoulli(0.2)) delivery.extend();
     }
   } catch (error) {
     if (!hasCode(error, ...LOST)) throw error;
     // In half of the cases, the consumer ignores the error and tries to settle the message anyway.
-    if (random.chance(0.5)) return;
+    if (random.bernoulli(0.5)) return;
   }
-  const fails = !shared.faultsEnded && random.chance(failing);
+  const fails = !shared.faultsEnded && random.bernoulli(failing);
   // Abandon the message. It is redelivered after the visibility timeout.
-  if (fails && visibilityMs !== null && random.chance(0.3)) return;
-  const action = !fails ? "ack" : random.chance(0.3) ? "reject" : "retry";
+  if (fails && visibilityMs !== null && random.bernoulli(0.3)) return;
+  const action = !fails ? "ack" : random.bernoulli(0.3) ? "reject" : "retry";
   shared.work.settling(incarnation, holding, record, action);
   try {
     if (action === "ack") await delivery.ack([markerPut(`${DONE_PREFIX}${queue}/${record.index}`, record)]);
-    else if (action === "retry") await delivery.retry({ delayMs: random.chance(0.5) ? 0 : random.between(0, retryMs) });
+    else if (action === "retry")
+      await delivery.retry({ delayMs: random.bernoulli(0.5) ? 0 : random.between(0, retryMs) });
     else await delivery.reject("not wanted", [markerPut(`${REJECTED_PREFIX}${queue}/${record.index}`, record)]);
     shared.work.settled(record, "acknowledged");
   } catch (error) {

@@ -39,18 +39,18 @@ export const useTasks: Operation = async (ctx) => {
   const { random, shared } = ctx;
   const { sharedIds } = workPlanOf(ctx);
   while (estimateBacklog(ctx) > MAX_BACKLOG && !shared.faultsEnded) await ctx.sleep(RETRY_DELAY_MS);
-  const isShared = random.chance(sharedIds);
+  const isShared = random.bernoulli(sharedIds);
   const id = isShared ? `s${Math.floor(shared.nextNumber("shared task") / 2)}` : `t${shared.nextNumber("task")}`;
   const handle = await submit(ctx, id);
-  if (random.chance(0.2)) await cancel(ctx, handle);
-  if (random.chance(0.2)) await handle.status(ctx.callOptions());
-  if (random.chance(0.6)) await awaitResult(ctx, handle);
+  if (random.bernoulli(0.2)) await cancel(ctx, handle);
+  if (random.bernoulli(0.2)) await handle.status(ctx.callOptions());
+  if (random.bernoulli(0.6)) await awaitResult(ctx, handle);
 };
 
 /** Submits a task, and retries while the outcome is unknown, until the workload stops. */
 async function submit(ctx: ClientContext, id: string): Promise<TaskHandle<Result>> {
   const { random, shared, incarnation } = ctx;
-  const delayMs = random.chance(0.2) ? random.between(1, MAX_DELAY_MS) : 0;
+  const delayMs = random.bernoulli(0.2) ? random.between(1, MAX_DELAY_MS) : 0;
   for (;;) {
     const submission = shared.work.submit(incarnation, JOB, id);
     try {
@@ -115,7 +115,7 @@ export const workOnTasks: BackgroundJob = async (ctx) => {
   for (;;) {
     const worker = startWorker(ctx, definition);
     await ctx.sleep(MAX_WORKER_LIFETIME_MS);
-    const limit = random.chance(0.5) ? { timeoutMs: random.between(1, MAX_DRAIN_TIMEOUT_MS) } : {};
+    const limit = random.bernoulli(0.5) ? { timeoutMs: random.between(1, MAX_DRAIN_TIMEOUT_MS) } : {};
     await worker.drain(limit).catch((error: unknown) => {
       if (!hasCode(error, "TIMEOUT")) throw error;
     });
@@ -139,7 +139,7 @@ async function attempt(ctx: ClientContext, context: TaskContext<TaskState>): Pro
   const { shared, incarnation, random } = ctx;
   const run = shared.work.began(incarnation, JOB, context);
   const steps = 1 + random.below(MAX_STEPS);
-  const waits = random.chance(0.6);
+  const waits = random.bernoulli(0.6);
   let allSaved: Promise<unknown> = Promise.resolve();
   for (let step = run.from + 1; step <= run.from + steps; step++) {
     await ctx.sleep(shared.plan.holdMs);
@@ -147,9 +147,9 @@ async function attempt(ctx: ClientContext, context: TaskContext<TaskState>): Pro
     allSaved = Promise.all([allSaved, saving]);
     allSaved.catch(() => undefined);
     if (waits) await saving;
-    if (random.chance(0.2)) await context.progress(step);
-    if (random.chance(0.2)) await context.guard.put(`${GUARDED_PREFIX}${JOB}/${run.id}`, `${run.index}`);
-    if (!shared.faultsEnded && random.chance(workPlanOf(ctx).failing)) throw new Error("injected failure");
+    if (random.bernoulli(0.2)) await context.progress(step);
+    if (random.bernoulli(0.2)) await context.guard.put(`${GUARDED_PREFIX}${JOB}/${run.id}`, `${run.index}`);
+    if (!shared.faultsEnded && random.bernoulli(workPlanOf(ctx).failing)) throw new Error("injected failure");
   }
   await allSaved;
   context.effect(`${EFFECT_PREFIX}${JOB}/${run.id}`, `${run.index}`);

@@ -68,9 +68,9 @@ class MessageFaultEngine implements Engine {
     const { loss, duplication, delay, maxDelayMs } = rates(id);
     if (loss === 0 && duplication === 0 && delay === 0) return false;
     const arrive = (time: number): void => this.#engine.step(input, time);
-    if (random.chance(loss)) return true;
-    if (random.chance(duplication)) later(id, random.between(0, maxDelayMs), arrive);
-    if (!random.chance(delay)) return false;
+    if (random.bernoulli(loss)) return true;
+    if (random.bernoulli(duplication)) later(id, random.between(0, maxDelayMs), arrive);
+    if (!random.bernoulli(delay)) return false;
     later(id, random.between(0, maxDelayMs), arrive);
     return true;
   }

@@ -102,7 +102,7 @@ class WatchingMember {
       if (command.type === "compact") this.#hub.publish();
       this.#keyspace.apply(encodeCommand(command));
       if (command.type === "compact") this.#hub.compacted();
-      if (this.#random.chance(0.5)) this.#hub.publish();
+      if (this.#random.bernoulli(0.5)) this.#hub.publish();
     }
     this.#hub.publish();
     while (this.#hub.catchUp(100));
@@ -177,7 +177,7 @@ class WatchingMember {
     send: (watchId: number, revision: number, overrides?: Partial<WatchResponse>) => void,
   ): void {
     let rest = events;
-    while (rest.length > 1 && this.#random.chance(0.4)) {
+    while (rest.length > 1 && this.#random.bernoulli(0.4)) {
       const cut = 1 + this.#random.below(rest.length - 1);
       send(id, revision, { events: rest.slice(0, cut), fragment: true });
       rest = rest.slice(cut);

@@ -92,9 +92,9 @@ class SwarmRun {
     const random = new SeededRandom(seed);
     this.#seed = seed;
     this.#random = random;
-    this.#lossRate = random.chance(0.7) ? random.between(0, 0.4) : 0;
-    this.#crashRate = random.chance(0.8) ? random.between(0.01, 0.3) : 0;
-    this.#voteRates = [random.between(0.7, 1), random.chance(0.5) ? random.between(0, 0.6) : 0];
+    this.#lossRate = random.bernoulli(0.7) ? random.between(0, 0.4) : 0;
+    this.#crashRate = random.bernoulli(0.8) ? random.between(0.01, 0.3) : 0;
+    this.#voteRates = [random.between(0.7, 1), random.bernoulli(0.5) ? random.between(0, 0.6) : 0];
     const ids = [coordinatorId, ...participantIds(1 + random.below(6))];
     this.#actors = ids.map((id) => {
       const host = { id, model: twoPhaseModel, machine: twoPhaseModel.machineOf(id, times) };
@@ -155,9 +155,9 @@ class SwarmRun {
         applyEvent(coordinator.host, coordinator.process, { type: "begin", participants }, this.#now),
       );
     }
-    if (random.chance(this.#crashRate)) this.#crash();
-    if (random.chance(0.05)) {
-      this.#partitioned = new Set(this.#actors.filter(() => random.chance(0.4)).map(({ host }) => host.id));
+    if (random.bernoulli(this.#crashRate)) this.#crash();
+    if (random.bernoulli(0.05)) {
+      this.#partitioned = new Set(this.#actors.filter(() => random.bernoulli(0.4)).map(({ host }) => host.id));
       this.#trace(`network partition: ${[...this.#partitioned].join(", ")} on one side`);
     }
   }
@@ -166,7 +166,7 @@ class SwarmRun {
     const actor = this.#actors[this.#random.below(this.#actors.length)] as Actor;
     if (actor.process.state === null) return;
     // Delay half of the crashes, so that they occur in the middle of a protocol exchange.
-    this.#schedule(this.#now + (this.#random.chance(0.5) ? this.#random.between(0, 40) : 0), () => {
+    this.#schedule(this.#now + (this.#random.bernoulli(0.5) ? this.#random.between(0, 40) : 0), () => {
       if (actor.process.state === null || this.#areFaultsOver) return;
       this.#trace(`${actor.host.id} crashes`);
       actor.process = crashProcess(actor.process, 0);
@@ -220,7 +220,7 @@ class SwarmRun {
     const { incarnation } = actor;
     const random = this.#random;
     const [yes, readOnly] = this.#voteRates;
-    const chosen: ModelVote = !random.chance(yes) ? "no" : random.chance(readOnly) ? "readOnly" : "yes";
+    const chosen: ModelVote = !random.bernoulli(yes) ? "no" : random.bernoulli(readOnly) ? "readOnly" : "yes";
     this.#schedule(this.#now + random.between(0, 10), () => {
       const { state, history } = actor.process;
       if (actor.incarnation !== incarnation || state?.phase.name !== "voting" || state.phase.epoch !== epoch) return;
@@ -233,15 +233,15 @@ class SwarmRun {
   #send(envelope: Envelope): void {
     const random = this.#random;
     const isLossy = !this.#areFaultsOver;
-    const copies = isLossy && random.chance(0.1) ? 2 : 1;
+    const copies = isLossy && random.bernoulli(0.1) ? 2 : 1;
     const sender = this.#actors.find(({ host }) => host.id === envelope.from);
     const incarnation = sender?.incarnation;
     for (let copy = 0; copy < copies; copy++) {
-      if (isLossy && random.chance(this.#lossRate)) continue;
-      const late = isLossy && random.chance(0.05) ? random.between(0, 3_000) : 0;
+      if (isLossy && random.bernoulli(this.#lossRate)) continue;
+      const late = isLossy && random.bernoulli(0.05) ? random.between(0, 3_000) : 0;
       this.#schedule(this.#now + random.between(0.1, maxDelayMs) + late, () => {
         // If the sender has crashed since, the message may never have left its machine.
-        if (sender?.incarnation === incarnation || random.chance(0.5)) this.#deliver(envelope);
+        if (sender?.incarnation === incarnation || random.bernoulli(0.5)) this.#deliver(envelope);
       });
     }
   }

@@ -10,7 +10,7 @@ import { Paxos } from "../paxos.ts";
 
 export interface Sent {
   readonly to: MemberId;
-  readonly after: number;
+  readonly requiredWrite: number;
   readonly envelope: Envelope;
   readonly message: Message;
 }
@@ -97,9 +97,9 @@ export class PaxosHarness {
   takeEffects(): HarnessEffects {
     const effects = this.engine.effects();
     if (effects.write !== null) this.#write = effects.write.number;
-    const sent = effects.messages.map(({ to, after, pieces }) => ({
+    const sent = effects.messages.map(({ to, requiredWrite, pieces }) => ({
       to,
-      after,
+      requiredWrite,
       ...decodeMessage(concatBytes(pieces)),
     }));
     return { ...effects, sent };

@@ -94,6 +94,6 @@ describe("playing a scenario", () => {
 
   it("stops a member that detects an invariant violation", () => {
     const lines = record("cluster 1 voter", "elect 1", "clock of 1 goes back 5 s", "read a on 1");
-    assert.match(lines.at(-1) ?? "", /^> 1 stops: time went from/);
+    assert.match(lines.at(-1) ?? "", /^> 1 stops: the clock moved backwards from/);
   });
 });

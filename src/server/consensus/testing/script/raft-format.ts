@@ -15,8 +15,8 @@ export const raftFormat: ProtocolFormat = {
     return { type: message.type, text, periodic: isPeriodic(message) };
   },
   state: (bytes): string => {
-    const { epoch, vote, untrusted, promiseMs } = decodeHardState(bytes);
-    const promise = promiseMs > 0 ? `, lease promise ${promiseMs} ms` : "";
+    const { epoch, vote, untrusted, leaseDurationMs } = decodeHardState(bytes);
+    const promise = leaseDurationMs > 0 ? `, lease promise ${leaseDurationMs} ms` : "";
     return `epoch ${epoch}, ${vote === 0n ? "no vote" : `vote ${vote}`}${untrusted ? ", untrusted" : ""}${promise}`;
   },
 };
@@ -49,7 +49,7 @@ function formatMessage(message: Message): string {
       return `heartbeat${message.wantsResponse ? ` ${message.round}` : ""}, commit ${commit}${message.trusted ? ", trusted again" : ""}`;
     }
     case "heartbeatResponse":
-      return `heartbeatResponse ${message.round}${message.promiseMs > 0 ? `, lease promise ${message.promiseMs} ms` : ""}${sessionSuffix(message.session)}`;
+      return `heartbeatResponse ${message.round}${message.leaseDurationMs > 0 ? `, lease promise ${message.leaseDurationMs} ms` : ""}${sessionSuffix(message.session)}`;
     case "preVote":
     case "vote": {
       const lastEntry = formatPosition({ epoch: message.lastEpoch, index: message.lastIndex });

@@ -26,10 +26,10 @@ export function crashDuringTruncation(context: ScenarioContext): void {
   if (!context.waitFor(isReplaced, 4_000)) return;
   for (let i = random.below(4); i > 0; i--) context.propose(cluster.leader, random.below(400));
   const member = cluster.member(oldLeader);
-  member.diskDelayMs = random.chance(0.7) ? Number.POSITIVE_INFINITY : random.between(20, 200);
+  member.diskDelayMs = random.bernoulli(0.7) ? Number.POSITIVE_INFINITY : random.between(20, 200);
   cluster.heal();
   cluster.run(random.between(5, 400));
-  cluster.crash(oldLeader, random.chance(0.5) ? "keepRandomPrefix" : "discard");
+  cluster.crash(oldLeader, random.bernoulli(0.5) ? "keepRandomPrefix" : "discard");
   member.diskDelayMs = 1;
   cluster.start(oldLeader);
   cluster.run(random.between(100, 600));

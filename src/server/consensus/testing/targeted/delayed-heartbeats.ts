@@ -13,16 +13,16 @@ export function delayedHeartbeats(context: ScenarioContext): void {
   const { random, cluster } = context;
   const leader = context.stabilize();
   if (leader === 0n) return;
-  const delayedMembers = random.chance(0.7)
+  const delayedMembers = random.bernoulli(0.7)
     ? context.peersOf(leader)
     : context.randomSubset(context.peersOf(leader), 0.6);
   const delayMs = random.between(0, 950);
-  if (random.chance(0.5)) {
+  if (random.bernoulli(0.5)) {
     for (const id of context.ids) {
       cluster.member(id).setRate(1 + (id === leader ? -1 : 1) * context.clockDrift, cluster.time);
     }
   }
-  const delayAcknowledgements = random.chance(0.3);
+  const delayAcknowledgements = random.bernoulli(0.3);
   let deposed = false;
   const isResponse = (type: string): boolean =>
     isInCategory("heartbeatResponse", type) || (delayAcknowledgements && isInCategory("acknowledgement", type));
@@ -33,14 +33,14 @@ export function delayedHeartbeats(context: ScenarioContext): void {
   cluster.network.filter = (from, to, { type }) => !deposed || (from !== leader && (to !== leader || isResponse(type)));
   context.runInSteps(random.between(delayMs, delayMs + 600), 40, () => context.readFromLeaders());
   deposed = true;
-  if (random.chance(0.8)) context.reportLinkLost(leader);
+  if (random.bernoulli(0.8)) context.reportLinkLost(leader);
   const isReplaced = (): boolean => cluster.leader !== leader;
   // In half of the runs, send no requests until a new leader is elected, and then read immediately.
-  if (random.chance(0.5)) context.waitFor(isReplaced, 1_500);
+  if (random.bernoulli(0.5)) context.waitFor(isReplaced, 1_500);
   context.readFromLeaders();
   context.runInSteps(random.between(900, 2200), 8, () => {
     const currentLeader = context.runningLeader();
-    if (currentLeader !== 0n && currentLeader !== leader && random.chance(0.2)) context.propose(currentLeader, 1);
-    if (random.chance(0.3)) context.readFromLeaders();
+    if (currentLeader !== 0n && currentLeader !== leader && random.bernoulli(0.2)) context.propose(currentLeader, 1);
+    if (random.bernoulli(0.3)) context.readFromLeaders();
   });
 }

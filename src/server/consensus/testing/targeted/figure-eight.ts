@@ -10,19 +10,19 @@ import type { ScenarioContext } from "../scenario-context.ts";
 export function figureEight(context: ScenarioContext): void {
   const { random, cluster } = context;
   const [a, b] = [context.stabilize(), context.randomMember()];
-  const leaderSequence = random.chance(0.7) ? [a, b, a, b] : [];
+  const leaderSequence = random.bernoulli(0.7) ? [a, b, a, b] : [];
   const rounds = leaderSequence.length + random.below(4);
   for (let round = 0; round < rounds; round++) {
     // Restart some of the crashed members, so that an election can succeed.
-    const preferred = random.chance(0.85) ? (leaderSequence[round] ?? 0n) : 0n;
-    for (const id of context.ids) if (id === preferred || random.chance(0.8)) cluster.start(id);
+    const preferred = random.bernoulli(0.85) ? (leaderSequence[round] ?? 0n) : 0n;
+    for (const id of context.ids) if (id === preferred || random.bernoulli(0.8)) cluster.start(id);
     cluster.heal();
     const leader = electLeader(context, preferred);
     if (leader === 0n) continue;
     replicateToSome(context, leader, round === 2 ? b : 0n);
     // Isolating the leader also drops its in-flight messages.
     cluster.isolate(leader);
-    if (random.chance(0.5)) cluster.crash(leader, "keepRandomPrefix");
+    if (random.bernoulli(0.5)) cluster.crash(leader, "keepRandomPrefix");
     cluster.run(cluster.network.maxDelayMs);
   }
   cluster.heal();
@@ -39,7 +39,7 @@ function electLeader(context: ScenarioContext, preferred: MemberId): MemberId {
   if (electable.length === 0) return 0n;
   const lastIndexOf = (id: MemberId): number => cluster.engine(id).status.lastIndex;
   const shortest = electable.reduce((best, id) => (lastIndexOf(id) < lastIndexOf(best) ? id : best));
-  const fallback = random.chance(0.6) ? shortest : context.randomElement(electable);
+  const fallback = random.bernoulli(0.6) ? shortest : context.randomElement(electable);
   const chosen = electable.includes(preferred) ? preferred : fallback;
   const { leader } = cluster;
   if (leader === chosen) return leader;

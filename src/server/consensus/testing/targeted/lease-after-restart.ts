@@ -10,14 +10,14 @@ export function leaseAfterRestart(context: ScenarioContext): void {
   if (leader === 0n) return;
   cluster.isolate(leader);
   const others = context.peersOf(leader);
-  for (const id of others) if (random.chance(0.9)) cluster.restart(id);
+  for (const id of others) if (random.bernoulli(0.9)) cluster.restart(id);
   for (const a of others) {
     for (const b of others) if (a !== b) cluster.feed(a, { type: "linkUp", peer: b });
   }
   context.runInSteps(random.between(300, 1300), 8, () => {
     const currentLeader = context.runningLeader();
-    if (currentLeader !== 0n && currentLeader !== leader && random.chance(0.2)) context.propose(currentLeader, 1);
-    if (random.chance(0.3)) context.readFromLeaders();
+    if (currentLeader !== 0n && currentLeader !== leader && random.bernoulli(0.2)) context.propose(currentLeader, 1);
+    if (random.bernoulli(0.3)) context.readFromLeaders();
   });
-  if (random.chance(0.8)) cluster.heal();
+  if (random.bernoulli(0.8)) cluster.heal();
 }

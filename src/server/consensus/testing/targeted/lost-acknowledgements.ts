@@ -21,7 +21,7 @@ export function lostAcknowledgements(context: ScenarioContext): void {
   context.reportLinkLost(leader);
   context.runInSteps(random.between(500, 3_000), 20, () => {
     const currentLeader = context.runningLeader();
-    if (currentLeader !== 0n && random.chance(0.1)) context.propose(currentLeader, 1);
+    if (currentLeader !== 0n && random.bernoulli(0.1)) context.propose(currentLeader, 1);
     context.readFromLeaders();
   });
   cluster.heal();

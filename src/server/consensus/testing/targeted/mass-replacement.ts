@@ -22,14 +22,14 @@ export function massReplacement(context: ScenarioContext): void {
   const hasChange = (id: MemberId): boolean =>
     context.isRunning(id) && cluster.engine(id).status.lastIndex >= lastIndex;
   context.waitFor(() => oldMembers.some(hasChange), 200);
-  for (const id of oldMembers) if (random.chance(0.8)) cluster.network.cutOneWay(leader, id);
+  for (const id of oldMembers) if (random.bernoulli(0.8)) cluster.network.cutOneWay(leader, id);
   for (let i = random.below(4); i > 0; i--) context.propose(leader, random.below(100));
   cluster.run(random.between(0, 200));
-  if (random.chance(0.4)) crashAll(context);
+  if (random.bernoulli(0.4)) crashAll(context);
   else splitOldFromNew(context, leader, newVoters, oldMembers);
   context.runInSteps(random.between(500, 3_000), 30, () => {
     const currentLeader = context.runningLeader();
-    if (currentLeader !== 0n && random.chance(0.3)) context.propose(currentLeader, 1);
+    if (currentLeader !== 0n && random.bernoulli(0.3)) context.propose(currentLeader, 1);
     context.readFromLeaders();
   });
   for (const id of context.ids) cluster.start(id);
@@ -39,7 +39,7 @@ export function massReplacement(context: ScenarioContext): void {
 function crashAll({ cluster, random, ids }: ScenarioContext): void {
   for (const id of ids) cluster.crash(id, "keepRandomPrefix");
   cluster.heal();
-  for (const id of ids) if (random.chance(0.9)) cluster.start(id);
+  for (const id of ids) if (random.bernoulli(0.9)) cluster.start(id);
 }
 
 function splitOldFromNew(
@@ -49,8 +49,9 @@ function splitOldFromNew(
   oldMembers: readonly MemberId[],
 ): void {
   const { cluster, random } = context;
-  if (random.chance(0.5)) cluster.crash(leader, "keepRandomPrefix");
+  if (random.bernoulli(0.5)) cluster.crash(leader, "keepRandomPrefix");
   else cluster.isolate(leader);
-  for (const one of oldMembers) for (const other of newVoters) if (random.chance(0.8)) cluster.cutBetween(one, other);
+  for (const one of oldMembers)
+    for (const other of newVoters) if (random.bernoulli(0.8)) cluster.cutBetween(one, other);
   context.reportLinkLost(leader);
 }

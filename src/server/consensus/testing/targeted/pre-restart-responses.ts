@@ -26,7 +26,7 @@ export function preRestartResponses(context: ScenarioContext): void {
   restarted = true;
   context.runInSteps(delayMs + 100, 15, () => {
     const currentLeader = context.runningLeader();
-    if (currentLeader !== 0n && random.chance(0.4)) context.propose(currentLeader, 1);
-    if (random.chance(0.4)) read();
+    if (currentLeader !== 0n && random.bernoulli(0.4)) context.propose(currentLeader, 1);
+    if (random.bernoulli(0.4)) read();
   });
 }

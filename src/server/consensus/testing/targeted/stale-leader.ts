@@ -13,10 +13,10 @@ export function staleLeader(context: ScenarioContext): void {
   if (kind === 0) cluster.pause(leader);
   else if (kind === 1) for (const id of context.ids) cluster.network.cutOneWay(leader, id);
   else cluster.isolate(leader);
-  if (random.chance(0.3)) cluster.transfer(leader, 0n);
+  if (random.bernoulli(0.3)) cluster.transfer(leader, 0n);
   for (const id of context.ids) {
-    if (random.chance(0.9)) cluster.feed(id, { type: "linkLost", peer: leader });
-    if (id !== leader && random.chance(0.1)) cluster.restart(id);
+    if (random.bernoulli(0.9)) cluster.feed(id, { type: "linkLost", peer: leader });
+    if (id !== leader && random.bernoulli(0.1)) cluster.restart(id);
   }
   const maxIntervalMs = random.between(1, 80);
   for (let i = 0; i < 40; i++) {
@@ -24,9 +24,9 @@ export function staleLeader(context: ScenarioContext): void {
     if (currentLeader !== 0n) context.propose(currentLeader, 1);
     cluster.run(random.between(0, maxIntervalMs));
     // Unpause the old leader without delivering its queued inputs, so that the read reaches it first.
-    if (kind === 0 && i > 5 && random.chance(0.1)) cluster.member(leader).paused = false;
+    if (kind === 0 && i > 5 && random.bernoulli(0.1)) cluster.member(leader).paused = false;
     context.readFromLeaders();
   }
   if (kind === 0) cluster.resume(leader);
-  if (random.chance(0.8)) cluster.heal();
+  if (random.bernoulli(0.8)) cluster.heal();
 }

@@ -13,7 +13,14 @@ import { command } from "../testing/harness.ts";
 import { LeaderHasLatestHistory } from "./leader-has-latest-history.ts";
 
 const genesisEntry = genesis(createMembership([1n, 2n, 3n]), new Uint8Array(0)).entries[0] as Entry;
-const message = { type: "ackEpoch", epoch: 3, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
+const message = {
+  type: "ackEpoch",
+  epoch: 3,
+  lastEntry: 0,
+  durableIndex: 0,
+  durableIndexEpoch: null,
+  leaseDurationMs: 0,
+};
 
 /** A group of three members in which member 1 prepares epoch 3. */
 class Group {

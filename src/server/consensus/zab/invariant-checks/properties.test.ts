@@ -104,7 +104,15 @@ class FakeGroup {
   }
 
   send(id: MemberId, to: MemberId, type: string, epoch: number): void {
-    const message = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, promiseMs: 0 };
+    const message = {
+      type,
+      epoch,
+      vote: null,
+      lastEntry: 0,
+      durableIndex: 0,
+      durableIndexEpoch: null,
+      leaseDurationMs: 0,
+    };
     for (const property of this.properties) property.messageSeen?.(this.#lookup(id).member, to, message);
   }
 }

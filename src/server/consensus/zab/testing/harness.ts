@@ -19,7 +19,7 @@ import { Zab } from "../zab.ts";
 
 export interface SentMessage {
   readonly to: MemberId;
-  readonly after: number;
+  readonly requiredWrite: number;
   readonly envelope: Envelope;
   readonly message: Message;
 }
@@ -102,9 +102,9 @@ export class ZabHarness {
       this.#disk.push(...write.entries);
       this.state = write.state ?? this.state;
     }
-    const sent = effects.messages.map(({ to, after, pieces }) => ({
+    const sent = effects.messages.map(({ to, requiredWrite, pieces }) => ({
       to,
-      after,
+      requiredWrite,
       ...decodeMessage(concatBytes(pieces)),
     }));
     for (const { to, message, envelope } of sent) {

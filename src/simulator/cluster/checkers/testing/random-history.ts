@@ -125,15 +125,15 @@ class HistoryGenerator {
     const client = this.#clients[random.below(this.#clients.length)] as Client;
     if (client.call === null) this.#invoke(client);
     else if (client.outcome !== null) this.#return(client, client.outcome);
-    else if (random.chance(this.#options.unknown)) this.#timeOut(client, client.call);
+    else if (random.bernoulli(this.#options.unknown)) this.#timeOut(client, client.call);
     else client.outcome = this.#perform(client, client.call);
-    if (this.#lost.length > 0 && random.chance(0.01)) this.#performLost();
+    if (this.#lost.length > 0 && random.bernoulli(0.01)) this.#performLost();
     if (!this.#options.isRich) return;
-    for (const member of MEMBERS) if (random.chance(0.3)) this.#applied.set(member, this.#store.revision);
+    for (const member of MEMBERS) if (random.bernoulli(0.3)) this.#applied.set(member, this.#store.revision);
     this.#expire();
-    if (random.chance(0.01)) this.#watch(client);
-    for (const watch of this.#watches) if (random.chance(0.1)) this.#deliver(watch);
-    if (client.fence !== null && random.chance(0.3)) this.#writeGuarded(client, client.fence);
+    if (random.bernoulli(0.01)) this.#watch(client);
+    for (const watch of this.#watches) if (random.bernoulli(0.1)) this.#deliver(watch);
+    if (client.fence !== null && random.bernoulli(0.3)) this.#writeGuarded(client, client.fence);
   }
 
   #invoke(client: Client): void {
@@ -156,7 +156,7 @@ class HistoryGenerator {
   #request(client: Client, id: number): ClientRequest {
     const random = this.#random;
     const plain = this.#requests.next(id, this.#store.revision);
-    if (!this.#options.isRich || random.chance(0.7)) return plain;
+    if (!this.#options.isRich || random.bernoulli(0.7)) return plain;
     if (client.lease === null) return { type: "leaseGrant", id: BigInt(id), ttl: TTL };
     const { lease } = client;
     const lock = LOCKS[random.below(LOCKS.length)] ?? LOCKS[0];
@@ -174,7 +174,9 @@ class HistoryGenerator {
       case 5:
         return client.fence === null ? read("lease/", { rangeEnd: "lease0" }) : remove(client.fence.lock);
       case 6:
-        return random.chance(0.1) ? { type: "compact", revision: 1 + random.below(this.#store.revision) } : read(lock);
+        return random.bernoulli(0.1)
+          ? { type: "compact", revision: 1 + random.below(this.#store.revision) }
+          : read(lock);
       default:
         return read("k", { rangeEnd: "m", serializable: true });
     }
@@ -200,8 +202,8 @@ class HistoryGenerator {
     client.call = null;
     call.returned = timestamp;
     call.outcome = { type: "unknown", message: "timed out" };
-    if (this.#random.chance(0.3)) this.#perform(client, call);
-    else if (this.#random.chance(0.5)) this.#lost.push(call);
+    if (this.#random.bernoulli(0.3)) this.#perform(client, call);
+    else if (this.#random.bernoulli(0.5)) this.#lost.push(call);
   }
 
   #performLost(): void {
@@ -288,17 +290,17 @@ class HistoryGenerator {
 
   #expire(): void {
     for (const lease of this.#leases) {
-      if (lease.revoked === null && lease.deadline <= this.#at && this.#random.chance(0.3)) this.#revoke(lease);
+      if (lease.revoked === null && lease.deadline <= this.#at && this.#random.bernoulli(0.3)) this.#revoke(lease);
     }
   }
 
   #watch(client: Client): void {
     const random = this.#random;
-    const start = random.chance(0.5) ? 0 : 1 + random.below(this.#store.revision + 5);
-    const range = random.chance(0.5)
+    const start = random.bernoulli(0.5) ? 0 : 1 + random.below(this.#store.revision + 5);
+    const range = random.bernoulli(0.5)
       ? { key: "key/", rangeEnd: "key0" }
       : { key: `key/${String(random.below(this.#options.keys)).padStart(3, "0")}`, rangeEnd: "" };
-    const flags = { prevKv: random.chance(0.5), noPut: random.chance(0.1), noDelete: random.chance(0.1) };
+    const flags = { prevKv: random.bernoulli(0.5), noPut: random.bernoulli(0.1), noDelete: random.bernoulli(0.1) };
     const record = { client: client.id, member: client.member, ...range, startRevision: start, ...flags };
     this.#watches.push(new SimpleWatch(record, this.#tick(), this.#store.revision));
   }

@@ -30,29 +30,29 @@ export class RandomRequests {
   }
 
   #put(id: number): Extract<RequestOp, { type: "put" }> {
-    const more = { prevKv: this.#random.chance(0.3) };
-    if (this.#random.chance(0.05)) return put(this.#key(), "", { ...more, ignoreValue: true });
+    const more = { prevKv: this.#random.bernoulli(0.3) };
+    if (this.#random.bernoulli(0.05)) return put(this.#key(), "", { ...more, ignoreValue: true });
     this.#written += 1;
     return put(this.#key(), `v${this.#written}#${id}#`, more);
   }
 
   #remove(): Extract<RequestOp, { type: "deleteRange" }> {
-    const more = { prevKv: this.#random.chance(0.3) };
-    return remove(this.#key(), this.#random.chance(0.05) ? { ...more, rangeEnd: this.#key() } : more);
+    const more = { prevKv: this.#random.bernoulli(0.3) };
+    return remove(this.#key(), this.#random.bernoulli(0.05) ? { ...more, rangeEnd: this.#key() } : more);
   }
 
   #read(revision: number): Extract<RequestOp, { type: "range" }> {
     const random = this.#random;
-    if (random.chance(0.6)) return read(this.#key());
-    const past = random.chance(0.1) ? 1 + random.below(revision) : 0;
-    const target = random.chance(0.2) ? { sortOrder: random.below(3), sortTarget: random.below(5) } : {};
-    const bound = random.chance(0.1) ? { minModRevision: random.below(revision) } : {};
-    return read(random.chance(0.5) ? this.#key() : ALL_KEYS.key, {
-      rangeEnd: random.chance(0.5) ? ALL_KEYS.rangeEnd : this.#key(),
-      limit: random.chance(0.3) ? 1 + random.below(4) : 0,
+    if (random.bernoulli(0.6)) return read(this.#key());
+    const past = random.bernoulli(0.1) ? 1 + random.below(revision) : 0;
+    const target = random.bernoulli(0.2) ? { sortOrder: random.below(3), sortTarget: random.below(5) } : {};
+    const bound = random.bernoulli(0.1) ? { minModRevision: random.below(revision) } : {};
+    return read(random.bernoulli(0.5) ? this.#key() : ALL_KEYS.key, {
+      rangeEnd: random.bernoulli(0.5) ? ALL_KEYS.rangeEnd : this.#key(),
+      limit: random.bernoulli(0.3) ? 1 + random.below(4) : 0,
       revision: past,
-      keysOnly: random.chance(0.1),
-      countOnly: random.chance(0.1),
+      keysOnly: random.bernoulli(0.1),
+      countOnly: random.bernoulli(0.1),
       ...target,
       ...bound,
     });
@@ -92,7 +92,7 @@ export class RandomRequests {
     const random = this.#random;
     const key = this.#key();
     const result = random.below(4);
-    const rangeEnd = random.chance(0.05) ? "\0" : "";
+    const rangeEnd = random.bernoulli(0.05) ? "\0" : "";
     switch (random.below(5)) {
       case 0:
         return compare(key, "version", { result, rangeEnd, version: random.below(3) });

@@ -39,14 +39,14 @@ export class SimpleWatch {
       .flatMap((change) => change.events.filter((event) => this.#isWatched(event)));
     this.next = upTo + 1;
     if (events.length === 0) {
-      if (random.chance(0.3)) messages.push({ type: "progress", timestamp: timestamp(), revision: upTo });
+      if (random.bernoulli(0.3)) messages.push({ type: "progress", timestamp: timestamp(), revision: upTo });
       return;
     }
     const delivered = events.map((event): WatchEvent => {
       const isHidden = !prevKv || event.kv.modRevision <= compacted;
       return { ...event, prevKv: isHidden ? null : event.prevKv };
     });
-    const cut = random.chance(0.3) ? random.below(delivered.length) : 0;
+    const cut = random.bernoulli(0.3) ? random.below(delivered.length) : 0;
     const first = delivered.slice(0, cut);
     const last = first.at(-1)?.kv.modRevision;
     const rest = delivered.slice(cut);
