@@ -114,7 +114,6 @@ test("a task with a large input can have dependencies; invalid dependency option
   const large = await world.runUntil(size.submit("y".repeat(300_000), { after: [first] }));
   assert.equal(await world.runUntil(large.result()), 300_000);
   assert.equal(await world.runUntil(q.kv.count({ prefix: "task/size//b/" })), 0);
-  await assert.rejects(size.submit("x", { after: [first], delayMs: 5 }), { code: "INVALID_ARGUMENT" });
   await assert.rejects(size.submit("x", { after: [first], join: "any" as never }), { code: "INVALID_ARGUMENT" });
   await assert.rejects(size.submit("x", { after: ["a"] as never }), { code: "INVALID_ARGUMENT" });
   await world.runUntil(worker.drain());

@@ -121,7 +121,6 @@ test("per-key limits can be combined with dependencies; invalid limits are rejec
   ]) {
     assert.throws(() => q.tasks.type("bad", { perKey }), { code: "INVALID_ARGUMENT" });
   }
-  await assert.rejects(type.submit("x", { key: "k", delayMs: 1 }), { code: "INVALID_ARGUMENT", message: /delayMs/ });
   await world.runUntil(worker.drain());
 });
 

@@ -199,7 +199,7 @@ export const work: readonly Mutant[] = [
     profile: "tasks",
     patches: [
       {
-        file: "src/client/work/tasks/tasks.ts",
+        file: "src/client/work/tasks/submitter.ts",
         text: "      compare: [isAbsent(record), ...(extraOps.compare ?? [])],",
         replacement: "      compare: [...(extraOps.compare ?? [])],",
       },

@@ -215,10 +215,33 @@ export class Delivery<T = unknown> {
   async unused(): Promise<void> {
     this.#beginSettlement();
     this.#finish();
+    await this.#commitSettlement("requeued", [this.#uncountOp]);
+  }
+
+  /**
+   * @internal Takes the message out of the queue without counting an attempt. `storeOps` receives the stored message,
+   * and returns the operations that put it elsewhere. Not for a message in a message group.
+   */
+  async moveOut(storeOps: (value: ByteString) => readonly RequestOp[]): Promise<void> {
+    this.#beginSettlement();
+    const { key, stored } = this.#parts.message;
+    await this.#commitSettlement("removed", [deleteOp(key), this.#uncountOp, ...storeOps(encodeStored(stored))]);
+  }
+
+  /** @internal Where the message is in the queue. */
+  get location(): MessageLocation {
+    const { stored, messageId } = this.#parts.message;
+    return { lane: stored.envelope.l, priority: stored.envelope.p, token: messageId };
+  }
+
+  /** @internal The revision at which the message last entered the queue. */
+  get enqueuedAt(): number {
+    return this.#parts.message.createRevision;
+  }
+
+  get #uncountOp(): RequestOp {
     const attemptsKey = this.#parts.layout.attempts(this.#parts.message.messageId);
-    await this.#commitSettlement("requeued", [
-      this.attempt === 1 ? deleteOp(attemptsKey) : putOp(attemptsKey, `${this.attempt - 1}`),
-    ]);
+    return this.attempt === 1 ? deleteOp(attemptsKey) : putOp(attemptsKey, `${this.attempt - 1}`);
   }
 
   get #description(): string {

@@ -2,12 +2,14 @@ import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { prefixRange } from "../../kv/requests.ts";
 import type { DependencyResolver } from "./dependency-resolver.ts";
 import type { KeyLimiter } from "./key-limiter.ts";
+import type { KeyedPromoter } from "./keyed-promoter.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Receivers of the control signals that all workers of a task type watch. */
 export interface SignalHandlers {
   readonly resolver: DependencyResolver;
   readonly limiter: KeyLimiter;
+  readonly promoter: KeyedPromoter;
   /**
    * Called with true when a task's cancellation is requested, and with false when the request is deleted because the
    * task has finished.
@@ -21,7 +23,7 @@ export interface SignalHandlers {
  */
 export async function watchControlKeys(
   { store, keys }: TaskTypeContext,
-  { resolver, limiter, onCancellation }: SignalHandlers,
+  { resolver, limiter, promoter, onCancellation }: SignalHandlers,
   signal: AbortSignal,
 ): Promise<void> {
   for await (const { events } of listAndWatch(store, prefixRange(keys.signals), { signal })) {
@@ -34,6 +36,9 @@ export async function watchControlKeys(
         case "blocked":
           if (type === "put") resolver.onBlocked(control.id, kv);
           else resolver.onUnblocked(control.id);
+          break;
+        case "delay":
+          promoter.notify();
           break;
         case "key":
           // A task may be admissible if the backlog marker was written, or if a slot or rate window was deleted.

@@ -22,8 +22,9 @@ import { malformed } from "../../kv/errors.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
 import type { CompletionWatcher, FinishedRecord } from "./completion-watcher.ts";
+import type { TaskLocation } from "./location.ts";
 import { readResult } from "./outcome.ts";
-import { decodeRecord, TaskKeys, type TaskRecord } from "./record.ts";
+import { decodeRecord, encodeJson, TaskKeys, type TaskRecord } from "./record.ts";
 
 /** Identifies a submitted task. A `TaskHandle` can be used as a reference. */
 export interface TaskReference {
@@ -48,16 +49,9 @@ export type TaskOutcome = TaskReference &
   );
 
 /** The stored state of a task that is waiting for its dependencies. */
-export interface Blocked {
+export interface Blocked extends TaskLocation {
   readonly after: readonly TaskReference[];
   readonly join: Join;
-  /** The queue partition. `lane` is the stored field name. */
-  readonly lane: number;
-  readonly priority: number;
-  /** The message ID. `token` is the stored field name. */
-  readonly token: ByteString;
-  /** The key to which the per-key limits apply. */
-  readonly key?: string;
 }
 
 const MAX_DEPENDENCIES = 4_096;
@@ -82,11 +76,22 @@ export const dependencyList: Rule = ignoringFalsy((value, call, name) => {
   return value;
 });
 
+/**
+ * A delayed task stores its message ID as `messageId` instead of `token`. Workers of earlier releases, which would ignore
+ * the delay, then leave the task to newer ones.
+ */
+export function encodeBlocked({ lane, priority, token, dueMs, key, after, join }: Blocked): ByteString {
+  const references = after.map(({ type, id }) => ({ type, id }));
+  const id = dueMs === undefined ? { token } : { messageId: token, dueMs };
+  return encodeJson({ lane, priority, ...id, after: references, join, key });
+}
+
 /** @throws QuorateError `MALFORMED` */
 export function decodeBlocked(key: ByteString, value: ByteString): Blocked {
-  const blocked = decodeJson(key, value) as Partial<Blocked> | null;
-  if (!Array.isArray(blocked?.after) || typeof blocked.token !== "string") throw malformed(`the task at ${key}`);
-  return blocked as Blocked;
+  const blocked = decodeJson(key, value) as Partial<Blocked & { readonly messageId: string }> | null;
+  const token = blocked?.token ?? blocked?.messageId;
+  if (!Array.isArray(blocked?.after) || typeof token !== "string") throw malformed(`the task at ${key}`);
+  return { ...blocked, token } as Blocked;
 }
 
 /**

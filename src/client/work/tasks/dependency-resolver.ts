@@ -7,7 +7,7 @@
  */
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
+import type { KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, prefixEnd, putOp, rangeRequest } from "../../kv/requests.ts";
@@ -15,7 +15,8 @@ import { decodeStored } from "../queue/envelope.ts";
 import { awaitDependencies, type Blocked, decodeBlocked } from "./dependencies.ts";
 import { isPermanentError } from "./errors.ts";
 import { finishWrites, readOpenHistory } from "./history.ts";
-import { encodeJson, encodeLimitKey } from "./record.ts";
+import { releaseOps } from "./location.ts";
+import { encodeJson } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Interval at which a standby worker rechecks its rank for a task. */
@@ -122,7 +123,10 @@ export class DependencyResolver {
     const unchanged = comparison(kv.key, { modRevision: kv.modRevision });
     const ops: RequestOp[] = [deleteOp(kv.key), deleteOp(messageKey)];
     if (failure === null) {
-      ops.push(putOp(keys.after(id), encodeJson(blocked.after)), ...this.#releaseOps(blocked, message.value));
+      ops.push(
+        putOp(keys.after(id), encodeJson(blocked.after)),
+        ...releaseOps(this.#typeContext, blocked, message.value),
+      );
     } else {
       const record = { state: "failed", reason: failure, attempts: 0 } as const;
       const chunks = layout.chunks(blocked.token);
@@ -140,13 +144,5 @@ export class DependencyResolver {
     // This write is not bound to `ctx`, because its own watch event aborts `ctx` and can arrive before the response.
     const { succeeded } = await store.txn({ compare: [unchanged], success: ops, failure: [] });
     if (succeeded && failure !== null) this.#onFailed(id, failure);
-  }
-
-  /** Returns the writes that move the message into its queue, or into its key's backlog if the task has a limit key. */
-  #releaseOps({ lane, priority, token, key }: Blocked, value: ByteString): readonly RequestOp[] {
-    const { keys, layout } = this.#typeContext;
-    if (key === undefined) return [putOp(layout.message(lane, priority, token), value), putOp(layout.wake(lane), "")];
-    const part = encodeLimitKey(key);
-    return [putOp(`${keys.keyed(part)}${token}`, value), putOp(keys.backlogMarker(part), "")];
   }
 }

@@ -2,19 +2,19 @@
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import type { ByteString, Compare, KeyValue, RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
+import type { Compare, KeyValue, RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
-import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { comparison, deleteOp, getOp, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { attemptCountOf } from "../queue/claimer.ts";
-import { cleanupOps } from "../queue/sender.ts";
 import type { TaskReference } from "./dependencies.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "./errors.ts";
 import { removeTask, retryTask } from "./failed.ts";
 import { decodeHistory, finishWrites, readInput, readOpenHistory } from "./history.ts";
+import { blockingKeys, possibleKeys } from "./location.ts";
 import { readResult } from "./outcome.ts";
 import { decodeRecord, encodeLimitKey, type History, type OpenRecord, type TaskRecord } from "./record.ts";
 import type { AttemptFailure } from "./task-error.ts";
@@ -162,19 +162,19 @@ export class TaskHandle<Out> implements TaskReference {
       default:
         return record;
     }
+    const blocking = blockingKeys(this.#typeContext, this.id, record);
     const success = [
       getOp(layout.claim(record.lane, record.token), { keysOnly: true }),
       getOp(layout.attempts(record.token)),
       getOp(keys.progress(this.id)),
-      getOp(keys.blockedMessage(this.id), { keysOnly: true }),
-      getOp(keys.keyedMessage(record), { keysOnly: true }),
+      ...blocking.map(({ key }) => getOp(key, { keysOnly: true })),
     ];
     const compare = [comparison(kv.key, { modRevision: kv.modRevision })];
     const { succeeded, responses } = await store.txn({ compare, success, failure: [] }, options);
     if (!succeeded) return null;
-    const [claim, attemptCount, progress, blocked, keyed] = [0, 1, 2, 3, 4].map((at) => rangeAt(responses, at).kvs[0]);
-    if (blocked !== undefined) return { state: "blocked", by: "dependencies" };
-    if (keyed !== undefined) return { state: "blocked", by: "limits" };
+    const [claim, attemptCount, progress, ...found] = success.map((_, at) => rangeAt(responses, at).kvs[0]);
+    const blocked = blocking.find((_, at) => found[at] !== undefined);
+    if (blocked !== undefined) return { state: "blocked", by: blocked.waitsFor };
     return {
       state: claim === undefined ? "waiting" : "running",
       attempts: attemptCountOf(attemptCount),
@@ -222,32 +222,24 @@ export class TaskHandle<Out> implements TaskReference {
       const { record, kv } = await this.#read(ctx.callOptions());
       if (record.state !== "open") return false;
       const lease = await resultLeases.lease(ctx);
-      const { lane, priority, token, dueMs = 0 } = record;
+      const { token } = record;
       const open = await readOpenHistory(this.#typeContext, this.id, record, ctx, { skipLargeInput: true });
       const history = { ...open, finishedAt: store.clock.wallClock() };
       const { commit } = finishWrites(keys, { id: this.id, token }, { state: "cancelled" }, history, lease);
       const chunks = layout.chunks(token);
-      const commonOps = [
+      const finish = [
         deleteOp(chunks, prefixEnd(chunks)),
+        deleteOp(layout.attempts(token)),
         deleteOp(keys.queueTimeout(this.id)),
         deleteOp(keys.cancellation(this.id)),
+        deleteOp(keys.blocked(this.id)),
+        ...this.#deleteStateOps(record),
         ...commit,
       ];
-      const blockedMessage = keys.blockedMessage(this.id);
-      const keyedMessage = keys.keyedMessage(record);
-      const message = layout.message(lane, priority, token);
-      const delayed = layout.delayed(dueMs, token);
-      const queuedTaskOps = [
-        ...cleanupOps(layout, { l: lane, p: priority, at: 0 }, token),
-        ...commonOps,
-        ...this.#deleteStateOps(record),
-      ];
-      // The writes depend on where the message is: unclaimed in the queue, delayed, blocked, or claimed by a worker.
       const branches = [
-        when([isAbsent(layout.claim(lane, token)), isPresent(message)], [deleteOp(message), ...queuedTaskOps]),
-        when([isPresent(delayed)], [deleteOp(delayed), ...queuedTaskOps]),
-        when([isPresent(blockedMessage)], [deleteOp(blockedMessage), deleteOp(keys.blocked(this.id)), ...commonOps]),
-        when([isPresent(keyedMessage)], [deleteOp(keyedMessage), ...commonOps, ...this.#deleteStateOps(record)]),
+        ...possibleKeys(this.#typeContext, this.id, record).map(({ key, isUnclaimedHere }) =>
+          when(isUnclaimedHere, [deleteOp(key), ...finish]),
+        ),
         // Otherwise a worker holds the task, so write a cancellation request for that worker.
         when([comparison(kv.key, { modRevision: kv.modRevision })], [putOp(keys.cancellation(this.id), "")]),
       ];
@@ -295,8 +287,4 @@ function when(compare: readonly Compare[], success: readonly RequestOp[]): TxnRe
 function chain([first, ...others]: readonly TxnRequest[]): RequestOp {
   const request = first as TxnRequest;
   return { type: "txn", request: others.length === 0 ? request : { ...request, failure: [chain(others)] } };
-}
-
-function isPresent(key: ByteString): Compare {
-  return comparison(key, { createRevision: 0 }, "!=");
 }

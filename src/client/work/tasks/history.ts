@@ -15,6 +15,7 @@ import { readChunks } from "../chunks.ts";
 import { decodeStored } from "../queue/envelope.ts";
 import type { FinishedRecord } from "./completion-watcher.ts";
 import { decodeBlocked, type TaskReference } from "./dependencies.ts";
+import { possibleKeys, type TaskLocation } from "./location.ts";
 import { encodeJson, type History, type Job, MAX_INLINE_BYTES, type OpenRecord, type TaskKeys } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -86,20 +87,14 @@ export function decodeHistory(kv: KeyValue | undefined): History {
 export async function readOpenHistory(
   typeContext: TaskTypeContext,
   id: string,
-  record: Omit<OpenRecord, "state">,
+  record: TaskLocation & Pick<OpenRecord, "errors">,
   ctx: OperationContext,
   { skipLargeInput = false }: { readonly skipLargeInput?: boolean } = {},
 ): Promise<History> {
   const { store, keys, layout } = typeContext;
-  const { lane, priority, token, dueMs = 0, errors } = record;
-  const success = [
-    keys.blocked(id),
-    keys.after(id),
-    layout.message(lane, priority, token),
-    layout.delayed(dueMs, token),
-    keys.blockedMessage(id),
-    keys.keyedMessage(record),
-  ].map((key) => getOp(key));
+  const { priority, token, errors } = record;
+  const messageKeys = possibleKeys(typeContext, id, record).map(({ key }) => key);
+  const success = [keys.blocked(id), keys.after(id), ...messageKeys].map((key) => getOp(key));
   const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
   const [blocked, released, ...messages] = success.map((_, at) => rangeAt(responses, at).kvs[0]);
   const message = messages.find((kv) => kv !== undefined);

@@ -1,204 +1,197 @@
 /**
- * Admits tasks to the queue as far as their per-key limits allow. Each worker has one limiter.
+ * Admits tasks to the queue as far as their per-key limits allow, highest priority first. Each worker has one limiter.
  *
- *     v/<key>/<msg> (backlog) ──(free = min(concurrency − slots, limit − window count))──▶ queue, and slot g/l/<key>/<id>
- *                                                                                                  │
- *     check again when a slot is freed, a window expires or a task arrives ◀──(the task finishes)──┘
+ *     v/<key>/<msg> (backlog) ──(admit: a slot is free and the rate window has capacity)──▶ queue, and slot g/l/<key>/<id>
+ *               ▲                                                                             │
+ *               └──(preempt: it is unclaimed, and a task with a higher priority is waiting)───┘
  *
- * A slot belongs to the task, not to its worker, and is held through retries and crashes until the task finishes. There
- * are therefore never more running tasks than slots.
+ * A slot belongs to the task, not to its worker. With a concurrency limit, it is held through retries and crashes until
+ * the task finishes, so there are never more running tasks than slots.
  *
- * Concurrent limiters cannot admit too many tasks, because the transaction checks that no slot was created and that the
- * window count has not changed since the read. Rate windows are leases, so they use the store's clock.
+ * With a rate limit, admission reserves a start in the current window. `start-limiter.ts` enforces the limit when the
+ * handler starts. A task that has not started when its window ends takes its capacity from the next window, so admitted
+ * tasks do not pile up while the workers are busy or paused.
+ *
+ * Concurrent limiters cannot admit too many tasks, because the transaction checks that no slot was written and that the
+ * window count has not changed since the read.
  */
 
-import type { ByteString, Compare, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
-import { Backoff } from "../../connection/backoff.ts";
-import { OperationContext } from "../../context/operation-context.ts";
+import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { malformed } from "../../kv/errors.ts";
-import {
-  comparison,
-  deleteOp,
-  getOp,
-  isAbsent,
-  prefixEnd,
-  prefixRange,
-  putOp,
-  rangeAt,
-  rangeRequest,
-} from "../../kv/requests.ts";
+import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { decodeStored } from "../queue/envelope.ts";
 import { messageIdOf } from "../queue/layout.ts";
-import { isPermanentError } from "./errors.ts";
+import type { MessageLocation } from "../queue/sender.ts";
+import { CheckLoop } from "./check-loop.ts";
 import type { KeyLimits } from "./options.ts";
+import { commitCounted, countOf, isReservedIn, type RateWindow } from "./rate-window.ts";
+import { fittingPrefix } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
+
+/** The message header that holds the task ID of a task with a limit key. */
+export const TASK_HEADER = "task";
 
 const ADMIT_BATCH_SIZE = 12;
 const JITTER_MS = 15;
-const PAUSE_POLL_MS = 1_000;
+/** The number of slots that a check reads. Without a concurrency limit, it is also the most that a key can have. */
+const MAX_SLOTS_READ = 256;
+/** Each candidate takes two reads, and etcd allows 128 operations in a transaction. */
+const MAX_PREEMPTION_CANDIDATES = 60;
+
+/** A slot that locates its task's message. A rate-limited start clears the location. */
+interface LocatedSlot extends MessageLocation {
+  readonly kv: KeyValue;
+}
 
 /** The state of one limit key, read at a single revision. */
 interface KeyState {
-  readonly isPaused: boolean;
+  readonly limitKey: ByteString;
   readonly revision: number;
   /** Modification revision of the backlog marker, or 0 if there is none. */
   readonly markerRevision: number;
   readonly waiting: readonly KeyValue[];
+  readonly slots: readonly LocatedSlot[];
   readonly free: number;
-  readonly window: KeyValue | undefined;
+  readonly window: RateWindow;
 }
 
 export class KeyLimiter {
   readonly #typeContext: TaskTypeContext;
   readonly #limits: KeyLimits;
-  readonly #closing = new AbortController();
-  /** The keys that are being checked. The value is true if the key needs another check. */
-  readonly #checking = new Map<ByteString, boolean>();
-  /** Resolves when the paused task type is resumed. Shared by all keys that wait for that. */
-  #resumed: Promise<void> | null = null;
+  readonly #loop: CheckLoop;
 
   constructor(typeContext: TaskTypeContext, limits: KeyLimits) {
     this.#typeContext = typeContext;
     this.#limits = limits;
+    this.#loop = new CheckLoop(typeContext, "admit tasks that have a key", (key, ctx) => this.#check(key, ctx));
   }
 
   /** Schedules a check of a key whose backlog, slots or rate window changed. */
-  notify(part: ByteString): void {
-    if (this.#closing.signal.aborted) return;
-    const isChecking = this.#checking.has(part);
-    this.#checking.set(part, true);
-    if (!isChecking) void this.#check(part);
+  notify(limitKey: ByteString): void {
+    this.#loop.notify(limitKey);
   }
 
   close(): void {
-    this.#closing.abort();
+    this.#loop.close();
   }
 
-  async #check(part: ByteString): Promise<void> {
-    const { store } = this.#typeContext;
-    using ctx = new OperationContext(store.clock, { signal: this.#closing.signal });
-    const backoff = new Backoff(store.random, 50, 5_000);
-    try {
-      while (!ctx.isDone && this.#checking.get(part) === true) {
-        this.#checking.set(part, false);
-        try {
-          await ctx.sleep(store.random.uint32() % JITTER_MS);
-          if (await this.#admit(part, ctx)) this.#checking.set(part, true);
-          backoff.reset();
-        } catch (error) {
-          if (ctx.isDone || isPermanentError(error)) return;
-          this.#checking.set(part, true);
-          await ctx.sleep(backoff.next()).catch(() => undefined);
-        }
-      }
-    } finally {
-      this.#checking.delete(part);
-    }
-  }
-
-  /** Admits one batch of the key's waiting tasks. Returns true if the key should be checked again immediately. */
-  async #admit(part: ByteString, ctx: OperationContext): Promise<boolean> {
-    const { store, keys } = this.#typeContext;
-    const state = await this.#read(part, ctx);
-    if (state.waiting.length === 0) {
-      if (state.markerRevision === 0) return false;
-      // The backlog is empty, so delete its marker. The next submission writes it again.
-      const marker = keys.backlogMarker(part);
-      const { key, rangeEnd } = prefixRange(keys.keyed(part));
-      const compare = [comparison(marker, { modRevision: state.markerRevision }), isAbsent(key, rangeEnd)];
-      await ctx.race(store.txn({ compare, success: [deleteOp(marker)], failure: [] }, ctx.callOptions()));
+  async #check(limitKey: ByteString, ctx: OperationContext): Promise<boolean> {
+    await ctx.sleep(this.#typeContext.store.random.uint32() % JITTER_MS);
+    const state = await this.#read(limitKey, ctx);
+    const [next] = state.waiting;
+    if (next === undefined) {
+      await this.#deleteMarker(state, ctx);
       return false;
     }
-    // Tasks admitted during a pause would all start at its end, exceeding the rate.
-    if (state.isPaused && this.#limits.rate !== undefined) {
-      this.#resumed ??= this.#untilResumed(ctx).finally(() => {
-        this.#resumed = null;
-      });
-      await this.#resumed;
-      return true;
-    }
-    const chosen = state.waiting.slice(0, state.free);
-    if (chosen.length === 0) return false;
-    const { compare, success, lease } = await this.#buildAdmissionTxn(part, state, chosen, ctx);
-    const { succeeded } = await ctx.race(store.txn({ compare, success, failure: [] }, ctx.callOptions()));
-    // Revoke the unused lease. Errors are ignored, because it expires anyway.
-    if (!succeeded && lease !== null) store.revokeLease(lease).catch(() => undefined);
-    return !succeeded || chosen.length < state.waiting.length;
+    if (state.free <= 0) return await this.#preempt(state, decodeStored(next.key, next.value).envelope.p, ctx);
+    await this.#admit(state, fittingPrefix(state.waiting.slice(0, state.free)), ctx);
+    return true;
   }
 
-  async #untilResumed(ctx: OperationContext): Promise<void> {
-    const { store, layout } = this.#typeContext;
-    do await ctx.sleep(PAUSE_POLL_MS);
-    while ((await ctx.race(store.range(rangeRequest(layout.paused), ctx.callOptions()))).count > 0);
-  }
-
-  async #read(part: ByteString, ctx: OperationContext): Promise<KeyState> {
+  async #read(limitKey: ByteString, ctx: OperationContext): Promise<KeyState> {
     const { store, keys } = this.#typeContext;
+    const [backlog, slotPrefix, windowKey] = [keys.keyed(limitKey), keys.slots(limitKey), keys.window(limitKey)];
     const success = [
-      getOp(keys.backlogMarker(part)),
-      getPrefixOp(keys.keyed(part), { limit: ADMIT_BATCH_SIZE }),
-      getPrefixOp(keys.slots(part), { countOnly: true }),
-      getOp(keys.window(part)),
-      getOp(this.#typeContext.layout.paused),
+      getOp(keys.backlogMarker(limitKey)),
+      getOp(backlog, { rangeEnd: prefixEnd(backlog), limit: ADMIT_BATCH_SIZE }),
+      getOp(slotPrefix, { rangeEnd: prefixEnd(slotPrefix), limit: MAX_SLOTS_READ }),
+      getOp(windowKey),
     ];
     const { responses, header } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-    const [marker, window] = [rangeAt(responses, 0).kvs[0], rangeAt(responses, 3).kvs[0]];
-    const { concurrency = Number.POSITIVE_INFINITY, rate } = this.#limits;
-    const inWindow = rate === undefined ? Number.POSITIVE_INFINITY : rate.limit - Number(window?.value ?? 0);
+    const window = { key: windowKey, kv: rangeAt(responses, 3).kvs[0] };
+    const slots = rangeAt(responses, 2).kvs.flatMap(decodeSlot);
+    const { rate, concurrency = rate === undefined ? Number.POSITIVE_INFINITY : MAX_SLOTS_READ } = this.#limits;
+    const carriedOver = slots.filter(({ kv }) => !isReservedIn(window, kv)).length;
+    const freeInWindow = rate === undefined ? Number.POSITIVE_INFINITY : rate.limit - countOf(window) - carriedOver;
     return {
-      isPaused: rangeAt(responses, 4).count > 0,
+      limitKey,
       revision: header.revision,
-      markerRevision: marker?.modRevision ?? 0,
+      markerRevision: rangeAt(responses, 0).kvs[0]?.modRevision ?? 0,
       waiting: rangeAt(responses, 1).kvs,
-      free: Math.max(0, Math.min(concurrency - rangeAt(responses, 2).count, inWindow)),
+      slots,
+      free: Math.min(concurrency - rangeAt(responses, 2).count, freeInWindow),
       window,
     };
   }
 
-  async #buildAdmissionTxn(
-    part: ByteString,
-    { revision, window }: KeyState,
+  /** Deletes the marker of an empty backlog. The next submission writes it again. */
+  async #deleteMarker({ limitKey, markerRevision }: KeyState, ctx: OperationContext): Promise<void> {
+    if (markerRevision === 0) return;
+    const { store, keys } = this.#typeContext;
+    const [marker, backlog] = [keys.backlogMarker(limitKey), keys.keyed(limitKey)];
+    const compare = [comparison(marker, { modRevision: markerRevision }), isAbsent(backlog, prefixEnd(backlog))];
+    await ctx.race(store.txn({ compare, success: [deleteOp(marker)], failure: [] }, ctx.callOptions()));
+  }
+
+  async #admit(
+    { limitKey, revision, window }: KeyState,
     chosen: readonly KeyValue[],
     ctx: OperationContext,
-  ): Promise<{ readonly compare: Compare[]; readonly success: RequestOp[]; readonly lease: LeaseId | null }> {
+  ): Promise<void> {
     const { store, keys, layout } = this.#typeContext;
     const { concurrency, rate } = this.#limits;
+    const needsSlots = concurrency !== undefined || rate !== undefined;
     const compare = chosen.map(({ key, modRevision }) => comparison(key, { modRevision }));
     const success: RequestOp[] = [];
     const partitions = new Set<number>();
     for (const { key, value } of chosen) {
-      const { envelope } = decodeStored(key, value);
-      partitions.add(envelope.l);
-      success.push(deleteOp(key), putOp(layout.message(envelope.l, envelope.p, messageIdOf(key)), value));
-      if (concurrency !== undefined) {
-        // The task ID is read from a header, because the payload may be stored in chunks.
-        const id = envelope.h?.[TASK_HEADER];
-        if (id === undefined) throw malformed(`the message at ${key}`);
-        success.push(putOp(keys.slot(part, id), ""));
-      }
+      const { l: lane, p: priority, h: headers } = decodeStored(key, value).envelope;
+      const token = messageIdOf(key);
+      partitions.add(lane);
+      success.push(deleteOp(key), putOp(layout.message(lane, priority, token), value));
+      if (!needsSlots) continue;
+      // The task ID is read from a header, because the payload may be stored in chunks.
+      const id = headers?.[TASK_HEADER];
+      if (id === undefined) throw malformed(`the message at ${key}`);
+      success.push(putOp(keys.slot(limitKey, id), `${lane}/${priority}/${token}`));
     }
     for (const partition of partitions) success.push(putOp(layout.wake(partition), ""));
-    if (concurrency !== undefined) {
-      const slots = keys.slots(part);
+    if (needsSlots) {
+      const slots = keys.slots(limitKey);
       compare.push(comparison(slots, { modRevision: revision + 1 }, "<", prefixEnd(slots)));
     }
-    if (rate === undefined) return { compare, success, lease: null };
-    const windowKey = keys.window(part);
-    compare.push(comparison(windowKey, { modRevision: window?.modRevision ?? 0 }));
-    const seconds = Math.ceil(rate.windowMs / 1_000);
-    const granted = window === undefined ? (await ctx.race(store.grantLease(seconds, 0n, ctx.callOptions()))).id : null;
-    success.push(putOp(windowKey, `${Number(window?.value ?? 0) + chosen.length}`, window?.lease ?? granted ?? 0n));
-    return { compare, success, lease: granted };
+    await commitCounted(store, { rate, window, change: chosen.length }, { compare, success }, ctx);
+  }
+
+  /**
+   * Returns one admitted but unclaimed task to the backlog if its priority is lower than `priority`. Otherwise it would
+   * hold back the more urgent task for as long as it waits in the queue itself. Returns false if there is no such task.
+   */
+  async #preempt({ limitKey, slots, window }: KeyState, priority: number, ctx: OperationContext): Promise<boolean> {
+    const { store, keys, layout } = this.#typeContext;
+    const candidates = slots
+      .filter((slot) => slot.priority > priority)
+      .sort((a, b) => b.priority - a.priority || (a.token < b.token ? 1 : -1))
+      .slice(0, MAX_PREEMPTION_CANDIDATES)
+      .map((slot) => ({
+        ...slot,
+        messageKey: layout.message(slot.lane, slot.priority, slot.token),
+        claimKey: layout.claim(slot.lane, slot.token),
+      }));
+    if (candidates.length === 0) return false;
+    const reads = candidates.flatMap(({ messageKey, claimKey }) =>
+      [messageKey, claimKey].map((key) => getOp(key, { countOnly: true })),
+    );
+    const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
+    const slot = candidates.find((_, at) => rangeAt(responses, 2 * at).count > rangeAt(responses, 2 * at + 1).count);
+    if (slot === undefined) return false;
+    const [message] = (await ctx.race(store.range(rangeRequest(slot.messageKey), ctx.callOptions()))).kvs;
+    if (message === undefined) return true;
+    const unchanged = [message, slot.kv].map(({ key, modRevision }) => comparison(key, { modRevision }));
+    const success = [
+      deleteOp(message.key),
+      deleteOp(slot.kv.key),
+      putOp(keys.keyedMessage(limitKey, slot.priority, slot.token), message.value),
+      putOp(keys.backlogMarker(limitKey), ""),
+    ];
+    const refund = { rate: this.#limits.rate, window, change: isReservedIn(window, slot.kv) ? -1 : 0 };
+    await commitCounted(store, refund, { compare: [...unchanged, isAbsent(slot.claimKey)], success }, ctx);
+    return true;
   }
 }
 
-/** The message header that holds the task ID of a task with a limit key. */
-export const TASK_HEADER = "task";
-
-function getPrefixOp(
-  prefix: ByteString,
-  options: { readonly countOnly?: boolean; readonly limit?: number },
-): RequestOp {
-  const { key, rangeEnd } = prefixRange(prefix);
-  return getOp(key, { rangeEnd, ...options });
+function decodeSlot(kv: KeyValue): readonly LocatedSlot[] {
+  const [lane, priority, token] = kv.value.split("/");
+  return token === undefined ? [] : [{ kv, lane: Number(lane), priority: Number(priority), token }];
 }

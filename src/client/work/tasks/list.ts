@@ -6,6 +6,7 @@ import { bytes } from "../../kv/codec.ts";
 import { textOfPart } from "../../kv/names.ts";
 import { entries } from "../../kv/pages.ts";
 import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
+import { blockingKeys } from "./location.ts";
 import { decodeRecord, type OpenRecord, type TaskRecord } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -49,9 +50,9 @@ export interface ListedTask {
 }
 
 /**
- * Number of tasks per transaction. Each task takes up to four reads, and etcd allows 128 operations in a transaction.
+ * Number of tasks per transaction. Each task takes up to five reads, and etcd allows 128 operations in a transaction.
  */
-const PAGE = 32;
+const PAGE = 25;
 
 /** Yields the tasks of a type in ID order. */
 export async function* listTasks(
@@ -116,22 +117,23 @@ export async function summarize(
     const batch = pending.splice(0, PAGE);
     // Read the record again together with the claim. Otherwise a task that has just finished would look like a waiting
     // task, because neither has a claim.
-    const success = batch.flatMap(({ id, open }) => {
+    const reads = batch.map(({ id, open }) => {
       const markers = open
-        ? [layout.claim(open.lane, open.token), keys.blockedMessage(id), keys.keyedMessage(open)]
+        ? [layout.claim(open.lane, open.token), ...blockingKeys(typeContext, id, open).map(({ key }) => key)]
         : [];
       return [getOp(keys.record(id)), ...markers.map((key) => getOp(key, { keysOnly: true }))];
     });
+    const success = reads.flat();
     const { responses } = await store.txn({ compare: [], success, failure: [] }, options);
     const kvs = success.map((_, at) => rangeAt(responses, at).kvs[0]);
-    for (const { id, open } of batch) {
-      const [kv, claim, blockedByDependencies, blockedByLimits] = kvs.splice(0, open ? 4 : 1);
+    for (const [at, { id, open }] of batch.entries()) {
+      const [kv, claim, ...blocking] = kvs.splice(0, reads[at]?.length);
       if (kv === undefined) continue;
       const record = decodeRecord(kv.key, kv.value);
       if (record.state !== "open") add(id, record, record.state);
       else if (record.token !== open?.token) pending.push({ id, open: record });
       else if (claim !== undefined) add(id, record, "running");
-      else add(id, record, (blockedByDependencies ?? blockedByLimits) === undefined ? "waiting" : "blocked");
+      else add(id, record, blocking.some((found) => found !== undefined) ? "blocked" : "waiting");
     }
   }
   return tasks.flatMap(({ id }) => summaries.get(id) ?? []);

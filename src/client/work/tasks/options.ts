@@ -13,7 +13,7 @@ import { type StandardSchema, standardSchema } from "./schema.ts";
 export interface KeyLimits {
   /** Maximum number of concurrent tasks, including those waiting for a retry; default: no limit. */
   readonly concurrency?: number;
-  /** Maximum number of tasks started per time window; default: no limit. */
+  /** Maximum number of handler starts per time window, including retries; default: no limit. */
   readonly rate?: {
     readonly limit: number;
     /** Minimum window length in ms, rounded up to whole seconds. */
@@ -72,6 +72,7 @@ export interface SubmitOptions extends CallOptions {
   readonly attempts?: number;
   /** 0 (highest) to 9; default 5. */
   readonly priority?: number;
+  /** The task starts no earlier than this many ms after its submission, even if its dependencies finish sooner. */
   readonly delayMs?: number;
   /**
    * Fails the task if it has not started within this many ms after its delay. The timeout uses a store lease, so it can
@@ -80,9 +81,9 @@ export interface SubmitOptions extends CallOptions {
   readonly queueMs?: number;
   /** Tasks with the same affinity go to the same worker, as long as it has capacity. */
   readonly affinity?: string;
-  /** The key to which the type's `perKey` limits apply. Cannot be combined with `delayMs`. */
+  /** The key to which the type's `perKey` limits apply. */
   readonly key?: string;
-  /** Tasks of any type that must finish first; see `context.dependencies()`. Cannot be combined with `delayMs`. */
+  /** Tasks of any type that must finish first; see `context.dependencies()`. */
   readonly after?: readonly TaskReference[];
   /** `all` (default): fail as soon as a task in `after` does not succeed. `settled`: start when all have finished. */
   readonly join?: Join;

@@ -64,6 +64,7 @@ export async function countTasks(
     keys.allKeyed,
     keys.readyMessages,
     layout.allDelayed,
+    keys.allDelayedKeyed,
     keys.claims,
   ].map((prefix) => getOp(prefix, { rangeEnd: prefixEnd(prefix), countOnly: true }));
   const { responses } = await store.txn({ compare: [], success, failure: [] }, options);
@@ -75,9 +76,10 @@ export async function countTasks(
     blockedByLimits = 0,
     ready = 0,
     delayed = 0,
+    delayedKeyed = 0,
     running = 0,
   ] = success.map((_, at) => rangeAt(responses, at).count);
-  const [blocked, queued] = [blockedByDependencies + blockedByLimits, ready + delayed];
+  const [blocked, queued] = [blockedByDependencies + blockedByLimits, ready + delayed + delayedKeyed];
   const done = all - failed - cancelled - blocked - queued;
   return { blocked, waiting: queued - running, running, done, failed, cancelled };
 }
@@ -143,7 +145,8 @@ function sourcesOf(
   // Messages are not sorted by ID, so a prefix search reads the records.
   if (idPrefix === "") {
     if (state === "blocked") return [index(keys.blockedMessages), messages(keys.allKeyed)];
-    if (state === "waiting") return [messages(layout.allDelayed), messages(keys.readyMessages)];
+    if (state === "waiting")
+      return [messages(layout.allDelayed), messages(keys.allDelayedKeyed), messages(keys.readyMessages)];
     if (state === "running")
       return [{ prefix: keys.claims, keysOnly: true, taskOf: (kv) => taskOfClaim(typeContext, kv, ctx) }];
   }

@@ -6,11 +6,13 @@
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { stringifyResult, warnTooLarge } from "../../../shared/arguments/result.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
-import type { ByteString } from "../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { keyPart } from "../../kv/names.ts";
+import { encodeKeyTime } from "../../kv/ordered-ids.ts";
 import type { Carrier } from "../../telemetry/tracing.ts";
+import { DEFAULT_PRIORITY } from "../queue/sender.ts";
 import type { AttemptFailure } from "./task-error.ts";
 
 /** The message of a task. `id` must be serialized first; see `page.ts`. */
@@ -96,6 +98,8 @@ export type Signal =
   | { readonly type: "cancellation"; readonly id: string }
   /** The task is waiting for its dependencies. */
   | { readonly type: "blocked"; readonly id: string }
+  /** A task with a limit key was delayed. */
+  | { readonly type: "delay" }
   /** State of a per-key limit: the backlog marker (n), a concurrency slot (l) or the rate window (f). */
   | { readonly type: "key"; readonly kind: "n" | "l" | "f"; readonly part: ByteString };
 
@@ -170,14 +174,22 @@ export class TaskKeys {
     return `${this.allKeyed}${limitKey}/`;
   }
   /**
-   * The key of a task's message while it waits for per-key limits. For a task without a limit key, returns a key that
-   * never exists.
+   * A message in a limit key's backlog. The keys sort by priority, then by message ID. The default priority has no
+   * infix: message IDs start with a digit, which sorts between "!" and "~".
    */
-  keyedMessage({ key, token }: Pick<OpenRecord, "key" | "token">): ByteString {
-    return key === undefined ? `${this.allKeyed}?` : `${this.keyed(encodeLimitKey(key))}${token}`;
+  keyedMessage(limitKey: ByteString, priority: number, messageId: ByteString): ByteString {
+    const infix = priority === DEFAULT_PRIORITY ? "" : `${priority < DEFAULT_PRIORITY ? "!" : "~"}${priority}.`;
+    return `${this.keyed(limitKey)}${infix}${messageId}`;
   }
   get allKeyed(): ByteString {
     return `${this.#prefix}v/`;
+  }
+  /** A message that enters its limit key's backlog at `dueMs`. */
+  delayedKeyed(dueMs: number, limitKey: ByteString, messageId: ByteString): ByteString {
+    return `${this.allDelayedKeyed}${encodeKeyTime(dueMs)}/${limitKey}/${messageId}`;
+  }
+  get allDelayedKeyed(): ByteString {
+    return `${this.#prefix}l/`;
   }
 
   get signals(): ByteString {
@@ -194,7 +206,11 @@ export class TaskKeys {
   backlogMarker(limitKey: ByteString): ByteString {
     return `${this.signals}n/${limitKey}`;
   }
-  /** A concurrency slot. The task counts against its key's limit until it finishes. */
+  /** Put with each `delayedKeyed` message, so that the workers set their timers. */
+  get delayMarker(): ByteString {
+    return `${this.signals}d`;
+  }
+  /** The slot of an admitted task; see `key-limiter.ts`. */
   slot(limitKey: ByteString, id: string): ByteString {
     return `${this.slots(limitKey)}${encodeId(id)}`;
   }
@@ -202,7 +218,7 @@ export class TaskKeys {
     return `${this.signals}l/${limitKey}/`;
   }
   /**
-   * The number of tasks admitted for the key in the current rate window. Its lease expires at the end of the window.
+   * The number of starts for the key in the current rate window. Its lease expires at the end of the window.
    */
   window(limitKey: ByteString): ByteString {
     return `${this.signals}f/${limitKey}`;
@@ -216,6 +232,8 @@ export class TaskKeys {
         return { type: "cancellation", id: decodeURIComponent(name) };
       case "j":
         return { type: "blocked", id: decodeURIComponent(name) };
+      case "d":
+        return { type: "delay" };
       case "n":
       case "l":
       case "f":
@@ -282,6 +300,15 @@ export function checkSize(bytes: number, description: string): void {
   throw invalidArgument(
     `${description} has ${bytes} bytes, limit is ${MAX_VALUE_BYTES}; store the data separately and pass a reference`,
   );
+}
+
+/** Returns as many of the first messages as one transaction can move, and at least one. */
+export function fittingPrefix(messages: readonly KeyValue[]): readonly KeyValue[] {
+  let bytes = 0;
+  return messages.filter(({ key, value }, at) => {
+    bytes += 4 * key.length + value.length;
+    return at === 0 || bytes <= MAX_VALUE_BYTES;
+  });
 }
 
 /** @throws QuorateError `MALFORMED` */

@@ -32,8 +32,10 @@ import { isNonRetryable, taskFailed, taskTimeout } from "./errors.ts";
 import { type TaskWorkerEvents, WorkerEvents } from "./events.ts";
 import { TaskHandle } from "./handle.ts";
 import { KeyLimiter } from "./key-limiter.ts";
+import { KeyedPromoter } from "./keyed-promoter.ts";
 import type { KeyLimits } from "./options.ts";
 import { type Job, MAX_INLINE_BYTES } from "./record.ts";
+import { StartLimiter } from "./start-limiter.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Options of a task worker. */
@@ -74,11 +76,13 @@ export class TaskWorker implements AsyncDisposable {
   readonly #counts = { done: 0, failed: 0, cancelled: 0, retried: 0 };
   readonly #prefetch: AdaptivePrefetch;
   readonly #events = new WorkerEvents();
+  readonly #starts: StartLimiter;
 
   /** @internal Use `TaskType.work()` or `TaskDefinition.start()`. */
   constructor(parts: TaskWorkerParts, handler: Handler, { concurrency = 1 }: TaskWorkerOptions) {
     this.#parts = parts;
     this.#handler = handler;
+    this.#starts = new StartLimiter(parts.typeContext, parts.perKey);
     // Prefetch beyond the concurrency only if handlers are very fast. Otherwise prefetched tasks would wait while other
     // workers are idle.
     const setPrefetch = (prefetch: number): void => parts.consumer.aim(prefetch);
@@ -94,6 +98,7 @@ export class TaskWorker implements AsyncDisposable {
     const work = async (): Promise<void> => {
       await Promise.all(runs);
       this.#stop.abort();
+      this.#starts.close();
       await watching;
     };
     this.ended = endedPromise(parts.typeContext.store, work());
@@ -226,6 +231,10 @@ export class TaskWorker implements AsyncDisposable {
     const { store, keys } = typeContext;
     const isLate = delivery.attempt === 1 && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const state = await task.load();
+    const willStart = !this.#cancelled.has(id) && !isLate && delivery.attempt <= maxAttempts;
+    if (willStart && this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery))) {
+      return await this.#applyCancellation(id);
+    }
     // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
     if (this.#cancelled.has(id)) return await this.#finish(task, { state: "cancelled" });
     if (isLate) {
@@ -309,13 +318,19 @@ export class TaskWorker implements AsyncDisposable {
 
   async #retryLater(task: ClaimedTask, error: unknown): Promise<void> {
     const { typeContext, retry } = this.#parts;
-    const { store, keys, type } = typeContext;
+    const { store, type } = typeContext;
     const { attempt } = task.delivery;
     const { id } = task.delivery.value;
     const reason = reasonOf(error);
     await task.retryIn(retryDelayMs(retry, attempt, store.random), reason);
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
-    // A cancellation requested just before the retry was left for this worker to handle, so apply it here.
+    await this.#applyCancellation(id);
+  }
+
+  /** Cancels a task that this worker has just released, if the cancellation was requested while it held the task. */
+  async #applyCancellation(id: string): Promise<void> {
+    const { typeContext } = this.#parts;
+    const { store, keys } = typeContext;
     const { count } = await store.range(rangeRequest(keys.cancellation(id), { countOnly: true }));
     if (count > 0) await new TaskHandle(typeContext, id, true).cancel();
   }
@@ -365,16 +380,18 @@ export class TaskWorker implements AsyncDisposable {
     };
     const resolver = new DependencyResolver(typeContext, (id) => consumer.rankFor(id), dependencyFailed);
     const limiter = new KeyLimiter(typeContext, perKey);
+    const promoter = new KeyedPromoter(typeContext);
     const onCancellation = (id: string, isRequested: boolean): void => {
       if (!isRequested) return void this.#cancelled.delete(id);
       this.#cancelled.add(id);
       this.#running.get(id)?.cancel();
     };
     try {
-      await watchControlKeys(typeContext, { resolver, limiter, onCancellation }, this.#stop.signal);
+      await watchControlKeys(typeContext, { resolver, limiter, promoter, onCancellation }, this.#stop.signal);
     } finally {
       resolver.close();
       limiter.close();
+      promoter.close();
     }
   }
 }

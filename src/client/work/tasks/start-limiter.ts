@@ -1,0 +1,123 @@
+/**
+ * Enforces `perKey.rate` when a handler is about to start. Every start is counted in the window in which it happens,
+ * whether it is a first attempt, a retry or a takeover after a crash.
+ *
+ *     admitted in this window, and not started yet ─▶ start: admission has counted it (`key-limiter.ts`)
+ *     otherwise, if the window has capacity ────────▶ count it, and start
+ *     otherwise ────────────────────────────────────▶ return it to its key's backlog, without using an attempt
+ *
+ * A worker's concurrent starts for one key share a transaction, so they do not contend for the counter.
+ */
+import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
+import { OperationContext } from "../../context/operation-context.ts";
+import { comparison, deleteOp, getOp, putOp, rangeAt } from "../../kv/requests.ts";
+import type { Delivery } from "../queue/delivery.ts";
+import { CheckLoop } from "./check-loop.ts";
+import { isPermanentError } from "./errors.ts";
+import { releaseOps } from "./location.ts";
+import type { KeyLimits } from "./options.ts";
+import { commitCounted, countOf, isReservedIn } from "./rate-window.ts";
+import { encodeLimitKey, type Job } from "./record.ts";
+import type { TaskTypeContext } from "./type-context.ts";
+
+const BATCH_SIZE = 48;
+
+interface StartRequest extends Pick<PromiseWithResolvers<boolean>, "resolve" | "reject"> {
+  readonly delivery: Delivery<Job>;
+}
+
+export class StartLimiter {
+  readonly #typeContext: TaskTypeContext;
+  readonly #limits: KeyLimits;
+  readonly #loop: CheckLoop;
+  /** Undecided requests, by limit key. */
+  readonly #requests = new Map<ByteString, Set<StartRequest>>();
+
+  constructor(typeContext: TaskTypeContext, limits: KeyLimits) {
+    this.#typeContext = typeContext;
+    this.#limits = limits;
+    this.#loop = new CheckLoop(typeContext, "start rate-limited tasks", (key, ctx) => this.#check(key, ctx));
+  }
+
+  /** Whether the task needs `acquire` before each start. */
+  applies({ key }: Job): boolean {
+    return key !== undefined && this.#limits.rate !== undefined;
+  }
+
+  /** Returns true if the handler may start now. Otherwise returns the task to its key's backlog. */
+  async acquire(delivery: Delivery<Job>): Promise<boolean> {
+    const { store, keys } = this.#typeContext;
+    const { id, key = "" } = delivery.value;
+    const limitKey = encodeLimitKey(key);
+    const { promise, resolve, reject } = Promise.withResolvers<boolean>();
+    const request = { delivery, resolve, reject };
+    const requests = this.#requests.get(limitKey) ?? new Set();
+    this.#requests.set(limitKey, requests.add(request));
+    this.#loop.notify(limitKey);
+    try {
+      using ctx = new OperationContext(store.clock, { signal: delivery.signal });
+      if (await ctx.race(promise)) return true;
+    } finally {
+      requests.delete(request);
+      if (requests.size === 0) this.#requests.delete(limitKey);
+    }
+    await delivery.moveOut((message) => [
+      deleteOp(keys.slot(limitKey, id)),
+      ...releaseOps(this.#typeContext, { ...delivery.location, key }, message),
+    ]);
+    return false;
+  }
+
+  close(): void {
+    this.#loop.close();
+  }
+
+  async #check(limitKey: ByteString, ctx: OperationContext): Promise<boolean> {
+    const requests = this.#requests.get(limitKey);
+    if (requests === undefined || requests.size === 0) return false;
+    const batch = [...requests].sort((a, b) => a.delivery.priority - b.delivery.priority).slice(0, BATCH_SIZE);
+    try {
+      const granted = await this.#countStarts(limitKey, batch, ctx);
+      if (granted === null) return true;
+      for (const request of batch) {
+        requests.delete(request);
+        request.resolve(granted.has(request));
+      }
+    } catch (error) {
+      if (isPermanentError(error)) for (const { reject } of requests) reject(error);
+      throw error;
+    }
+    return true;
+  }
+
+  /** Returns the requests that may start, or null if another worker interfered. */
+  async #countStarts(
+    limitKey: ByteString,
+    batch: readonly StartRequest[],
+    ctx: OperationContext,
+  ): Promise<ReadonlySet<StartRequest> | null> {
+    const { store, keys } = this.#typeContext;
+    const { concurrency, rate } = this.#limits;
+    const windowKey = keys.window(limitKey);
+    const reads = [...batch.map(({ delivery }) => getOp(keys.slot(limitKey, delivery.value.id))), getOp(windowKey)];
+    const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
+    const window = { key: windowKey, kv: rangeAt(responses, -1).kvs[0] };
+    const granted = new Set<StartRequest>();
+    const compare: Compare[] = [];
+    const success: RequestOp[] = [];
+    let change = 0;
+    for (const [at, request] of batch.entries()) {
+      const [slot] = rangeAt(responses, at).kvs;
+      // Admission writes the slot and the message together, and a start rewrites or deletes the slot.
+      const isReserved = slot?.modRevision === request.delivery.enqueuedAt && isReservedIn(window, slot);
+      if (!isReserved && countOf(window) + change >= (rate?.limit ?? 0)) continue;
+      if (!isReserved) change += 1;
+      granted.add(request);
+      if (slot === undefined) continue;
+      compare.push(comparison(slot.key, { modRevision: slot.modRevision }));
+      success.push(concurrency === undefined ? deleteOp(slot.key) : putOp(slot.key, ""));
+    }
+    if (granted.size === 0) return granted;
+    return (await commitCounted(store, { rate, window, change }, { compare, success }, ctx)) ? granted : null;
+  }
+}

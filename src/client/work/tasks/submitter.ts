@@ -1,0 +1,138 @@
+/** Validates submissions, and writes each task's message and record in one transaction. */
+
+import { checkOptions } from "../../../shared/arguments/check.ts";
+import { jsonValue } from "../../../shared/arguments/json.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import type { CallOptions } from "../../connection/store.ts";
+import { tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
+import { OrderedIds } from "../../kv/ordered-ids.ts";
+import { isAbsent, putOp } from "../../kv/requests.ts";
+import { SharedState } from "../../session/shared-state.ts";
+import type { Destination } from "../../telemetry/attributes.ts";
+import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
+import { Queue } from "../queue/queue.ts";
+import { type ExtraOps, type SendOptions } from "../queue/sender.ts";
+import { encodeBlocked } from "./dependencies.ts";
+import { TaskHandle } from "./handle.ts";
+import { TASK_HEADER } from "./key-limiter.ts";
+import { releaseTarget } from "./location.ts";
+import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./options.ts";
+import { QueueTimeouts } from "./queue-timeouts.ts";
+import { encodeOpen, type Job } from "./record.ts";
+import { parseInput } from "./schema.ts";
+import type { TaskTypeContext } from "./type-context.ts";
+
+/** Maximum number of submissions that `submitAll` has in flight. */
+const SUBMIT_BATCH = 1_024;
+
+const sharedOrderedIds = new SharedState<OrderedIds>();
+const sharedQueueTimeouts = new SharedState<QueueTimeouts>();
+
+export class Submitter<In, Out> {
+  readonly #typeContext: TaskTypeContext;
+  readonly #queue: Queue<Job>;
+  readonly #options: Partial<ValidatedTaskOptions>;
+  readonly #destination: Destination;
+  readonly #orderedIds: OrderedIds;
+  readonly #queueTimeouts: QueueTimeouts;
+
+  constructor(typeContext: TaskTypeContext, queue: Queue<Job>, options: Partial<ValidatedTaskOptions>) {
+    const { store, keys, type } = typeContext;
+    this.#typeContext = typeContext;
+    this.#queue = queue;
+    this.#options = options;
+    this.#destination = { system: "quorate", kind: "task", name: type };
+    this.#orderedIds = sharedOrderedIds.get(store, type, () => new OrderedIds(store));
+    this.#queueTimeouts = sharedQueueTimeouts.get(store, type, () => new QueueTimeouts(store, keys));
+  }
+
+  async submit(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out>> {
+    options = checkSubmission("tasks.submit", input, options);
+    if (this.#options.schema !== undefined) await this.#validate("tasks.submit", input);
+    return await this.#submit(input, options, extraOps);
+  }
+
+  async submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out>[]> {
+    is.arrayOf(is.objectWith("an object { input, ...options }", "input"))(tasks, "tasks.submitAll", "tasks");
+    options = checkOptions("tasks.submitAll", options, is.CALL);
+    const checked: { readonly input: In; readonly own: SubmitOptions }[] = [];
+    for (const [at, { input, ...own }] of tasks.entries()) {
+      const call = `tasks.submitAll: tasks[${at}]`;
+      checked.push({ input, own: checkSubmission(call, input, own) });
+      if (this.#options.schema !== undefined) await this.#validate(call, input);
+    }
+    const handles: TaskHandle<Out>[] = [];
+    while (checked.length > 0) {
+      const batch = checked
+        .splice(0, SUBMIT_BATCH)
+        .map(({ input, own }) => this.#submit(input, { ...own, ...options }, { success: [] }));
+      // Wait for the whole batch first, so that no submission is still in flight if the call rejects.
+      await Promise.allSettled(batch);
+      handles.push(...(await Promise.all(batch)));
+    }
+    return handles;
+  }
+
+  /** Validates the input as the worker will receive it, after conversion to JSON. */
+  async #validate(call: string, input: In): Promise<void> {
+    const { schema } = this.#options;
+    const received: unknown = input === undefined ? input : JSON.parse(JSON.stringify(input));
+    if (schema !== undefined) await parseInput(schema, received, `${call}: input`);
+  }
+
+  async #submit(input: In, options: SubmitOptions, extraOps: ExtraOps, trace?: Carrier): Promise<TaskHandle<Out>> {
+    if (needsSendSpan(this.#destination)) {
+      return await traceSend(this.#destination, {}, ({ headers }) => this.#submit(input, options, extraOps, headers));
+    }
+    const { id = this.#orderedIds.next(), queueMs, key, after = [], delayMs = 0 } = options;
+    // JSON cannot represent Infinity.
+    const attempts = options.attempts && Math.min(options.attempts, Number.MAX_SAFE_INTEGER);
+    const job: Job = { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined };
+    if (queueMs !== undefined) await this.#queueTimeouts.start(id, delayMs + queueMs, tryOnceIfZeroTimeout(options));
+    const record = this.#typeContext.keys.record(id);
+    const isNew = await this.enqueue(job, options, {
+      compare: [isAbsent(record), ...(extraOps.compare ?? [])],
+      success: extraOps.success,
+    });
+    return new TaskHandle(this.#typeContext, id, !isNew);
+  }
+
+  /** Writes the message and the open record. Returns false if a comparison in `extraOps` failed. */
+  async enqueue(job: Job, options: SubmitOptions, extraOps: ExtraOps): Promise<boolean> {
+    const { id, key } = job;
+    const { after = [], join = "all" } = options;
+    const { keys } = this.#typeContext;
+    const headers = key === undefined ? {} : { headers: { [TASK_HEADER]: id } };
+    const { duplicate } = await this.#queue.sendWith(job, { ...sendOptions(options), ...headers }, (location) => ({
+      compare: extraOps.compare ?? [],
+      hasOneAttempt: job.attempts === 1,
+      success: [
+        putOp(keys.record(id), encodeOpen(location, key)),
+        ...(after.length === 0 ? [] : [putOp(keys.blocked(id), encodeBlocked({ ...location, after, join, key }))]),
+        ...extraOps.success,
+      ],
+      ...(after.length > 0
+        ? { deferred: { key: keys.blockedMessage(id), wakeKeys: [] } }
+        : key !== undefined
+          ? { deferred: releaseTarget(this.#typeContext, { ...location, key }) }
+          : {}),
+    }));
+    return !duplicate;
+  }
+}
+
+function checkSubmission(call: string, input: unknown, options: SubmitOptions): SubmitOptions {
+  options = checkOptions(call, options, SUBMIT);
+  jsonValue(input ?? null, call, "input");
+  return options;
+}
+
+function sendOptions({ priority, delayMs, affinity, signal, timeoutMs }: SubmitOptions): SendOptions {
+  return {
+    ...(priority === undefined ? {} : { priority }),
+    ...(delayMs === undefined ? {} : { delayMs }),
+    ...(affinity === undefined ? {} : { affinity }),
+    ...(signal === undefined ? {} : { signal }),
+    ...(timeoutMs === undefined ? {} : { timeoutMs }),
+  };
+}

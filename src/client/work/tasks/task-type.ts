@@ -1,0 +1,207 @@
+/** The public operations on all tasks of one type. */
+
+import { checkOptions } from "../../../shared/arguments/check.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import type { CallOptions } from "../../connection/store.ts";
+import { type Codec, json } from "../../kv/codec.ts";
+import { identifier, namePrefix } from "../../kv/names.ts";
+import type { SessionSource } from "../../session/session.ts";
+import { sharedLeases } from "../../session/ttl-leases.ts";
+import { observeDepth } from "../../telemetry/queue-depth.ts";
+import { Queue } from "../queue/queue.ts";
+import { type ExtraOps } from "../queue/sender.ts";
+import type { TaskContext } from "./attempt.ts";
+import { CompletionWatcher } from "./completion-watcher.ts";
+import { type FailedTasksOptions, removeFailed, retryFailed } from "./failed.ts";
+import { TaskHandle } from "./handle.ts";
+import { listTasks, type TaskListOptions, type TaskState, type TaskSummary } from "./list.ts";
+import {
+  type SubmitOptions,
+  TASK,
+  type TaskOptions,
+  type TaskSubmission,
+  type ValidatedTaskOptions,
+} from "./options.ts";
+import { countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./page.ts";
+import { type Job, TaskKeys } from "./record.ts";
+import { parseInput } from "./schema.ts";
+import { Submitter } from "./submitter.ts";
+import { TaskWorker, type TaskWorkerOptions, WORKER } from "./task-worker.ts";
+import type { TaskTypeContext } from "./type-context.ts";
+
+/**
+ * Runs a task. The result is stored as JSON.
+ *
+ * @typeParam In the submitted input, decoded from JSON.
+ * @typeParam Out the result.
+ * @typeParam State the checkpoint state.
+ */
+export type TaskHandler<In, Out, State = unknown> = (input: In, context: TaskContext<State>) => Promise<Out> | Out;
+
+/**
+ * Extra retention time for results. Resolving a write's unknown outcome can take a while, and results must outlive that
+ * delay.
+ */
+const RETENTION_MARGIN_MS = 60_000;
+const DAY_MS = 86_400_000;
+
+/** Encodes without validation, because `checkSubmission` has already checked the input. */
+const JOB: Codec<Job> = { ...json<Job>(), encode: (job) => JSON.stringify(job) };
+
+/** Submits, inspects and runs tasks of one type. `Parsed` is the output of its schema, if it has one. */
+export class TaskType<In, Out, Parsed = In> {
+  readonly name: string;
+  readonly #queue: Queue<Job>;
+  readonly #typeContext: TaskTypeContext;
+  readonly #options: Partial<ValidatedTaskOptions>;
+  readonly #submitter: Submitter<In, Out>;
+
+  /**
+   * @internal Use `q.tasks.type()`.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
+  constructor({ sessions, writers, completionWatcherFor }: TaskServices, name: string, options: TaskOptions) {
+    options = checkOptions("task type", options, TASK);
+    const { keepMs = DAY_MS, attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
+    const { store } = sessions;
+    this.name = name;
+    this.#options = options;
+    const keys = new TaskKeys(namePrefix("task", name));
+    // The queue has no attempt limit, because the worker enforces it: a task that fails too often leaves a record, not
+    // a dead letter.
+    const limits = { attempts: Number.POSITIVE_INFINITY, maxLength };
+    const backlogPrefixes = [keys.blockedMessages, keys.allKeyed, keys.allDelayedKeyed];
+    const owner = { kind: "task", lastAttempt: attempts, backlogPrefixes };
+    this.#queue = new Queue<Job>(sessions, writers, name, JOB, limits, owner);
+    const resultLeases = sharedLeases(store, keys.records, keepMs, RETENTION_MARGIN_MS);
+    this.#typeContext = {
+      type: name,
+      store,
+      layout: this.#queue.layout,
+      keys,
+      resultLeases,
+      completionWatcherFor,
+      enqueue: (job, submitOptions, extraOps) => this.#submitter.enqueue(job, submitOptions, extraOps),
+    };
+    this.#submitter = new Submitter(this.#typeContext, this.#queue, options);
+    observeDepth(store, { system: "quorate", kind: "task", name }, this);
+  }
+
+  /**
+   * Submits a task.
+   * @throws QuorateError `QUEUE_FULL`; `OUTCOME_UNKNOWN`, after which you should submit the task again with the same
+   * `id`
+   */
+  submit(input: In, options: SubmitOptions = {}): Promise<TaskHandle<Out>> {
+    return this.submitWith(input, options, { success: [] });
+  }
+
+  /**
+   * @internal Like `submit`, with extra writes and comparisons in the same transaction. If a comparison fails, the task
+   * is reported as a duplicate.
+   */
+  submitWith(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out>> {
+    return this.#submitter.submit(input, options, extraOps);
+  }
+
+  /**
+   * Validates all tasks, then submits them in batches. Returns their handles in order. Not atomic: give each task an
+   * `id`, so that the call can be repeated after an error.
+   */
+  submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out>[]> {
+    return this.#submitter.submitAll(tasks, options);
+  }
+
+  /** Returns a handle to a task submitted by any process. */
+  handle(id: string): TaskHandle<Out> {
+    identifier(id, "tasks.handle", "id");
+    return new TaskHandle(this.#typeContext, id, true);
+  }
+
+  /** Starts a worker that runs tasks of this type with `handler`. */
+  work<State = unknown>(handler: TaskHandler<Parsed, Out, State>, options: TaskWorkerOptions = {}): TaskWorker {
+    is.callback(handler, "task worker", "handler");
+    options = checkOptions("task worker", options, WORKER);
+    const { concurrency = 1 } = options;
+    const { attempts = 5, retry = {}, runMs = Number.POSITIVE_INFINITY } = this.#options;
+    const { heartbeatMs = Number.POSITIVE_INFINITY, startMs = null, perKey = {} } = this.#options;
+    const { schema } = this.#options;
+    const run: typeof handler =
+      schema === undefined
+        ? handler
+        : async (input, context) => {
+            const parsed = (await parseInput(schema, input, "the input")) as Parsed;
+            context.signal.throwIfAborted();
+            return await handler(parsed, context);
+          };
+    const consumer = this.#queue.consumer({ prefetch: concurrency });
+    return new TaskWorker(
+      { typeContext: this.#typeContext, consumer, limits: { runMs, startMs, heartbeatMs }, perKey, attempts, retry },
+      run,
+      options,
+    );
+  }
+
+  /** Stops all workers from claiming tasks of this type until `resume()`. Running tasks and submissions continue. */
+  async pause(options?: CallOptions): Promise<void> {
+    await this.#queue.pause(checkOptions("tasks.pause", options, is.CALL));
+  }
+
+  /** Lets workers claim tasks again after `pause()`. */
+  async resume(options?: CallOptions): Promise<void> {
+    await this.#queue.resume(checkOptions("tasks.resume", options, is.CALL));
+  }
+
+  /** Returns whether any client has paused this type. */
+  async isPaused(options?: CallOptions): Promise<boolean> {
+    return await this.#queue.isPaused(checkOptions("tasks.isPaused", options, is.READ));
+  }
+
+  /** Counts unfinished tasks. `blocked` tasks are waiting for dependencies or per-key limits. */
+  async length(options?: CallOptions): Promise<TaskCounts> {
+    const { blocked, waiting, running } = await countTasks(
+      this.#typeContext,
+      checkOptions("tasks.length", options, is.READ),
+    );
+    return { blocked, waiting, running };
+  }
+
+  /** Yields unfinished tasks and retained finished tasks, in ID order. */
+  list(options?: TaskListOptions): AsyncGenerator<TaskSummary, void, undefined> {
+    return listTasks(this.#typeContext, options);
+  }
+
+  /** Counts unfinished and retained tasks by state, in one request. */
+  async counts(options?: CallOptions): Promise<Record<TaskState, number>> {
+    return await countTasks(this.#typeContext, checkOptions("tasks.counts", options, is.READ));
+  }
+
+  /** Returns a page of tasks, examining at most 1,000. Continue until `cursor` is null. Pages are not a snapshot. */
+  page(options?: TaskPageOptions): Promise<TaskPage> {
+    return pageOfTasks(this.#typeContext, options);
+  }
+
+  /** Retries failed tasks as `TaskHandle.retry` does, dependencies first, and returns their number. Not atomic. */
+  retryFailed(options?: FailedTasksOptions): Promise<number> {
+    return retryFailed(this.#typeContext, options);
+  }
+
+  /** Deletes failed tasks and returns their number. Not atomic. */
+  removeFailed(options?: FailedTasksOptions): Promise<number> {
+    return removeFailed(this.#typeContext, options);
+  }
+}
+
+/** Number of unfinished tasks of a type, by state. */
+export interface TaskCounts {
+  readonly blocked: number;
+  readonly waiting: number;
+  readonly running: number;
+}
+
+/** Dependencies shared by all task types of a client. */
+export interface TaskServices {
+  readonly sessions: SessionSource;
+  readonly writers: SessionSource;
+  readonly completionWatcherFor: (type: string) => CompletionWatcher;
+}
