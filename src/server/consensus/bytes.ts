@@ -89,6 +89,7 @@ export class ByteWriter {
     this.#bytes.set(value, this.#reserve(value.length));
   }
 
+  /** Returns the buffer, and throws if it is not completely filled. */
   finish(): Uint8Array {
     if (this.#offset !== this.#bytes.length)
       throw new InvariantViolation(`encoded ${this.#offset} bytes into a buffer of ${this.#bytes.length}`);
@@ -151,6 +152,7 @@ export class ByteReader {
   u53(): number {
     const offset = this.#consume(8);
     const high = this.#readWord(offset + 4) >>> 0;
+    // The high word of a number below 2^53 has at most 53 - 32 = 21 bits.
     if (high >= twoTo21) throw new DecodeError(`number at offset ${offset} is 2^53 or more`);
     return high * twoTo32 + (this.#readWord(offset) >>> 0);
   }
@@ -175,6 +177,7 @@ export class ByteReader {
     return this.#bytes.subarray(offset, offset + size);
   }
 
+  /** Throws if any bytes are left unread. */
   end(): void {
     if (this.remaining !== 0) throw new DecodeError(`${this.remaining} unexpected trailing bytes`);
   }

@@ -16,11 +16,11 @@ import type { MemberId } from "../../environment.ts";
 import type { Membership, MembershipChange } from "./membership.ts";
 
 /**
- * A log position, ordered by epoch and then index: Raft's (term, index), Paxos's (ballot, slot), Zab's (epoch,
- * counter).
+ * A log position, ordered by epoch and then index: Raft's (term, index), Paxos's (ballot, slot), Zab's zxid. Unlike the
+ * counter of a zxid, the index does not restart in each epoch.
  */
 export interface Position {
-  /** Term, ballot round or Zab epoch; below 2^53. */
+  /** The Raft term, the number of a Paxos ballot, or the Zab epoch. Below 2^53. */
   readonly epoch: number;
   /** Consecutive from 1, and below 2^53. 0 is the position before the first entry. */
   readonly index: number;
@@ -32,7 +32,7 @@ export const EntryKind = {
   command: 1,
   /** A membership change, encoded by `encodeMembershipEntry`. */
   membership: 2,
-  /** An empty entry, which a new leader commits first. */
+  /** An empty entry. A new leader appends one to commit an entry of its epoch, and Paxos also fills gaps with them. */
   noop: 3,
   /** Multi-Paxos only: placeholder for an empty slot that precedes an accepted one. Never emitted as committed. */
   hole: 4,
@@ -76,7 +76,7 @@ export interface EngineOptions {
   /** Maximum number of unacknowledged append messages, and of entry bytes, per peer. */
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
-  /** Maximum total size of uncommitted proposals. Further proposals are refused. */
+  /** Maximum total size of uncommitted proposals. Further proposals are refused, but a single one may exceed it. */
   readonly maxUncommittedBytes: number;
   /** Members with a higher number are preferred as leaders. Default 0 for all. */
   readonly priority: number;
@@ -112,10 +112,7 @@ export interface EngineStart {
 export type Input =
   /** A timer tick. Must be delivered at least every `heartbeatIntervalMs / 2`. */
   | { readonly type: "tick" }
-  /**
-   * A message from a peer's engine. Malformed, stale or malicious messages are dropped and counted, and are never
-   * fatal.
-   */
+  /** A message from a peer's engine. An invalid one is dropped and counted (`Status.droppedMessages`), never fatal. */
   | { readonly type: "message"; readonly from: MemberId; readonly bytes: Uint8Array }
   /**
    * Replicates one entry. Refused (`Effects.refused`) if this member does not lead `epoch`, is transferring leadership,
@@ -141,8 +138,8 @@ export type Input =
   /** Reports that a peer forwarded the entry that was just proposed, and is waiting for it to be committed. */
   | { readonly type: "peerWaiting"; readonly peer: MemberId }
   /**
-   * Reports whether a peer has watchers, which wait for every commit. Until the first report, it is assumed to have
-   * some.
+   * Tells a leader whether a peer has watchers, which wait for every commit. A new leader assumes that every peer has
+   * some until it is told otherwise.
    */
   | { readonly type: "watchers"; readonly peer: MemberId; readonly present: boolean }
   /** Transfers leadership. If `to` is 0n, the leader chooses the best peer. Success is visible as a status change. */
@@ -166,6 +163,7 @@ export type Input =
   | { readonly type: "snapshotSent"; readonly to: MemberId; readonly index: number; readonly ok: boolean }
   /** The connection to a peer broke or was refused, which suggests that its process has died. */
   | { readonly type: "linkLost"; readonly peer: MemberId }
+  /** A connection to a peer was established. */
   | { readonly type: "linkUp"; readonly peer: MemberId };
 
 /** One write to storage. Its parts are applied in the order of the fields. */
@@ -241,6 +239,7 @@ export interface Effects {
   readonly installSnapshot: SnapshotMeta | null;
   /** Log messages for operators, such as "won the election in epoch 7 with 2 of 3 votes". */
   readonly notices: readonly Notice[];
+  /** Whether `Engine.status` should be read again. */
   readonly statusChanged: boolean;
   /**
    * When to deliver an extra tick, so that an early election or a deferred message is not late. Null if none is needed.
@@ -259,9 +258,11 @@ export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 /** A peer's replication progress, as tracked by the leader. */
 export interface PeerProgress {
   readonly learner: boolean;
+  /** Whether the leader is searching for the end of the matching log, streaming entries, or sending a snapshot. */
   readonly state: "probe" | "replicate" | "snapshot";
   /** Highest index known to be durable on the peer. */
   readonly match: number;
+  /** Index of the next entry to send. */
   readonly next: number;
   readonly inflightMessages: number;
   readonly inflightBytes: number;
@@ -300,8 +301,11 @@ export interface Status {
    * reconfigurations.
    */
   readonly settled: boolean;
+  /** The target of the leadership transfer in progress, or 0n if there is none. */
   readonly transferee: MemberId;
+  /** See `EngineStart.untrusted`. */
   readonly untrusted: boolean;
+  /** See `EngineOptions.diskStallMs`. */
   readonly diskStalled: boolean;
   /** The progress of each other member. Empty unless this member is the leader. */
   readonly peers: ReadonlyMap<MemberId, PeerProgress>;

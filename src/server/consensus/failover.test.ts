@@ -83,6 +83,7 @@ describe("a lagging candidate", () => {
           cluster.propose(leader, new Uint8Array(900));
           cluster.run(5);
         }
+        // Models a 32 KiB link buffer: the rest of a larger burst of messages is dropped.
         const queue = { link: "", at: 0, bytes: 0 };
         cluster.network.filter = (from, to, _message, { length }) => {
           const link = `${from}>${to}`;
@@ -101,6 +102,7 @@ describe("a lagging candidate", () => {
       const engine = { maxInflightMessages: 1000, maxInflightBytes: 65_536, maxUncommittedBytes: 262_144 };
       const cluster = new Cluster(kind, { seed: 1, voters: [1n, 2n, 3n], reportLinks: true, engine });
       const leader = cluster.elect();
+      // Models slow links: a message is delayed until it and all earlier ones on its link have been transmitted.
       const bytesPerMs = 32;
       const freeAt = new Map<string, number>();
       let delayMs = 0;

@@ -4,7 +4,7 @@ import type { MemberId } from "../../environment.ts";
 export interface InspectedMessage {
   /** The protocol's name for the message type. */
   readonly type: string;
-  /** The sender's epoch. */
+  /** The epoch in the message's header. */
   readonly epoch: number;
   /**
    * The member that this message votes for: its receiver, or its sender (a candidate's own vote). Null if it is not a

@@ -6,12 +6,14 @@ import { compareIds, isJoint, type Membership, type MembershipChange, validateMe
 export type MembershipStep =
   | { readonly kind: "simple"; readonly next: Membership }
   | { readonly kind: "joint"; readonly next: Membership; readonly target: Membership }
+  /** The change removes an ID that is not a member. */
   | { readonly kind: "unknown"; readonly member: MemberId }
   | { readonly kind: "invalid"; readonly reason: string };
 
 /**
- * Computes the next membership. If at most one voter is added or removed, the change takes a single step, because any
- * two majorities then intersect (Raft thesis §4.1). Otherwise it uses joint consensus. `current` must not be joint.
+ * Computes the next membership. If at most one voter is added or removed, the change takes a single step, because every
+ * old majority then intersects every new one (Raft thesis §4.1). Otherwise it uses joint consensus. Any change is
+ * invalid while `current` is joint.
  */
 export function changeMembership(current: Membership, change: MembershipChange): MembershipStep {
   if (isJoint(current))

@@ -36,6 +36,7 @@ const change = fc.record({
   }),
   remove: ids,
 });
+/** Generates the first membership of a random change, which is joint if several voters change. */
 const joint = fc.tuple(nonJoint, change).map(([from, request]) => {
   const step = changeMembership(from, request);
   return step.kind === "joint" || step.kind === "simple" ? step.next : from;
@@ -84,7 +85,7 @@ describe("quorums", () => {
     );
   });
 
-  // Scenario 8 [openraft#1802]: the result is recomputed on each call and matches the definition of a quorum.
+  // See docs/internals/scenarios.md and openraft#1802. The result must agree with `hasQuorum`.
   it("scenario 8: quorumValue returns the highest index that a quorum holds", () => {
     fc.assert(
       fc.property(joint, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (membership, reached) => {
@@ -111,7 +112,7 @@ describe("quorums", () => {
     assert.equal(tally({ 2: false, 3: false }), "lost");
   });
 
-  // Scenario 23 [etcd-io/raft#372], thesis §4.1 and §4.3.
+  // See docs/internals/scenarios.md, etcd-io/raft#372, and the Raft thesis, §4.1 and §4.3.
   it("scenario 23: the quorums of consecutive memberships intersect", () => {
     fc.assert(
       fc.property(nonJoint, change, (from, request) => {

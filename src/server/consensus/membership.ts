@@ -22,8 +22,8 @@ export interface Membership {
 export type MemberRole = "voter" | "learner";
 
 /**
- * A requested change, per member. The engine turns it into one membership, or into two (the first one joint) if more
- * than one voter changes. Assigning a member its current role has no effect.
+ * A requested change, per member. If more than one voter changes, an engine that uses joint consensus passes through a
+ * joint membership. Paxos makes every change in one step. Assigning a member its current role has no effect.
  */
 export interface MembershipChange {
   readonly set: readonly { readonly id: MemberId; readonly role: MemberRole }[];
@@ -190,7 +190,7 @@ const FORMAT_VERSION = 1;
 /** The payload of a membership entry: the new membership, and data about it for the state machine. */
 export interface MembershipEntry {
   readonly membership: Membership;
-  /** Opaque to the engine: names and addresses. Empty for the second half of a joint change. */
+  /** Opaque to the engine: names and addresses. Empty in the entry that leaves a joint membership. */
   readonly context: Uint8Array;
 }
 
@@ -198,6 +198,7 @@ function listsOf(membership: Membership): (readonly bigint[])[] {
   return [membership.voters, membership.outgoing, membership.learners, membership.learnersNext];
 }
 
+/** Returns the size in bytes: 9 for the version and the four counts, plus 8 per ID. */
 function encodedSize(membership: Membership): number {
   return 9 + 8 * listsOf(membership).reduce((sum, ids) => sum + ids.length, 0);
 }
@@ -216,8 +217,8 @@ export function encodeMembership(membership: Membership): Uint8Array {
 }
 
 /**
- * @throws DecodeError if the membership is invalid. The empty membership of a member that has not joined yet is
- * allowed.
+ * @throws DecodeError if the bytes are malformed or the membership is invalid. The empty membership of a member that
+ * has not joined yet is allowed.
  */
 export function decodeMembership(bytes: Uint8Array): Membership {
   const reader = new ByteReader(bytes);

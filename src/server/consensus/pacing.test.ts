@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { engines } from "./engines.ts";
 import { Cluster } from "./testing/cluster.ts";
 
-/** The deferral delay, which is much longer than the simulated disk latency and the tick interval. */
+/** The value of `maxSendDelayMs`. It is much longer than the simulated disk latency and the tick interval. */
 const DELAY_MS = 200;
 
 for (const [name, kind] of engines) {
@@ -58,8 +58,9 @@ for (const [name, kind] of engines) {
       );
     });
 
+    // Each case is a description, the options for `start`, and the entry size in bytes.
     const exceptions = [
-      ["to watchers", { watchers: true }, 1],
+      ["to followers with watchers", { watchers: true }, 1],
       ["on a slow network", { networkMs: DELAY_MS + 10 }, 1],
       ["to large entries", {}, 8_192],
     ] as const;

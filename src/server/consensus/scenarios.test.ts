@@ -60,6 +60,7 @@ describe("scenario documentation", () => {
     assert.deepEqual(inTable.sort(), inFiles.sort());
     assert.deepEqual(
       rows.map((row) => Number(row.split("|")[1])),
+      // The table numbers its 54 rows consecutively.
       Array.from({ length: 54 }, (_, i) => i + 1),
     );
   });

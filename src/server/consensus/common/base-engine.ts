@@ -49,7 +49,7 @@ export interface Protocol<S, L, B> {
   /** Handles a tick while `s.leadership` is null. */
   tickElection(s: S): void;
   tickLeader(s: S, leadership: L): void;
-  /** Called instead of the first tick after the process was paused. */
+  /** Called instead of a tick that is so late that the process was probably paused. */
   onResume(s: S): void;
   resign(s: S, leadership: L, reason: string): void;
 
@@ -59,7 +59,9 @@ export interface Protocol<S, L, B> {
 
   /** Runs after every input, followed by the two invariant checks. */
   afterStep(s: S, commitBefore: number): void;
+  /** Checks the invariants of one state. */
   checkBasic(s: S): void;
+  /** Checks the invariants that relate the states before and after a step. */
   checkChange(previous: B, s: S): void;
 
   /**

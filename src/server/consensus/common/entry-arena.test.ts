@@ -8,7 +8,7 @@ function entry(index: number, size: number): Entry {
   return { epoch: 1 + (index >> 4), index, kind: EntryKind.command, data: new Uint8Array(size).fill(index) };
 }
 
-test("a log that packs its entries into the arena returns the same entries as an unpacked log, even after their memory is reused", () => {
+test("a packed log returns the same entries as an unpacked log, even when arena blocks are reused", () => {
   const steps = fc.array(fc.tuple(fc.nat(20), fc.nat(30), fc.nat(30)), { minLength: 200, maxLength: 250 });
   fc.assert(
     fc.property(steps, (operations) => {
@@ -38,5 +38,6 @@ test("pack() copies entry data into an arena block, and reuses a block that comp
   log.compact(4);
   log.pack(5);
   const block = new Uint8Array((log.at(5) as Entry).data.buffer);
+  // Each entry's data is filled with its index. Entry 5 overwrote entry 1, and the bytes of entries 2 to 4 remain.
   assert.deepEqual([block[0], block[16], block[63]], [5, 2, 4]);
 });

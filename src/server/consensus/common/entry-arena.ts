@@ -6,11 +6,14 @@
  */
 import type { Entry, EntryKind } from "../engine.ts";
 
+/** The maximum number of released blocks that are kept for reuse. */
 const MAX_FREE_BLOCKS = 8;
 
 interface Block {
   readonly bytes: Uint8Array;
+  /** The number of bytes filled so far. */
   used: number;
+  /** Index of the last entry in the block. */
   lastIndex: number;
   /**
    * True once a view of the block has been returned. The view may still be queued on a socket, so the block is never
@@ -19,6 +22,7 @@ interface Block {
   isShared: boolean;
 }
 
+/** An entry whose data is stored in an arena block. */
 export class PackedEntry {
   readonly epoch: number;
   readonly size: number;
@@ -37,7 +41,7 @@ export class PackedEntry {
   }
 
   /**
-   * Returns the entry with its data. Must be called before the entry is released. The result stays valid afterwards.
+   * Returns the entry with its data. Must be called before its block is released. The result stays valid afterwards.
    */
   unpack(): Entry {
     this.#block.isShared = true;

@@ -8,6 +8,7 @@ import { type ByteReader, type ByteWriter, DecodeError } from "../bytes.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry } from "../membership.ts";
 
+/** Size in bytes of the kind, epoch and size fields of one entry. */
 export const entryHeaderSize = 13;
 
 /**
@@ -28,7 +29,7 @@ export function finishWithEntries(writer: ByteWriter, entries: readonly Entry[])
 }
 
 /**
- * Reads the entries that follow `prevIndex`. Their epochs must not decrease, and must be between `prevEpoch` and `epoch`.
+ * Reads the entries that follow `prevIndex`. Their epochs must not decrease, and must be from `prevEpoch` to `epoch`.
  * @throws DecodeError if the list is malformed.
  */
 export function readEntries(reader: ByteReader, prevIndex: number, prevEpoch: number, epoch: number): Entry[] {

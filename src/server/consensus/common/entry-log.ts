@@ -4,7 +4,7 @@
  *     index    ... base | base+1 ... last
  *     stored   position | entries[0..n]
  *
- * Entries covered by the latest snapshot may be retained for slightly lagging peers. Older ones are discarded.
+ * Applied entries are retained for lagging peers until they are compacted or trimmed (log-updates.ts).
  */
 import { InvariantViolation } from "../../../errors.ts";
 import type { Entry, Position } from "../engine.ts";
@@ -19,6 +19,7 @@ export class EntryLog {
   #base: Position;
   #entries: StoredEntry[];
   readonly #arena: EntryArena;
+  /** The last index that `pack` has processed. */
   #packedUpTo = 0;
   /** Total size of the entries' data, in bytes. */
   #bytes = 0;
@@ -156,6 +157,7 @@ export class EntryLog {
    * Returns the last index up to `index` whose epoch is at most `epoch`. This is the last index at which this log can
    * match another log whose entry at `index` has that epoch. Epochs never decrease along a log, so a binary search
    * finds it. Leader and follower both use it to skip whole epochs, so a long divergent tail costs one probe per epoch.
+   * If no entry in memory qualifies, returns the lower of `index` and the base index.
    */
   findConflictByEpoch(index: number, epoch: number): number {
     let low = this.#base.index;

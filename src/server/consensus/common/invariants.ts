@@ -20,7 +20,8 @@ export class BasePreviousState {
   applied = 0;
   emitted = 0;
   snapshotIndex = 0;
-  durable = 0;
+  /** The number of the latest durable write. Not a log index. */
+  durableWrite = 0;
   lastIndex = 0;
 
   capture(s: EngineState): void {
@@ -31,7 +32,7 @@ export class BasePreviousState {
     this.applied = s.applied;
     this.emitted = s.emitted;
     this.snapshotIndex = s.snapshotIndex;
-    this.durable = s.writes.durable;
+    this.durableWrite = s.writes.durable;
     this.lastIndex = s.log.lastIndex;
   }
 }
@@ -48,7 +49,7 @@ function describeState(s: EngineState): string {
   );
   return (
     `${s.role} ${formatId(s.id)} in epoch ${s.epoch}, leader ${formatId(s.leader)}, ${s.describe()}, ` +
-    `log ${log.firstIndex} to ${log.lastIndex} (epoch ${log.lastEpoch}), durable ${writes.durableIndex}, ` +
+    `log ${log.firstIndex} to ${log.lastIndex} (epoch ${log.lastEpoch}), durable index ${writes.durableIndex}, ` +
     `commit ${s.commit}, emitted ${s.emitted}, applied ${s.applied}, snapshot ${s.snapshotIndex}, ` +
     `membership of entry ${s.memberships.activeIndex}${peers.join("")}`
   );
@@ -83,7 +84,7 @@ export function checkCommonChange(before: BasePreviousState, s: EngineState): vo
   assertInvariant(s.applied >= before.applied, "the applied index decreased", s);
   assertInvariant(s.emitted >= before.emitted, "the emitted index decreased", s);
   assertInvariant(s.snapshotIndex >= before.snapshotIndex, "the snapshot index decreased", s);
-  assertInvariant(s.writes.durable >= before.durable, "the durable write number decreased", s);
+  assertInvariant(s.writes.durable >= before.durableWrite, "the durable write number decreased", s);
   if (s.epoch !== before.epoch) return;
   assertInvariant(before.leader === 0n || s.leader === 0n || s.leader === before.leader, "two leaders in one epoch", s);
   assertInvariant(before.role !== "leader" || s.log.lastIndex >= before.lastIndex, "a leader dropped entries", s);

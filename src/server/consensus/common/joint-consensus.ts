@@ -2,11 +2,12 @@
  * Membership changes in Raft and Zab (Raft thesis §4).
  *
  * A membership takes effect on a member as soon as its entry is in that member's log. A change of more than one voter
- * goes through a joint membership, which is left by whichever member leads when it commits.
+ * goes through a joint membership, which the current leader leaves once the joint entry is committed.
  *
- * ZooKeeper instead activates a membership on commit, and a new leader has to find and finish a pending change. Here the
- * log alone determines the membership, so Zab's election, discovery and synchronisation need no extra rule. Quorums of
- * consecutive memberships intersect: a candidate that missed a committed one must contact a member with a later history.
+ * ZooKeeper instead activates a membership on commit, and a new leader has to find and finish a pending change. Here
+ * the log alone determines the membership, so Zab's election, discovery and synchronisation need no extra rule. Quorums
+ * of consecutive memberships intersect, so a candidate that missed a committed membership cannot form a quorum without
+ * a member whose log is more up to date.
  */
 
 import { assert } from "../../../errors.ts";
@@ -17,6 +18,7 @@ import { appendAsLeader } from "./log-updates.ts";
 import { type AddPeer, updateProgress } from "./reconfiguration.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
+/** Appends a membership entry as the leader, and starts using that membership immediately. */
 export function appendMembership<S extends EngineState, L extends BaseLeadership>(
   s: S,
   leadership: L,

@@ -5,7 +5,7 @@ import { LeaderReads, type ReadOrigin } from "./leader-reads.ts";
 const local = (id: number): ReadOrigin => ({ kind: "local", id });
 
 describe("reads at a leader", () => {
-  it("count individually towards the waiting total until they are batched, after which the whole batch counts as one", () => {
+  it("count individually in waitingCount until they are batched, and then as one per batch", () => {
     const reads = new LeaderReads();
     reads.park(local(1));
     reads.add(local(2));
@@ -18,7 +18,7 @@ describe("reads at a leader", () => {
     assert.equal(reads.waitingCount, 1);
   });
 
-  it("are confirmed by their own round or a later one, but not by an earlier one", () => {
+  it("are confirmed by their own heartbeat round or a later one, but not by an earlier one", () => {
     const reads = new LeaderReads();
     reads.add(local(1));
     reads.batch(7, 41);

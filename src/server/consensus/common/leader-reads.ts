@@ -1,7 +1,7 @@
 /**
  * The reads that wait at a leader for a read index, whether local or forwarded by a peer.
  *
- *     parked --(first commit of the epoch)--> queued --(heartbeat round starts)--> batched --(quorum responds)--> confirmed
+ *     parked --(epoch's first commit)--> queued --(heartbeat round starts)--> batched --(quorum responds)--> confirmed
  *
  * All reads that are queued between two calls to the engine's `effects()` share one heartbeat round.
  * Lease reads are handled in reads.ts and are never queued here.
@@ -22,8 +22,8 @@ export interface ReadBatch {
 }
 
 /**
- * A leader refuses requests from peers once this many reads are waiting. Each request covers a batch of the peer's
- * reads.
+ * A leader refuses read requests from peers once `LeaderReads.waitingCount` reaches this limit. Each request covers a
+ * batch of the peer's reads.
  */
 export const maxPeerReads = 4096;
 

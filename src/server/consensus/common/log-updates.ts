@@ -26,6 +26,7 @@ export function advanceCommit(s: EngineState, index: number): void {
   const previousIndex = s.commit;
   s.commit = index;
   if (leadership === null) return;
+  // `sendPaced` looks for peers that lack the new commit index only while this is set.
   leadership.deferredSendAt ??= s.now + (s.options.maxSendDelayMs ?? 0);
   for (let at = previousIndex + 1; at <= index; at++) leadership.uncommittedBytes -= entryBytes(s, at);
 }
@@ -36,7 +37,7 @@ function entryBytes(s: EngineState, index: number): number {
   return entry.data.length + entryOverheadBytes;
 }
 
-/** Replaces the log with a received snapshot. The caller restarts `s.writes`. */
+/** Replaces the log with a received snapshot. The caller must also call `s.writes.resetToSnapshot`. */
 export function installSnapshot(s: EngineState, from: MemberId, snapshot: SnapshotMeta): void {
   s.log.reset(snapshot);
   s.memberships.reset(snapshot.membership, snapshot.index);

@@ -8,7 +8,7 @@ const b = createMembership([1n, 2n]);
 const c = createMembership([2n]);
 
 describe("MembershipLog", () => {
-  it("the latest membership is active until its entry is truncated", () => {
+  it("keeps the latest membership active until its entry is truncated", () => {
     const log = new MembershipLog(a, 1);
     log.append(5, b);
     log.append(8, c);
@@ -22,7 +22,7 @@ describe("MembershipLog", () => {
     assert.throws(() => log.append(1, b), /does not follow/);
   });
 
-  it("compaction discards superseded memberships, and reset replaces all", () => {
+  it("discards superseded memberships on compaction, and all of them on reset", () => {
     const log = new MembershipLog(emptyMembership, 0);
     log.append(1, a);
     log.append(5, b);
@@ -43,7 +43,7 @@ describe("MembershipLog", () => {
     );
   });
 
-  // Scenario 23 [cowsql/raft#150].
+  // Scenario 23 in docs/internals/scenarios.md (cowsql/raft#150).
   it("scenario 23: a member may campaign until its removal is committed", () => {
     const log = new MembershipLog(b, 1);
     log.append(5, c);

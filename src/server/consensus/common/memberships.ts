@@ -75,7 +75,7 @@ export class MembershipLog {
   /**
    * Whether the member may campaign, which requires it to be a voter in the committed membership or in a later one. A
    * leader that appended its own removal must be able to win again, because its log may be the longest
-   * (cowsql/raft#150). A member whose removal is committed must not.
+   * (cowsql/raft#150). A member whose removal is committed must not campaign.
    */
   canCampaign(id: MemberId, commit: number): boolean {
     if (isVoter(this.at(commit), id)) return true;

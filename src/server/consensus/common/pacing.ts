@@ -1,16 +1,19 @@
 /**
  * Decides when a leader sends entries and the commit index to each peer.
  *
- * Peers with waiting clients get both immediately. Entries also go immediately to as many fast peers as a quorum needs.
- * The other peers get them up to `maxSendDelayMs` later, so that several commits share one message and one fsync. This
- * only delays messages, as the network may, so the commit rule is unaffected.
+ * Both are sent immediately to a peer on which a forwarded proposal or read waits for them. New entries also go
+ * immediately to peers with watchers, and to as many fast peers as a quorum needs. A peer with watchers gets the commit
+ * index immediately only if it forwarded a proposal or a read within the last election timeout.
+ *
+ * Anything else may be deferred by up to `maxSendDelayMs`, so that several commits share one message and one fsync.
+ * This only delays messages, as the network may, so the commit rule is unaffected.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { BaseProgress } from "./progress.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
 /**
- * Above this many uncommitted bytes nothing is deferred, because the per-message cost is small compared with the data.
+ * Above this many uncommitted bytes no entries are deferred, because the data outweighs the cost of a message.
  */
 const MAX_DEFERRED_BYTES = 4096;
 
@@ -57,8 +60,8 @@ export function sendPaced<S extends EngineState, L extends BaseLeadership<P>, P 
 }
 
 /**
- * Records that a client of `peer` is waiting for `index` to be applied on that peer. Also extends the peer's
- * `eagerUntil` to one election timeout from now.
+ * Records that a client of `peer` is waiting for `index` to be applied on that peer. If the peer has watchers, it is
+ * also sent every new commit index immediately for the next election timeout.
  */
 export function onPeerWaiting(s: EngineState, peer: MemberId, index: number): void {
   const p = s.activeLeadership?.progress.get(peer);
@@ -67,6 +70,7 @@ export function onPeerWaiting(s: EngineState, peer: MemberId, index: number): vo
   p.eagerUntil = s.now + s.options.electionTimeoutMs;
 }
 
+/** Records whether `peer` has watchers: clients that wait for every commit. Ignored on a non-leader. */
 export function onWatchers(s: EngineState, peer: MemberId, present: boolean): void {
   const p = s.activeLeadership?.progress.get(peer);
   if (p !== undefined) p.hasWatchers = present;
@@ -74,6 +78,7 @@ export function onWatchers(s: EngineState, peer: MemberId, present: boolean): vo
 
 const NO_PEERS: readonly BaseProgress[] = [];
 
+/** Whether sending to this peer can no longer be deferred: the delay has elapsed, or its clients are waiting. */
 function isDue(s: EngineState, p: BaseProgress): boolean {
   if (p.dueAt !== null && s.now >= p.dueAt) return true;
   return p.sentCommit < p.awaitedIndex || p.next <= p.awaitedIndex || (p.hasWatchers && s.now < p.eagerUntil);
@@ -91,6 +96,7 @@ function deferrablePeers(
   const { lastIndex } = s.log;
   const deferred = peers.filter((p) => p.next <= lastIndex && canDefer(s, p));
   if (deferred.length === 0 || s.commit === lastIndex) return deferred;
+  // Slowest first, so that the loop below stops deferring the fastest peers until they form a quorum.
   deferred.sort((a, b) => b.roundTrip.averageMs - a.roundTrip.averageMs);
   const acknowledgesSoon = (id: MemberId): boolean => {
     const p = leadership.progress.get(id);
@@ -102,8 +108,8 @@ function deferrablePeers(
 }
 
 /**
- * Whether messages to this peer may be deferred. A peer that lacks committed entries for any reason other than deferral
- * is catching up, and must not be slowed down.
+ * Whether new entries for this peer may be deferred. A peer that lacks committed entries for any reason other than
+ * deferral is catching up, and must not be slowed down.
  */
 function canDefer(s: EngineState, p: BaseProgress): boolean {
   return !p.hasWatchers && (p.dueAt !== null || p.next > s.commit) && isHealthy(p) && !isDue(s, p);

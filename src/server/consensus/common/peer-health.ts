@@ -31,6 +31,7 @@ export function acceptResponse(
   return true;
 }
 
+/** Logs that the peer restarted, and discards its earlier acknowledgements. */
 export function recordRestart(s: EngineState, p: BaseProgress): void {
   s.notice("info", `${formatId(p.id)} restarted: probing its log again`, { peer: formatId(p.id), match: p.match });
   p.resetAfterRestart();

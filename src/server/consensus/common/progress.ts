@@ -6,11 +6,12 @@
 import type { MemberId } from "../../../environment.ts";
 import { RoundTrip } from "./round-trip.ts";
 
+/** The number of full-size messages that a peer is sent in one burst (see `burstLimit`). */
 const BURST_MESSAGES = 4;
 
 /** The conditions under which a peer that may have lost acknowledged entries is trusted again. */
 export interface Recovery {
-  /** A heartbeat round started after the peer rejoined. A quorum without the peer must confirm it. */
+  /** The first heartbeat round after the peer reported the possible loss. A quorum without the peer must confirm it. */
   readonly heartbeatRound: number;
   /**
    * The leader's last index when it learned that the peer may have lost entries. That index must be committed without
@@ -30,6 +31,7 @@ export interface ProgressOptions {
   /** The first index to send. Default: 1. */
   readonly next?: number;
   readonly now: number;
+  /** The size of the flow control window in messages. `maxBytes` is its size in bytes. */
   readonly maxMessages: number;
   readonly maxBytes: number;
 }
@@ -48,13 +50,14 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   sentCommit = 0;
   /** The highest index that a proposal or a read of this peer waits for. */
   awaitedIndex = 0;
+  /** Whether the peer has clients that wait for every commit. Assumed until the peer reports otherwise. */
   hasWatchers = true;
   /** When deferred entries or a deferred commit index must be sent, or null if nothing is deferred. */
   dueAt: number | null = null;
   readonly roundTrip: RoundTrip = new RoundTrip();
   /**
-   * Until this time, a peer with watchers is sent commits immediately, because it recently forwarded a proposal or a
-   * read.
+   * Until this time, a peer with watchers is sent each new commit index immediately, because it recently forwarded a
+   * proposal or a read.
    */
   eagerUntil: number = Number.NEGATIVE_INFINITY;
   /** Time of the peer's last response, in ms. Initially the time at which this record was created. */
@@ -65,9 +68,13 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   session = 1;
   /** Highest index acknowledged by an earlier incarnation, which an intact disk would still hold. */
   matchBeforeRestart = 0;
+  /** True while the restarted peer is known to lack entries up to `matchBeforeRestart`. */
   lostData = false;
+  /** True while the peer reports that it may have lost acknowledged entries. It then counts toward no quorum. */
   untrusted = false;
+  /** True while the peer reports that its disk is stalled. */
   stalled = false;
+  /** What must happen before the untrusted peer is trusted again, or null if it is trusted. */
   recovery: Recovery | null = null;
   /** The latest heartbeat round that the peer responded to. */
   heartbeatRound = 0;

@@ -5,14 +5,16 @@
  * - the leader has committed an entry of its own epoch, and so knows everything its predecessors committed, and
  * - it was still the leader after the read arrived: a commit quorum responds to a heartbeat round *started* after the
  *   read, or the leader holds a lease. (ZooKeeper's `sync` omits this step, so a deposed leader can respond to it.)
- * All reads of one batch of steps share a round. A follower forwards reads to its leader, with a deadline. Its
- * request was sent after the reads arrived, so it counts as the follower's response: with three voters, no round is needed.
+ * All reads of one batch of steps share a heartbeat round. A follower forwards reads to its leader, with a deadline.
+ * Its request is sent after the reads arrived, so it counts as that follower's heartbeat response. No heartbeat round
+ * is needed if the leader and that follower form a commit quorum, as two of three voters do.
  *
  * Leases. A heartbeat response promises that its sender helps to elect no other member for p ms, even after a restart.
  * If the heartbeat was sent at t on the leader's clock, the promise holds at least until t + p - drift on that clock.
  * While a commit quorum's promises hold, no election can succeed, because every election quorum intersects it. The
- * response echoes the *send* time (sofa-jraft#25), and each read checks the lease against the clock (tikv#964: slow
- * ticks). Telling a peer to take over releases the promises, so it ends leases for the epoch (etcd-io/raft#99).
+ * response echoes the *send* time (sofa-jraft#25). Each read checks the lease against the clock, because ticks can be
+ * late (tikv#964). Telling a peer to take over releases the promises, so it disables lease reads for the rest of the
+ * epoch (etcd-io/raft#99).
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -77,7 +79,7 @@ export function readsNeedRound(s: EngineState, leadership: BaseLeadership): bool
   return false;
 }
 
-/** Completes the reads whose round is confirmed. Called after a heartbeat response. */
+/** Completes the reads whose heartbeat round is confirmed. Called after a heartbeat response. */
 export function confirmReads(s: EngineState, leadership: BaseLeadership): void {
   if (leadership.reads.waitingCount === 0) return;
   for (const { index, origins } of leadership.reads.takeConfirmed(confirmedRound(s, leadership))) {
@@ -127,6 +129,7 @@ function requestConfirmsLeadership(s: EngineState, p: BaseProgress, requester: R
   return s.hasCommitQuorum((id) => id === s.id || id === p.id);
 }
 
+/** Handles a peer's request for a read index. The response echoes `token`. */
 export function onReadRequest(s: EngineState, from: MemberId, token: number, requester: Requester): void {
   const origin: ReadOrigin = { kind: "peer", peer: from, token };
   const { activeLeadership } = s;
@@ -151,7 +154,7 @@ export function onReadResponse(s: EngineState, from: MemberId, token: number, in
   return true;
 }
 
-/** Fails forwarded reads whose request or response was lost. */
+/** Fails the forwarded reads that got no response by their deadline. */
 export function expireForwardedReads(s: EngineState): void {
   for (const id of s.forwardedReads.takeExpired(s.now)) {
     const detail = `the leader ${formatId(s.leader)} did not respond within ${s.options.electionTimeoutMs} ms: retry`;

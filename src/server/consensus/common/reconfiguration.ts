@@ -2,8 +2,9 @@
  * Validates membership changes, and keeps the leader's peer list consistent with them.
  *
  * A leader accepts one change at a time, and none before it has committed an entry of its own epoch. Otherwise two
- * leaders could each change a different member and end up with disjoint majorities (the single-server bug, raft-dev
- * t4xj6dJTP6E). When a change takes effect depends on the protocol: see joint-consensus.ts and ../paxos/reconfiguration.ts.
+ * leaders could each change a different member and end up with disjoint majorities (the bug in Raft's single-server
+ * changes: scenario 18 in docs/internals/scenarios.md). When a change takes effect depends on the protocol: see
+ * joint-consensus.ts and ../paxos/reconfiguration.ts.
  */
 
 import type { MemberId } from "../../../environment.ts";

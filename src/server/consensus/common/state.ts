@@ -16,6 +16,7 @@ import { Writes } from "./writes.ts";
 
 export interface Transfer {
   readonly to: MemberId;
+  /** When the transfer is aborted if the target has not taken over. */
   readonly deadline: number;
   /** True once the target has been asked to start its election. */
   takeOverSent: boolean;
@@ -23,7 +24,7 @@ export interface Transfer {
 
 /** Leader-only state. It is dropped as a whole when the leadership ends. */
 export interface BaseLeadership<P extends BaseProgress = BaseProgress> {
-  /** One record for each other member. */
+  /** One record for each other member, and for each removed member that is still being sent its removal. */
   readonly progress: Map<MemberId, P>;
   /** Size of the proposed entries that are not committed yet, with `entryOverheadBytes` each. */
   uncommittedBytes: number;
@@ -48,6 +49,7 @@ interface SavedState {
   readonly epoch: number;
   readonly commit: number;
   readonly untrusted: boolean;
+  /** The duration of the lease promise that the member must honor after a restart (reads.ts), or 0. */
   readonly leaseDurationMs: number;
 }
 
@@ -74,7 +76,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   role: Role = "follower";
   /** The established leader, or 0n if unknown. */
   leader: MemberId = 0n;
-  /** Raft's term, Paxos's promised round, Zab's accepted epoch. */
+  /** Raft's term, Paxos's promised ballot number, Zab's accepted epoch. */
   epoch: number;
   commit: number;
   /** Last index emitted as committed, or covered by a snapshot. */
@@ -84,11 +86,13 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   snapshotIndex: number;
   /** True if the disk may have lost entries that this member acknowledged. */
   untrusted: boolean;
+  /** Set once a write has been in flight for over `diskStallMs`. Cleared once none is older than half of that. */
   diskStalled = false;
   leadership: L | null = null;
 
   /** Until this time, this member helps to elect only `leaseHolder`, which may be serving lease reads. */
   grantedLeaseExpiresAt: number;
+  /** The leader that received the latest lease promise, or 0n if it is unknown, as after a restart. */
   leaseHolder: MemberId = 0n;
   /**
    * The duration in ms of the lease promise in the persisted state. `#leaseWriteNumber` is the number of the write that
@@ -98,8 +102,10 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   #leaseWriteNumber = 0;
 
   readonly forwardedReads: ForwardedReads;
+  /** The leadership priority that each peer last reported. */
   readonly priorities: Map<MemberId, number> = new Map();
   readonly transferBackoff: TransferBackoff;
+  /** The number of invalid peer messages since the start (dropped-messages.ts). */
   droppedMessages = 0;
 
   constructor(options: EngineOptions, start: EngineStart, now: number, saved: SavedState) {
@@ -223,7 +229,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     return this.writes.durable >= this.#leaseWriteNumber ? Math.floor(electionTimeoutMs) : 0;
   }
 
-  /** The number of the write that covers all changes so far. */
+  /** The number of the write that covers all changes so far, or 0 if they are all durable. */
   get barrier(): number {
     return this.writes.barrier(this.log);
   }

@@ -18,7 +18,7 @@ export class TransferBackoff {
 
   /** Starts the next backoff period. Called when a transfer starts. */
   begin(now: number): void {
-    // Reset the backoff if no transfer was needed for a long time, because the last one evidently succeeded.
+    // Reset the backoff if no transfer was needed for a further backoff period after the last one ended.
     if (now >= this.#until + this.#nextMs) this.#nextMs = this.#minMs;
     this.#until = now + this.#nextMs;
     this.#nextMs = Math.min(2 * this.#nextMs, 32 * this.#minMs);

@@ -1,6 +1,7 @@
 /**
- * Transfers leadership (Raft thesis §3.10) on request, when the leader resigns, or to a member of higher
- * priority. The leader refuses proposals, waits until the target has the whole log, then tells it to take over.
+ * Transfers leadership (Raft thesis §3.10), on request or to a member of higher priority. The leader refuses proposals,
+ * waits until the target has the whole log, then tells it to take over. A leader that resigns does not wait: see
+ * `nominateSuccessor`.
  */
 
 import type { MemberId } from "../../../environment.ts";

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { createMembership } from "../membership.ts";
 import { RaftHarness } from "../testing/raft-harness.ts";
 
-test("trimming the log stops at the applied index, and a snapshot that later completes at a lower index does not change the first index", () => {
+test("trimming stops at the applied index, and a later snapshot at a lower index does not move the first index", () => {
   const harness = new RaftHarness({ epochs: [1, 1, 1, 1, 1, 1, 1, 1] });
   harness.electAndCommit([2n]);
   harness.step({ type: "applied", index: 7 });

@@ -42,8 +42,8 @@ describe("Writes", () => {
     assert.equal(writes.oldestIssuedAt, 20);
   });
 
-  // Scenario 33 [etcd-io/raft testdata/async_storage_writes_append_aba_race.txt].
-  it("scenario 33: an index that is overwritten twice counts as durable only when the last of its three writes completes", () => {
+  // Scenario 33 in docs/internals/scenarios.md (etcd-io/raft testdata/async_storage_writes_append_aba_race.txt).
+  it("scenario 33: an index that is overwritten twice is durable only when its third write completes", () => {
     const { log, writes, issue } = setup();
     const replace = (epoch: number): void => {
       log.truncateFrom(3);
@@ -98,7 +98,8 @@ describe("Writes", () => {
     issue();
     const snapshot = { epoch: 1, index: 2, membership: createMembership([1n]) };
     log.reset(snapshot);
-    writes.resetToSnapshot(snapshot, true);
+    const truncateTail = true;
+    writes.resetToSnapshot(snapshot, truncateTail);
     log.append(command(2, 3));
     const write = issue();
     assert.deepEqual([write?.truncateFrom, write?.entries.map((entry) => entry.index)], [3, [3]]);

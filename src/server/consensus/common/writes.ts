@@ -1,10 +1,10 @@
 /**
  * Tracks which changes still have to be written, which are in flight, and which are durable.
  *
- * The changes of one batch of inputs are issued as one numbered `Write`. Writes complete in order, so "durable up to n"
- * identifies exactly what is on disk. A log index would not: entry 5 may be written, overwritten by another leader and
- * written again (the ABA problem in etcd-io/raft). A truncation therefore also removes the dropped indexes from the
- * writes that are still in flight.
+ * The changes of one batch of inputs are issued as one numbered `Write`. Writes complete in order, so a write number
+ * identifies exactly what is durable. A log index would not: entry 5 may be written, overwritten by another leader and
+ * written again (the ABA problem in etcd-io/raft). A truncation therefore also lowers the last index that each
+ * in-flight write will make durable.
  *
  *     changed in memory --(issue)--> write n in flight --(complete n)--> durable
  */
@@ -22,10 +22,13 @@ interface InflightWrite {
 export class Writes {
   /** Number of the latest issued write. */
   #issued = 0;
+  /** Number of the latest durable write. Not a log index: see `durableIndex`. */
   #durable = 0;
   #durableIndex: number;
   #inflight: InflightWrite[] = [];
+  /** The snapshot that the next write restarts the log from, if any. */
   #snapshot: SnapshotMeta | null = null;
+  /** The index from which the next write drops stored entries, if any. */
   #truncateFrom: number | null = null;
   /** First index that has not been included in a write yet. */
   #nextIndex: number;

@@ -47,7 +47,10 @@ const commonProperties: PropertySet = (group, inspector) => [
   new SnapshotIsSent(),
 ];
 
-/** Creates the properties checked for Raft and Zab, where each member holds a prefix of a leader's log. */
+/**
+ * Creates the properties checked for Raft and Zab, where each member holds a prefix of a leader's log.
+ * @param ownEpochOnly see `CommitRule`.
+ */
 const logProperties =
   (ownEpochOnly: boolean): PropertySet =>
   (group) => [
@@ -61,7 +64,8 @@ const logProperties =
 
 /** The properties checked for Paxos, where each slot holds a value accepted in some ballot. */
 const slotProperties: PropertySet = (group) => [
-  new CommitRule(group, false),
+  // A value is chosen once a quorum accepts it in one ballot, even if it was first proposed in an earlier epoch.
+  new CommitRule(group, /* ownEpochOnly */ false),
   new LeaderAppendOnly(),
   new LeaderCompleteness(group),
   ...paxosProperties(group),
@@ -69,10 +73,13 @@ const slotProperties: PropertySet = (group) => [
 
 /** Additional properties of each protocol, by protocol name. */
 const protocolProperties: ReadonlyMap<string, PropertySet> = new Map([
-  ["raft", logProperties(true)],
+  ["raft", logProperties(/* ownEpochOnly */ true)],
   ["paxos", slotProperties],
   // Once a quorum has adopted a leader's history, all of it is committed, including entries of earlier epochs.
-  ["zab", (group, inspector) => [...zabProperties(group), ...logProperties(false)(group, inspector)]],
+  [
+    "zab",
+    (group, inspector) => [...zabProperties(group), ...logProperties(/* ownEpochOnly */ false)(group, inspector)],
+  ],
 ]);
 
 /**

@@ -1,5 +1,6 @@
 /**
- * No member removes a committed entry from its log, whether or not it knows that the entry is committed.
+ * No member removes a committed entry from its log unless a snapshot covers it, whether or not the member knows that
+ * the entry is committed.
  *
  * To decide what a member knows to be committed, the check uses only the commit index of its current incarnation. A
  * commit index from before a restart may cover entries that had not reached the member's own disk.

@@ -49,7 +49,7 @@ export class ConfigurationSafety implements Property {
     this.#unwrittenChanges.delete(member);
   }
 
-  /** Checks the changes that a leader proposes, which are the only way in which its membership can change. */
+  /** Checks the changes that a leader proposes. While it leads, nothing else can change its membership. */
   stepped(member: ObservedMember): void {
     const { before, status } = member;
     if (!member.remainsLeader || status.membership === before.membership) return;

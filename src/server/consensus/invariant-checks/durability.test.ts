@@ -63,7 +63,7 @@ describe("durability", () => {
     const clusterAfterLoss = (): FakeCluster => {
       const cluster = new FakeCluster();
       cluster.store(1n, [a]);
-      cluster.properties.recordDataLoss(1n, true);
+      cluster.properties.recordDataLoss(1n, /* detectable */ true);
       return cluster;
     };
     const cluster = clusterAfterLoss();

@@ -1,7 +1,7 @@
 /**
  * A new leader has durable votes for its epoch from a quorum of its membership. With `EngineOptions.flexibleQuorum`,
- * those voters must also intersect every commit quorum. This implies election safety, but detects a bug earlier, before
- * a second leader is elected.
+ * those voters must also intersect every commit quorum. Election safety relies on this, so the check can detect a bug
+ * before a second leader is elected.
  *
  * A voter that moves to a later epoch before its vote is persisted never writes that vote. The vote still counts,
  * because the later epoch on disk also prevents a second vote in the earlier one.

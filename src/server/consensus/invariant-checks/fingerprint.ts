@@ -1,6 +1,9 @@
 import type { Entry } from "../engine.ts";
 
-/** Hashes an entry's kind and data with 32-bit FNV-1a. Different entries collide with a probability of about 2^-32. */
+/**
+ * Hashes an entry's data with 32-bit FNV-1a, seeded with its kind. Different entries can collide, in which case a check
+ * misses the difference.
+ */
 export function fingerprint(entry: Entry): number {
   const { data, kind } = entry;
   let hash = 0x811c9dc5 ^ kind;

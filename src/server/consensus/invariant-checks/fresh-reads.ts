@@ -4,12 +4,13 @@
  * - A leader serves a read itself only if no later leader had been elected by then. A lease, or a heartbeat round
  *   started after the request, ensures this.
  *
- * The second condition implies the first, and detects a bug earlier, before the new leader has committed anything.
+ * The second condition detects a deposed leader's read even if the new leader has not committed anything yet.
  */
 import type { Effects, Input } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type ObservedGroup, type Property, violated } from "./property.ts";
 
+/** The cluster's highest committed index and latest leader epoch when a read was requested. */
 interface PendingRead {
   readonly commitIndex: number;
   readonly latestLeaderEpoch: number;

@@ -1,4 +1,4 @@
-/** A leader never overwrites or drops entries of its own log. */
+/** A leader never overwrites or truncates its own log, or replaces it with a snapshot. Compaction is allowed. */
 import type { Effects } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";
 import { type Property, violated } from "./property.ts";

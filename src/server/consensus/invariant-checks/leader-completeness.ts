@@ -2,7 +2,8 @@
  * An entry committed in an epoch is in the log of every leader of a later epoch.
  *
  * A candidate that wins an old epoch late may lack entries that a newer leader committed, but it cannot commit
- * anything. By log matching, it is enough to check the last committed entry.
+ * anything. Only the last entry committed in an earlier epoch is checked. In Raft and Zab, log matching then covers
+ * the entries before it.
  */
 import type { ObservedMember } from "./observed-member.ts";
 import { type CommitAdvance, type ObservedGroup, type Property, violated } from "./property.ts";

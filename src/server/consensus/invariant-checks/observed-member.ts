@@ -75,6 +75,7 @@ export class ObservedMember {
   /** The highest epoch ever persisted, and the persisted votes by epoch. */
   durableEpoch = 0;
   readonly durableVotes: Map<number, MemberId> = new Map();
+  /** The longest lease promise ever persisted, in ms. */
   durableLeaseMs = 0;
   /**
    * Whether a fault destroyed durable data, so that the next start may recover less. The storage must report a

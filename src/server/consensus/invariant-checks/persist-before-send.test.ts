@@ -24,6 +24,7 @@ describe("persist before send", () => {
     assertViolation("persist before send", /reports entry 2 as durable .* its durable log ends at index 1/, () =>
       secondCluster.properties.sent(1n, secondCluster.message(2n, 2, voteRequest)),
     );
+    // The advertised entry was durable before it was truncated, so this request is allowed.
     const thirdCluster = new FakeCluster();
     thirdCluster.store(1n, [command(1, 2)], { state: hardState({ epoch: 2, vote: 1n }) });
     thirdCluster.store(1n, [], { truncateFrom: 2 });
@@ -45,7 +46,7 @@ describe("persist before send", () => {
     );
   });
 
-  it("allows a vote request to advertise an entry that is missing after a crash only if that entry was durable before the crash", () => {
+  it("allows a vote request to advertise an entry lost in a crash only if the entry had been durable", () => {
     const state = hardState({ epoch: 2, vote: 2n });
     const voteRequest = { type: "vote", lastIndex: 3, lastEpoch: 1, transfer: false } as const;
     // The member crashes either while entry 3 is being truncated, or before it became durable.

@@ -1,4 +1,4 @@
-/** Tests that each property detects violations. The swarm tests show that the properties hold for correct engines. */
+/** Tests that the properties detect violations, using fake engines. The swarm tests run them on the real engines. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Entry, PeerProgress } from "../engine.ts";
@@ -331,7 +331,7 @@ describe("fresh reads", () => {
     );
   });
 
-  it("allows a deposed leader to serve a read that was requested while it still led, but not to serve that read twice", () => {
+  it("allows a deposed leader to serve a read requested before its successor was elected, but only once", () => {
     const cluster = new FakeCluster();
     cluster.becomeLeader(1n, 2);
     cluster.step(1n, {}, read);

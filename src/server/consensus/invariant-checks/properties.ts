@@ -1,14 +1,14 @@
 /**
- * Checks the safety properties of a cluster of engines by observing them. Maintains the shared bookkeeping and calls
- * every property.
+ * Checks the safety properties of a cluster of engines, and some time limits, by observing the engines. Maintains the
+ * shared bookkeeping and calls every property.
  *
  * One instance observes one cluster from its bootstrap, across all restarts. Wrap the engine kind with
- * `withObserver(kind, properties)`, and report the events that engines cannot see (`sent`, `applied`, `recordDataLoss`). A
- * violated property throws `SafetyViolation` from the call that detected it. The error is also stored in `violation`,
- * because an engine's owner catches exceptions. Checking stops after the first violation.
+ * `withObserver(kind, properties)`, and report the events that engines cannot see (`sent`, `applied`,
+ * `recordDataLoss`). A violated property throws `SafetyViolation` from the call that detected it. The error is also
+ * stored in `violation`, because an engine's owner catches exceptions. Checking stops after the first violation.
  *
  * Property names follow the Raft paper and the TLA+ specifications. This class decodes protocol data only through
- * `EngineInspector`. The bookkeeping takes a few numbers per entry, and constant time per step.
+ * `EngineInspector`. The shared bookkeeping stores a few numbers per committed entry, not its data.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Engine, EngineOptions, EngineStart, Input, Outbound, Status } from "../engine.ts";
@@ -105,8 +105,8 @@ export class Properties implements EngineObserver, ObservedGroup {
 
   /**
    * Reports that a member passed a message to its transport. `pieces` must be the engine's original array, which
-   * identifies the write that it waits for. Messages are also checked on arrival, so a simulation that cannot call this
-   * misses only the violations whose write completes while the message is in transit.
+   * identifies the write that it waits for. A message's content is also checked on arrival, so a simulation that cannot
+   * call this misses only the check of `requiredWrite`, and violations whose write completes during transit.
    */
   sent(id: MemberId, message: Pick<Outbound, "to" | "pieces">): void {
     if (this.violation !== null) return;
@@ -157,9 +157,7 @@ export class Properties implements EngineObserver, ObservedGroup {
     throw error;
   }
 
-  /**
-   * Looks up a member. Caches the last result, because a map lookup by bigint costs more than all the other work here.
-   */
+  /** Looks up a member. Caches the last result, because this runs on every step and a map lookup by bigint is slow. */
   #lookup(id: MemberId): ObservedMember | undefined {
     const cached = this.#cachedMember;
     if (cached !== null && cached.id === id) return cached;

@@ -17,7 +17,7 @@ export interface ObservedGroup {
   readonly latestLeaderEpoch: number;
 }
 
-/** The range of indexes that a member committed in one step. */
+/** The inclusive range of indexes that a member committed in one step. */
 export interface CommitAdvance {
   readonly from: number;
   readonly to: number;
@@ -31,6 +31,7 @@ export interface Property {
   readonly source: string;
   /** Called on a start before the bookkeeping is updated, so `member` still describes what the disk should hold. */
   starting?(member: ObservedMember, start: EngineStart): void;
+  /** Called on a start after the bookkeeping is updated. */
   started?(member: ObservedMember, start: EngineStart): void;
   /**
    * Called after each input, and after `advanced` if the input triggered that hook. `member.before` and `member.status`

@@ -11,7 +11,7 @@ export function isQuorum({ voters, outgoing }: Membership, agrees: (id: MemberId
   return isMajority(voters, agrees) && isMajority(outgoing, agrees);
 }
 
-/** The flexible quorum option. Null or undefined means majority quorums. */
+/** The options that affect quorums. If `flexibleQuorum` is null or undefined, all quorums are majorities. */
 type QuorumOptions = Pick<EngineOptions, "flexibleQuorum">;
 
 /**

@@ -2,7 +2,7 @@
  * A leader with a stalled disk steps down if the other members can make progress without it. Its heartbeats would
  * otherwise prevent them from electing a working leader.
  *
- * Time excludes process pauses (`ObservedMember.runningMs`), and the limit is above `diskStallMs`.
+ * Time excludes process pauses (`ObservedMember.runningMs`), and the limit is `diskStallMs` plus a grace period.
  */
 import type { Effects, Input } from "../engine.ts";
 import type { ObservedMember } from "./observed-member.ts";

@@ -9,7 +9,7 @@ const roundsOf = (effects: HarnessEffects): unknown =>
   effects.write?.state === null || effects.write === null ? null : decodeHardState(effects.write.state).runs;
 
 describe("an acceptor", () => {
-  /** Covers every ordering of ballots and slots, following the property tests of the trex Paxos library. */
+  /** Enumerates small rounds, slots and epochs, following the property tests of the trex Paxos library. */
   it("accepts a value only in the promised round or a later one, for every state of the slot", () => {
     for (const promised of [4, 5, 6]) {
       for (const storedSlot of [null, [2, 3], [3, 4], [4, 4]] as const) {
@@ -25,6 +25,7 @@ describe("an acceptor", () => {
               const before = harness.slots;
               const value = command(epoch, index, `${epoch}/${index} of ${round}`);
               const effects = harness.accept(2n, round, [value]);
+              // `[epoch, accepted round]`, indexed by slot. Slot 1 is the decided genesis entry.
               const stored = [null, [1, 1], [2, 3], storedSlot, [4, 4], null] as const;
               // A slot has one value per round, and the epochs of one leader's values never decrease.
               const isKnown = stored[index]?.[1] === round;
@@ -81,7 +82,7 @@ describe("an acceptor", () => {
     const harness = new PaxosHarness();
     harness.accept(2n, 5, [noop(5, 2)]);
     harness.sync();
-    // Drop the link to the leader, so that only the ballot can cause another proposer to be rejected.
+    // Drop the link to the leader, so that leader stickiness is not the reason for rejecting another proposer.
     harness.step({ type: "linkLost", peer: 2n });
     assert.equal(ofType(harness.prepare(3n, 4, 2).sent, "nack").length, 1);
     assert.equal(ofType(harness.prepare(3n, 5, 2).sent, "nack").length, 1);

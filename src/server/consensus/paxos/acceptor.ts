@@ -4,11 +4,11 @@
  *     ............ decided | undecided ................................ last
  *     final values         | values with their rounds (ballots.ts), and holes
  *
- * A value is accepted whenever it arrives in the promised round or a later one. An empty slot before it remains a hole
- * until its own value arrives. In a round, an acceptor acknowledges only the contiguous slots after its decided
- * index that it accepted in that round, and only those count toward a decision. A slot is therefore
- * decided together with all earlier slots, and the data that a member must never lose is always a prefix of its log
- * (see docs/internals/paxos.md, "Holes").
+ * Values of the promised round or a later one are accepted in any slot order (`accept` lists the exceptions). A skipped
+ * slot remains a hole until its own value arrives. In a round, an acceptor acknowledges only the contiguous slots after
+ * its decided index that it accepted in that round, and only those count toward a decision. A slot is therefore never
+ * decided before an earlier slot, and the data that a member must never lose is always a prefix of its log (see
+ * docs/internals/paxos.md, "Holes").
  */
 
 import { formatId } from "../common/format-id.ts";
@@ -91,7 +91,7 @@ export function accept(s: PaxosState, from: bigint, round: number, entries: read
 }
 
 /**
- * Merges values into the undecided slots, at any position, and drops earlier values that cannot have been chosen.
+ * Merges values into the undecided slots, at any position, and drops values that cannot have been chosen.
  * Returns false and changes nothing if the epochs of one round's values would decrease, which no leader proposes.
  */
 function mergeIntoUndecidedSlots(s: PaxosState, round: number, entries: readonly Entry[]): boolean {
@@ -137,6 +137,7 @@ export function replaceUndecidedSlots(s: PaxosState, slots: readonly (Accepted |
   if (s.ballots.replace(firstSlot, rounds)) s.saveState();
 }
 
+/** Emits a notice with the number of stored values from `truncateIndex` on that `slots` does not keep. */
 function logDropped(
   s: PaxosState,
   slots: readonly (Accepted | null)[],

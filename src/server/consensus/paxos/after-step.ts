@@ -20,8 +20,8 @@ function afterDecision(s: PaxosState, leadership: Leadership, decidedBefore: num
   }
   if (hasPendingChange(s)) return;
   if (leadership.queued.length > 0) proposeQueued(s, leadership);
-  // Step down only once a slot after the removal is decided. A quorum of the remaining voters has then persisted the
-  // removal.
+  // A leader that was removed or demoted steps down only once a slot after that change is decided. A quorum of the
+  // remaining voters has then persisted the change.
   if (!isVoter(s.membership, s.id) && s.decided > s.membershipSlot)
     stepDownWithTransfer(s, leadership, "it is no longer a voter");
 }

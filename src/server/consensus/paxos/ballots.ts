@@ -9,6 +9,7 @@
  * only the values have to be persisted.
  */
 
+/** The slots from `startSlot` up to the start of the next run, all accepted in `round`. */
 export interface Run {
   readonly startSlot: number;
   readonly round: number;

@@ -16,6 +16,7 @@ export interface PromiseReport {
   readonly slots: readonly ReportedSlot[];
 }
 
+/** Collects the parts of one reply from one acceptor. */
 class PartialPromise {
   readonly incarnation: number;
   readonly replySeq: number;
@@ -60,13 +61,17 @@ class PartialPromise {
 export class Candidacy {
   /** The first slot requested in the prepare. All earlier slots are decided on this member. */
   readonly firstSlot: number;
+  /** True if the leader requested this election (leadership transfer). */
   readonly transfer: boolean;
   /** The write that persists this member's own promise, which counts only once that write is durable. */
   readonly promiseWrite: number;
   /** When to resend the prepares that have had no response. */
   resendAt: number;
+  /** The acceptors that were sent a prepare. */
   readonly contacted: Set<MemberId> = new Set();
+  /** The acceptors that responded with a nack and have not promised since. */
   readonly refused: Set<MemberId> = new Set();
+  /** The complete promises, by acceptor. This member's own promise is not included. */
   readonly reports: Map<MemberId, PromiseReport> = new Map();
   readonly #partialPromises = new Map<MemberId, PartialPromise>();
 

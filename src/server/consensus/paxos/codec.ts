@@ -20,10 +20,15 @@ const version = 1;
  * a round safely.
  */
 const maxRound = 2 ** 52;
+/** Size in bytes of the kind, epoch, round and length fields of one slot in a promise. */
 const slotHeaderSize = 21;
 /** Maximum number of parts in one promise. */
 const maxParts = 2 ** 16;
 
+/**
+ * Returns a writer that contains the header and has space for `bodySize` more bytes, which excludes entry data.
+ * messages.ts lists the `flags` and body fields of each type.
+ */
 function writeHeader(envelope: Envelope, type: Message["type"], flags: number, bodySize: number): ByteWriter {
   const writer = new ByteWriter(headerSize + bodySize);
   writer.u8(version);

@@ -8,8 +8,8 @@ import type { PaxosState } from "./state.ts";
  * Marks the local values up to `index` as decided. The next `effects()` emits them as committed.
  *
  * If this decides a membership change, the next write persists the decided index, atomically with any entries that it
- * carries. An acceptor that has accepted any later slot therefore always knows that the change is decided, even after
- * the old members are gone.
+ * carries. An acceptor that has acknowledged any later slot therefore always knows that the change is decided, even
+ * after the old members are gone.
  */
 export function decide(s: PaxosState, index: number): void {
   const decidedBefore = s.decided;

@@ -102,8 +102,8 @@ function dispatch(s: PaxosState, from: MemberId, envelope: Envelope, m: Message)
 /**
  * Handles a response from a higher round. If the sender is a member, this member adopts that round, so that a peer
  * whose round ran ahead can rejoin the cluster. A response from a non-member is ignored. A leader that is deposed in
- * this way campaigns again soon, unless it was transferring leadership. This keeps the outage short, because its
- * followers will accept it.
+ * this way campaigns again soon, unless it was transferring leadership. This keeps the outage short, because
+ * leader stickiness does not make followers reject their own leader (see `isBoundToLeader`).
  */
 function onHigherRound(s: PaxosState, from: MemberId, round: number): boolean {
   if (!isMember(s.membership, from) && !isMember(s.memberships.active, from)) return false;

@@ -86,6 +86,10 @@ function startPreVote(s: PaxosState): void {
   tallyPreVotes(s);
 }
 
+/**
+ * Starts phase 1 once a phase 1 quorum of both the decided and the latest membership has granted the pre-vote. Becomes
+ * a follower if either quorum is no longer possible.
+ */
 function tallyPreVotes(s: PaxosState): void {
   const { preVotes, phase2 } = s;
   const hasGranted = (id: MemberId): boolean => preVotes.get(id) === true;
@@ -99,6 +103,7 @@ function tallyPreVotes(s: PaxosState): void {
     startElection(s, false);
 }
 
+/** Grants or rejects a pre-vote for the sender's next round. `firstSlot` is the sender's first undecided slot. */
 export function onPreVote(s: PaxosState, from: MemberId, envelope: Envelope, firstSlot: number): void {
   const requestedRound = envelope.round + 1;
   // A promise must be persisted. A member that cannot write must not grant the pre-vote, or the round would be raised
@@ -106,8 +111,8 @@ export function onPreVote(s: PaxosState, from: MemberId, envelope: Envelope, fir
   const couldPromise = !s.untrusted && !s.diskStalled && !isBoundToLeader(s, from);
   const isEligible = requestedRound > s.round && couldPromise && firstSlot > s.log.base.index;
   const granted = isEligible && !isReceivingPromise(s) && !rejectLaggingCandidate(s, firstSlot);
-  // If two members run a pre-vote at once, one yields. Otherwise both would prepare the same round and neither would
-  // win.
+  // If two members run a pre-vote at once, one yields. Otherwise both would prepare the same round, and possibly
+  // neither would win.
   if (granted && s.role === "preCandidate" && hasPrecedence(s, from)) {
     becomeFollower(s, s.round, 0n, `${formatId(from)} takes precedence`);
   }

@@ -15,17 +15,17 @@ import type { PaxosState } from "./state.ts";
 export const maxEarlyAttempts = 3;
 
 /**
- * Returns true if this member may become leader: it is a voter or is needed to finish a membership change, it is
- * trusted, and its disk is not stalled.
+ * Returns true if this member may become leader: it is trusted, its disk is not stalled, and it is either a voter (in
+ * the decided membership or an undecided one) or needed to finish a membership change.
  */
 export function canCampaign(s: PaxosState): boolean {
   return (s.memberships.canCampaign(s.id, s.decided) || isNeededToFinishChange(s)) && !s.untrusted && !s.diskStalled;
 }
 
 /**
- * Returns true if no slot after the latest membership change is known to be decided. The new voters may not know yet
- * that they are voters, so a non-voter may campaign (a proposer need not be an acceptor). It brings them up to date,
- * and steps down once they have decided a slot.
+ * Returns true if no slot after the latest decided membership change is known to be decided. The new voters may not
+ * know yet that they are voters, so a non-voter may campaign (a proposer need not be an acceptor). It brings them up to
+ * date, and steps down once they have decided a slot.
  */
 function isNeededToFinishChange(s: PaxosState): boolean {
   return s.membership.voters.length > 0 && s.decided === s.membershipSlot;
@@ -42,9 +42,9 @@ export function isBlockedByLease(s: PaxosState, candidate: MemberId): boolean {
  *
  * For a follower, the leader is live if a message from it arrived within the minimum election timeout and its link is
  * up. A lost link is treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot
- * depose the leader, because the members that are still connected reject the candidate. This shortcut does not apply to
- * the lease promise that lease reads depend on (../common/reads.ts): it holds until it expires, even if the link is
- * lost or the member restarts.
+ * depose the leader, because the members that are still connected reject the candidate. In contrast, the lease promise
+ * that lease reads depend on (../common/reads.ts) holds until it expires, even if the link is lost or the member
+ * restarts.
  */
 export function isBoundToLeader(s: PaxosState, candidate: MemberId): boolean {
   if (isBlockedByLease(s, candidate)) return true;
@@ -79,7 +79,7 @@ export function rejectLaggingCandidate(s: PaxosState, firstSlot: number): boolea
   if (firstSlot > log.lastIndex || !canCampaign(s)) return false;
   const lastSlotInOneMessage = log.sliceBytes(firstSlot, options.maxMessageBytes).at(-1)?.index ?? 0;
   if (lastSlotInOneMessage >= decided && log.bytesFrom(firstSlot) <= 1.5 * options.maxInflightBytes) return false;
-  // The count is reset only when a leader is known, so eventually all members accept the candidate at the same time.
+  // The count is reset only when a leader is known, so all members eventually reach the limit and stop rejecting.
   s.lagRejections++;
   return s.lagRejections <= 3;
 }

@@ -1,4 +1,4 @@
-/** Returns the initial disk contents of a Paxos member. */
+/** Returns the initial disk contents of a Paxos member: round 1, with the initial membership decided in slot 1. */
 
 import { createGenesis } from "../common/genesis.ts";
 import type { Genesis } from "../engine.ts";

@@ -30,6 +30,7 @@ describe("the hard state", () => {
       assert.throws(() => decodeHardState(bytes.subarray(0, size)), DecodeError);
     }
     const patched = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
+    // Byte offsets (see hard-state.ts): 0 is the version, 1 the flags, 32 the run count, 44 the first run's round.
     assert.throws(() => decodeHardState(patched(0, 2)), /version 2 is not supported/);
     assert.throws(() => decodeHardState(patched(1, 4)), /unknown flags 4/);
     assert.throws(() => decodeHardState(patched(44, 5)), /slot 2 accepted in round 5, above the promised round 4/);

@@ -17,19 +17,21 @@ export interface HardState {
   readonly round: number;
   /** The proposer to which `round` is promised, or 0n if there is none. */
   readonly proposer: MemberId;
+  /** All slots up to this one are decided. */
   readonly decided: number;
   /** See `EngineStart.untrusted`. Stays set, even across restarts, until a leader clears it. */
   readonly untrusted: boolean;
   /**
-   * Duration in ms of this member's lease promises, or 0 if it makes none. During a promise, it does not help elect
-   * another leader, which makes lease reads safe.
+   * Duration in ms of this member's lease promises, or 0 if it makes none. While a lease promise holds, the member
+   * does not help elect another leader, which makes lease reads safe.
    */
   readonly leaseDurationMs: number;
   /**
-   * The phase 2 quorum size (see quorums.ts). Null before the member's first start, which takes the size from the
-   * options.
+   * The phase 2 quorum size, or 0 for a majority (see quorums.ts). Null before the member's first start, which takes
+   * the size from the options.
    */
   readonly phase2: number | null;
+  /** The round in which each undecided slot was accepted (see ballots.ts). */
   readonly runs: readonly Run[];
 }
 
@@ -64,7 +66,7 @@ export function encodeHardState(state: HardState): Uint8Array {
   return writer.finish();
 }
 
-/** @throws DecodeError if the bytes were not written by `encodeHardState`. */
+/** @throws DecodeError if the bytes are malformed, or a run is out of order or above the promised round. */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const reader = new ByteReader(bytes);
   const actualVersion = reader.u8();

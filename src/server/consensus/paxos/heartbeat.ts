@@ -1,9 +1,9 @@
 /**
  * Heartbeats show followers that the leader is alive, confirm its leadership, and detect lost messages.
  *
- * Each heartbeat round has a sequence number (`heartbeatSeq`). Responses echo that number and the leader's send time.
- * They confirm read indexes, extend the lease, and report which slots the peer holds. The leader retransmits any slots
- * that it sent before the heartbeat and that the peer lacks.
+ * Heartbeats carry a sequence number (`heartbeatSeq`, stored as `heartbeatRound`), which is unrelated to the Paxos
+ * round. Responses echo that number and the leader's send time. They confirm read indexes, extend the lease, and report
+ * the first range of slots that the peer lacks. The leader retransmits those of them that it sent before the heartbeat.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -19,6 +19,7 @@ import type { PaxosState } from "./state.ts";
 
 // The leader's side.
 
+/** Returns false if this member is not the leader, does not replicate to the sender, or the response is impossible. */
 export function onHeartbeatResponse(
   s: PaxosState,
   from: MemberId,
@@ -29,12 +30,12 @@ export function onHeartbeatResponse(
   const { leadership } = s;
   const p = leadership?.progress.get(from);
   if (leadership === null || p === undefined) return false;
-  // Drop impossible responses: a future heartbeat round or send time, or more slots than the leader has.
+  // Drop impossible responses: a future sequence number or send time, or more slots than the leader has.
   if (m.heartbeatSeq > leadership.heartbeatRound || m.sentAt > s.now || m.lastContiguous > s.log.lastIndex)
     return false;
   if (!acceptResponse(s, leadership, p, incarnation, m.session, untrusted)) return true;
   p.heartbeatRound = Math.max(p.heartbeatRound, m.heartbeatSeq);
-  // The clock drift allowance assumes this member's election timeout, so cap longer promises at that value.
+  // The clock drift allowance assumes this member's election timeout, so cap longer lease promises at that value.
   const leaseDurationMs = Math.min(m.leaseDurationMs, s.options.electionTimeoutMs);
   if (leaseDurationMs > 0) p.leaseExpiresAt = Math.max(p.leaseExpiresAt, m.sentAt + leaseDurationMs);
   updatePeerProgress(s, p, m);
@@ -42,6 +43,7 @@ export function onHeartbeatResponse(
   return true;
 }
 
+/** Resumes replication after a probe or a snapshot. During replication, recovers lost values and acknowledgements. */
 function updatePeerProgress(
   s: PaxosState,
   p: Progress,
@@ -85,6 +87,7 @@ function updatePeerProgress(
 
 // The acceptor's side.
 
+/** Follows the sender, or sends a nack if its round is stale. Returns false if the round has a different leader. */
 export function onHeartbeat(s: PaxosState, from: MemberId, round: number, m: Heartbeat): boolean {
   if (round < s.round) {
     // The nack carries this member's higher round, which makes the stale leader step down. This also lets this member

@@ -8,6 +8,7 @@ import type { EngineInspector, InspectedMessage, InspectedState } from "../inspe
 import { decodeHardState } from "./hard-state.ts";
 import { headerSize, type Message, typeNumbers } from "./messages.ts";
 
+/** Byte offset of the round in the message header. */
 const roundOffset = 14;
 
 /** Body size in bytes, up to the end of the last field that this module reads. */
@@ -46,10 +47,13 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const base = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, leaseDurationMs: 0 };
   switch (type) {
     case "accept":
+      // The first slot is at body offset 4, and the entry count at 20.
       return { ...base, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 20) - 1 };
     case "accepted":
+      // `lastContiguous` follows the 4-byte session.
       return { ...base, durableIndex: u53(bytes, body + 4) };
     case "heartbeatResponse":
+      // The lease duration follows the session, the sequence number and the send time.
       return { ...base, leaseDurationMs: u32(bytes, body + 20) };
     case "prepare":
       return { ...base, vote: "sender" };

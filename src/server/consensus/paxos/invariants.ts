@@ -1,6 +1,6 @@
 /**
  * The invariants that Paxos adds to those of ../common/invariants.ts.
- * The log itself asserts invariant I1 (monotonic-epochs.ts): epochs never decrease along a leader's values.
+ * Invariant I1 (monotonic-epochs.ts) is not checked here: the log asserts on every append that epochs never decrease.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -8,6 +8,7 @@ import { assertInvariant, BasePreviousState, checkCommon, checkCommonChange } fr
 import { lastContiguousSlot } from "./acceptor.ts";
 import type { PaxosState } from "./state.ts";
 
+/** The values from before a step that `checkChange` compares with the current state. */
 export class PreviousState extends BasePreviousState {
   proposer: MemberId = 0n;
 
@@ -17,6 +18,7 @@ export class PreviousState extends BasePreviousState {
   }
 }
 
+/** Checks the invariants of a single state. */
 export function checkBasic(s: PaxosState): void {
   const { log, leadership, ballots } = s;
   const isLeader = s.role === "leader";
@@ -55,6 +57,7 @@ export function checkBasic(s: PaxosState): void {
   );
 }
 
+/** Checks the invariants that relate the states before and after a step. */
 export function checkChange(before: PreviousState, s: PaxosState): void {
   checkCommonChange(before, s);
   if (s.round !== before.epoch) return;

@@ -20,8 +20,9 @@ export function proposalSize(data: Uint8Array): number {
 
 /**
  * Completes phase 1 and becomes leader: proposes `values` for the undecided slots, followed by a no-op of the new
- * round, and starts a heartbeat round.
+ * round, and sends heartbeats.
  * @param values the values for consecutive slots, starting at the first undecided one.
+ * @param reports the promises that the peers sent in phase 1.
  */
 export function becomeLeader(
   s: PaxosState,
@@ -65,6 +66,7 @@ export function becomeLeader(
   }
   proposeAsLeader(s, leadership, EntryKind.noop, new Uint8Array(0));
   leadership.acceptWrite = s.barrier;
+  // Send these as periodic heartbeats, whose responses are also used to detect lost messages.
   startHeartbeatRound(s, leadership, true);
 }
 

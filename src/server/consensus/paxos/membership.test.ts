@@ -1,4 +1,4 @@
-/** Tests each membership change rule in docs/internals/paxos.md. */
+/** Tests the membership change rules in docs/internals/paxos.md. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { createMembership } from "../membership.ts";

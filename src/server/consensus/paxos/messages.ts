@@ -23,20 +23,24 @@
  *     11 readRequest        token u64
  *     12 readResponse       token u64 | index u64                            flags 1: ok
  *
- * The ballot of an accept, heartbeat or prepare consists of the round in the header and the sender as proposer. In a
- * response, the proposer is the receiver.
+ * The ballot of an accept, heartbeat or prepare consists of the round in the header and the sender as proposer. In an
+ * accepted, heartbeatResponse or promise, the proposer is the receiver.
  */
 import type { Entry } from "../engine.ts";
 
 /** The header fields that describe the sender of every message. */
 export interface Envelope {
+  /** The sender's current round (ballot number). */
   readonly round: number;
   /** A random nonzero number chosen at startup, which lets peers detect that the sender has restarted. */
   readonly incarnation: number;
+  /** The sender's `EngineOptions.priority`. */
   readonly priority: number;
+  /** True if the sender may have lost data that it acknowledged. It then does not count towards a quorum. */
   readonly untrusted: boolean;
+  /** True if the sender's disk is stalled. */
   readonly stalled: boolean;
-  /** The sender's phase 2 quorum size (see quorums.ts). Members drop messages from peers with a different size. */
+  /** The sender's phase 2 quorum size, or 0 for a majority (quorums.ts). The receiver drops a mismatching message. */
   readonly phase2: number;
 }
 
@@ -55,6 +59,7 @@ export interface Accept {
   readonly entries: readonly Entry[];
 }
 
+/** Phase 2 response. It also acknowledges a snapshot, with session 0. */
 export interface AcceptedMessage {
   readonly type: "accepted";
   readonly session: number;
@@ -67,17 +72,19 @@ export interface Heartbeat {
   readonly session: number;
   /** The receiver's incarnation as known to the leader, or 0 if it is not known yet. */
   readonly toIncarnation: number;
-  /** The sequence number of the leader's heartbeat round, echoed in the response. */
+  /** The leader's `heartbeatRound` counter, echoed in the response. It is unrelated to the Paxos round. */
   readonly heartbeatSeq: number;
   /** The send time on the leader's clock. The response echoes it, so that the lease is measured from the send time. */
   readonly sentAt: number;
   /** As in `Accept`. */
   readonly decided: number;
+  /** False if the heartbeat only announces the decided index. */
   readonly wantsResponse: boolean;
-  /** True if the receiver, in incarnation `toIncarnation`, has recovered everything that it ever acknowledged. */
+  /** Tells an untrusted receiver, in incarnation `toIncarnation`, that it has recovered and is trusted again. */
   readonly trusted: boolean;
 }
 
+/** Echoes the `session`, `heartbeatSeq` and `sentAt` of a heartbeat, and reports which slots the sender holds. */
 export interface HeartbeatResponse {
   readonly type: "heartbeatResponse";
   readonly session: number;
@@ -149,7 +156,9 @@ export type Message =
   | PromiseMessage
   /** Rejects round `requestedRound`. The sender's own round is in the envelope. */
   | { readonly type: "nack"; readonly requestedRound: number }
+  /** Leadership transfer: asks the receiver to start phase 1 immediately. */
   | { readonly type: "timeoutNow" }
+  /** Asks the leader for a read index. The response echoes `token`. */
   | { readonly type: "readRequest"; readonly token: number }
   | { readonly type: "readResponse"; readonly token: number; readonly index: number; readonly ok: boolean };
 

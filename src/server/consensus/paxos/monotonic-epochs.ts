@@ -1,6 +1,6 @@
 /**
- * Maintains invariant I1: epochs never decrease along the decided slots. The replica relies on this: once it applies an
- * entry of a later epoch, no entry of an earlier epoch can follow.
+ * Ensures that epochs never decrease along the decided slots (invariant I1 in docs/internals/paxos.md). The replica
+ * relies on this: once it applies an entry of a later epoch, no entry of an earlier epoch can follow.
  *
  * Every leader proposes a sequence whose epochs do not decrease and which, by Paxos safety, contains everything chosen
  * in earlier rounds. Acceptors and new leaders see fragments of several such sequences. If slot s precedes slot t and
@@ -28,7 +28,7 @@ export function dropDecreasingEpochs(
   minEpoch: number,
 ): (Accepted | null)[] | null {
   const result: (Accepted | null)[] = [];
-  /** Positions in `result` that hold a value, in ascending order of index and epoch. */
+  /** Positions in `result` that hold a value, in ascending order. Their epochs do not decrease. */
   const retained: number[] = [];
   for (const slot of slots) {
     result.push(null);

@@ -136,6 +136,7 @@ describe("a Paxos engine", () => {
     assert.equal(harness.engine.status.peers.get(3n)?.state, "snapshot");
     harness.step({ type: "snapshotSent", to: 3n, index: 5, ok: true });
     const next = harness.receive(3n, { type: "heartbeatResponse", ...response, lastContiguous: 5 });
+    // An empty accept requests an acknowledgement of the snapshot's slots. The second accept carries slot 6.
     assert.deepEqual(
       ofType(next.sent, "accept").map(({ message }) => [message.firstSlot, message.entries.length]),
       [
@@ -169,7 +170,8 @@ describe("a Paxos engine", () => {
   it("after a restart, rejects prepare requests until its lease promise has expired, except for a leadership transfer", () => {
     const harness = new PaxosHarness({ options: { leaseReads: true }, state: { leaseDurationMs: 1000 } });
     assert.equal(ofType(harness.prepare(2n, 9, 2).sent, "nack").length, 1);
-    assert.equal(ofType(harness.prepare(2n, 9, 2, true).sent, "promise").length, 1);
+    const transfer = true;
+    assert.equal(ofType(harness.prepare(2n, 9, 2, transfer).sent, "promise").length, 1);
     harness.now += 1001;
     assert.equal(ofType(harness.prepare(3n, 10, 2).sent, "promise").length, 1);
   });
@@ -235,6 +237,7 @@ describe("a Paxos engine", () => {
         entries: epochs
           .toSorted((a, b) => a - b)
           .map((epoch, at) => {
+            // The epoch also selects the kind, so that equal epochs in a slot give equal values.
             if (epoch === 6) return change(6, firstSlot + at, createMembership([1n, 4n]));
             return epoch % 2 === 0 ? command(epoch, firstSlot + at) : noop(epoch, firstSlot + at);
           }),
@@ -285,6 +288,7 @@ describe("a Paxos engine", () => {
       fc.constant<Message>({ type: "timeoutNow" }),
       number.map((token): Message => ({ type: "readRequest", token })),
     );
+    // A `roundSelector` of 2 sends the message in the next round, and any other value in the current round.
     const action = fc.oneof(
       {
         weight: 6,

@@ -15,11 +15,12 @@
  *     dispatch.ts         routes incoming messages
  *
  * Differences from textbook Paxos (reasons and proofs are in docs/internals/paxos.md):
- * - A round is promised to a single proposer, so it has at most one leader and the round number identifies the ballot.
- * - Slots are accepted in any order, but acknowledged and counted only once no gap precedes them. Storage may discard
- *   the entries after a snapshot that the log does not connect to, and must not lose any that counted towards a quorum.
- * - A value keeps the epoch in which it was first proposed. Epochs never decrease along the decided slots, because the
- *   replica relies on that. Values that would make them decrease cannot have been chosen.
+ * - Proposers share the round numbers. An acceptor promises each round to only one of them, so a round has at most one
+ *   leader and its number identifies the ballot. A "heartbeat round" is unrelated: it is one broadcast of heartbeats.
+ * - Slots are accepted in any order, but acknowledged and counted only once no gap precedes them. The reason is that
+ *   storage may discard a log that does not connect to a received snapshot, and must not lose a slot that was counted.
+ * - A value keeps the epoch in which it was first proposed. The replica requires that epochs never decrease along the
+ *   decided slots. Values that would make them decrease cannot have been chosen, and are dropped.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -97,6 +98,7 @@ function wakeTime(s: PaxosState): number | null {
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
 }
 
+/** After a process pause, a leader sends heartbeats, and other members allow time for one to arrive. */
 function onResume(s: PaxosState): void {
   if (s.leadership === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
   else sendPeriodicHeartbeat(s, s.leadership);
@@ -129,7 +131,7 @@ function onDurable(s: PaxosState): void {
 function onLinkLost(s: PaxosState, peer: MemberId): void {
   const p = s.leadership?.progress.get(peer);
   if (p !== undefined) {
-    // Messages in flight are lost. The next heartbeat response reports the peer's position.
+    // Messages in flight may be lost. The next heartbeat response reports the peer's position.
     if (p.state === "replicate") p.becomeProbe();
   } else if (peer === s.leader && peer !== s.id) {
     onLeaderLinkLost(s);

@@ -1,10 +1,11 @@
 /**
  * The leader's replication state and flow control for one peer.
  *
- *                 reports its position            too far behind
- *        probe ------------------------> replicate     any ------> snapshot
- *          ^                                |                          |
- *          +---------- link lost, restarted-+-- snapshot sent, failed -+
+ *     probe     -> replicate   the peer reports its position
+ *     replicate -> snapshot    the peer needs compacted slots
+ *     replicate -> probe       the link is lost, the peer restarts, or it needs compacted slots but is unresponsive
+ *     snapshot  -> replicate   the peer reports that it has the snapshot's slots
+ *     snapshot  -> probe       the snapshot transfer completes or fails, or the peer restarts
  *
  * In `probe`, the leader sends no values until a response reports the peer's position. In `replicate`, it pipelines
  * messages, limited in number and bytes. In `snapshot`, it sends no values while a snapshot is in flight.
@@ -29,6 +30,7 @@ export class Progress extends BaseProgress {
   state: ProgressState = "probe";
   /** The last `lastContiguous` slot that the peer reported in a heartbeat response. It may not be durable. */
   reportedContiguous = 0;
+  /** The check that awaits a heartbeat response, or null if there is none. */
   lossCheck: LossCheck | null = null;
 
   /** Records that a message with values up to slot `lastIndex` was sent. */
@@ -53,6 +55,7 @@ export class Progress extends BaseProgress {
     this.#reset();
   }
 
+  /** Pauses replication while the snapshot at slot `index` is in flight. */
   becomeSnapshot(index: number): void {
     this.state = "snapshot";
     this.#reset();

@@ -6,8 +6,8 @@
  * counts an acceptor's promise once all parts of one reply have arrived, and its own once it is durable. Before
  * selecting values, it learns every decision that the acceptors report. If that changes the membership, it restarts the
  * election, because its promises may predate the change. It needs a quorum of the current membership and, if it finds a
- * membership change that may have been chosen, a quorum of the new membership too. This guarantees one leader per
- * round.
+ * membership change that may have been chosen, a quorum of the new membership too. A round therefore has at most one
+ * leader.
  */
 import type { MemberId } from "../../../environment.ts";
 import { assert, InvariantViolation } from "../../../errors.ts";
@@ -73,6 +73,7 @@ export function onPromiseDurable(s: PaxosState): void {
   if (candidacy !== null && s.writes.durable >= candidacy.promiseWrite) checkPhase1(s, candidacy);
 }
 
+/** Handles one part of a promise. Returns false if it is stale, unsolicited, or contradicts the local state. */
 export function onPromise(s: PaxosState, from: MemberId, envelope: Envelope, m: PromiseMessage): boolean {
   const { candidacy } = s;
   if (candidacy === null || m.firstSlot !== candidacy.firstSlot || !candidacy.contacted.has(from)) return false;
@@ -114,6 +115,7 @@ function learnReportedDecisions(s: PaxosState, from: MemberId, { firstSlot, deci
   return true;
 }
 
+/** Records that `from` rejected the prepare. Returns false if the nack is stale or `from` has already promised. */
 export function onNack(s: PaxosState, from: MemberId, requestedRound: number): boolean {
   const { candidacy } = s;
   if (candidacy === null || requestedRound !== s.round || candidacy.reports.has(from)) return false;
@@ -207,6 +209,7 @@ function collectReports(s: PaxosState, candidacy: Candidacy): Report[] {
  */
 const maxReplies = 3;
 
+/** Responds to a prepare with a promise or a nack, unless its phase 1 is known to be complete. */
 export function onPrepare(s: PaxosState, from: MemberId, envelope: Envelope, m: Prepare): void {
   const { round } = envelope;
   if (round < s.round || (!m.transfer && isBoundToLeader(s, from))) return sendNack(s, from, round);

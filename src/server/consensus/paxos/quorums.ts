@@ -68,7 +68,7 @@ export function isPhase1QuorumPossible(
 
 /**
  * Returns the highest value that a phase 2 quorum has reached, given each voter's `reached(id)`, or 0 if there are no
- * voters. The result is recomputed on every call, like that of `quorumValue` in membership.ts.
+ * voters.
  */
 export function phase2QuorumReached(
   membership: Membership,

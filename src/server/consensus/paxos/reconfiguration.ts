@@ -19,6 +19,7 @@ import { describeMembership, encodeMembershipEntry } from "../membership.ts";
 import { newProgress, proposeAsLeader } from "./leadership.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
+/** Proposes the change in one step, even if Raft would need a joint membership, and queues the no-op after it. */
 export function proposeMembership(
   s: PaxosState,
   leadership: Leadership,

@@ -18,6 +18,7 @@ import type { Leadership, PaxosState } from "./state.ts";
 
 // The leader's side.
 
+/** Records a peer's durable acceptances. Returns false if this member is not replicating to it or they are invalid. */
 export function onAccepted(
   s: PaxosState,
   from: MemberId,
@@ -61,6 +62,7 @@ export function maybeDecide(s: PaxosState, leadership: Leadership): void {
 
 // The acceptor's side.
 
+/** Accepts the values and schedules an acknowledgement, or nacks a stale round. Returns false if `m` is dropped. */
 export function onAccept(s: PaxosState, from: MemberId, round: number, m: Accept): boolean {
   if (round < s.round) {
     s.send(from, { type: "nack", requestedRound: round });

@@ -1,4 +1,4 @@
-/** Handles transitions to the follower role: following another leader and stepping down. */
+/** Enters rounds, follows a leader, steps down, and picks the election timeout. */
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";
@@ -44,6 +44,7 @@ export function becomeFollower(s: PaxosState, round: number, leader: MemberId, r
   resetElectionTimeout(s);
 }
 
+/** Records the leader (0n if unknown). If it changes, the reads forwarded to the previous leader are refused. */
 export function setLeader(s: PaxosState, leader: MemberId): void {
   if (leader === s.leader) return;
   refuseForwardedReads(s, "the leader changed");

@@ -1,6 +1,6 @@
 /**
  * Regression tests for bugs found in other systems, and edge cases of this implementation (docs/internals/paxos.md).
- * Numbers in titles refer to the scenarios in ../scenarios/README.md.
+ * Scenario numbers in titles refer to docs/internals/scenarios.md.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -141,7 +141,7 @@ describe("phase 1 (scenario 54)", () => {
     c.crash(oldLeader);
     c.crash(dead);
     c.cutBetween(left, right);
-    // Drop the first pre-vote to `right`, so that the two voters' rejection counts differ.
+    // Drop the first pre-vote to `right`, so that `left` and `right` have different `lagRejections` counts.
     let preVotes = 0;
     c.network.filter = (from, to, { type }) => type !== "preVote" || from !== lagging || to !== right || ++preVotes > 1;
     c.start(lagging);
@@ -330,7 +330,7 @@ describe("slots", () => {
     assert.deepEqual([restarted.slots, filled.committed.length], [["=6/2"], 1]);
   });
 
-  it("the leader's decided index does not commit a value accepted in an earlier ballot", () => {
+  it("the leader's decided index does not commit a value accepted in an earlier round", () => {
     // This member accepted a value in slot 2 in round 2. The leader of round 3 decides a different value there.
     const harness = new PaxosHarness({ slots: [[2, 2]] });
     harness.takeEffects();

@@ -90,8 +90,8 @@ function requestSnapshot(s: PaxosState, p: Progress): void {
 }
 
 /**
- * Starts a heartbeat round, which confirms all reads that arrived before it. `periodic` is true for the regular
- * heartbeat, whose responses are also used to detect lost messages.
+ * Sends the next numbered heartbeat to all peers. Responses from a quorum confirm the reads that were waiting for it.
+ * `periodic` is true for the regular heartbeat, whose responses are also used to detect lost messages.
  */
 export function startHeartbeatRound(s: PaxosState, leadership: Leadership, periodic: boolean): void {
   leadership.heartbeatRound++;

@@ -49,6 +49,7 @@ export function onSnapshotReceived(s: PaxosState, from: MemberId, snapshot: Snap
   assert(suffix !== null, "the epochs of accepted values decrease within one round");
   installSnapshot(s, from, snapshot);
   s.ballots.reset();
+  // Also truncate the stored entries after the snapshot. `replaceUndecidedSlots` rewrites the ones to keep.
   s.writes.resetToSnapshot(snapshot, true);
   s.saveState();
   replaceUndecidedSlots(s, suffix);

@@ -54,13 +54,15 @@ export class PaxosState extends EngineState<Leadership> {
    * there is none.
    */
   earlyElectionAt: number | null = null;
+  /** The number of early elections started since the last contact with a leader. Limited by `maxEarlyAttempts`. */
   earlyAttempts = 0;
-  /** The time of the last message from the leader. */
+  /** The time of the last accept or heartbeat from the leader. */
   leaderContact: number = Number.NEGATIVE_INFINITY;
+  /** True from the loss of the link to the leader until the link is up again or a leader makes contact. */
   leaderLinkLost = false;
   /**
-   * The number of pre-votes from lagging candidates that counted towards the rejection limit since a leader was last
-   * known.
+   * The number of pre-votes from lagging candidates since a leader was last known. Only the first few are rejected (see
+   * `rejectLaggingCandidate` in eligibility.ts).
    */
   lagRejections = 0;
   /** Responses to the current pre-vote, by member. True means granted. */
@@ -80,7 +82,7 @@ export class PaxosState extends EngineState<Leadership> {
     this.proposer = this.round === saved.round ? saved.proposer : 0n;
     this.ballots = new Ballots(saved.runs.filter((run) => run.startSlot <= this.log.lastIndex));
     // If storage lost the tail of the log, the saved ballots may describe later writes than the log contains. Fall back
-    // to each value's epoch, the round in which its first proposer had it accepted.
+    // to each value's epoch, which is a lower bound on the round in which it was accepted.
     const ballotsUnreliable = start.untrusted || start.state === null;
     if (ballotsUnreliable) this.ballots.replace(this.decided + 1, this.#epochsFrom(this.decided + 1));
     if (ballotsUnreliable || this.ballots.runs.length < saved.runs.length) this.saveState();
@@ -105,6 +107,7 @@ export class PaxosState extends EngineState<Leadership> {
     return configured;
   }
 
+  /** Returns the epoch of each slot from `startSlot` to the end of the log, with 0 for a hole. */
   #epochsFrom(startSlot: number): number[] {
     const rounds: number[] = [];
     for (let index = startSlot; index <= this.log.lastIndex; index++) {
@@ -161,7 +164,7 @@ export class PaxosState extends EngineState<Leadership> {
     return isRemoved && decided === this.membershipSlot ? decided - 1 : decided;
   }
 
-  /** True if this member is the leader and a value of its own round is decided. */
+  /** True if this member is the leader and the no-op that started its leadership is decided. */
   get committedInEpoch(): boolean {
     return this.leadership !== null && this.decided >= this.leadership.noopIndex;
   }

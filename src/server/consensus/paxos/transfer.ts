@@ -12,7 +12,7 @@ import { sendHeartbeat } from "./sending.ts";
 import type { Leadership, PaxosState } from "./state.ts";
 
 /**
- * Steps down and hands leadership to the best successor, if there is one. First sends the decided index to all peers.
+ * Steps down and asks the best successor, if there is one, to take over. First sends the decided index to all peers.
  */
 export function stepDownWithTransfer(s: PaxosState, leadership: Leadership, reason: string): void {
   for (const p of leadership.progress.values()) sendHeartbeat(s, leadership, p, false);

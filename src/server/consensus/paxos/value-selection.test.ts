@@ -70,7 +70,7 @@ describe("a new leader's values", () => {
     }
   });
 
-  it("include every chosen value, for any quorum and any message loss", () => {
+  it("include every chosen value, with random quorums and random message loss", () => {
     fc.assert(
       fc.property(fc.nat(), fc.constantFrom(3, 4, 5), fc.integer({ min: 0, max: 3 }), (seed, size, phase2) => {
         new Synod(seed, size, phase2).run(60);
@@ -89,7 +89,9 @@ class Synod {
   readonly #random: SeededRandom;
   readonly #phase2Size: number;
   readonly #phase1Size: number;
+  /** The promised round of each acceptor. */
   readonly #promised: number[];
+  /** The accepted values of each acceptor, starting at slot 1. */
   readonly #slots: (Accepted | null)[][];
   /** The values that each round's leader has proposed so far. */
   readonly #proposalsByRound = new Map<number, Entry[]>();
@@ -162,6 +164,7 @@ class Synod {
     this.#recordChosen(round, proposals);
   }
 
+  /** Records the prefix that a phase 2 quorum holds in `round` as chosen, and checks it against earlier choices. */
   #recordChosen(round: number, proposals: readonly Entry[]): void {
     const chosenCount = this.#slots
       .map((slots) => slots.findIndex((slot) => slot?.round !== round))

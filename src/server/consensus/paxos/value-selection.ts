@@ -64,6 +64,7 @@ function formatSlots(slots: readonly (Accepted | null)[]): string {
     .join(", ");
 }
 
+/** Throws if two values of one slot and round differ in epoch, kind or length. Their bytes are not compared. */
 function assertSameValue(a: Accepted, b: Accepted): void {
   if (a.entry.epoch === b.entry.epoch && a.entry.kind === b.entry.kind && a.entry.data.length === b.entry.data.length) {
     return;

@@ -96,12 +96,12 @@ function dispatch(s: RaftState, from: MemberId, envelope: Envelope, m: Message):
 
 /**
  * Handles a response from a higher epoch. If the sender is a member, this member becomes a follower in that epoch, so
- * that a member that has advanced alone can rejoin the cluster. Responses from non-members, such as removed members,
+ * that a peer whose epoch ran ahead can rejoin the cluster. Responses from non-members, such as removed members,
  * are ignored.
  *
  * A deposed leader schedules an early election, which keeps the outage short. A leader that was transferring leadership
- * does not, because the higher epoch belongs to the election that it requested, and that vote request is still in
- * flight.
+ * does not, because the higher epoch probably belongs to the election that it requested, which it must not
+ * disrupt.
  */
 function onHigherEpoch(s: RaftState, from: MemberId, epoch: number): boolean {
   if (!isMember(s.memberships.active, from)) return false;

@@ -145,6 +145,7 @@ describe("link loss", () => {
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     const refused = harness.receive(3n, { ...voteRequest(), type: "preVote" }, { epoch: 2 });
     assert.equal(ofType(refused.sent, "preVoteResponse")[0]?.message.granted, false);
+    // The first message only postpones the early election, to two heartbeat intervals (200 ms) after its arrival.
     assert.equal(harness.tick(1).wakeAt, harness.now - 1 + 200);
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     assert.equal(harness.tick(1).wakeAt, null);

@@ -5,9 +5,9 @@
  *         ^                                 |                                 |
  *         +------ leader's message, too many rejections, or higher epoch -----+
  *
- * A pre-vote changes no persistent state on either side, so a member that is partitioned, removed or lagging cannot
- * disrupt the cluster. Votes and vote requests are sent only once the epoch, vote and log that they refer to are
- * durable.
+ * A pre-vote creates no new epoch and records no vote, so a member that is partitioned, removed or lagging does not
+ * disrupt the cluster by campaigning. Granted votes and vote requests are sent only once the epoch, vote and log that
+ * they refer to are durable.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -51,10 +51,11 @@ function isBlockedByLease(s: RaftState, candidate: MemberId): boolean {
  * up. A lost link is treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot
  * depose the leader, because the members that are still connected reject the candidate.
  *
- * This shortcut does not apply to the lease promise that lease reads depend on (../common/reads.ts), which holds until
- * it expires even if the link is lost. `grantedLeaseExpiresAt` is set when this member responds to a heartbeat, uses
- * the same clock as this check, and survives a restart through the hard state. While a leader's lease is valid, a
- * quorum therefore rejects every other candidate at the first check below.
+ * A lost link does not end the lease promise that lease reads depend on (../common/reads.ts). `grantedLeaseExpiresAt`
+ * is set when this member responds to a heartbeat, and uses the same clock as this check. After a restart, it is
+ * recomputed from the duration in the hard state. While a leader's lease is valid, the followers that granted it
+ * therefore reject every other candidate. Vote requests of a leadership transfer skip this function: the leader gives
+ * up its lease before it sends `timeoutNow`.
  */
 function isBoundToLeader(s: RaftState, candidate: MemberId): boolean {
   if (isBlockedByLease(s, candidate)) return true;
@@ -156,6 +157,7 @@ export function startElection(s: RaftState, transfer: boolean): void {
   requestVotes(s, "vote", transfer, s.voteWriteNumber);
 }
 
+/** Sends a request to every other voter. It is held until write number `requiredWrite` is durable; 0 means no wait. */
 function requestVotes(s: RaftState, type: "preVote" | "vote", transfer: boolean, requiredWrite: number): void {
   const { lastIndex, lastEpoch } = s.log;
   for (const id of allVoters(s.memberships.active)) {
@@ -196,7 +198,7 @@ export function onPreVote(s: RaftState, from: MemberId, envelope: Envelope, m: V
   // Postpone this member's early election, so that the candidate whose pre-vote it granted can campaign first.
   if (granted && s.earlyElectionAt !== null)
     s.earlyElectionAt = Math.max(s.earlyElectionAt, s.now + 0.5 * s.options.heartbeatIntervalMs);
-  // The response carries this member's epoch, so that a candidate with a lower epoch catches up (etcd#8501).
+  // The response carries this member's epoch, so that a pre-candidate with a lower epoch catches up (etcd#8501).
   s.send(from, { type: "preVoteResponse", proposedEpoch, granted });
 }
 
@@ -226,12 +228,14 @@ function isLogUpToDate(s: RaftState, m: VoteRequest): boolean {
   return s.log.isUpToDate({ epoch: m.lastEpoch, index: m.lastIndex });
 }
 
+/** Returns false if the response is not for this member's current pre-vote. */
 export function onPreVoteResponse(s: RaftState, from: MemberId, proposedEpoch: number, granted: boolean): boolean {
   if (s.role !== "preCandidate" || proposedEpoch !== s.epoch + 1) return false;
   recordVote(s, from, granted);
   return true;
 }
 
+/** Returns false if the response is not for this member's current election. */
 export function onVoteResponse(s: RaftState, from: MemberId, epoch: number, granted: boolean): boolean {
   if (s.role !== "candidate" || epoch !== s.epoch) return false;
   recordVote(s, from, granted);

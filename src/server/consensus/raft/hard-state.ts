@@ -16,8 +16,8 @@ export interface HardState {
   /** See `EngineStart.untrusted`. Stays set, even across restarts, until a leader clears it. */
   readonly untrusted: boolean;
   /**
-   * Duration in ms of this member's lease promises, or 0 if it makes none. During a promise, it does not help elect
-   * another leader, which makes lease reads safe.
+   * Duration in ms of this member's lease promises, or 0 if it makes none. While a promise is in effect, the
+   * member does not help elect another leader. Lease reads depend on that.
    */
   readonly leaseDurationMs: number;
 }

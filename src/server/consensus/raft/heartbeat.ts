@@ -18,6 +18,7 @@ import type { RaftState } from "./state.ts";
 
 // The leader's side.
 
+/** Returns false if this member is not replicating to the sender, or the response echoes a future round or time. */
 export function onHeartbeatResponse(
   s: RaftState,
   from: MemberId,
@@ -54,6 +55,7 @@ function checkForLoss(s: RaftState, p: Progress): void {
 
 // The follower's side.
 
+/** Returns false if the heartbeat is dropped because `epoch` already has a different leader. */
 export function onHeartbeat(s: RaftState, from: MemberId, epoch: number, m: Heartbeat): boolean {
   if (epoch < s.epoch) {
     // The response carries the higher epoch, which makes the stale leader step down. This also lets this member rejoin

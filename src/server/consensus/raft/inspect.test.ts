@@ -74,7 +74,7 @@ describe("raftInspector", () => {
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         raftInspector.state(bytes);
         const inspected = raftInspector.message(bytes);
-        assert.ok(inspected === null || bytes.length >= 20);
+        assert.ok(inspected === null || bytes.length >= 20, "a message has at least a 20-byte header");
       }),
     );
     const vote = encodeFirstBuffer({ type: "vote", lastIndex: 1, lastEpoch: 1, transfer: false });

@@ -1,7 +1,7 @@
 /**
  * Reads the fixed-size fields of Raft messages and hard state for the invariant checks, without decoding entries. See
- * messages.ts for the layouts. Messages are read in place, without a `ByteReader`, because a simulation inspects each
- * one twice.
+ * messages.ts for the layouts. Messages are read in place, without a `ByteReader`, for speed: a simulation inspects
+ * every message.
  */
 import { DecodeError } from "../bytes.ts";
 import type { EngineInspector, InspectedMessage, InspectedState } from "../inspect.ts";
@@ -39,6 +39,7 @@ function u53(bytes: Uint8Array, at: number): number {
 }
 
 function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
+  // Header offsets: type at 1, flags at 2, epoch at 12.
   const layout = layouts[bytes[1] ?? 0];
   if (layout === undefined || bytes.length < layout.size) return null;
   const { type } = layout;
@@ -48,14 +49,19 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
   const base = { type, epoch, vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, leaseDurationMs: 0 };
   switch (type) {
     case "append":
+      // The previous index plus the entry count.
       return { ...base, lastEntry: u53(bytes, body + 4) + u32(bytes, body + 28) };
     case "appendResponse":
+      // The flag is `ok`. The acknowledged index follows the session.
       return flag ? { ...base, durableIndex: u53(bytes, body + 4) } : base;
     case "heartbeatResponse":
+      // The lease duration follows the session, the heartbeat round and the send time.
       return { ...base, leaseDurationMs: u32(bytes, body + 20) };
     case "vote":
+      // The body is the index and the epoch of the candidate's last entry.
       return { ...base, vote: "sender", durableIndex: u53(bytes, body), durableIndexEpoch: u53(bytes, body + 8) };
     case "voteResponse":
+      // The flag is `granted`.
       return flag ? { ...base, vote: "receiver" } : base;
     default:
       return base;

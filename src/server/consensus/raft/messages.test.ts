@@ -157,6 +157,7 @@ describe("messages", () => {
 
   it("are rejected before allocation if the entry count exceeds the message size", () => {
     const bytes = encodedAppend([command(5, 5)]);
+    // The entry count is at offset 28 of the body, which follows the 20-byte header.
     new DataView(bytes.buffer).setUint32(20 + 28, 0xffffffff, true);
     assert.throws(() => decodeMessage(bytes), /4294967295 entries do not fit/);
   });
@@ -164,6 +165,7 @@ describe("messages", () => {
   it("are rejected for an unknown version, type or flag, a zero incarnation, or an epoch out of range", () => {
     const bytes = concatBytes(encodeMessage(sampleEnvelope, { type: "timeoutNow" }));
     const withByte = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));
+    // Header offsets: version 0, type 1, flags 2, sender flags 3, incarnation 8 to 11, epoch 12 to 19.
     assert.throws(() => decodeMessage(withByte(0, 2)), /version 2/);
     assert.throws(() => decodeMessage(withByte(1, 99)), /message type 99/);
     assert.throws(() => decodeMessage(withByte(2, 2)), /unknown flags 2/);

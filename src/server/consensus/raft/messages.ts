@@ -31,8 +31,11 @@ export interface Envelope {
   readonly epoch: number;
   /** A random nonzero number chosen at startup, which lets peers detect that the sender has restarted. */
   readonly incarnation: number;
+  /** The sender's election priority. Members with a higher one are preferred as leader. */
   readonly priority: number;
+  /** True if the sender may have lost entries that it acknowledged. */
   readonly untrusted: boolean;
+  /** True if the sender's disk is stalled. */
   readonly stalled: boolean;
 }
 
@@ -51,6 +54,7 @@ export interface AppendMessage {
 
 export interface AppendResponse {
   readonly type: "appendResponse";
+  /** The `session` of the append, or 0 in the acknowledgement of a snapshot. */
   readonly session: number;
   readonly ok: boolean;
   /** On success, the log matches and is durable up to this index. On rejection, the `prevIndex` that did not match. */
@@ -61,6 +65,7 @@ export interface AppendResponse {
    */
   readonly hintIndex: number;
   readonly hintEpoch: number;
+  /** The follower's last index. */
   readonly lastIndex: number;
 }
 
@@ -69,6 +74,7 @@ export interface Heartbeat {
   readonly session: number;
   /** The receiver's incarnation as known to the leader, or 0 if it is not known yet. */
   readonly toIncarnation: number;
+  /** The number of the leader's latest heartbeat round. */
   readonly round: number;
   /** The send time on the leader's clock. The response echoes it, so that the lease is measured from the send time. */
   readonly sentAt: number;
@@ -78,11 +84,13 @@ export interface Heartbeat {
    * the leader can send the commit index without knowing the peer's log.
    */
   readonly commitEpoch: number;
+  /** False if the heartbeat is sent only to announce the commit index. */
   readonly wantsResponse: boolean;
-  /** True if the receiver, in incarnation `toIncarnation`, has recovered everything that it ever acknowledged. */
+  /** Tells an untrusted receiver, in incarnation `toIncarnation`, that it has caught up and is trusted again. */
   readonly trusted: boolean;
 }
 
+/** Echoes the heartbeat's `session`, `round` and `sentAt`. The last two are 0 in a response to a stale leader. */
 export interface HeartbeatResponse {
   readonly type: "heartbeatResponse";
   readonly session: number;

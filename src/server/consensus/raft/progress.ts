@@ -1,7 +1,7 @@
 /**
  * The leader's replication state and flow control for one peer.
  *
- *                 acknowledged                   too far behind
+ *                 acknowledged              needs compacted entries
  *        probe ----------------> replicate      any -----------> snapshot
  *          ^                        |                               |
  *          +------ rejected, -------+                               |
@@ -9,7 +9,8 @@
  *          +----------------- snapshot sent, or failed -------------+
  *
  * In `probe`, the leader sends one message at a time until one is acknowledged. In `replicate`, it pipelines messages,
- * limited in number and bytes. In `snapshot`, it sends no entries while a snapshot is in flight.
+ * limited in number and bytes. In `snapshot`, it sends no entries while a snapshot is in flight. An
+ * acknowledgement that shows that the peer no longer needs compacted entries leads from `snapshot` to `replicate`.
  */
 
 import { InvariantViolation } from "../../../errors.ts";

@@ -182,6 +182,7 @@ describe("a Raft engine that receives messages", () => {
     for (let i = 0; i < 100; i++) {
       noticeCount += harness.step({ type: "message", from: 2n, bytes: new Uint8Array(i) }).notices.length;
     }
+    // One notice each for drops 1, 2, 4, ..., 64.
     assert.deepEqual([harness.engine.status.droppedMessages, noticeCount], [100, 7]);
   });
 

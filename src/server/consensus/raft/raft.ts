@@ -8,8 +8,10 @@
  *     election.ts         pre-vote and vote
  *     replication.ts      appends, acknowledgements, the commit rule
  *     heartbeat.ts        heartbeat rounds
- *     sending.ts          the leader's messages, paced by progress.ts
+ *     sending.ts          the leader's messages, with flow control from progress.ts
  *     role.ts             following a leader, stepping down
+ *     snapshot.ts         catch-up by snapshot
+ *     transfer.ts         resignation, and the target's side of a leadership transfer
  *     after-step.ts       follow-up work after each step
  *     dispatch.ts         routes incoming messages
  *
@@ -88,6 +90,7 @@ function wakeTime(s: RaftState): number | null {
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now && s.role !== "candidate" ? s.earlyElectionAt : null;
 }
 
+/** After a process pause, a leader sends heartbeats, and any other member allows time for one to arrive. */
 function onResume(s: RaftState): void {
   if (s.leadership === null) s.electionDeadline = Math.max(s.electionDeadline, s.now + s.options.heartbeatIntervalMs);
   else broadcastHeartbeat(s, s.leadership);
@@ -145,7 +148,7 @@ function onLinkUp(s: RaftState, peer: MemberId): void {
   }
 }
 
-/** Sends the leader's pending messages at the end of an event-loop iteration. */
+/** Sends those of the leader's messages that are due, at the end of an event-loop iteration. */
 function sendAsLeader(s: RaftState, leadership: Leadership): void {
   if (readsNeedRound(s, leadership)) startHeartbeatRound(s, leadership);
   sendPaced(s, leadership, sender);

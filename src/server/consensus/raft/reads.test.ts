@@ -40,7 +40,7 @@ describe("read index", () => {
     assert.equal(
       respondToHeartbeat(harness, 2n, old).reads.length,
       0,
-      "a response to an earlier round confirms no reads",
+      "a response to an earlier heartbeat round confirms no reads",
     );
     assert.deepEqual(respondToHeartbeat(harness, 2n, effects).reads, [
       { id: 1, index: 2 },
@@ -49,7 +49,7 @@ describe("read index", () => {
     assert.equal(respondToHeartbeat(harness, 3n, effects).reads.length, 0, "reads are confirmed only once");
   });
 
-  it("the next heartbeat confirms a read whose round was lost", () => {
+  it("the next heartbeat confirms a read whose own heartbeats were lost", () => {
     const harness = new RaftHarness();
     harness.electAndCommit();
     read(harness);
@@ -148,7 +148,7 @@ describe("reads on a follower", () => {
     );
   });
 
-  it("are refused when the follower has too many pending reads, or the leader has too many pending read requests", () => {
+  it("are refused if the follower has too many pending reads, or the leader too many pending read requests", () => {
     const follower = new RaftHarness();
     follower.append(2n, 2, { index: 1, epoch: 1 }, []);
     for (let id = 0; id <= maxForwardedReads; id++) follower.engine.step({ type: "read", id }, follower.now);

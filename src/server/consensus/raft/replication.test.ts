@@ -25,7 +25,7 @@ describe("commit", () => {
     assert.equal(harness.sync().committed.length, 1);
   });
 
-  it("the leader sends a new commit index to its peers immediately, and again in the next heartbeat", () => {
+  it("without a send delay, the leader sends a new commit index immediately, and again in the next heartbeat", () => {
     const harness = new RaftHarness();
     harness.electAndCommit();
     harness.propose();
@@ -131,6 +131,7 @@ describe("flow control", () => {
         byteLimited.engine.status.peers.get(2n)?.inflightBytes,
         byteLimited.engine.status.peers.get(2n)?.inflightMessages,
       ],
+      // Two entries of 40 bytes, plus `entryOverheadBytes` each.
       [112, 2],
     );
   });
@@ -193,7 +194,7 @@ describe("a peer that restarts", () => {
 });
 
 describe("an untrusted member (one that may have lost acknowledged entries)", () => {
-  it("counts towards commits and elections only after the other members have formed a quorum and it has caught up", () => {
+  it("counts towards quorums only after the other members have formed one and it has caught up", () => {
     const c = createCluster({ checkDurable: false, voters: [1n, 2n, 3n] });
     const leader = c.elect();
     for (let i = 0; i < 10; i++) c.propose(leader, new Uint8Array([i]));

@@ -20,6 +20,7 @@ import type { Leadership, RaftState } from "./state.ts";
 
 // The leader's side.
 
+/** Returns false if this member is not replicating to the sender, or the acknowledged index is beyond its log. */
 export function onAppendResponse(
   s: RaftState,
   from: MemberId,
@@ -78,8 +79,8 @@ function onRejected(s: RaftState, p: Progress, m: AppendResponse): void {
       },
     );
   }
-  // The peer's entry at `hintIndex` has `hintEpoch`, so the logs can match only where the leader's epoch is no higher
-  // than that.
+  // The peer's entry at `hintIndex` has `hintEpoch`, so the logs can match only where the epoch of the leader's entry
+  // is no higher than that.
   const possibleMatch = s.log.findConflictByEpoch(Math.min(m.hintIndex, m.index - 1), m.hintEpoch);
   // The probe never starts before entry 1, because all logs match at index 0. A hint before the start of the leader's
   // log means that the peer needs a snapshot, which `sendAppend` detects.
@@ -104,6 +105,7 @@ export function maybeCommit(s: RaftState, leadership: Leadership): void {
 
 // The follower's side.
 
+/** Returns false if the append is dropped: `epoch` has a different leader, or a committed entry would be replaced. */
 export function onAppend(s: RaftState, from: MemberId, epoch: number, m: AppendMessage): boolean {
   if (epoch < s.epoch) {
     rejectAppend(s, from, m);

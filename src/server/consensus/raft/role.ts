@@ -1,4 +1,4 @@
-/** Handles transitions to the follower role: following another leader and stepping down. */
+/** Handles entering an epoch, following a leader, stepping down, and choosing the election timeout. */
 
 import type { MemberId } from "../../../environment.ts";
 import { InvariantViolation } from "../../../errors.ts";

@@ -7,7 +7,7 @@ import type { Progress } from "./progress.ts";
 import type { Leadership, RaftState } from "./state.ts";
 
 /**
- * Sends new entries to a peer until its in-flight window is full or the burst limit is reached. A peer in the `probe`
+ * Sends new entries to a peer until its in-flight window is full or `burstLimit` is reached. A peer in the `probe`
  * state gets one message at a time. Requests a snapshot instead if the peer needs compacted entries.
  */
 export function sendAppends(s: RaftState, p: Progress): void {
@@ -99,8 +99,8 @@ export function sendHeartbeat(s: RaftState, leadership: Leadership, p: Progress,
 /**
  * Returns true if an untrusted peer can be trusted again. The peer may have lost acknowledged entries without knowing
  * which. It has recovered once a quorum that excludes it has confirmed this leadership and committed everything that
- * the leader held when the peer returned, and the peer holds those entries. They include every entry that its lost
- * acknowledgements helped to commit.
+ * the leader held when the peer reported being untrusted, and the peer holds those entries. They include every entry
+ * that the peer's earlier acknowledgements helped to commit.
  */
 function isRecovered(s: RaftState, leadership: Leadership, p: Progress): boolean {
   const { recovery } = p;

@@ -70,7 +70,7 @@ describe("sending a snapshot", () => {
     assert.deepEqual(harness.receive(3n, response).sendSnapshot, [{ to: 3n, index: 8 }]);
   });
 
-  it("resumes replication if the peer catches up while a snapshot is in flight, and ignores the snapshot's failure", () => {
+  it("resumes replication if the peer catches up during a snapshot transfer, even if the transfer then fails", () => {
     const harness = createCompactedLeader();
     const refusal = {
       type: "appendResponse" as const,
@@ -136,7 +136,7 @@ describe("receiving a snapshot", () => {
     assert.equal(harness.engine.status.lastIndex, 4);
   });
 
-  // Scenario 39 [etcd#10219].
+  // Scenario 39 in docs/internals/scenarios.md [etcd#10219].
   it("scenario 39: persists the new log start and the epoch atomically, in one write", () => {
     const harness = new RaftHarness();
     const { write } = receiveSnapshot(harness, meta(5, 20));
@@ -144,7 +144,7 @@ describe("receiving a snapshot", () => {
     assert.equal(harness.engine.status.epoch, 5);
   });
 
-  // Scenario 40 [etcd#18055, #20657, #7470].
+  // Scenario 40 in docs/internals/scenarios.md [etcd#18055, #20657, #7470].
   it("scenario 40: installs the newer of two snapshots received in one event-loop iteration, in either order", () => {
     for (const order of [
       [20, 30],
@@ -176,7 +176,7 @@ describe("compaction", () => {
     );
   });
 
-  it("throws if the snapshot covers entries that were never emitted, has the wrong epoch or membership, or ends before the compaction index", () => {
+  it("throws if the snapshot covers unemitted entries, has a wrong epoch or membership, or ends before upTo", () => {
     const compactAt = (snapshot: SnapshotMeta, upTo = 1): (() => unknown) => {
       const harness = new RaftHarness({ epochs: [1, 1] });
       harness.electAndCommit();

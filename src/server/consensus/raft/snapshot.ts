@@ -57,7 +57,7 @@ export function onSnapshotReceived(s: RaftState, from: MemberId, snapshot: Snaps
 
 /**
  * Reports this member's position to the leader. The session is unknown here, so the message carries 0. The leader
- * accepts that only from an incarnation that it already knows, which is the case after sending it a snapshot.
+ * accepts that only from an incarnation that it already knows, and it requests snapshots only for such peers.
  */
 function acknowledgeSnapshot(s: RaftState, from: MemberId): void {
   const to = s.leader === 0n ? from : s.leader;

@@ -16,6 +16,7 @@ export interface Leadership extends BaseLeadership<Progress> {
 }
 
 export class RaftState extends EngineState<Leadership> {
+  /** The candidate that this member voted for in `epoch`, or 0n if it has not voted. */
   vote: MemberId;
 
   /** The current randomized election timeout. It expires at `electionDeadline`. */
@@ -26,9 +27,11 @@ export class RaftState extends EngineState<Leadership> {
    * there is none.
    */
   earlyElectionAt: number | null = null;
+  /** The number of early elections started since this member last heard from a leader or was the leader. */
   earlyElectionAttempts = 0;
   /** The time of the last message from the leader. */
   lastLeaderContactAt: number = Number.NEGATIVE_INFINITY;
+  /** Set when the link to the leader is lost. Cleared by its return, a message from the leader, or a new leader. */
   leaderLinkLost = false;
   /**
    * Responses in the current pre-vote or election. In an election, the candidate's own vote is added only once it is

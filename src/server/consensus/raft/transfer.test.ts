@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harness.ts";
 
-// Scenario 17 [ER TestLeaderTransfer* (15 tests)].
+// Scenario 17 in docs/internals/scenarios.md [etcd-io/raft TestLeaderTransfer*].
 
 const transfer = (harness: RaftHarness, to: bigint): HarnessEffects => harness.step({ type: "transfer", id: 9, to });
 
@@ -28,7 +28,7 @@ describe("leadership transfer (scenario 17)", () => {
     assert.equal(transfer(singleVoter, 0n).refused[0]?.reason, "bad transferee");
   });
 
-  it("sends timeoutNow only once the target has caught up, and the target's vote request bypasses leader stickiness", () => {
+  it("sends timeoutNow only once the target has caught up, and its vote request bypasses leader stickiness", () => {
     const harness = new RaftHarness();
     harness.electAndCommit();
     harness.propose();
@@ -47,7 +47,7 @@ describe("leadership transfer (scenario 17)", () => {
     assert.deepEqual(granted.sent[0]?.message, { type: "voteResponse", granted: true });
   });
 
-  // Seed 1000423 and others: the target's responses to older messages arrive before its vote request.
+  // Found by random seed 1000423: the target's responses to older messages can arrive before its vote request.
   it("the old leader starts no early election if it sees the target's epoch before the vote request", () => {
     const response = { type: "heartbeatResponse" as const, session: 1, round: 0, sentAt: 0, leaseDurationMs: 0 };
     const observeHigherEpoch = (isTransferring: boolean): HarnessEffects => {
@@ -63,7 +63,7 @@ describe("leadership transfer (scenario 17)", () => {
     assert.notEqual(observeHigherEpoch(false).wakeAt, null);
   });
 
-  it("only a voter obeys timeoutNow, and only from the leader of the current epoch", () => {
+  it("timeoutNow is ignored by a learner, from an older epoch, or from a member other than the known leader", () => {
     const harness = new RaftHarness();
     harness.append(2n, 2, { index: 1, epoch: 1 }, []);
     harness.receive(2n, { type: "timeoutNow" }, { epoch: 1 });

@@ -11,7 +11,8 @@ import { sendHeartbeat } from "./sending.ts";
 import type { Leadership, RaftState } from "./state.ts";
 
 /**
- * Steps down and hands leadership to the best successor, if there is one. First sends the commit index to all peers.
+ * Sends the commit index to all peers, asks the best successor (if any) to take over, and steps down. Unlike a
+ * requested transfer, it does not wait for the successor to catch up.
  */
 export function stepDownWithTransfer(s: RaftState, leadership: Leadership, reason: string): void {
   for (const p of leadership.progress.values()) sendHeartbeat(s, leadership, p, false);

@@ -8,8 +8,11 @@ export interface ClusterOptions {
   readonly learners?: readonly MemberId[];
   /** Members that start with empty storage, to be added later. */
   readonly joiners?: readonly MemberId[];
+  /** Overrides `defaultEngine` for all members. */
   readonly engine?: Partial<EngineOptions>;
+  /** Overrides `engine` for one member. */
   readonly perMember?: (id: MemberId) => Partial<EngineOptions>;
+  /** Mean interval between a member's ticks (default 25). */
   readonly tickMs?: number;
   /**
    * Number of applied entries between snapshots, or 0 for no snapshots. Compaction keeps the last `keepEntries` entries

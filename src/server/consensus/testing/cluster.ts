@@ -25,11 +25,13 @@ export class Cluster {
   readonly properties: Properties;
   readonly members: Map<MemberId, SimMember> = new Map();
   readonly network: SimNetwork;
+  /** The true time. Each member's own clock may differ from it (see `SimMember.clock`). */
   time = 0;
-  /** The log position assigned to each proposal, by ID, or null if it was refused. */
+  /** By request ID: the log position of each accepted proposal or membership change, or null for a refusal. */
   readonly proposals: Map<number, { epoch: number; index: number } | null> = new Map();
   readonly refusals: { member: MemberId; id: number; reason: string }[] = [];
   readonly completedReads: { member: MemberId; id: number; index: number }[] = [];
+  /** The most recent notices. Older ones are discarded in long runs. */
   readonly notices: { time: number; member: MemberId; notice: Notice }[] = [];
   readonly #options: ClusterOptions;
   readonly #kind: EngineKind;
@@ -108,12 +110,14 @@ export class Cluster {
     event.run();
   }
 
+  /** Schedules `run` for `ms` from now. */
   after(ms: number, run: () => void): void {
     this.#queue.add(this.time + ms, run);
   }
 
   // Members
 
+  /** Starts a member from its disk. Does nothing if it is already up. */
   start(id: MemberId): void {
     const member = this.member(id);
     if (member.up) return;
@@ -202,11 +206,12 @@ export class Cluster {
     for (const other of this.members.keys()) if (other !== id) this.cutBetween(id, other);
   }
 
+  /** Restores all cut links. */
   heal(): void {
     this.network.cutLinks.clear();
   }
 
-  // Client requests
+  // Client requests. Each method returns the ID of its request.
 
   propose(id: MemberId, data: Uint8Array): number {
     const requestId = this.#nextId++;
@@ -243,7 +248,7 @@ export class Cluster {
     return { flexibleQuorum: this.#options.engine?.flexibleQuorum ?? null };
   }
 
-  /** The running leader of the highest epoch, or 0n. */
+  /** The leader with the highest epoch among the members that are up (even if paused), or 0n if there is none. */
   get leader(): MemberId {
     let leader: MemberId = 0n;
     let epoch = -1;
@@ -308,6 +313,7 @@ export class Cluster {
     if (effects.write !== null && Number.isFinite(member.diskDelayMs)) this.finishWrites(id, member.diskDelayMs);
     if (effects.wakeAt !== null) {
       const delay = Math.max(0, (effects.wakeAt - member.clock(this.time)) / member.rate);
+      // The extra 1e-6 ms keeps a rounding error from waking the member just before `wakeAt`.
       this.after(delay + 1e-6, () => member.incarnation === incarnation && this.feed(id, { type: "tick" }));
     }
     if (effects.installSnapshot !== null) {
@@ -351,7 +357,7 @@ export class Cluster {
 
   #apply(member: SimMember, entry: Entry): void {
     const { index, epoch, kind, data } = entry;
-    // The simulated state machine's only state is a running hash of the applied entries.
+    // The simulated state machine's state is a running hash of the applied entries. 0x01000193 is the FNV prime.
     const hash = (Math.imul(member.hash, 0x01000193) ^ fingerprint(entry)) >>> 0;
     member.recordApplied(index, epoch, kind, data, hash);
     this.properties.applied(member.id, index, hash);

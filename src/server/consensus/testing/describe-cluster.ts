@@ -20,13 +20,17 @@ export function describeCluster({ time, committed, network, members, notices }: 
       lines.push(`${member.id}: down`);
       continue;
     }
+    // `2:r7/9` is peer 2 in state `replicate`, with match index 7 and next index 9.
     const peers = [...status.peers]
       .map(([id, progress]) => `${id}:${progress.state[0]}${progress.match}/${progress.next}`)
       .join(" ");
     lines.push(
-      `${member.id}: ${status.role} epoch ${status.epoch} leader ${status.leader} commit ${status.commit} log ${status.firstIndex}..${status.lastIndex} durable ${status.durableIndex} ` +
-        `voters ${status.membership.voters.join(",")}${status.membership.outgoing.length > 0 ? ` outgoing ${status.membership.outgoing.join(",")}` : ""} ` +
-        `${status.untrusted ? "untrusted " : ""}${status.diskStalled ? "stalled " : ""}${member.paused ? "paused " : ""}${peers}`,
+      `${member.id}: ${status.role} epoch ${status.epoch} leader ${status.leader} commit ${status.commit} ` +
+        `log ${status.firstIndex}..${status.lastIndex} durable ${status.durableIndex} ` +
+        `voters ${status.membership.voters.join(",")}` +
+        `${status.membership.outgoing.length > 0 ? ` outgoing ${status.membership.outgoing.join(",")}` : ""} ` +
+        `${status.untrusted ? "untrusted " : ""}${status.diskStalled ? "stalled " : ""}` +
+        `${member.paused ? "paused " : ""}${peers}`,
     );
   }
   for (const notice of notices.slice(-15)) {

@@ -5,6 +5,7 @@
 
 interface Event {
   readonly at: number;
+  /** The sequence number of the `add` call. Breaks ties between events with the same `at`. */
   readonly order: number;
   readonly run: () => void;
 }

@@ -1,4 +1,4 @@
-/** Fake engines that a test controls and the invariant checks observe, so that the test can reproduce any violation. */
+/** Fake engines for testing the invariant checks. A test sets their state and effects directly to cause a violation. */
 import assert from "node:assert/strict";
 import type { MemberId } from "../../../environment.ts";
 import type { Effects, Engine, EngineStart, Entry, Input, Outbound, SnapshotMeta, Status, Write } from "../engine.ts";
@@ -34,6 +34,7 @@ export class FakeEngine implements Engine {
   log: Entry[];
   incarnation: number;
   lastWriteNumber = 0;
+  /** The index of the snapshot that the engine started from, or 0. `log` begins at the next index. */
   readonly baseIndex: number;
 
   constructor(id: MemberId, incarnation: number, start: EngineStart) {
@@ -78,8 +79,8 @@ export class FakeCluster {
   now = 0;
 
   /**
-   * Starts the members of a new cluster, each having emitted the genesis entry. Pass an empty list to start the members
-   * manually.
+   * Starts the members of a new cluster, each with the genesis entry committed. Pass an empty list to start the
+   * members manually.
    */
   constructor(ids: readonly MemberId[] = [1n, 2n, 3n]) {
     for (const id of ids) {
@@ -107,6 +108,7 @@ export class FakeCluster {
     this.properties.stepped(id, engine.incarnation, input, this.now);
   }
 
+  /** Reports that the member emitted `effects`. */
   drain(id: MemberId, effects: Partial<Effects>): void {
     const engine = this.engine(id);
     this.properties.drained(id, engine.incarnation, { ...noEffects, ...effects }, engine.status);
@@ -135,7 +137,7 @@ export class FakeCluster {
     this.sync(id);
   }
 
-  /** Advances time by `ms`, ticking only this member. */
+  /** Advances time by `ms`, rounded up to whole ticks, and ticks only this member. */
   wait(id: MemberId, ms: number): void {
     const tickMs = defaultEngine.heartbeatIntervalMs / 2;
     for (const end = this.now + ms; this.now < end; ) {
@@ -167,7 +169,7 @@ export class FakeCluster {
     this.drain(leader, { committed: entries });
   }
 
-  /** Delivers a message and returns its encoded bytes. */
+  /** Reports that `to` received a message, and returns the encoded message. */
   deliver(from: MemberId, to: MemberId, epoch: number, message: Message): Uint8Array {
     const bytes = concatBytes(this.message(to, epoch, message).pieces);
     this.step(to, {}, { type: "message", from, bytes });

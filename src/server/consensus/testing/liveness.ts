@@ -1,10 +1,10 @@
 /**
- * Liveness checks. After the faults end, the cluster must make progress within a bounded time: first with only a
- * healthy quorum while the other members stay faulty, then with all members.
+ * Liveness checks for the end of a run. The cluster is repaired and must then make progress within a bounded time:
+ * first with only a healthy quorum, while every other member has a new, lasting fault, and then with all members.
  *
- * The first guarantee is the stronger one. A member outside the quorum may be unable to receive or send, partially
- * connected, stopped, or waiting for its disk. It may be the leader or the target of a leadership transfer. The quorum
- * must make progress regardless.
+ * In the first check, a member outside the quorum may be unable to receive or send, partially connected, crashed,
+ * paused, or waiting for its disk. It may be the leader or the target of a leadership transfer. The quorum must make
+ * progress regardless.
  */
 import type { MemberId } from "../../../environment.ts";
 import { knownMemberships } from "../invariant-checks/known-memberships.ts";
@@ -14,7 +14,7 @@ import { isJoint, type Membership } from "../membership.ts";
 import type { Cluster } from "./cluster.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 
-/** The maximum number of attempts to make progress. Each takes 500 ms of virtual time. */
+/** The maximum number of attempts to make progress. Each gives its requests 500 ms of virtual time. */
 const MAX_ATTEMPTS = 60;
 
 export class LivenessCheck {
@@ -68,7 +68,7 @@ export class LivenessCheck {
     for (const id of outside) this.#injectFault(id);
     // Some faults take effect only after a delay. Run for a random time first, so that a write that commits before then
     // does not count as progress.
-    for (let rounds = random.below(16); rounds > 0; rounds--) this.#proposeToAllLeaders();
+    for (let steps = random.below(16); steps > 0; steps--) this.#proposeToAllLeaders();
     const proposalIds: number[] = [];
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       proposalIds.push(...this.#proposeToAllLeaders());
@@ -85,8 +85,8 @@ export class LivenessCheck {
   }
 
   /**
-   * Submits a proposal to every member that considers itself the leader, then runs for 500 ms. Returns the proposal
-   * IDs.
+   * Submits a proposal to every running member that considers itself the leader, then runs for 500 ms. Returns the
+   * proposal IDs.
    */
   #proposeToAllLeaders(): number[] {
     const cluster = this.#cluster;
@@ -175,6 +175,7 @@ export class LivenessCheck {
     try {
       return this.#cluster.elect(30_000);
     } catch (error) {
+      // A timeout is a plain `Error`. Named errors, such as a `SafetyViolation`, are rethrown unchanged.
       if (!(error instanceof Error) || error.name !== "Error") throw error;
       throw new SafetyViolation("all members converge", error.message, {});
     }
@@ -187,7 +188,7 @@ export class LivenessCheck {
 
   /**
    * Returns true if an untrusted member may leave the cluster without a trusted quorum, for example with two voters or
-   * a phase 2 quorum of one. It is then correct that no leader is elected, and the run checks only safety.
+   * a phase 2 quorum of one. A correct cluster may then be unable to elect a leader.
    */
   #mayLackTrustedQuorum(): boolean {
     const statuses = this.#ids.map((id) => this.#cluster.engine(id).status);

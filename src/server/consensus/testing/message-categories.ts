@@ -1,6 +1,6 @@
 /**
- * Groups the message types of all protocols by purpose, so that a fault schedule can delay or drop one category with
- * any engine.
+ * Groups equivalent message types of Raft, Paxos and Zab by purpose, so that a fault schedule can delay or drop one
+ * category with any engine. A type may be in several categories or in none.
  */
 
 const categories = {
@@ -10,8 +10,9 @@ const categories = {
   transfer: ["timeoutNow"],
   /** A heartbeat response, which leases and reads depend on. */
   heartbeatResponse: ["heartbeatResponse", "pong"],
+  /** A response to replicated entries, whether it accepts or rejects them. */
   acknowledgement: ["appendResponse", "accepted", "ack"],
-  /** A message that only a leader sends. */
+  /** Replication and heartbeats from a leader, and the `leaderInfo` of a prospective Zab leader. */
   leadership: ["append", "heartbeat", "accept", "propose", "ping", "leaderInfo"],
 } as const;
 

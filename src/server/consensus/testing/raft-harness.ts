@@ -15,6 +15,7 @@ export interface SentMessage {
 }
 
 export interface HarnessEffects extends Effects {
+  /** `messages`, decoded. */
   readonly sent: readonly SentMessage[];
 }
 
@@ -43,7 +44,8 @@ export function membershipEntry(epoch: number, index: number, membership: Member
 }
 
 /**
- * Runs member 1 in isolation. Entry 1 holds the membership, unless the member joins with an empty log (`voters: []`).
+ * Runs one member, by default member 1. Entry 1 holds the membership, unless the member joins with an empty log
+ * (`voters: []`).
  */
 export class RaftHarness {
   readonly engine: Raft;
@@ -84,6 +86,7 @@ export class RaftHarness {
     return { ...effects, sent };
   }
 
+  /** Delivers a message. By default it carries the receiver's current epoch and a fixed, arbitrary incarnation. */
   receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): HarnessEffects {
     const defaults = { epoch: this.engine.status.epoch, incarnation: 7, priority: 0, untrusted: false, stalled: false };
     const pieces = encodeMessage({ ...defaults, ...envelope }, message);

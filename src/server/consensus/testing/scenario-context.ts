@@ -11,7 +11,7 @@ export class ScenarioContext {
   readonly ids: readonly MemberId[];
   /** The maximum deviation of a clock's rate from 1. */
   readonly clockDrift: number;
-  /** The member that has lost acknowledged entries, if any. At most one member is damaged at a time. */
+  /** The member that may have lost acknowledged entries, if any. At most one member is damaged at a time. */
   #damagedMember: MemberId | null = null;
   #nextValue = 1;
 
@@ -104,6 +104,7 @@ export class ScenarioContext {
     return this.runningLeader();
   }
 
+  /** Returns the other voters in `leader`'s membership that exist in the simulation. */
   votersExcept(leader: MemberId): MemberId[] {
     const { voters } = this.cluster.engine(leader).status.membership;
     return voters.filter((id) => id !== leader && this.ids.includes(id));
@@ -139,6 +140,7 @@ export class ScenarioContext {
     this.#damagedMember = null;
   }
 
+  /** Tells every other member that its link to `peer` is lost. Does not cut the links. */
   reportLinkLost(peer: MemberId): void {
     for (const id of this.peersOf(peer)) this.cluster.feed(id, { type: "linkLost", peer });
   }

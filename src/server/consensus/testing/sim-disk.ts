@@ -13,6 +13,7 @@ export interface SnapshotFile {
 }
 
 export class SimDisk {
+  /** The engine's encoded hard state, or null if none has been written. */
   state: Uint8Array | null = null;
   snapshot: SnapshotFile | null = null;
   /** The durable log. It is contiguous and may start at any index. */
@@ -23,8 +24,10 @@ export class SimDisk {
   untrusted = false;
   /** The log as it was before the last truncation, or null if it was never truncated. */
   beforeTruncation: readonly Entry[] | null = null;
+  /** A `release` that waits for the writes up to and including `lastWriteNumber`. */
   #pendingRelease: { readonly index: number; readonly lastWriteNumber: number } | null = null;
 
+  /** Submits a write. It is not durable until `complete` is called with its number or a later one. */
   begin(write: Write): void {
     this.inFlight.push(write);
   }
@@ -97,6 +100,10 @@ export class SimDisk {
     return this.entries[index - firstIndex]?.epoch === epoch;
   }
 
+  /**
+   * Returns what an engine starts from. Drops the entries that the snapshot covers, or the whole log if it does not
+   * continue the snapshot.
+   */
   open(): EngineStart {
     const { state, untrusted } = this;
     const snapshot = this.snapshot?.meta ?? null;

@@ -18,6 +18,7 @@ export interface MemberEvents {
 export class SimMember {
   readonly id: MemberId;
   readonly disk: SimDisk = new SimDisk();
+  /** Null while the member is down. */
   engine: Engine | null = null;
   /** Incremented on every start. Events scheduled for an earlier incarnation are ignored. */
   incarnation = 0;
@@ -27,10 +28,12 @@ export class SimMember {
   /** While the process is paused, its inputs other than ticks are queued in `queuedInputs`. */
   paused = false;
   queuedInputs: Input[] = [];
-  /** The index of the last applied entry. */
+  /** The index and epoch of the last applied entry. */
   applied = 0;
   appliedEpoch = 0;
+  /** The state machine's whole state: a running hash of the applied entries. */
   hash = 0;
+  /** The membership as of the last applied entry. */
   membership: Membership = emptyMembership;
   /** The state hash of each received snapshot, by index. */
   readonly receivedSnapshotHashes: Map<number, number> = new Map();
@@ -72,6 +75,7 @@ export class SimMember {
     this.engine = factory(options, start, this.clock(trueTime));
   }
 
+  /** Crashes the member. Only the first `persistedWrites` in-flight writes reach the disk. */
   stop(persistedWrites: number): void {
     this.engine = null;
     this.disk.crash(persistedWrites);
@@ -97,7 +101,7 @@ export class SimMember {
     this.drain(events);
   }
 
-  /** Carries out the engine's effects. */
+  /** Submits the engine's write, sends or holds its messages, and passes all of its effects to `events`. */
   drain(events: MemberEvents): void {
     if (this.engine === null) return;
     const effects = this.engine.effects();

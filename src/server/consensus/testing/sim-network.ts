@@ -49,7 +49,10 @@ export class SimNetwork implements NetworkFaults {
     this.cutOneWay(b, a);
   }
 
-  /** Sends a message. It is lost if the link is cut when it is due to arrive. */
+  /**
+   * Sends a message, which is lost if the link is cut when it is due to arrive. `message` is null if the inspector
+   * could not parse `bytes`.
+   */
   send(from: MemberId, to: MemberId, message: InspectedMessage | null, bytes: Uint8Array, deliver: () => void): void {
     if (message !== null && !this.filter(from, to, message, bytes)) return;
     const extraMs = message === null ? 0 : this.extraDelayMs(from, to, message);

@@ -1,7 +1,7 @@
 /**
  * Generates the configuration of one swarm run from a seed. The configuration includes which faults are enabled and how
  * often they occur (swarm testing), because a run that omits a fault, such as crashes, reaches states that a run with
- * every fault enabled never does.
+ * every fault enabled rarely does.
  */
 import { faultTolerance } from "../invariant-checks/quorum.ts";
 import { SeededRandom } from "../random.ts";
@@ -10,23 +10,32 @@ import { type TargetedScenarioName, targetedScenarioNames } from "./targeted.ts"
 /** The parameters generated from a seed. */
 export interface SwarmPlan {
   readonly seed: number;
+  /** The number of initial voters. */
   readonly members: number;
+  /** The number of additional members, which start outside the membership. */
   readonly joiners: number;
   readonly leaseReads: boolean;
   readonly clockDriftMs: number;
   readonly lossRate: number;
   readonly duplicateRate: number;
+  /** The maximum network delay of a message. */
   readonly maxDelayMs: number;
+  /** This flag and the next five each enable one kind of injected fault. */
   readonly partitions: boolean;
   readonly crashes: boolean;
   readonly pauses: boolean;
   readonly slowDisks: boolean;
   readonly reconfigurations: boolean;
   readonly transfers: boolean;
+  /** Whether a member may lose acknowledged entries from its disk (`ScenarioContext.damage`). */
   readonly damage: boolean;
+  /** Whether members have different election priorities. */
   readonly priorities: boolean;
+  /** Whether starts, crashes and random partitions are reported to members as `linkUp` and `linkLost` inputs. */
   readonly reportLinks: boolean;
+  /** The number of applied entries between snapshots. 0 disables snapshots. */
   readonly snapshotEvery: number;
+  /** The number of steps (`Swarm.step`) before the faults stop. */
   readonly steps: number;
   /** The enabled targeted scenarios, and the probability of running one in a step. */
   readonly targetedScenarios: readonly TargetedScenarioName[];
@@ -35,6 +44,7 @@ export interface SwarmPlan {
   readonly phase2: number | null;
 }
 
+/** The scenarios that are enabled more often in runs with lease reads. */
 const leaseScenarios: readonly TargetedScenarioName[] = ["leaseAfterRestart", "delayedHeartbeats", "delayedTransfer"];
 
 export function generatePlan(seed: number): SwarmPlan {

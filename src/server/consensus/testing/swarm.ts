@@ -18,8 +18,11 @@ export { generatePlan } from "./swarm-plan.ts";
 /** Summary statistics of a run. */
 export interface SwarmResult {
   readonly plan: SwarmPlan;
+  /** The highest committed index. */
   readonly committed: number;
+  /** The number of completed reads. */
   readonly reads: number;
+  /** The highest epoch of any member at the end of the run. */
   readonly epoch: number;
 }
 
@@ -34,7 +37,7 @@ export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
     engine: {
       leaseReads: plan.leaseReads,
       clockDriftMs: plan.clockDriftMs,
-      // Odd seeds delay commit notifications by up to 40 ms.
+      // With odd seeds, a leader may withhold the commit index, and entries that no quorum needs, for up to 40 ms.
       maxSendDelayMs: plan.seed % 2 === 0 ? 0 : plan.seed % 41,
       flexibleQuorum: protocol.flexibleQuorums === true && plan.phase2 !== null ? { phase2: plan.phase2 } : null,
     },
@@ -45,6 +48,7 @@ export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
     reportLinks: plan.reportLinks,
   });
   // Limit the clock rates so that two clocks diverge by at most `clockDriftMs` during an election timeout of 1000 ms.
+  // The divisor 2.2 allows for two clocks that drift in opposite directions, with a 10% margin.
   const context = new ScenarioContext(cluster, random, ids, plan.clockDriftMs / 1000 / 2.2);
   const swarm = new Swarm(plan, context);
   try {
@@ -130,6 +134,7 @@ class Swarm {
     const random = this.#random;
     const cluster = this.#cluster;
     if (random.bernoulli(0.4)) return cluster.heal();
+    // 0: isolate one member. 1: cut random links. 2 and 3: cut some of one member's outgoing or incoming links.
     const kind = random.below(4);
     if (kind === 0)
       cluster.isolate(random.bernoulli(0.5) && cluster.leader !== 0n ? cluster.leader : this.#context.randomMember());

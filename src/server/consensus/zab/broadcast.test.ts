@@ -59,7 +59,7 @@ describe("a leader", () => {
     assert.deepEqual(committedIndexes(harness.ack(4n, 3)), [3]);
   });
 
-  it("sends proposals to followers that acknowledged the epoch, but the commit index only to those that adopted it", () => {
+  it("sends a follower proposals after its ACKEPOCH, but the commit index only once it has adopted the epoch", () => {
     const harness = new ZabHarness();
     harness.electAndCommit([2n]);
     harness.receiveAckEpoch(3n, { epoch: 1, last: { epoch: 1, index: 1 } }, { countsTowardQuorum: false });

@@ -6,9 +6,9 @@
  * its durable index. Messages are built once per event-loop iteration, so proposals that arrive together are sent
  * together.
  *
- * Proposals go to every member that has acknowledged the epoch, but commits go only to members that have adopted it
- * (the first issue found by ZooKeeper's TLA+ specification project). A late joiner is therefore sent every proposal
- * after its NEWLEADER before it learns of the commit.
+ * The leader streams entries to a member once that member has acknowledged the epoch (ACKEPOCH), without waiting for it
+ * to acknowledge NEWLEADER. A member that joins during writes therefore misses none of them. The leader sends the
+ * commit index only after the member has acknowledged NEWLEADER, when its log is known to hold the leader's history.
  */
 
 import type { MemberId } from "../../../environment.ts";
@@ -28,6 +28,7 @@ import { maybeBecomeLeader, onAdopted, restartSession } from "./synchronisation.
 
 // The leader's side.
 
+/** Handles ACK: records how far the follower's log matches, or starts a new session if it rejected this one. */
 export function onAck(s: ZabState, from: MemberId, envelope: Envelope, m: Ack): boolean {
   const { leadership } = s;
   const p = leadership?.progress.get(from);
@@ -56,6 +57,7 @@ export function onAck(s: ZabState, from: MemberId, envelope: Envelope, m: Ack): 
 
 // The follower's side.
 
+/** Handles PROPOSE according to its position in the stream of the current session (session.ts). */
 export function onPropose(s: ZabState, from: MemberId, envelope: Envelope, m: Propose): boolean {
   const { epoch, isEstablishedLeader } = envelope;
   if (epoch !== s.epoch || from !== s.joinedLeader || s.leadership !== null || m.toIncarnation !== s.incarnation) {
@@ -85,7 +87,8 @@ export function onPropose(s: ZabState, from: MemberId, envelope: Envelope, m: Pr
  */
 function onFirstPropose(s: ZabState, from: MemberId, m: Propose): boolean {
   const localEpoch = s.log.epochAt(m.prevIndex);
-  // A compacted entry matches if it is committed, because every leader's history contains all committed entries.
+  // An entry that is not in the log matches if it is committed (and so was compacted), because every leader's
+  // history contains all committed entries.
   const matches = localEpoch === null ? m.prevIndex <= s.commit : localEpoch === m.prevEpoch;
   s.stream = { session: m.session, nextCounter: 0, match: m.prevIndex, broken: !matches };
   if (matches) return onNextPropose(s, from, s.stream, m);

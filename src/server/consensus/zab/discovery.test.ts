@@ -130,7 +130,7 @@ describe("a member that receives LEADERINFO", () => {
     );
   });
 
-  it("refuses a new epoch while its promise not to replace the leader is in effect, even after a link loss or a restart", () => {
+  it("refuses a new epoch until its lease promise expires, even after a link loss or a restart", () => {
     const options = { leaseReads: true };
     const harness = new ZabHarness({ options, state: { leaseDurationMs: 1000 } });
     harness.receiveLeaderInfo(2n, 2, { isEstablishedLeader: true });

@@ -14,8 +14,8 @@
  * leader, the prospective leader gives up so that this member can lead.
  *
  * A member accepts an epoch from only one prospective leader, and persists that leader's ID. ZooKeeper persists only
- * the epoch, so its response to a repeated LEADERINFO does not count towards the quorum. Here the proposer is known, so
- * a repeated request gets the same response.
+ * the epoch, so a ZooKeeper follower's response to a repeated LEADERINFO does not count towards the quorum. Here the
+ * proposer is known, so a repeated request gets the same response.
  *
  * An established leader also sends LEADERINFO, to admit a late joiner. The response does not count towards a quorum,
  * and the joiner records no proposer for the epoch.
@@ -91,6 +91,7 @@ export function countAcceptances(s: ZabState, leadership: Leadership): void {
   }
 }
 
+/** Handles ACKEPOCH. During discovery it may count as an acceptance. Later it starts a session with an idle peer. */
 export function onAckEpoch(s: ZabState, from: MemberId, envelope: Envelope, m: AckEpoch): boolean {
   const { leadership } = s;
   const p = leadership?.progress.get(from);
@@ -108,6 +109,7 @@ export function onAckEpoch(s: ZabState, from: MemberId, envelope: Envelope, m: A
   return true;
 }
 
+/** Counts an ACKEPOCH that is eligible for the quorum, or gives up the epoch if its sender has a later history. */
 function onAcceptance(s: ZabState, leadership: Leadership, p: Progress, m: AckEpoch): boolean {
   p.reportedLast = m.history.last;
   if (!m.countsTowardQuorum || p.untrusted) return true;
@@ -120,6 +122,7 @@ function onAcceptance(s: ZabState, leadership: Leadership, p: Progress, m: AckEp
   return true;
 }
 
+/** Marks a restarted peer, and logs a warning, if its log ends before an entry that it had acknowledged. */
 function detectLostData(s: ZabState, p: Progress, { history }: AckEpoch): void {
   const { index } = history.last;
   if (p.lostData || p.match > 0 || index >= p.matchBeforeRestart) return;
@@ -173,7 +176,7 @@ export function onFollowerInfo(s: ZabState, from: MemberId, envelope: Envelope, 
   }
   if (envelope.epoch > s.epoch) {
     // The sender has accepted a later epoch. Either that epoch has a leader, or only the sender accepted it and needs a
-    // higher epoch to rejoin (etcd's stuck candidate problem).
+    // higher epoch to rejoin, because it rejects all messages of this epoch.
     if (!isMember(s.memberships.active, from)) return false;
     const reason = `${formatId(from)} has accepted epoch ${envelope.epoch}`;
     // During a leadership transfer the later epoch is the expected one, and starting an election would undo the
@@ -240,7 +243,7 @@ function canJoin(s: ZabState, from: MemberId, epoch: number, isEstablishedLeader
   if (isEstablishedLeader)
     return epoch > s.epoch || (s.leadership === null && s.leader === 0n) || s.role === "candidate";
   if (epoch === s.epoch) return s.acceptedFrom === from && s.joinedLeader === 0n && s.leadership === null;
-  // The current leader requested a transfer, which overrides leader stickiness and lease promises.
+  // A transfer overrides leader stickiness and lease promises, because the current leader requested it.
   return !s.untrusted && (transfer || !isBoundToLeader(s, from));
 }
 

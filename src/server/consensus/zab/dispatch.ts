@@ -42,8 +42,8 @@ function recordPeerStatus(s: ZabState, from: MemberId, envelope: Envelope): void
 }
 
 /**
- * Returns false if the message was ignored because it is stale or its sender is unexpected. Responses to a leader are
- * valid only in the epoch in which they were sent.
+ * Returns false if the message was ignored because it is stale or its sender is unexpected. An ackEpoch, ack or pong is
+ * ignored unless it was sent in this member's accepted epoch.
  */
 function dispatch(s: ZabState, from: MemberId, envelope: Envelope, m: Message): boolean {
   switch (m.type) {

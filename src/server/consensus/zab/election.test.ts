@@ -39,6 +39,7 @@ describe("vote ordering", () => {
   it("is antisymmetric and transitive, so that all members converge on the same vote", () => {
     fc.assert(
       fc.property(votes, votes, votes, (a, b, c) => {
+        // Adding 0 turns -0 into 0, which strict equality would otherwise distinguish.
         assert.equal(Math.sign(compareVotes(a, b)), -Math.sign(compareVotes(b, a)) + 0);
         if (compareVotes(a, b) >= 0 && compareVotes(b, c) >= 0) assert.ok(compareVotes(a, c) >= 0);
       }),
@@ -170,7 +171,7 @@ describe("a member that cannot become leader", () => {
     assert.equal(notifications(harness.vote(3n, 3n, history(1, 1, 1), 1))[0]?.[1].vote.leader, 3n);
   });
 
-  it("as a learner, echoes a peer's vote for an up-to-date candidate, and ignores a vote for an outdated candidate", () => {
+  it("as a learner, echoes a peer's vote only if the candidate is up to date", () => {
     const harness = new ZabHarness({ voters: [2n, 3n], learners: [1n] });
     assert.deepEqual(
       notifications(harness.vote(2n, 3n, history(1, 1, 1), 4)).map(([to, { round, vote }]) => [to, round, vote.leader]),

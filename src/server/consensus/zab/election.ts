@@ -1,15 +1,15 @@
 /**
  * Phase 0, leader election: chooses the member that prepares the next epoch.
  *
- *     follower --timeout, link lost, leader gave up--> preCandidate (looking) --quorum of votes--> candidate (discovery.ts)
- *         ^                                                 |
- *         +-- message from its leader, or any LEADERINFO ---+
+ *     follower --timeout, link lost, leader gave up--> preCandidate (looking) --quorum of votes--> candidate
+ *         ^                                                       |                                (discovery.ts)
+ *         +-- message from its leader, or an accepted LEADERINFO -+
  *
  * A looking member sends its vote to every voter. It votes for itself first, and then for the best candidate that it
  * has seen, ordered by (current epoch, last zxid), then priority, then ID. Votes are not binding, and safety depends
  * only on discovery. The election only has to converge quickly without disrupting members that have a leader:
  * - A member with a live leader or an unexpired lease promise does not vote, and replies with its leader.
- * - Votes count within one round, a logical clock. A member that sees a later round moves to it.
+ * - Votes count within one election round, a logical clock. A member that sees a later round moves to it.
  * - Only the candidate counts votes. The voters wait for its LEADERINFO, as their votes serve as FOLLOWERINFO.
  */
 
@@ -92,7 +92,7 @@ export function onVoterLinkUp(s: ZabState, peer: MemberId): void {
   else if (s.leader === 0n && s.leadership === null) s.earlyElectionAt ??= s.now + s.options.heartbeatIntervalMs;
 }
 
-/** Enters the LOOKING state: starts a new election round and broadcasts this member's vote. */
+/** Enters the LOOKING state: starts a new election round, numbered at least `round`, and broadcasts its vote. */
 export function startLooking(s: ZabState, reason: string, round = 0): void {
   endLeadership(s, reason);
   s.role = "preCandidate";

@@ -30,6 +30,7 @@ describe("hard state", () => {
     const validBytes = encodeHardState(noHardState);
     const withByte = (offset: number, value: number): Uint8Array =>
       validBytes.map((byte, i) => (i === offset ? value : byte));
+    // Byte 0 is the version, byte 1 the flags, and byte 18 the low byte of the current epoch.
     assert.throws(() => decodeHardState(withByte(0, 2)), /version 2 is not supported/);
     assert.throws(() => decodeHardState(withByte(1, 2)), /unknown flags 2/);
     assert.throws(() => decodeHardState(withByte(18, 1)), /current epoch 1 is above the accepted epoch 0/);

@@ -19,6 +19,7 @@ export interface HardState {
   readonly acceptedFrom: MemberId;
   /** The last epoch whose leader's history this member adopted. Never above `acceptedEpoch`. */
   readonly currentEpoch: number;
+  /** A lower bound on the commit index. */
   readonly commit: number;
   /** See `EngineStart.untrusted`. Persists across restarts until a leader clears it. */
   readonly untrusted: boolean;
@@ -29,6 +30,7 @@ export interface HardState {
   readonly leaseDurationMs: number;
 }
 
+/** The state of a member that has never persisted one. */
 export const noHardState: HardState = {
   acceptedEpoch: 0,
   acceptedFrom: 0n,

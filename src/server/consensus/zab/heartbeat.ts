@@ -1,7 +1,7 @@
 /**
  * Heartbeats (PING): followers learn that the leader is alive, and the leader confirms that it still leads.
  *
- * Each round of pings is numbered, and the responses echo the round number and the leader's send time. Pings confirm
+ * Each heartbeat round is numbered, and the responses echo that number and the leader's send time. Pings confirm
  * read indexes, extend leases, carry the commit index, detect lost messages in a session and show which peers are
  * reachable. A prospective leader pings the members that accepted its epoch, but those pings carry no commit index and
  * obtain no lease promise.

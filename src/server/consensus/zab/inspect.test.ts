@@ -16,6 +16,7 @@ const envelope: Envelope = {
   stalled: false,
   isEstablishedLeader: false,
 };
+/** Encodes a message and returns its first buffer, which holds everything except entry payloads. */
 const firstBuffer = (message: Message, isEstablishedLeader = false): Uint8Array =>
   encodeMessage({ ...envelope, isEstablishedLeader }, message)[0] as Uint8Array;
 const defaults = { vote: null, lastEntry: 0, durableIndex: 0, durableIndexEpoch: null, leaseDurationMs: 0 } as const;

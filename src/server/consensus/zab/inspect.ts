@@ -3,8 +3,8 @@
  * are in messages.ts. Fields are read in place, without allocating a reader, because a simulation inspects every
  * message twice.
  *
- * Accepting an epoch corresponds to a vote in other protocols. An ackEpoch with `countsTowardQuorum` set is a vote for its
- * receiver, and a prospective leader's leaderInfo is a vote for its sender.
+ * Accepting an epoch corresponds to a vote in other protocols. An ackEpoch with `countsTowardQuorum` set is a vote for
+ * its receiver, and a prospective leader's leaderInfo is a vote for its sender.
  */
 import { DecodeError } from "../bytes.ts";
 import type { EngineInspector, InspectedMessage, InspectedState } from "../inspect.ts";
@@ -40,9 +40,11 @@ function readU53(bytes: Uint8Array, offset: number): number {
 }
 
 function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
+  // Header offsets: 1 is the type, 2 the flags, 3 the sender flags and 12 the epoch.
   const layout = layouts[bytes[1] ?? 0];
   if (layout === undefined || bytes.length < layout.size) return null;
   const { type } = layout;
+  // Flag 1 is `countsTowardQuorum` in an ackEpoch and `ok` in an ack.
   const flag = ((bytes[2] as number) & 1) !== 0;
   const isEstablishedLeader = ((bytes[3] as number) & 4) !== 0;
   const epoch = readU53(bytes, 12);
@@ -60,6 +62,7 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
     case "leaderInfo":
       return isEstablishedLeader ? fields : { ...fields, vote: "sender" };
     case "ackEpoch": {
+      // The last entry's epoch and index follow the session (4 bytes) and the current epoch (8 bytes).
       const vote = flag ? "receiver" : null;
       return {
         ...fields,
@@ -69,10 +72,13 @@ function inspectMessage(bytes: Uint8Array): InspectedMessage | null {
       };
     }
     case "propose":
+      // The previous index plus the entry count.
       return { ...fields, lastEntry: readU53(bytes, bodyOffset + 16) + readU32(bytes, bodyOffset + 40) };
     case "ack":
+      // The index follows the session (4 bytes).
       return flag ? { ...fields, durableIndex: readU53(bytes, bodyOffset + 4) } : fields;
     case "pong":
+      // The lease duration follows the session (4 bytes), the heartbeat round (8) and the send time (8).
       return { ...fields, leaseDurationMs: readU32(bytes, bodyOffset + 20) };
     default:
       return fields;

@@ -4,6 +4,7 @@ import type { MemberId } from "../../../environment.ts";
 import { assertInvariant, BasePreviousState, checkCommon, checkCommonChange } from "../common/invariants.ts";
 import type { ZabState } from "./state.ts";
 
+/** The values from before a step, which `checkChange` compares with the new state. */
 export class PreviousState extends BasePreviousState {
   acceptedFrom: MemberId = 0n;
   currentEpoch = 0;

@@ -152,15 +152,17 @@ describe("messages", () => {
     const membership = encodeMembershipEntry({ membership: createMembership([1n]), context: new Uint8Array(0) });
     const validMessage = encodeMessage(sampleEnvelope, {
       ...base,
-      entries: [{ epoch: 3, index: 2, kind: 2, data: membership }],
+      entries: [{ epoch: 3, index: 2, kind: EntryKind.membership, data: membership }],
     });
     assert.equal(decodeMessage(concatBytes(validMessage)).message.type, "propose");
     const pong = concatBytes(
       encodeMessage(sampleEnvelope, { type: "pong", session: 1, round: 1, sentAt: 0, leaseDurationMs: 0 }),
     );
-    pong[2] = 1;
+    const typeOffset = 1;
+    const flagsOffset = 2;
+    pong[flagsOffset] = 1;
     assert.throws(() => decodeMessage(pong), /unknown flags 1/);
-    pong[1] = 77;
+    pong[typeOffset] = 77;
     assert.throws(() => decodeMessage(pong), /unknown message type 77/);
   });
 });

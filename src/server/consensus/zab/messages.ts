@@ -37,11 +37,15 @@ import type { History } from "./history.ts";
 
 /** The sender information included in every message. */
 export interface Envelope {
+  /** The sender's accepted epoch. */
   readonly epoch: number;
   /** A random number chosen at startup, which lets peers detect a restart. Never 0. */
   readonly incarnation: number;
+  /** The sender's election priority. */
   readonly priority: number;
+  /** The sender may have lost entries that it acknowledged. */
   readonly untrusted: boolean;
+  /** The sender's disk is stalled. */
   readonly stalled: boolean;
   /** The sender is the established leader of `epoch`. */
   readonly isEstablishedLeader: boolean;
@@ -61,7 +65,7 @@ export interface Notification {
   /** The logical clock of elections: votes of different rounds are not counted together. */
   readonly round: number;
   readonly vote: Vote;
-  /** True if the sender is not looking. `vote` then names its leader or prospective leader. */
+  /** True if the sender is not looking for a leader. `vote` then names its leader or prospective leader. */
   readonly hasLeader: boolean;
 }
 
@@ -93,10 +97,12 @@ export interface Propose {
   readonly toIncarnation: number;
   /** The message's sequence number within the session, starting at 0. The receiver uses it to detect gaps. */
   readonly counter: number;
+  /** The index and epoch of the entry that precedes `entries`. */
   readonly prevIndex: number;
   readonly prevEpoch: number;
-  /** The leader's commit index, or 0 until the receiver has acknowledged NEWLEADER. */
+  /** The leader's commit index, or 0 until the leader is established and the receiver has acknowledged NEWLEADER. */
   readonly commit: number;
+  /** True if this message completes the history that the receiver must adopt (NEWLEADER). */
   readonly newLeader: boolean;
   readonly entries: readonly Entry[];
 }
@@ -118,12 +124,15 @@ export interface Ack {
 export interface Ping {
   readonly type: "ping";
   readonly session: number;
+  /** The incarnation of the receiver that this message is for. */
   readonly toIncarnation: number;
+  /** The heartbeat round, which the pong echoes. Unrelated to the election round of a notification. */
   readonly round: number;
   /** The send time on the leader's clock. The pong echoes it, so that the lease is measured from the send time. */
   readonly sentAt: number;
-  /** The leader's commit index, or 0 until the receiver has acknowledged NEWLEADER. */
+  /** The leader's commit index, or 0 until the leader is established and the receiver has acknowledged NEWLEADER. */
   readonly commitIndex: number;
+  /** The epoch of the entry at `commitIndex`. The receiver commits only if its own entry there has this epoch. */
   readonly commitEpoch: number;
   /**
    * If acknowledgements are overdue, the number of messages in this session that the receiver should have received.
@@ -131,13 +140,14 @@ export interface Ping {
    */
   readonly expectedCount: number;
   readonly wantsResponse: boolean;
-  /** True if the receiver, in incarnation `toIncarnation`, has recovered every entry that it ever acknowledged. */
+  /** True if the receiver is untrusted and has caught up far enough to be trusted again. */
   readonly trusted: boolean;
 }
 
 export interface Pong {
   readonly type: "pong";
   readonly session: number;
+  /** The heartbeat round and send time of the ping that this responds to. */
   readonly round: number;
   readonly sentAt: number;
   /** The sender will not support another candidate for this long after receiving the ping. 0 means no promise. */
@@ -185,6 +195,7 @@ const knownFlags: { readonly [number: number]: number } = {
   [typeNumbers.readRequest]: 0,
 };
 
+/** Returns a writer with the header written and capacity for `bodySize` more bytes (see the wire format above). */
 function writeHeader(envelope: Envelope, type: Message["type"], flags: number, bodySize: number): ByteWriter {
   const writer = new ByteWriter(headerSize + bodySize);
   writer.u8(version);

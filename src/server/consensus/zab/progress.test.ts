@@ -2,6 +2,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Progress } from "./progress.ts";
 
+/** Values for the `baseConfirmed` parameter of `startStream`. */
+const baseConfirmed = true;
+const baseUnconfirmed = false;
+
 function createProgress(): Progress {
   let sessions = 0;
   const newSession = (): number => ++sessions;
@@ -17,7 +21,7 @@ describe("a peer's progress", () => {
 
   it("limits the number of in-flight messages, and frees capacity when one is acknowledged", () => {
     const p = createProgress();
-    p.startStream(4, true);
+    p.startStream(4, baseConfirmed);
     assert.deepEqual([p.next, p.canSend], [5, true]);
     p.sent(6, 10);
     p.sent(7, 10);
@@ -31,7 +35,7 @@ describe("a peer's progress", () => {
 
   it("allows one in-flight probe until the base entry is confirmed", () => {
     const p = createProgress();
-    p.startStream(4, false);
+    p.startStream(4, baseUnconfirmed);
     assert.deepEqual([p.state, p.canSend], ["probe", true]);
     p.sent(4, 0);
     assert.equal(p.canSend, false);
@@ -41,18 +45,18 @@ describe("a peer's progress", () => {
 
   it("does not resend entries that the peer has acknowledged, even if a new session starts at an earlier index", () => {
     const p = createProgress();
-    p.startStream(4, true);
+    p.startStream(4, baseConfirmed);
     p.sent(9, 1);
     p.recordAck(9);
     p.renewSession();
-    p.startStream(5, true);
+    p.startStream(5, baseConfirmed);
     assert.equal(p.next, 10);
   });
 
   it("reports a message as overdue only after a full heartbeat interval without an acknowledgement", () => {
     const p = createProgress();
     p.synced = true;
-    p.startStream(0, true);
+    p.startStream(0, baseConfirmed);
     p.sent(1, 1);
     assert.equal(p.checkOverdue(), 0);
     p.sent(2, 1);
@@ -63,7 +67,7 @@ describe("a peer's progress", () => {
 
   it("reports NEWLEADER as overdue until it is acknowledged, even if its entries are acknowledged", () => {
     const p = createProgress();
-    p.startStream(3, true);
+    p.startStream(3, baseConfirmed);
     p.sent(3, 0);
     p.checkOverdue();
     p.recordAck(3);
@@ -76,7 +80,7 @@ describe("a peer's progress", () => {
     const p = createProgress();
     p.incarnation = 7;
     p.synced = true;
-    p.startStream(0, true);
+    p.startStream(0, baseConfirmed);
     p.sent(5, 1);
     p.recordAck(5);
     const { session } = p;

@@ -4,8 +4,9 @@
  *     idle ──▶ replicate                    ACKEPOCH received, and the peer is known to have the base entry
  *     idle ──▶ probe                        ACKEPOCH received, but the peer may lack the base entry
  *     probe ──▶ replicate                   the peer confirmed the base entry
+ *     probe, replicate ──▶ new session      the peer reported a gap or lacks the base entry; continues as from idle
  *     idle, probe, replicate ──▶ snapshot   the entries that the peer needs are compacted
- *     probe, replicate ──▶ idle             the link was lost, or the peer restarted
+ *     probe, replicate ──▶ idle             the link was lost, the peer restarted, or it needs a snapshot but is silent
  *     snapshot ──▶ idle                     the transfer ended or failed, or the peer restarted
  *
  * In idle, the leader sends LEADERINFO until the peer acknowledges the epoch. In probe, it sends one message to check
@@ -24,6 +25,7 @@ import type { Position } from "../engine.ts";
 export type ProgressState = "idle" | "probe" | "replicate" | "snapshot";
 
 interface NumberedInflight extends Inflight {
+  /** The message's sequence number within the session. */
   readonly counter: number;
 }
 
@@ -41,7 +43,10 @@ export class Progress extends BaseProgress<NumberedInflight> {
   counter = 0;
   /** During discovery, the last entry that the peer reported in ACKEPOCH. Otherwise null. */
   reportedLast: Position | null = null;
-  /** The index after which NEWLEADER must be sent in this session. Null if it has been sent or is not needed. */
+  /**
+   * The last index of the history that the peer must adopt. The message that reaches it carries NEWLEADER. Null if
+   * NEWLEADER has been sent in this session or is not needed.
+   */
   newLeaderIndex: number | null = null;
   /**
    * True once the peer's current incarnation has acknowledged NEWLEADER. Only then do its acknowledgements count
@@ -114,8 +119,8 @@ export class Progress extends BaseProgress<NumberedInflight> {
   }
 
   /**
-   * Starts the session's stream after `baseIndex`. Entries that the peer has already acknowledged are durable and are not
-   * resent.
+   * Starts the session's stream after `baseIndex`. Entries that the peer has already acknowledged are durable and are
+   * not resent.
    * @param baseConfirmed true if the peer is known to have the base entry. Otherwise the leader probes first.
    */
   startStream(baseIndex: number, baseConfirmed: boolean): void {
@@ -125,7 +130,7 @@ export class Progress extends BaseProgress<NumberedInflight> {
     this.#clear();
   }
 
-  /** Starts a new session after the peer missed a message of the current one. */
+  /** Starts a new session after the peer missed a message of the current one or lacked its base entry. */
   renewSession(): void {
     this.session = this.#newSession();
     this.#clear();

@@ -6,6 +6,7 @@ import { zabKind } from "./kind.ts";
 import { type HarnessEffects, ofType, ZabHarness } from "./testing/harness.ts";
 
 const read = (harness: ZabHarness, id = 1): HarnessEffects => harness.step({ type: "read", id });
+/** Delivers the response of `from` to the ping that `effects` sent to it. */
 const pong = (
   harness: ZabHarness,
   from: bigint,
@@ -61,7 +62,9 @@ describe("read index", () => {
     harness.ack(4n, 2);
     const effects = read(harness);
     assert.equal(pong(harness, 4n, effects).reads.length, 0);
-    assert.equal(pong(harness, 2n, effects, 0, true).reads.length, 0);
+    const leaseDurationMs = 0;
+    const untrusted = true;
+    assert.equal(pong(harness, 2n, effects, leaseDurationMs, untrusted).reads.length, 0);
   });
 
   it("is refused when leadership is lost", () => {

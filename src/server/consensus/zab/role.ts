@@ -6,6 +6,7 @@ import { formatId } from "../common/format-id.ts";
 import { refuseForwardedReads, refuseLeaderReads } from "../common/reads.ts";
 import type { ZabState } from "./state.ts";
 
+/** Records the established leader, or 0n for none. If the leader changes, refuses the forwarded reads. */
 export function setLeader(s: ZabState, leader: MemberId): void {
   if (leader === s.leader) return;
   refuseForwardedReads(s, "the leader changed");
@@ -69,8 +70,8 @@ export function joinLeader(s: ZabState, leader: MemberId, reason: string): void 
 }
 
 /**
- * Records a message from the joined leader and restarts the election timer. `isEstablishedLeader` is true if that leader is
- * established.
+ * Records a message from the joined leader and restarts the election timer. `isEstablishedLeader` is true if that
+ * leader is established.
  */
 export function recordLeaderContact(s: ZabState, isEstablishedLeader: boolean): void {
   if (s.role === "preCandidate") s.role = "follower";

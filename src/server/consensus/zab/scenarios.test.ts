@@ -1,6 +1,6 @@
 /**
- * Known failures of Zab and its implementations. Titles cite the source where there is one. The tests that run a whole
- * cluster also check the safety properties.
+ * Failure scenarios for Zab, some of them known from other implementations. Titles cite the source where there is one
+ * (see docs/internals/scenarios.md). The tests that run a whole cluster also check the safety properties.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -329,7 +329,7 @@ describe("epochs", () => {
 describe("elections", () => {
   it("repeated leader crashes among members with equal logs each lead to a new leader, and each epoch adds one log entry", () => {
     const cluster = createCluster();
-    for (let round = 0; round < 6; round++) {
+    for (let i = 0; i < 6; i++) {
       const leader = cluster.elect();
       cluster.crash(leader);
       cluster.elect();

@@ -24,8 +24,8 @@ export function sendLeaderInfo(s: ZabState, leadership: Leadership, p: Progress)
 }
 
 /**
- * Returns the last index to send to the peer. Learners receive only committed entries (INFORM), and other peers the
- * whole log (PROPOSE).
+ * Returns the last index to send to the peer. Learners receive only committed entries (INFORM). Voters and peers that
+ * are being removed receive the whole log (PROPOSE).
  */
 export function lastIndexToSend(s: ZabState, p: Progress): number {
   return p.learner && p.removal === null ? s.commit : s.log.lastIndex;
@@ -119,8 +119,8 @@ export function startHeartbeatRound(s: ZabState, leadership: Leadership): void {
 }
 
 /**
- * Sends the periodic heartbeat round. Each ping asks the peer to check for lost messages if its acknowledgements are
- * overdue. Also resends LEADERINFO to peers that have not acknowledged the epoch.
+ * Sends the periodic heartbeat round. If a peer's acknowledgements are overdue, the ping asks it to check for lost
+ * messages. Also resends LEADERINFO to peers that have not acknowledged the epoch.
  */
 export function sendHeartbeats(s: ZabState, leadership: Leadership): void {
   leadership.nextHeartbeatAt = s.now + s.options.heartbeatIntervalMs;
@@ -161,8 +161,8 @@ export function sendPing(
 /**
  * Returns true if an untrusted peer can be trusted again. The peer may have lost acknowledged entries without knowing
  * which. It has recovered once a quorum that excludes it has confirmed this leadership and committed every entry that
- * the leader had when the peer returned, and the peer has those entries. They include every entry that its lost
- * acknowledgements helped to commit.
+ * the leader had when it learned that the peer is untrusted, and the peer has those entries. They include every entry
+ * that the peer's earlier acknowledgements helped to commit.
  */
 function isRecovered(s: ZabState, leadership: Leadership, p: Progress): boolean {
   const { recovery } = p;

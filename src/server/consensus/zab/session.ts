@@ -12,8 +12,8 @@ export interface Stream {
   /** The log matches the leader's up to this index. */
   match: number;
   /**
-   * True if a message is missing, the log lacks the entry that the session starts from, or a snapshot has replaced the
-   * log. The rest of the session is then ignored.
+   * True if a message is missing or does not fit the log, or a snapshot has replaced the log. The rest of the session
+   * is then ignored.
    */
   broken: boolean;
 }

@@ -54,7 +54,7 @@ export interface Leadership extends BaseLeadership<Progress> {
   lastSession: number;
 }
 
-/** A voter's vote in the current round. */
+/** A voter's vote in the current election round. */
 export interface ReceivedVote {
   readonly vote: Vote;
   /** The voter's accepted epoch. The new epoch must be higher. */
@@ -64,6 +64,7 @@ export interface ReceivedVote {
 export class ZabState extends EngineState<Leadership> {
   readonly limits: ZabLimits;
 
+  /** The prospective leader from which `epoch` was accepted, or 0n if none is recorded. */
   acceptedFrom: MemberId;
   /** The last epoch whose leader's history this member adopted. */
   currentEpoch: number;
@@ -72,11 +73,12 @@ export class ZabState extends EngineState<Leadership> {
   joinedLeader: MemberId = 0n;
   /** The time of the last message from `joinedLeader`. -Infinity initially and after stepping down. */
   lastLeaderContact: number = Number.NEGATIVE_INFINITY;
+  /** True if the link to `joinedLeader` was lost, and has neither come up nor delivered a message since. */
   leaderLinkLost = false;
   /** The stream of proposals from `joinedLeader`. Null until its first message arrives. */
   stream: Stream | null = null;
 
-  /** The randomized election timeout and its deadline. A new timeout is picked for each round, epoch or role change. */
+  /** The randomized election timeout and its deadline. `resetElectionTimeout` in role.ts picks a new timeout. */
   randomizedTimeoutMs = 0;
   electionDeadline = 0;
   /**
@@ -89,6 +91,7 @@ export class ZabState extends EngineState<Leadership> {
   round = 0;
   vote: Vote = { leader: 0n, history: { epoch: 0, last: { epoch: 0, index: 0 } }, priority: 0 };
   readonly receivedVotes: Map<MemberId, ReceivedVote> = new Map();
+  /** When this member next resends its vote, if it is still looking for a leader. */
   nextNotificationAt = 0;
   /**
    * The number of failed attempts to lead since a leader was last known. This member does not vote for itself before
@@ -97,8 +100,8 @@ export class ZabState extends EngineState<Leadership> {
   failedAttempts = 0;
   backoffUntil: number = Number.NEGATIVE_INFINITY;
   /**
-   * True if this member received votes from less than a quorum in the last round. It does not vote for itself until
-   * that changes.
+   * True if this member received votes from less than a quorum in the last election round. It does not vote for
+   * itself until it receives votes from a quorum or learns of a leader.
    */
   isCutOff = false;
   /** The earliest time for the next FOLLOWERINFO to a leader that a peer has reported. */
@@ -135,8 +138,8 @@ export class ZabState extends EngineState<Leadership> {
   }
 
   /**
-   * Queues a message. `requiredWrite` is the number of the write that must be durable before it is sent, or 0 to send it
-   * immediately.
+   * Queues a message. `requiredWrite` is the number of the write that must be durable before it is sent, or 0 to send
+   * it immediately.
    */
   send(to: MemberId, message: Message, requiredWrite = 0): void {
     assert(to !== this.id, "cannot send a message to the local member");

@@ -7,18 +7,18 @@
  * the current epoch and acknowledges, in that order. The acknowledgement waits for the write that stores the epoch.
  *
  * Finding the common point. The follower reports one of its entries. If the leader has that entry, it is the common
- * point. Otherwise the leader takes its own last entry of at most that epoch. If the epochs are equal, the follower
- * must have that entry, because all entries of an epoch come from one leader. If the leader's entry is from an earlier
- * epoch, the follower's log may differ there. The first message is then an empty probe, and each rejection moves back
- * by at least one epoch.
+ * point. Otherwise the leader takes its own last entry whose index and epoch are at most those reported. If the epochs
+ * are equal, the follower must have that entry, because all entries of an epoch come from one leader. If the leader's
+ * entry is from an earlier epoch, the follower's log may differ there. The first message is then an empty probe, and
+ * each rejection moves back by at least one epoch.
  *
  * TRUNC across epochs. ZooKeeper cannot truncate a follower across the start of an epoch, because it compares zxids
  * numerically and the truncation point (e, 0) is not a transaction. Here the base is a contiguous index plus the epoch
  * of its entry, and the follower truncates on its own: only at an entry that conflicts with the leader's, or beyond
  * NEWLEADER. The remaining log is therefore always a prefix of some leader's history, and never shorter than the common
- * prefix. Truncated entries were never committed, or else the quorum that accepted the epoch would have them and so
- * would the leader. A crash during synchronisation leaves such a prefix with the old current epoch, which does not
- * overstate the history.
+ * prefix. Truncated entries were never committed, or else a member of the quorum that accepted the epoch would have
+ * them, and so would the leader. A crash during synchronisation leaves such a prefix with the old current epoch, which
+ * does not overstate the history.
  */
 
 import type { MemberId } from "../../../environment.ts";

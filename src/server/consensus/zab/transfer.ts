@@ -25,7 +25,10 @@ export function stepDownWithTransfer(s: ZabState, leadership: Leadership, reason
   stepDown(s, nominateSuccessor(s, leadership, reason));
 }
 
-/** Handles the leader's request to take over leadership. Returns false if the request is ignored. */
+/**
+ * Handles the leader's request to take over leadership: prepares the next epoch, marked as a transfer. Returns false if
+ * the request is ignored.
+ */
 export function onTimeoutNow(s: ZabState, from: MemberId, epoch: number): boolean {
   if (epoch !== s.epoch || s.leadership !== null || s.joinedLeader !== from || !canCampaign(s)) return false;
   startDiscovery(s, s.epoch + 1, true, `requested by ${formatId(from)} (leadership transfer)`);

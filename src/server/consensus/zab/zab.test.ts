@@ -30,7 +30,8 @@ describe("Zab engine startup", () => {
     assert.deepEqual([write, messages], [null, []]);
   });
 
-  // Found by the simulator (seed 200596, with Paxos): a damaged log ended before a write that had replaced entries.
+  // A damaged log may have lost a write that replaced entries, so the saved commit index may cover the old entries.
+  // The simulator found this with Paxos (seed 200596).
   it("discards the saved commit index if the log lost its last writes", () => {
     const harness = new ZabHarness({ epochs: [1, 1, 1], state: { commit: 4 }, start: { untrusted: true } });
     assert.deepEqual([harness.engine.status.commit, harness.take().committed], [0, []]);
@@ -113,7 +114,7 @@ describe("a Zab engine's assertions", () => {
     for (const call of invalidCalls) assert.throws(() => call(new ZabHarness()), InvariantViolation);
   });
 
-  it("hold for arbitrary peer messages in any order", () => {
+  it("hold for arbitrary election, replication and heartbeat messages in any order", () => {
     const nat = fc.nat(6);
     const position = fc.record({ index: nat, epoch: nat });
     const history = fc.record({ epoch: nat, last: position });

@@ -95,7 +95,10 @@ function checkLimits({ entriesPerEpoch }: ZabLimits): void {
   throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, message);
 }
 
-/** Returns the time of the next delayed commit notification or early election, or null if there is none. */
+/**
+ * Returns the time at which deferred messages (entries or the commit index) or an early election are due, or null if
+ * neither is scheduled. A leader or prospective leader schedules no wake-up for an early election.
+ */
 function wakeTime(s: ZabState): number | null {
   if (s.leadership !== null) return s.leadership.deferredSendAt;
   return s.earlyElectionAt !== null && s.earlyElectionAt > s.now ? s.earlyElectionAt : null;
@@ -146,7 +149,7 @@ function onDurable(s: ZabState): void {
 function onLinkLost(s: ZabState, peer: MemberId): void {
   s.disconnected.add(peer);
   if (s.leadership !== null) {
-    // In-flight messages are lost. Send LEADERINFO until the peer reconnects and reports its history.
+    // In-flight messages may be lost. Send LEADERINFO until the peer reconnects and reports its history.
     const p = s.leadership.progress.get(peer);
     if (p?.isStreaming === true) p.becomeIdle();
   } else if (peer === s.joinedLeader && s.role === "follower") {

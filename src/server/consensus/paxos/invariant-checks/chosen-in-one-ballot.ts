@@ -3,7 +3,8 @@
  * quorum that holds the same value from different ballots is not enough, because a later leader may select another
  * value.
  *
- * An acceptance in a higher ballot also counts, because that ballot's leader had to learn of the lower one first.
+ * This check records only the highest ballot per acceptor and slot, which may have replaced an acceptance in the
+ * leader's ballot. It therefore also counts an acceptance in a higher ballot, and is weaker than the rule above.
  */
 
 import type { Input } from "../../engine.ts";

@@ -1,6 +1,7 @@
 /**
  * Checks that an acceptor's promised round never decreases, even across restarts, and that it never records an
- * acceptance in a round above the promised one.
+ * acceptance in a round above the promised one. A member that lost data or restarts untrusted may restart in a lower
+ * round.
  */
 import { DecodeError } from "../../bytes.ts";
 import type { Effects, EngineStart } from "../../engine.ts";

@@ -1,6 +1,6 @@
 /**
- * Checks that a slot has at most one value per round, across all acceptors and restarts. Also checks that holes have
- * round 0 and undecided values do not.
+ * Checks that a slot has at most one value per round, across all trusted acceptors and restarts. Also checks that holes
+ * have round 0 and undecided values do not.
  */
 import type { Effects, EngineStart, Entry } from "../../engine.ts";
 import { EntryKind } from "../../engine.ts";

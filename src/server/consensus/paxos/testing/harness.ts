@@ -51,6 +51,7 @@ export function storedSlots(slots: readonly (readonly [number, number] | null)[]
   const runs: { startSlot: number; round: number }[] = [];
   let epoch = 1;
   slots.forEach((slot, i) => {
+    // Slot 1 holds the membership.
     const index = i + 2;
     const round = slot?.[1] ?? 0;
     epoch = slot?.[0] ?? epoch;
@@ -68,6 +69,7 @@ export function storedSlots(slots: readonly (readonly [number, number] | null)[]
 export class PaxosHarness {
   readonly engine: Paxos;
   now = 1000;
+  /** The number of the last write that the engine issued. */
   #write = 0;
 
   constructor(setup: HarnessSetup = {}) {
@@ -105,6 +107,7 @@ export class PaxosHarness {
     return { ...effects, sent };
   }
 
+  /** Delivers a message from a peer. Its round defaults to this member's current round. */
   receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): HarnessEffects {
     const round = this.engine.status.epoch;
     const phase2 = envelope.phase2 ?? 0;

@@ -19,7 +19,7 @@ export interface ClientRequest {
 }
 
 export class Clients {
-  /** The entries that any member has reported as committed. Entry `i` is at `committed[i - 1]`. */
+  /** The entries that any member has reported as committed. Log index `i` is at `committed[i - 1]`. */
   readonly committed: Entry[] = [];
   readonly #requests: ClientRequest[] = [];
   readonly #requestsByName = new Map<string, ClientRequest>();

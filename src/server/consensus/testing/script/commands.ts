@@ -111,7 +111,8 @@ const messages: readonly Command<ScriptedCluster>[] = [
   {
     pattern: "hold[ {name}] {from:endpoint} -> {to:endpoint}",
     description:
-      "Holds all later messages on these links, or only those of one type. `*` matches any member. Types are named as in transcripts, including `snapshot`.",
+      "Holds all later messages on these links, or only those of one type. `*` matches any member. " +
+      "Types are named as in transcripts, including `snapshot`.",
     run: (cluster, slots) => cluster.network.hold(parseFilter(slots)),
   },
   {
@@ -172,6 +173,7 @@ function oldestHeldPacket(
   return network.find(packetFilter)[0] as ReturnType<ScriptedCluster["network"]["take"]>;
 }
 
+/** Delivers the matching held packet at `position`: 0 is the oldest and -1 the newest. */
 function deliver(cluster: ScriptedCluster, packetFilter: Filter, position: number): void {
   const packet = cluster.network.find(packetFilter).at(position);
   if (packet !== undefined) cluster.deliver(cluster.network.take(packet));

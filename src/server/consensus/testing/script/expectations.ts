@@ -1,4 +1,4 @@
-/** The `expect` statements that a script can assert in addition to its recorded output. */
+/** The `expect` statements, which let a script assert on the cluster's state in addition to its recorded output. */
 import type { MemberId } from "../../../../environment.ts";
 import { describeMembership } from "../../membership.ts";
 import { formatEntry, formatPosition } from "./format.ts";

@@ -1,10 +1,11 @@
-/** The protocol-specific part of a scenario: the engine factory, and formatters for its messages and hard state. */
+/** Formatting of log entries for transcripts, and the interface that a protocol implements to run scenarios. */
 
 import type { Entry, Position } from "../../engine.ts";
 import { EntryKind } from "../../engine.ts";
 import type { EngineKind } from "../../engines.ts";
 import { decodeMembershipEntry, describeMembership } from "../../membership.ts";
 
+/** The protocol-specific part of a scenario: the engine kind, and formatters for its messages and hard state. */
 export interface ProtocolFormat {
   readonly kind: EngineKind;
   readonly message: (bytes: Uint8Array) => FormattedMessage;

@@ -1,6 +1,6 @@
 /**
- * The network of a scripted cluster. Messages arrive immediately and in order, unless the script has cut the link,
- * drops that message type, or holds it for later delivery.
+ * The network of a scripted cluster. Messages arrive immediately and in order, unless the script cuts the link,
+ * drops messages of that type, or holds them for later delivery.
  */
 import type { MemberId } from "../../../../environment.ts";
 import { ScriptError } from "./scenario-file.ts";
@@ -54,6 +54,7 @@ export class Network {
     this.#holdFilters.push(filter);
   }
 
+  /** Drops all later packets that match the filter, until `heal`. */
   ignore(filter: Filter): void {
     this.#dropFilters.push(filter);
   }
@@ -90,9 +91,8 @@ export class Network {
     const matching = this.held.filter((packet) => matches(filter, packet));
     if (matching.length > 0) return matching;
     const list = this.held.map(({ from, to, text }) => `    ${from} -> ${to} ${text}`).join("\n");
-    throw new ScriptError(
-      `no ${describeFilter(filter)} is held${list === "" ? ": there are no held messages" : `. Held messages:\n${list}`}`,
-    );
+    const details = list === "" ? ": there are no held messages" : `. Held messages:\n${list}`;
+    throw new ScriptError(`no ${describeFilter(filter)} is held${details}`);
   }
 
   /** Removes a packet from `held` and returns it. */

@@ -6,6 +6,7 @@ import { parseScenario, type Scenario } from "./scenario-file.ts";
 const script = (...steps: string[]): Scenario =>
   parseScenario(["# Title", "# scenario 1", "# source none", "# Description.", "", ...steps, ""].join("\n"));
 const run = (...steps: string[]): string | null => describeFailures(script(...steps), play(script(...steps)));
+/** Plays the steps and returns them with their output, without the five lines that `script` puts before them. */
 const record = (...steps: string[]): string[] => {
   const scenario = script(...steps);
   return rewrite(scenario, play(scenario)).trimEnd().split("\n").slice(5);

@@ -71,6 +71,7 @@ class Player {
     if (setup !== undefined) {
       this.#cluster = new ScriptedCluster(this.#format, parseSetup(setup));
       this.#cluster.runUntilIdle();
+      // Discard the output of the bootstrap.
       this.#cluster.transcript.take();
       return [];
     }
@@ -97,8 +98,8 @@ function runCommand(cluster: ScriptedCluster, line: string): readonly string[] {
 }
 
 /**
- * Returns one line for each member whose status changed, such as `3: leader in epoch 2, last index 2, commit 2`. Appends
- * the membership if that changed.
+ * Returns one line for each member whose status changed, such as `3: leader in epoch 2, last index 2, commit 2`.
+ * Appends the membership if that changed.
  */
 function describeChanges(
   before: ReturnType<ScriptedCluster["statuses"]>,

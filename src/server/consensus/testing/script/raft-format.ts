@@ -21,6 +21,7 @@ export const raftFormat: ProtocolFormat = {
   },
 };
 
+/** Returns true for heartbeat responses, and for heartbeats that request one and do not restore the peer's trust. */
 function isPeriodic(message: Message): boolean {
   if (message.type === "heartbeat") return message.wantsResponse && !message.trusted;
   return message.type === "heartbeatResponse";
@@ -30,6 +31,7 @@ function formatSenderFlags({ untrusted, stalled }: Envelope): string {
   return `${untrusted ? " (untrusted)" : ""}${stalled ? " (stalled)" : ""}`;
 }
 
+/** Omits the first replication session, so the number appears only after the leader has detected a peer's restart. */
 const sessionSuffix = (session: number): string => (session === 1 ? "" : `, session ${session}`);
 
 function formatMessage(message: Message): string {
@@ -46,10 +48,13 @@ function formatMessage(message: Message): string {
     }
     case "heartbeat": {
       const commit = formatPosition({ epoch: message.commitEpoch, index: message.commitIndex });
-      return `heartbeat${message.wantsResponse ? ` ${message.round}` : ""}, commit ${commit}${message.trusted ? ", trusted again" : ""}`;
+      const round = message.wantsResponse ? ` ${message.round}` : "";
+      return `heartbeat${round}, commit ${commit}${message.trusted ? ", trusted again" : ""}`;
     }
-    case "heartbeatResponse":
-      return `heartbeatResponse ${message.round}${message.leaseDurationMs > 0 ? `, lease promise ${message.leaseDurationMs} ms` : ""}${sessionSuffix(message.session)}`;
+    case "heartbeatResponse": {
+      const promise = message.leaseDurationMs > 0 ? `, lease promise ${message.leaseDurationMs} ms` : "";
+      return `heartbeatResponse ${message.round}${promise}${sessionSuffix(message.session)}`;
+    }
     case "preVote":
     case "vote": {
       const lastEntry = formatPosition({ epoch: message.lastEpoch, index: message.lastIndex });

@@ -1,4 +1,4 @@
-/** Generates the scenario language reference in the README from the command tables. */
+/** Generates the scenario language reference in src/server/consensus/scenarios/README.md from the command tables. */
 import { sections } from "./commands.ts";
 import { expectationSections } from "./expectations.ts";
 import { setupParts } from "./setup.ts";

@@ -36,6 +36,7 @@ export interface Scenario {
   readonly title: string;
   /** The numbers of the known failures that this file covers, as listed in docs/internals/scenarios.md. */
   readonly numbers: readonly number[];
+  /** Where the failure was first reported. */
   readonly source: string;
   /** Describes how an incorrect implementation fails. */
   readonly description: string;

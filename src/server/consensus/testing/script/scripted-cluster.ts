@@ -1,9 +1,9 @@
 /**
  * A cluster of engines driven entirely by a scenario script.
  *
- * Message delivery and disk writes take no simulated time. After each command, `runUntilIdle` processes all pending events in
- * FIFO order, except those that the script holds or drops. The clock advances only in `wait` and `timeOut`. The safety
- * properties are checked at every step, unless `checkSafety` is false.
+ * Message delivery and disk writes take no simulated time, unless the script holds them. After each command,
+ * `runUntilIdle` processes all pending events in FIFO order. The clock advances only in `wait` and `timeOut`. The
+ * safety properties are checked at every step, unless `checkSafety` is false.
  */
 import type { MemberId } from "../../../../environment.ts";
 import { InvariantViolation } from "../../../../errors.ts";
@@ -140,7 +140,7 @@ export class ScriptedCluster {
 
   /** Advances the clock and ticks only this member, until it sends a message or starts a write. */
   timeOut(id: MemberId): void {
-    this.engine(id);
+    this.engine(id); // Throws if the member is not running.
     const end = this.time + maxTimeoutWaitMs;
     this.#hasSentOrWritten = false;
     while (!this.#hasSentOrWritten) {
@@ -184,10 +184,10 @@ export class ScriptedCluster {
     member.drain(this.#events);
   }
 
-  /** Crashes the member and drops its pending reads. Only its first `persistedWrites` in-flight writes reach the disk. */
+  /** Crashes the member and drops its pending reads. Only the first `persistedWrites` in-flight writes persist. */
   crash(id: MemberId, persistedWrites = 0): void {
     const member = this.member(id);
-    this.engine(id);
+    this.engine(id); // Throws if the member is not running.
     const { inFlight } = member.disk;
     if (persistedWrites > inFlight.length)
       throw new ScriptError(
@@ -236,7 +236,7 @@ export class ScriptedCluster {
     this.#apply(this.member(id));
   }
 
-  /** Snapshots the applied state and lets the engine compact its log, keeping the last `keepEntries` applied entries. */
+  /** Snapshots the applied state and compacts the log, keeping the last `keepEntries` applied entries. */
   takeSnapshot(id: MemberId, keepEntries: number): void {
     const member = this.member(id);
     const meta = member.snapshotMeta;
@@ -319,6 +319,7 @@ export class ScriptedCluster {
       }
     }
     if (effects.wakeAt !== null) {
+      // The extra 1e-6 ms keeps a rounding error from waking the member just before `wakeAt`.
       const at = this.time + Math.max(0, (effects.wakeAt - member.clock(this.time)) / member.rate) + 1e-6;
       this.#wakeups.push({ at, id, incarnation });
     }
@@ -342,6 +343,7 @@ export class ScriptedCluster {
       const entries = this.#unapplied.get(id)?.splice(0) ?? [];
       for (const entry of entries) {
         const { index, epoch, kind, data } = entry;
+        // The state is a running hash of the applied entries. 0x01000193 is the FNV prime.
         const hash = (Math.imul(member.hash, 0x01000193) ^ fingerprint(entry)) >>> 0;
         member.recordApplied(index, epoch, kind, data, hash);
         this.#properties?.applied(id, index, hash);

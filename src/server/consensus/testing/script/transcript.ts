@@ -4,8 +4,8 @@ import type { Clients } from "./clients.ts";
 import { formatEntries, formatEntry, formatPosition, type ProtocolFormat } from "./format.ts";
 
 /**
- * How much is recorded. "nonPeriodic" omits periodic messages such as heartbeats. "none" records no events, so a
- * step shows only the resulting status changes.
+ * How much is recorded. "nonPeriodic" omits periodic messages such as heartbeats, unless they are held. "none" records
+ * no events, so a step shows only the resulting status changes.
  */
 export type Detail = "all" | "nonPeriodic" | "none";
 

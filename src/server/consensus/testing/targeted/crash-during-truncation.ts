@@ -1,7 +1,7 @@
 /**
  * A deposed leader rejoins with a conflicting log tail and crashes while that tail is being replaced. After the restart
- * it receives the log in small batches that end before the stale tail, which it must not commit (Raft paper, figure 2:
- * commit no further than the last new entry).
+ * it may receive a batch that ends before the stale tail, together with a higher commit index. It must not commit that
+ * tail (Raft paper, figure 2: commit no further than the last new entry).
  */
 import type { ScenarioContext } from "../scenario-context.ts";
 
@@ -9,8 +9,8 @@ export function crashDuringTruncation(context: ScenarioContext): void {
   const { random, cluster } = context;
   const oldLeader = context.stabilize();
   if (oldLeader === 0n) return;
-  // The followers receive the entries but their acknowledgements are lost, so no member knows that the entries are
-  // committed.
+  // The followers receive the entries but their acknowledgements are lost, so the old leader cannot commit
+  // the entries.
   for (const id of context.peersOf(oldLeader)) cluster.network.cutOneWay(id, oldLeader);
   for (let i = 1 + random.below(6); i > 0; i--) context.propose(oldLeader, random.below(900));
   cluster.run(2 * cluster.network.maxDelayMs + random.between(1, 20));

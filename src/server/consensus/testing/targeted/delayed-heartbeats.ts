@@ -3,8 +3,8 @@
  * clocks fast. Heartbeat responses, and sometimes acknowledgements, are delayed by up to about one lease duration. Then
  * the leader's outgoing messages are dropped while the delayed responses still arrive.
  *
- * A lease measured from the arrival of a response would outlast the followers' promises. The delayed responses also
- * must not confirm a read that started after a new leader was elected.
+ * A lease measured from the arrival of a response would outlast the followers' promises not to elect another
+ * leader. The delayed responses also must not confirm a read that started after a new leader was elected.
  */
 import { isInCategory } from "../message-categories.ts";
 import type { ScenarioContext } from "../scenario-context.ts";

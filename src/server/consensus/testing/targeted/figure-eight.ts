@@ -19,6 +19,7 @@ export function figureEight(context: ScenarioContext): void {
     cluster.heal();
     const leader = electLeader(context, preferred);
     if (leader === 0n) continue;
+    // As in the figure, `a`'s second leadership must not overwrite `b`'s log, so that `b` can win again.
     replicateToSome(context, leader, round === 2 ? b : 0n);
     // Isolating the leader also drops its in-flight messages.
     cluster.isolate(leader);

@@ -1,6 +1,6 @@
 /**
- * Isolates the leader, then restarts the followers that granted its lease and lets them hold an election immediately.
- * This detects a lease promise that does not survive a restart.
+ * Isolates the leader, then restarts the followers that granted its lease and prompts them to hold an early election.
+ * This detects a follower that forgets, on restart, its promise not to elect another leader during the lease.
  */
 import type { ScenarioContext } from "../scenario-context.ts";
 
@@ -11,6 +11,7 @@ export function leaseAfterRestart(context: ScenarioContext): void {
   cluster.isolate(leader);
   const others = context.peersOf(leader);
   for (const id of others) if (random.bernoulli(0.9)) cluster.restart(id);
+  // A link that comes up prompts a member without a leader to start an election before its timeout.
   for (const a of others) {
     for (const b of others) if (a !== b) cluster.feed(a, { type: "linkUp", peer: b });
   }

@@ -1,7 +1,7 @@
 /**
- * Replaces many members in one change. The leader fails when the new members know that the change is complete and the
- * old members do not, so each side uses its own membership and may form a quorum of it. Alternatively, all members
- * crash and must recover the membership from disk.
+ * Replaces many members in one change, and tries to make the leader fail when only the new members know that the change
+ * is complete. The old and new members then use different memberships, and must not elect a leader each. Alternatively,
+ * all members crash and must recover the membership from disk.
  */
 import type { MemberId } from "../../../../environment.ts";
 import type { ScenarioContext } from "../scenario-context.ts";

@@ -9,6 +9,7 @@ export function staleLeader(context: ScenarioContext): void {
   const { random, cluster } = context;
   const { leader } = cluster;
   if (leader === 0n) return;
+  // 0: pause the leader. 1: cut its outgoing links. 2 and 3: isolate it.
   const kind = random.below(4);
   if (kind === 0) cluster.pause(leader);
   else if (kind === 1) for (const id of context.ids) cluster.network.cutOneWay(leader, id);

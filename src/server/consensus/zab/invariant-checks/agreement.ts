@@ -3,7 +3,10 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
 import { DeliveryChecker } from "./deliveries.ts";
 
-/** For any two members, the entries that one delivered are a prefix of those that the other delivered. */
+/**
+ * For any two members, the entries that one delivered are a prefix of those that the other delivered. This class
+ * compares the zxids at each index, and `Integrity` checks the contents.
+ */
 export class Agreement extends DeliveryChecker implements Property {
   readonly name = "agreement";
   readonly source = "Zab.tla Agreement; DSN 2011 §III";

@@ -8,7 +8,7 @@ import { currentEpochOf } from "./current-epoch.ts";
 /**
  * Every member that counts towards a commit has durably adopted the leader's epoch. Elections compare the current epoch
  * before the last entry. A member that adopted the epoch but lacks the entry would therefore beat one that has the
- * entry but did not adopt the epoch, and the entry would be lost.
+ * entry but did not adopt the epoch, and the entry could be lost.
  *
  * This is not one of the specification's ten properties, because in the specification a follower acknowledges nothing
  * before NEWLEADER. In this implementation, a late follower persists the proposals that precede NEWLEADER in its

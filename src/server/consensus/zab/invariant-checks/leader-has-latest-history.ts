@@ -60,6 +60,7 @@ export class LeaderHasLatestHistory implements Property {
   }
 }
 
+/** Returns the member's history, including its writes that are not yet durable. */
 function historyOf({ inflight, durableState, written }: ObservedMember): History {
   const state = inflight.findLast((write) => write.state !== null)?.state ?? durableState;
   const index = written.lastIndex;

@@ -36,6 +36,7 @@ export class Leadership2 implements Property {
   }
 }
 
+/** Returns the accepted epoch in a hard state if member `id` both proposed and adopted it, and otherwise null. */
 function ownAdoptedEpoch(id: MemberId, bytes: Uint8Array): number | null {
   try {
     const { acceptedEpoch, acceptedFrom, currentEpoch } = decodeHardState(bytes);

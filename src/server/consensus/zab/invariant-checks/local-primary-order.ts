@@ -17,9 +17,9 @@ export class LocalPrimaryOrder extends DeliveryChecker implements Property {
 
   protected override checkDelivery(member: ObservedMember, entry: Entry, previous: Position): void {
     const counter = this.#proposals.counterOf(entry);
+    // After an entry or snapshot of another epoch, delivery must start with this epoch's first proposal.
     const previousCounter = previous.epoch === entry.epoch ? this.#proposals.counterOf(previous) : null;
     const expected = previousCounter === null ? 0 : previousCounter + 1;
-    // After an entry or snapshot of another epoch, delivery must start with this epoch's first proposal.
     if (counter === null || counter === expected) return;
     const description = `delivers proposal ${counter} of epoch ${entry.epoch}, but the next expected proposal is ${expected}`;
     violated(this, member, description, { index: entry.index });

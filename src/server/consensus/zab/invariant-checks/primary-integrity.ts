@@ -3,7 +3,10 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import { type Property, violated } from "../../invariant-checks/property.ts";
 import { DeliveryChecker } from "./deliveries.ts";
 
-/** Before it proposes, a leader has delivered every entry of earlier epochs that any member ever delivers. */
+/**
+ * Before it proposes, a leader has delivered every entry of earlier epochs that any member ever delivers. The leader's
+ * commit index stands for what it has delivered.
+ */
 export class PrimaryIntegrity extends DeliveryChecker implements Property {
   readonly name = "primary integrity";
   readonly source = "Zab.tla PrimaryIntegrity; DSN 2011 §III";

@@ -31,8 +31,8 @@ class FakeGroup {
   #writes = 0;
 
   /**
-   * @param propertyName the name of the property to check, or null for all. The first property always runs, because it records
-   * the proposals.
+   * @param propertyName the name of the property to check, or null for all. The first property always runs, because it
+   * records the proposals.
    */
   constructor(propertyName: string | null = null) {
     const group = { members: this.#members, committed: new CommittedLog(), latestLeaderEpoch: 0 };
@@ -86,6 +86,7 @@ class FakeGroup {
     this.append(id, entries, { role: "leader", leader: id, commit: commitIndex });
   }
 
+  /** Makes the member write `epoch` as its accepted and current epoch, as it does when it starts synchronisation. */
   persistEpoch(id: MemberId, epoch: number): void {
     const state = encodeHardState({ ...noHardState, acceptedEpoch: epoch, acceptedFrom: id, currentEpoch: epoch });
     const write = { number: ++this.#writes, snapshot: null, truncateFrom: null, entries: [], state };

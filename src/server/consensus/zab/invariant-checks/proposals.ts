@@ -4,7 +4,7 @@ import { fingerprint } from "../../invariant-checks/fingerprint.ts";
 
 /** The proposals of one epoch. */
 interface EpochProposals {
-  /** The first index of the epoch. */
+  /** The log index of the epoch's first proposal. */
   readonly firstIndex: number;
   /** The fingerprint of each proposal, in order. */
   readonly fingerprints: number[];

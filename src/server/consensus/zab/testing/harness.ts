@@ -17,6 +17,9 @@ import { decodeMessage, type Envelope, encodeMessage, type Message, type Propose
 import { defaultLimits, type ZabLimits } from "../state.ts";
 import { Zab } from "../zab.ts";
 
+/** The default incarnation of every peer. Any value but 0 would do. */
+const peerIncarnation = 7;
+
 export interface SentMessage {
   readonly to: MemberId;
   readonly requiredWrite: number;
@@ -93,6 +96,7 @@ export class ZabHarness {
     return this.take();
   }
 
+  /** Returns the engine's pending effects with the messages decoded, and applies the write to `disk` and `state`. */
   take(): HarnessEffects {
     const effects = this.engine.effects();
     const { write } = effects;
@@ -114,11 +118,12 @@ export class ZabHarness {
     return { ...effects, sent };
   }
 
+  /** Delivers a message from a peer. By default the peer is trusted and is in the member's accepted epoch. */
   receive(from: MemberId, message: Message, envelope: Partial<Envelope> = {}): HarnessEffects {
     const { epoch } = this.engine.status;
     const fullEnvelope = {
       epoch,
-      incarnation: 7,
+      incarnation: peerIncarnation,
       priority: 0,
       untrusted: false,
       stalled: false,
@@ -165,6 +170,7 @@ export class ZabHarness {
     return { epoch: this.#adoptedEpoch ?? epoch, last: { index: lastIndex, epoch: this.epochAt(lastIndex) } };
   }
 
+  /** The current epoch from before `prepareEpoch`, which `history` reports instead of the epoch being prepared. */
   #adoptedEpoch: number | null = null;
 
   epochAt(index: number): number {
@@ -193,7 +199,7 @@ export class ZabHarness {
     history: History,
     overrides: { countsTowardQuorum?: boolean; incarnation?: number } = {},
   ): HarnessEffects {
-    const { countsTowardQuorum = true, incarnation = 7 } = overrides;
+    const { countsTowardQuorum = true, incarnation = peerIncarnation } = overrides;
     return this.receive(
       from,
       { type: "ackEpoch", session: this.session(from), history, countsTowardQuorum },
@@ -202,8 +208,8 @@ export class ZabHarness {
   }
 
   /**
-   * Wins an election as `prepareEpoch` does, and makes `supporters` accept and adopt the new epoch. Returns the effects of
-   * the step in which the member becomes leader.
+   * Wins an election as `prepareEpoch` does, and makes `supporters` accept and adopt the new epoch. Returns the
+   * effects of the step in which the member becomes leader.
    */
   becomeLeader(supporters: readonly MemberId[] = [2n]): HarnessEffects {
     const initialHistory = this.history;
@@ -228,13 +234,14 @@ export class ZabHarness {
     return effects;
   }
 
+  /** Returns the last session number sent to `peer`, or 1 if none was sent. */
   session(peer: MemberId): number {
     return this.sessions.get(peer) ?? 1;
   }
 
   /** Delivers a peer's acknowledgement of all entries up to `index`. */
   ack(from: MemberId, index: number, overrides: { adopted?: boolean; incarnation?: number } = {}): HarnessEffects {
-    const { adopted = true, incarnation = 7 } = overrides;
+    const { adopted = true, incarnation = peerIncarnation } = overrides;
     const position = { index, epoch: 0 };
     return this.receive(
       from,
