@@ -30,6 +30,7 @@ export type {
   StatusMessage,
   TransactionMessage,
 } from "./client/connection/diagnostics.ts";
+export type { ProcessIdentity } from "./client/connection/process-identity.ts";
 export type { ClusterMember, ClusterStatus, MemberStatus } from "./client/connection/remote/cluster-status.ts";
 export type { RemoteLimits, RemoteStoreOptions, UserCredentials } from "./client/connection/remote/options.ts";
 export { RemoteStore } from "./client/connection/remote/remote-store.ts";

@@ -8,6 +8,7 @@ import { grpcDialler } from "./grpc/grpc-dialler.ts";
 import { GRPC, type GrpcOptions } from "./grpc/options.ts";
 import { ioFirstClock } from "./io-first-clock.ts";
 import { nodeDiagnostics } from "./node-diagnostics.ts";
+import { nodeIdentity } from "./node-identity.ts";
 import { credentials, LIMITS, type RemoteLimits, type UserCredentials } from "./remote/options.ts";
 import { RemoteStore } from "./remote/remote-store.ts";
 import type { Store } from "./store.ts";
@@ -65,6 +66,7 @@ export async function connectStore(
     clock: ioFirstClock(nodeClock, () => true),
     random: nodeRandom(),
     diagnostics: nodeDiagnostics,
+    identity: nodeIdentity(),
     busy: holdProcess(),
   });
   try {

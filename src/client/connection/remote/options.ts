@@ -4,6 +4,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { timerDuration } from "../../../shared/arguments/times.ts";
 import type { Dialler } from "../channel.ts";
 import type { Diagnostics } from "../diagnostics.ts";
+import type { ProcessIdentity } from "../process-identity.ts";
 
 /** A username and password. */
 export interface UserCredentials {
@@ -63,6 +64,8 @@ export interface RemoteStoreOptions extends Partial<RemoteLimits> {
   readonly user?: UserCredentials;
   /** Channels to publish diagnostics to. Default: none. */
   readonly diagnostics?: Diagnostics;
+  /** The host and process ID that label this client's locks and workers. Default: none. */
+  readonly identity?: ProcessIdentity;
   /** Called when the store starts or stops having calls or watches in flight. Keep the process alive while busy. */
   readonly busy?: (isBusy: boolean) => void;
 }
@@ -75,6 +78,7 @@ const REMOTE_STORE: Spec<RemoteStoreOptions> = {
   random: required(is.objectWith("a Random", "uint32")),
   user: credentials,
   diagnostics: is.objectWith("an object of diagnostic channels"),
+  identity: is.objectWith("an object { host, pid }", "host", "pid"),
   busy: is.callback,
 };
 

@@ -31,6 +31,7 @@ import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { type Diagnostics, type ObservedStore, publishDiagnostic } from "../diagnostics.ts";
 import { storeErrors } from "../errors.ts";
+import type { ProcessIdentity } from "../process-identity.ts";
 import type {
   CallOptions,
   LeaseGrant,
@@ -80,6 +81,7 @@ export class RemoteStore implements ObservedStore {
   readonly clock: Clock;
   readonly random: Random;
   readonly diagnostics: Diagnostics | undefined;
+  readonly identity: ProcessIdentity | undefined;
   readonly #limits: RemoteLimits;
   readonly #inFlight: InFlightCalls;
   readonly #members: Members;
@@ -107,6 +109,7 @@ export class RemoteStore implements ObservedStore {
     this.clock = clock;
     this.random = random;
     this.diagnostics = options.diagnostics;
+    this.identity = options.identity;
     this.#limits = limits;
     this.#inFlight = new InFlightCalls(clock, options.busy);
     const stateChanged = (state: StoreState): void => {

@@ -11,6 +11,7 @@ import { holdProcess } from "../../../client/connection/connect-store.ts";
 import { storeErrors } from "../../../client/connection/errors.ts";
 import { ioFirstClock } from "../../../client/connection/io-first-clock.ts";
 import { nodeDiagnostics } from "../../../client/connection/node-diagnostics.ts";
+import { nodeIdentity } from "../../../client/connection/node-identity.ts";
 import type { RemoteLimits, UserCredentials } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";
 import type { CallOptions } from "../../../client/connection/store.ts";
@@ -88,6 +89,7 @@ export class SharedStore extends RemoteStore {
       clock: ioFirstClock(nodeClock, () => true),
       random: nodeRandom(),
       diagnostics: nodeDiagnostics,
+      identity: nodeIdentity(),
       busy: holdProcess(),
     });
     this.dataDir = dataDir;

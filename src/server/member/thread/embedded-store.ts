@@ -1,6 +1,7 @@
 import type { Channel, Dialler } from "../../../client/connection/channel.ts";
 import { ioFirstClock } from "../../../client/connection/io-first-clock.ts";
 import { nodeDiagnostics } from "../../../client/connection/node-diagnostics.ts";
+import { nodeIdentity } from "../../../client/connection/node-identity.ts";
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
@@ -24,6 +25,7 @@ export class EmbeddedStore extends RemoteStore {
     port.unref();
     super({
       diagnostics: nodeDiagnostics,
+      identity: nodeIdentity(),
       ...limits,
       diallers: [diallerOf(channel)],
       clock: ioFirstClock(nodeClock, () => channel.poll()),
