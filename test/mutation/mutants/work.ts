@@ -8,7 +8,7 @@ const sender = "src/client/work/queue/sender.ts";
 const delivery = "src/client/work/queue/delivery.ts";
 const dispatcher = "src/client/work/queue/dispatcher.ts";
 const schedules = "src/client/work/schedules/schedules.ts";
-const worker = "src/client/work/tasks/task-worker.ts";
+const settler = "src/client/work/tasks/task-settler.ts";
 
 export const work: readonly Mutant[] = [
   {
@@ -169,9 +169,9 @@ export const work: readonly Mutant[] = [
     profile: "tasks",
     patches: [
       {
-        file: worker,
-        text: "      return this.#finish(task, record, { effects, isClean });",
-        replacement: "      return task.delivery.write(effects).then(() => this.#finish(task, record));",
+        file: settler,
+        text: "      return this.finish(task, record, { effects, isClean });",
+        replacement: "      return task.delivery.write(effects).then(() => this.finish(task, record));",
       },
     ],
   },
@@ -184,7 +184,7 @@ export const work: readonly Mutant[] = [
     profile: "tasks",
     patches: [
       {
-        file: worker,
+        file: settler,
         text: "delivery.attempt === 1 && attempt?.hasSavedState === true && maxAttempts > 1",
         replacement: "delivery.attempt < 1",
       },

@@ -1,0 +1,146 @@
+/** Takes a claimed task through one attempt: checks that it may start, and runs its handler. */
+import { PendingMap } from "../../../shared/collections/pending-map.ts";
+import { OperationContext } from "../../context/operation-context.ts";
+import { rangeRequest } from "../../kv/requests.ts";
+import { traceProcess } from "../../telemetry/tracing.ts";
+import { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
+import type { Delivery } from "../queue/delivery.ts";
+import { Attempt, type TaskContext } from "./attempt.ts";
+import { ClaimedTask } from "./claimed-task.ts";
+import { outcomesOf, type TaskOutcome } from "./dependencies.ts";
+import { taskFailed, taskTimeout } from "./errors.ts";
+import { type Job } from "./record.ts";
+import { StartLimiter } from "./start-limiter.ts";
+import type { Outcome, TaskSettler } from "./task-settler.ts";
+import type { TaskWorkerParts } from "./task-worker.ts";
+
+export type Handler = (input: never, context: TaskContext<never>) => unknown;
+
+export class TaskRunner {
+  readonly #parts: TaskWorkerParts;
+  readonly #handler: Handler;
+  readonly #settler: TaskSettler;
+  readonly #prefetch: AdaptivePrefetch;
+  readonly #starts: StartLimiter;
+  readonly #running = new PendingMap<Attempt<unknown>, string>();
+  readonly #cancelled = new Set<string>();
+
+  constructor(parts: TaskWorkerParts, handler: Handler, settler: TaskSettler, prefetch: AdaptivePrefetch) {
+    this.#parts = parts;
+    this.#handler = handler;
+    this.#settler = settler;
+    this.#prefetch = prefetch;
+    this.#starts = new StartLimiter(parts.typeContext, parts.perKey);
+  }
+
+  /** The running attempts, by task ID. */
+  get running(): Pick<PendingMap<Attempt<unknown>, string>, "keys" | "values"> {
+    return this.#running;
+  }
+
+  /** Records that a task's cancellation was requested, or that the request is gone. */
+  onCancellation(id: string, isRequested: boolean): void {
+    if (!isRequested) return void this.#cancelled.delete(id);
+    this.#cancelled.add(id);
+    this.#running.get(id)?.cancel();
+  }
+
+  close(): void {
+    this.#starts.close();
+  }
+
+  /** Resolves when the task's outcome is committed. Calls `onHandled` as soon as the next handler may start. */
+  async process(delivery: Delivery<Job>, onHandled: () => void): Promise<void> {
+    let task: ClaimedTask | null = null;
+    let attempt: Attempt<unknown> | null = null;
+    const onStarted = (started: Attempt<unknown>): void => {
+      attempt = started;
+    };
+    try {
+      task = new ClaimedTask(this.#parts.typeContext, delivery, this.#parts.attempts);
+      await this.#work(task, onStarted, onHandled);
+    } catch (error) {
+      if (task === null) throw error;
+      await this.#settler.handleError(task, attempt, error);
+    } finally {
+      onHandled();
+    }
+  }
+
+  async #work(task: ClaimedTask, onStarted: (attempt: Attempt<unknown>) => void, onHandled: () => void): Promise<void> {
+    const { delivery, maxAttempts } = task;
+    const { id, queueMs } = delivery.value;
+    const { typeContext, limits } = this.#parts;
+    const { store, keys } = typeContext;
+    const isLate = delivery.attempt === 1 && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
+    const state = await task.load();
+    const willStart = !this.#cancelled.has(id) && !isLate && delivery.attempt <= maxAttempts;
+    if (willStart && this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery))) {
+      return await this.#settler.applyCancellation(id);
+    }
+    // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
+    if (this.#cancelled.has(id)) return await this.#settler.finish(task, { state: "cancelled" });
+    if (isLate) {
+      const reason = taskTimeout("queue", queueMs).message;
+      return await this.#settler.fail(task, reason, 0, taskFailed(id, reason));
+    }
+    if (delivery.attempt > maxAttempts) {
+      const reason = `its worker crashed or stalled in each of ${delivery.attempt - 1} attempts`;
+      return await this.#settler.fail(task, reason, delivery.attempt - 1, taskFailed(id, reason));
+    }
+    // The claim may have been lost, for example if another handler blocked the event loop for longer than the session's
+    // TTL.
+    if (!delivery.held) return;
+    // Release the task if drain() began during the reads above: drain() would neither count nor abort a handler that
+    // starts now.
+    if (this.#parts.consumer.closing) return await delivery.unused();
+    const dependencies = (): Promise<readonly TaskOutcome[]> => this.#dependencies(task);
+    const { clock } = store;
+    const description = `task ${JSON.stringify(typeContext.type)}`;
+    const attempt = new Attempt<unknown>({ description, delivery, keys, clock, limits, state, dependencies });
+    this.#running.set(id, attempt);
+    onStarted(attempt);
+    task.recordStart();
+    try {
+      const outcome = await this.#runHandler(delivery, attempt);
+      onHandled();
+      await this.#settler.settle(task, attempt, outcome);
+    } finally {
+      attempt[Symbol.dispose]();
+      // A retry of the same task may already have replaced the entry.
+      if (this.#running.get(id) === attempt) this.#running.delete(id);
+    }
+  }
+
+  /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */
+  async #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>): Promise<Outcome> {
+    const ended = this.#prefetch.startHandler();
+    try {
+      const handler = this.#handler as (input: unknown, context: TaskContext) => unknown;
+      const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
+      const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
+      return await traceProcess<Outcome>(destination, message, async () => {
+        const result = await attempt.run(() => handler(value.input, attempt));
+        return { type: "done", result: attempt.encodeResult(result), returned: result };
+      });
+    } catch (error) {
+      // An aborted handler may throw any error, so the abort reason takes precedence.
+      return { type: "failed", thrown: attempt.reason ?? error };
+    } finally {
+      ended();
+    }
+  }
+
+  /** Returns true if the task's queue timeout has not expired, by the store's clock. */
+  async #isWithinQueueTimeout({ value, signal }: Delivery<Job>): Promise<boolean> {
+    const { store, keys } = this.#parts.typeContext;
+    const { kvs } = await store.range(rangeRequest(keys.queueTimeout(value.id), { keysOnly: true }), { signal });
+    return kvs.length > 0;
+  }
+
+  async #dependencies({ delivery, after }: ClaimedTask): Promise<readonly TaskOutcome[]> {
+    const { store } = this.#parts.typeContext;
+    using ctx = new OperationContext(store.clock, { signal: delivery.signal });
+    return await outcomesOf(store, after, ctx);
+  }
+}
