@@ -91,6 +91,11 @@ export class Partitions {
     return partitions.length === 0 ? null : { revision, partitions };
   }
 
+  /** Returns the partitions of other consumers that may have unclaimed messages. */
+  dirtyOfOthers(): readonly number[] {
+    return this.#partitions.flatMap(({ own, dirtySince }, index) => (own || dirtySince === null ? [] : [index]));
+  }
+
   isOwn(index: number): boolean {
     return this.#partitions[index]?.own === true;
   }

@@ -15,6 +15,21 @@ import { type Layout, messageIdOf, sequenceOf } from "./layout.ts";
 import { entryOf, type QueueEntry } from "./sender.ts";
 
 const MAX_BATCH = 32;
+/** How long `promoteAll` may keep a consumer from claiming, in ms. */
+const PROMOTION_BUDGET_MS = 1_000;
+
+/** Promotes due messages until a batch is not full, or for `PROMOTION_BUDGET_MS`. */
+export async function promoteAll(
+  store: Store,
+  layout: Layout,
+  batcher: TxnBatcher,
+  ctx: OperationContext,
+): Promise<void> {
+  const deadline = store.clock.now() + PROMOTION_BUDGET_MS;
+  for (let moved = MAX_BATCH; moved === MAX_BATCH && store.clock.now() < deadline; ) {
+    moved = await promote(store, layout, batcher, ctx);
+  }
+}
 
 /**
  * Promotes up to `MAX_BATCH` due messages, and dead-letters malformed ones. Returns how many messages this call moved.

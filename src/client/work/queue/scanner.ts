@@ -18,7 +18,9 @@ import { type Candidate, type Claimed, Claimer, type MessageCandidate } from "./
 import { type Layout, LOWEST_PRIORITY, messageIdOf } from "./layout.ts";
 import type { Partitions } from "./partitions.ts";
 import type { PauseState } from "./pause.ts";
+import { promoteAll } from "./promotion.ts";
 import { type Backlog, WorkStealing } from "./stealing.ts";
+import { UrgentMessages } from "./urgent-messages.ts";
 
 export interface ScanResult {
   readonly claimed: readonly Claimed[];
@@ -57,6 +59,7 @@ export class Scanner {
   readonly #batcher: TxnBatcher;
   readonly #claimer: Claimer;
   readonly #stealing: WorkStealing;
+  readonly #urgent: UrgentMessages;
   /**
    * The number of claims in each partition when it was last read. A scan lists that many extra keys, to get past the
    * claimed messages.
@@ -65,6 +68,7 @@ export class Scanner {
   #claimedSinceScan = 0;
   #isStealing = false;
   #nextDue: number | null = null;
+  #promotedAt = Number.NEGATIVE_INFINITY;
   #extraKeys = EXTRA_KEYS;
   #listing: Listing | null = null;
   /**
@@ -81,6 +85,7 @@ export class Scanner {
     this.#consumerId = consumerId;
     this.#pause = pause;
     this.#claimer = new Claimer(batcher, layout, consumerId);
+    this.#urgent = new UrgentMessages(layout);
     this.#stealing = new WorkStealing(this.#store.random);
   }
 
@@ -97,7 +102,8 @@ export class Scanner {
 
   /** Claims up to `want` messages and message groups. */
   async claim(want: number, ctx: OperationContext): Promise<ScanResult> {
-    const listing = this.#reusableListing(want) ?? this.#announcedListing() ?? (await this.#scan(want, ctx));
+    let listing = this.#reusableListing(want) ?? this.#announcedListing() ?? (await this.#scan(want, ctx));
+    if (listing.messages.length > 0 && (await this.#promoteFirst(ctx))) listing = await this.#scan(want, ctx);
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
     const chosen = this.#choose(listing, this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
@@ -107,6 +113,23 @@ export class Scanner {
     // Most claims were lost to another consumer that is working through the same messages, so discard the listing.
     if (lost > claimed.length) this.#listing = null;
     return { claimed, nextDue: this.#nextDue };
+  }
+
+  /**
+   * Promotes the due messages before a claim, because they may be more urgent than the listed ones. Does so once per
+   * `LISTING_TTL_MS`, so that a steady flow of retries does not cause a scan for each claim. Returns whether it did.
+   */
+  async #promoteFirst(ctx: OperationContext): Promise<boolean> {
+    const { clock } = this.#store;
+    if (!this.#hasDueMessages || this.#pause.isPaused || clock.now() - this.#promotedAt < LISTING_TTL_MS) return false;
+    await promoteAll(this.#store, this.#layout, this.#batcher, ctx);
+    this.#promotedAt = clock.now();
+    this.#partitions.wakeAll(this.#promotedAt);
+    return true;
+  }
+
+  get #hasDueMessages(): boolean {
+    return this.#nextDue !== null && this.#nextDue <= this.#store.clock.wallClock();
   }
 
   #reusableListing(want: number): Listing | null {
@@ -189,8 +212,7 @@ export class Scanner {
     const scannedAt = this.#store.clock.now();
     this.#listing = null;
     let partitions = this.#partitions.selectForScan(scannedAt);
-    const isDue = this.#nextDue !== null && this.#nextDue <= this.#store.clock.wallClock();
-    if (partitions.length === 0 && !isDue) return emptyListing();
+    if (partitions.length === 0 && !this.#hasDueMessages) return emptyListing();
     const isStealing = partitions.some((partition) => !this.#partitions.isOwn(partition));
     this.#isStealing = isStealing;
     if (isStealing) want = Math.min(want, this.#stealing.batchLimit);
@@ -208,7 +230,8 @@ export class Scanner {
       getPrefixOp(layout.claims(partition), { keysOnly: true }),
       this.#listGroupsOp(partition),
     ]);
-    const { responses, revision } = await this.#read(ranges, ctx);
+    const others = isStealing ? [] : this.#partitions.dirtyOfOthers();
+    const { responses, revision } = await this.#read([...ranges, ...this.#urgent.countOps(others)], ctx);
 
     const messages: MessageCandidate[] = [];
     const groups: Candidate[] = [];
@@ -251,6 +274,14 @@ export class Scanner {
     messages.sort(byDescendingOrder);
     messages.splice(0, messages.findLastIndex(({ order }) => order.charAt(0) > priorityCutoff) + 1);
     skipHead(messages, skip, want);
+    const priority = Number((messages.at(-want) ?? messages[0])?.order[0]);
+    if (others.length > 0 && !Number.isNaN(priority)) {
+      const read = async (ops: readonly RequestOp[]): Promise<readonly ResponseOp[]> =>
+        (await this.#read(ops, ctx)).responses;
+      const urgent = await this.#urgent.list(others, responses.slice(ranges.length), priority, read);
+      messages.push(...urgent);
+      messages.sort(byDescendingOrder);
+    }
     for (const [partition, { remaining, isComplete }] of progress) {
       if (isComplete && remaining === 0) this.#partitions.markScanned(partition, revision);
     }

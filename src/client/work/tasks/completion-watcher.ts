@@ -14,19 +14,21 @@ import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { Store } from "../../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
+import { namePrefix } from "../../kv/names.ts";
 import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
 import { taskUnknown } from "./errors.ts";
-import { decodeRecord, type OpenRecord, type TaskKeys, type TaskRecord } from "./record.ts";
+import { decodeRecord, type OpenRecord, TaskKeys, type TaskRecord } from "./record.ts";
 
 /** The record of a finished task. */
 export type FinishedRecord = Exclude<TaskRecord, OpenRecord>;
 
-interface Waiter {
+/** Receives the outcome of one task. It stays registered until it is removed. */
+export interface Waiter {
   /** The revision of the first read that began after this waiter was added, or null if no such read has completed. */
   readAt: number | null;
   readonly id: string;
-  readonly resolve: (record: FinishedRecord) => void;
-  readonly reject: (error: unknown) => void;
+  resolve(record: FinishedRecord): void;
+  reject(error: unknown): void;
 }
 
 const READ_BATCH_SIZE = 100;
@@ -34,19 +36,21 @@ const READ_BATCH_SIZE = 100;
 const LINGER_MS = 1_000;
 
 export class CompletionWatcher {
+  readonly type: string;
   readonly #store: Store;
   readonly #keys: TaskKeys;
   readonly #waiters = new Map<ByteString, Set<Waiter>>();
-  /** Record keys to read as soon as the watch is established. */
-  #unread = new Set<ByteString>();
+  /** The waiters whose records must be read as soon as the watch is established. */
+  readonly #unread = new Set<Waiter>();
   #watchController: AbortController | null = null;
   #isEstablished = false;
   #isReading = false;
   #linger: Scheduled | null = null;
 
-  constructor(store: Store, keys: TaskKeys) {
+  constructor(store: Store, type: string) {
+    this.type = type;
     this.#store = store;
-    this.#keys = keys;
+    this.#keys = new TaskKeys(namePrefix("task", type));
   }
 
   /**
@@ -54,23 +58,29 @@ export class CompletionWatcher {
    * @throws QuorateError `TASK_UNKNOWN`, or the timeout or abort error of `ctx`
    */
   async waitFor(id: string, ctx: OperationContext): Promise<FinishedRecord> {
-    const key = this.#keys.record(id);
     const { promise, resolve, reject } = Promise.withResolvers<FinishedRecord>();
     const waiter: Waiter = { id, resolve, reject, readAt: null };
-    const waiters = this.#waiters.get(key) ?? new Set();
-    this.#waiters.set(key, waiters.add(waiter));
-    this.#unread.add(key);
-    this.#linger?.cancel();
-    if (this.#watchController === null) void this.#watch();
-    else if (this.#isEstablished) this.#read();
+    this.add(waiter);
     try {
       return await ctx.race(promise);
     } finally {
-      this.#removeWaiter(key, waiter);
+      this.remove(waiter);
     }
   }
 
-  #removeWaiter(key: ByteString, waiter: Waiter): void {
+  add(waiter: Waiter): void {
+    const key = this.#keys.record(waiter.id);
+    waiter.readAt = null;
+    this.#waiters.set(key, (this.#waiters.get(key) ?? new Set()).add(waiter));
+    this.#unread.add(waiter);
+    this.#linger?.cancel();
+    if (this.#watchController === null) void this.#watch();
+    else if (this.#isEstablished) this.#read();
+  }
+
+  remove(waiter: Waiter): void {
+    const key = this.#keys.record(waiter.id);
+    this.#unread.delete(waiter);
     const waiters = this.#waiters.get(key);
     waiters?.delete(waiter);
     if (waiters?.size === 0) this.#waiters.delete(key);
@@ -118,7 +128,7 @@ export class CompletionWatcher {
     watch.ready.then(
       () => {
         this.#isEstablished = true;
-        this.#unread = new Set(this.#waiters.keys());
+        for (const waiters of this.#waiters.values()) for (const waiter of waiters) this.#unread.add(waiter);
         this.#read();
       },
       () => undefined,
@@ -141,7 +151,7 @@ export class CompletionWatcher {
       for (const waiter of waiters) {
         // A failed task can be retried, or removed and resubmitted, so an event from before the wait must not end it.
         if (record === null || record.state === "failed") {
-          if (waiter.readAt === null) this.#unread.add(key);
+          if (waiter.readAt === null) this.#unread.add(waiter);
           if (waiter.readAt === null || revision < waiter.readAt) continue;
         }
         if (record === null) waiter.reject(taskUnknown(waiter.id));
@@ -161,24 +171,37 @@ export class CompletionWatcher {
     });
   }
 
+  /** Removes the waiters of the next batch of tasks from `#unread`. */
+  #takeUnread(): { readonly ids: ReadonlySet<string>; readonly readers: readonly Waiter[] } {
+    const ids = new Set<string>();
+    const readers: Waiter[] = [];
+    for (const waiter of this.#unread) {
+      if (ids.size === READ_BATCH_SIZE && !ids.has(waiter.id)) break;
+      ids.add(waiter.id);
+      readers.push(waiter);
+      this.#unread.delete(waiter);
+    }
+    return { ids, readers };
+  }
+
   async #readAll(): Promise<void> {
     const backoff = new Backoff(this.#store.random);
     while (this.#unread.size > 0 && this.#isEstablished) {
-      const keys = [...this.#unread].slice(0, READ_BATCH_SIZE);
-      for (const key of keys) this.#unread.delete(key);
+      const { ids, readers } = this.#takeUnread();
+      const keys = [...ids].map((id) => this.#keys.record(id));
       try {
         const success = keys.map((key) => getOp(key));
-        const readers = keys.flatMap((key) => [...(this.#waiters.get(key) ?? [])]);
         const { responses, header } = await this.#store.txn({ compare: [], success, failure: [] });
-        for (const waiter of readers) waiter.readAt ??= header.revision;
+        for (const waiter of readers) if (!this.#unread.has(waiter)) waiter.readAt ??= header.revision;
         for (const [at, key] of keys.entries()) this.#onRecord(key, rangeAt(responses, at).kvs[0], header.revision);
         backoff.reset();
       } catch (error) {
+        const waiters = keys.flatMap((key) => [...(this.#waiters.get(key) ?? [])]);
         if (!isRetryable(error)) {
-          for (const key of keys) for (const waiter of this.#waiters.get(key) ?? []) waiter.reject(error);
+          for (const waiter of waiters) waiter.reject(error);
           continue;
         }
-        for (const key of keys) this.#unread.add(key);
+        for (const waiter of waiters) this.#unread.add(waiter);
         using ctx = new OperationContext(this.#store.clock);
         await ctx.sleep(backoff.next());
       }

@@ -1,5 +1,5 @@
-import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { prefixRange } from "../../kv/requests.ts";
+import { type RangeReader, scanAndWatch } from "../../kv/scan-and-watch.ts";
 import type { DependencyResolver } from "./dependency-resolver.ts";
 import type { KeyLimiter } from "./key-limiter.ts";
 import type { KeyedPromoter } from "./keyed-promoter.ts";
@@ -26,26 +26,33 @@ export async function watchControlKeys(
   { resolver, limiter, promoter, onCancellation }: SignalHandlers,
   signal: AbortSignal,
 ): Promise<void> {
-  for await (const { events } of listAndWatch(store, prefixRange(keys.signals), { signal })) {
-    for (const { type, kv } of events) {
-      const control = keys.parseSignal(kv.key);
-      switch (control?.type) {
-        case "cancellation":
-          onCancellation(control.id, type === "put");
-          break;
-        case "blocked":
-          if (type === "put") resolver.onBlocked(control.id, kv);
-          else resolver.onUnblocked(control.id);
-          break;
-        case "delay":
-          promoter.notify();
-          break;
-        case "key":
-          // A task may be admissible if the backlog marker was written, or if a slot or rate window was deleted.
-          if ((type === "put") === (control.kind === "n")) limiter.notify(control.part);
-          break;
-        default:
-      }
+  const cancelled = new Set<string>();
+  const onReset = (): void => {
+    resolver.reset();
+    for (const id of cancelled) onCancellation(id, false);
+    cancelled.clear();
+  };
+  const onEvent: RangeReader["onEvent"] = ({ type, kv }) => {
+    const control = keys.parseSignal(kv.key);
+    switch (control?.type) {
+      case "cancellation":
+        if (type === "put") cancelled.add(control.id);
+        else cancelled.delete(control.id);
+        onCancellation(control.id, type === "put");
+        break;
+      case "blocked":
+        if (type === "put") resolver.onBlocked(control.id, kv);
+        else resolver.onUnblocked(control.id);
+        break;
+      case "delay":
+        promoter.notify();
+        break;
+      case "key":
+        // A task may be admissible if the backlog marker was written, or if a slot or rate window was deleted.
+        if ((type === "put") === (control.kind === "n")) limiter.notify(control.part);
+        break;
+      default:
     }
-  }
+  };
+  await scanAndWatch(store, prefixRange(keys.signals), { onReset, onEvent }, signal);
 }

@@ -4,24 +4,23 @@
  *     submit ─▶ blocked: j/<id> holds the message, g/j/<id> the dependencies
  *                  │ all finished                                 │ one failed, was cancelled or expired (join "all")
  *                  ▼                                              ▼
- *     write e/<id>; move the message to the queue,           the task fails
- *     or to the backlog of its limit key
+ *     write e/<id>, and move the message                     the task fails
+ *     to its next stage (`location.ts`)
  *
- * The workers of the task's type start monitoring a blocked task one after another. The releasing transaction compares
- * g/j/<id>, so only one of them succeeds. The graph therefore makes progress as long as any worker of the type is
- * alive.
+ * All workers of the task's type monitor a blocked task. The releasing transaction compares g/j/<id>, so only one of them
+ * succeeds. The graph therefore makes progress as long as any worker of the type is alive.
  */
 
 import { ignoringFalsy, invalidArgument, type Rule } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
-import { hasCode, OperationContext } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
-import type { CompletionWatcher, FinishedRecord } from "./completion-watcher.ts";
+import type { FinishedRecord } from "./completion-watcher.ts";
 import type { TaskLocation } from "./location.ts";
 import { readResult } from "./outcome.ts";
 import { decodeRecord, encodeJson, TaskKeys, type TaskRecord } from "./record.ts";
@@ -94,63 +93,14 @@ export function decodeBlocked(key: ByteString, value: ByteString): Blocked {
   return { ...blocked, token } as Blocked;
 }
 
-/**
- * Waits until the dependencies decide whether a task can start. Returns null if it can, or else the reason why it
- * fails.
- */
-export async function awaitDependencies(
-  store: Store,
-  { after, join }: Pick<Blocked, "after" | "join">,
-  completionWatcherFor: (type: string) => CompletionWatcher,
-  ctx: OperationContext,
-): Promise<string | null> {
-  const decided = new AbortController();
-  using attemptCtx = new OperationContext(store.clock, { signal: decided.signal });
-  const failed = new Set<TaskReference>();
-  const awaitDependency = async (reference: TaskReference): Promise<void> => {
-    const record = await awaitRecord(reference, completionWatcherFor, attemptCtx);
-    if (join === "all" && record?.state !== "done") throw new DependencyFailure(failureReason(reference, record));
-    if (record?.state === "failed") failed.add(reference);
-  };
-  try {
-    for (let pending = after; pending.length > 0; ) {
-      await ctx.race(Promise.all(pending.map(awaitDependency)));
-      // A failed dependency may have been retried while the others were awaited.
-      const records = await readRecords(store, [...failed], ctx);
-      pending = [...failed].filter((_, at) => records[at]?.state === "open");
-    }
-    return null;
-  } catch (error) {
-    // Stop waiting for the remaining dependencies.
-    decided.abort();
-    if (error instanceof DependencyFailure) return error.message;
-    throw error;
-  }
-}
-
-class DependencyFailure extends Error {}
-
-function failureReason({ type, id }: TaskReference, record: FinishedRecord | null): string {
+/** Explains why a task fails because of this dependency. `record` is null if the dependency no longer exists. */
+export function failureReason({ type, id }: TaskReference, record: FinishedRecord | null): string {
   const description = `its dependency ${id} of type ${JSON.stringify(type)}`;
   if (record === null) return `${description} no longer exists: increase keepMs to retain results longer`;
   return record.state === "failed" ? `${description} failed: ${record.reason}` : `${description} was cancelled`;
 }
 
-/** Waits for a task to finish. Returns null if its record no longer exists. */
-async function awaitRecord(
-  { type, id }: TaskReference,
-  completionWatcherFor: (type: string) => CompletionWatcher,
-  ctx: OperationContext,
-): Promise<FinishedRecord | null> {
-  try {
-    return await completionWatcherFor(type).waitFor(id, ctx);
-  } catch (error) {
-    if (hasCode(error, "TASK_UNKNOWN")) return null;
-    throw error;
-  }
-}
-
-async function readRecords(
+export async function readRecords(
   store: Store,
   tasks: readonly TaskReference[],
   ctx: OperationContext,

@@ -16,7 +16,7 @@
  * window count has not changed since the read.
  */
 
-import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { malformed } from "../../kv/errors.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
@@ -77,16 +77,19 @@ export class KeyLimiter {
   }
 
   async #check(limitKey: ByteString, ctx: OperationContext): Promise<boolean> {
-    await ctx.sleep(this.#typeContext.store.random.uint32() % JITTER_MS);
+    const { store } = this.#typeContext;
+    await ctx.sleep(store.random.uint32() % JITTER_MS);
     const state = await this.#read(limitKey, ctx);
     const [next] = state.waiting;
     if (next === undefined) {
-      await this.#deleteMarker(state, ctx);
+      if (state.markerRevision > 0) await ctx.race(store.txn(this.#deleteMarkerTxn(state), ctx.callOptions()));
       return false;
     }
     if (state.free <= 0) return await this.#preempt(state, decodeStored(next.key, next.value).envelope.p, ctx);
-    await this.#admit(state, fittingPrefix(state.waiting.slice(0, state.free)), ctx);
-    return true;
+    const chosen = fittingPrefix(state.waiting.slice(0, state.free));
+    const isLast = chosen.length === state.waiting.length && chosen.length < ADMIT_BATCH_SIZE;
+    const deleteMarker: RequestOp[] = isLast ? [{ type: "txn", request: this.#deleteMarkerTxn(state) }] : [];
+    return !(await this.#admit(state, chosen, deleteMarker, ctx)) || !isLast;
   }
 
   async #read(limitKey: ByteString, ctx: OperationContext): Promise<KeyState> {
@@ -115,25 +118,23 @@ export class KeyLimiter {
     };
   }
 
-  /** Deletes the marker of an empty backlog. The next submission writes it again. */
-  async #deleteMarker({ limitKey, markerRevision }: KeyState, ctx: OperationContext): Promise<void> {
-    if (markerRevision === 0) return;
-    const { store, keys } = this.#typeContext;
-    const [marker, backlog] = [keys.backlogMarker(limitKey), keys.keyed(limitKey)];
-    const compare = [comparison(marker, { modRevision: markerRevision }), isAbsent(backlog, prefixEnd(backlog))];
-    await ctx.race(store.txn({ compare, success: [deleteOp(marker)], failure: [] }, ctx.callOptions()));
+  /** Deletes the backlog marker unless a task has arrived since the read, because each arrival writes the marker. */
+  #deleteMarkerTxn({ limitKey, markerRevision }: KeyState): TxnRequest {
+    const marker = this.#typeContext.keys.backlogMarker(limitKey);
+    return { compare: [comparison(marker, { modRevision: markerRevision })], success: [deleteOp(marker)], failure: [] };
   }
 
   async #admit(
     { limitKey, revision, window }: KeyState,
     chosen: readonly KeyValue[],
+    extraOps: readonly RequestOp[],
     ctx: OperationContext,
-  ): Promise<void> {
+  ): Promise<boolean> {
     const { store, keys, layout } = this.#typeContext;
     const { concurrency, rate } = this.#limits;
     const needsSlots = concurrency !== undefined || rate !== undefined;
     const compare = chosen.map(({ key, modRevision }) => comparison(key, { modRevision }));
-    const success: RequestOp[] = [];
+    const success = [...extraOps];
     const partitions = new Set<number>();
     for (const { key, value } of chosen) {
       const { l: lane, p: priority, h: headers } = decodeStored(key, value).envelope;
@@ -151,7 +152,7 @@ export class KeyLimiter {
       const slots = keys.slots(limitKey);
       compare.push(comparison(slots, { modRevision: revision + 1 }, "<", prefixEnd(slots)));
     }
-    await commitCounted(store, { rate, window, change: chosen.length }, { compare, success }, ctx);
+    return await commitCounted(store, { rate, window, change: chosen.length }, { compare, success }, ctx);
   }
 
   /**

@@ -19,13 +19,11 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { namePrefix } from "../../kv/names.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { listNames } from "../list-names.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./options.ts";
-import { TaskKeys } from "./record.ts";
 import { type TaskCounts, type TaskHandler, type TaskServices, TaskType } from "./task-type.ts";
 import { TaskWorker, type TaskWorkerOptions } from "./task-worker.ts";
 
@@ -68,11 +66,7 @@ export class Tasks {
   constructor(sessions: SessionSource, writers: SessionSource) {
     const { store } = sessions;
     const completionWatcherFor = (type: string): CompletionWatcher =>
-      sharedCompletionWatchers.get(
-        store,
-        type,
-        () => new CompletionWatcher(store, new TaskKeys(namePrefix("task", type))),
-      );
+      sharedCompletionWatchers.get(store, type, () => new CompletionWatcher(store, type));
     this.#services = { sessions, writers, completionWatcherFor };
   }
 

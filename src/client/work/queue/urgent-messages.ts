@@ -1,0 +1,65 @@
+/**
+ * Finds messages in other consumers' partitions that are more urgent than this consumer's own, so that a priority holds
+ * even if the partition's owner is busy. Each scan counts the keys above the priority of the previous scan. Those ranges
+ * are usually empty, and are listed only if they are not.
+ */
+import type { RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
+import { getOp, prefixEnd, rangeAt } from "../../kv/requests.ts";
+import type { MessageCandidate } from "./claimer.ts";
+import { type Layout, messageIdOf } from "./layout.ts";
+import { DEFAULT_PRIORITY } from "./sender.ts";
+
+/** How many unclaimed messages to list per partition, at least. */
+const MIN_KEYS = 64;
+
+export class UrgentMessages {
+  readonly #layout: Layout;
+  /** The priority of the consumer's own messages in the previous scan. */
+  #priority = DEFAULT_PRIORITY;
+  readonly #claimCounts = new Map<number, number>();
+
+  constructor(layout: Layout) {
+    this.#layout = layout;
+  }
+
+  /** Returns one read for each partition, to include in a scan. */
+  countOps(partitions: readonly number[]): readonly RequestOp[] {
+    return partitions.map((partition) => this.#readOp(partition, { countOnly: true }));
+  }
+
+  /**
+   * Returns the unclaimed messages of `partitions` that are more urgent than `priority`.
+   * @param counts the responses to `countOps`
+   */
+  async list(
+    partitions: readonly number[],
+    counts: readonly ResponseOp[],
+    priority: number,
+    read: (ranges: readonly RequestOp[]) => Promise<readonly ResponseOp[]>,
+  ): Promise<readonly MessageCandidate[]> {
+    const layout = this.#layout;
+    // The counts do not cover the priorities between the previous one and a less urgent one.
+    const found = partitions.filter((_, at) => priority > this.#priority || rangeAt(counts, at).count > 0);
+    this.#priority = priority;
+    if (found.length === 0 || priority === 0) return [];
+    const responses = await read(
+      found.flatMap((partition) => [
+        this.#readOp(partition, { keysOnly: true, limit: MIN_KEYS + (this.#claimCounts.get(partition) ?? 0) }),
+        getOp(layout.claims(partition), { rangeEnd: prefixEnd(layout.claims(partition)), keysOnly: true }),
+      ]),
+    );
+    return found.flatMap((partition, at) => {
+      const claims = new Set(rangeAt(responses, 2 * at + 1).kvs.map(({ key }) => messageIdOf(key)));
+      this.#claimCounts.set(partition, claims.size);
+      const from = layout.ready(partition).length;
+      return rangeAt(responses, 2 * at)
+        .kvs.map((kv, position) => ({ type: "message", partition, kv, order: kv.key.slice(from), position }) as const)
+        .filter(({ kv }) => !claims.has(messageIdOf(kv.key)));
+    });
+  }
+
+  #readOp(partition: number, options: Parameters<typeof getOp>[1]): RequestOp {
+    const ready = this.#layout.ready(partition);
+    return getOp(ready, { rangeEnd: `${ready}${this.#priority}`, ...options });
+  }
+}

@@ -1,0 +1,48 @@
+/** The transaction that ends a task's wait for its dependencies. */
+import type { RequestOp } from "../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
+import { comparison, deleteOp, getOp, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
+import { decodeStored } from "../queue/envelope.ts";
+import { decodeBlocked } from "./dependencies.ts";
+import { finishWrites, readOpenHistory } from "./history.ts";
+import { releaseOps } from "./location.ts";
+import { encodeJson } from "./record.ts";
+import type { TaskTypeContext } from "./type-context.ts";
+
+/**
+ * Releases the task, or fails it if `failure` is not null. Returns false, without any effect, if the key that lists its
+ * dependencies has changed since `revision`.
+ */
+export async function unblock(
+  typeContext: TaskTypeContext,
+  { id, revision, failure }: { readonly id: string; readonly revision: number; readonly failure: string | null },
+  ctx: OperationContext,
+): Promise<boolean> {
+  const { store, keys, resultLeases, layout } = typeContext;
+  const [blockedKey, messageKey] = [keys.blocked(id), keys.blockedMessage(id)];
+  const reads = [getOp(blockedKey), getOp(messageKey)];
+  const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
+  const [[kv], [message]] = [rangeAt(responses, 0).kvs, rangeAt(responses, 1).kvs];
+  if (kv?.modRevision !== revision || message === undefined) return false;
+  const blocked = decodeBlocked(kv.key, kv.value);
+  const compare = [kv, message].map(({ key, modRevision }) => comparison(key, { modRevision }));
+  const ops: RequestOp[] = [deleteOp(blockedKey), deleteOp(messageKey)];
+  if (failure === null) {
+    ops.push(putOp(keys.after(id), encodeJson(blocked.after)), ...releaseOps(typeContext, blocked, message.value));
+  } else {
+    const record = { state: "failed", reason: failure, attempts: 0 } as const;
+    const chunks = layout.chunks(blocked.token);
+    const { c: count = 0 } = decodeStored(messageKey, message.value).envelope;
+    if (count > 0) ops.push(deleteOp(chunks, prefixEnd(chunks)));
+    const open = await readOpenHistory(typeContext, id, blocked, ctx);
+    const history = { ...open, blocked: true, finishedAt: store.clock.wallClock() } as const;
+    const writes = finishWrites(keys, { id, token: blocked.token }, record, history, await resultLeases.lease(ctx));
+    for (const chunk of writes.chunks) {
+      await ctx.race(store.txn({ compare, success: [chunk], failure: [] }, ctx.callOptions()));
+    }
+    ops.push(deleteOp(keys.cancellation(id)), ...writes.commit);
+  }
+  ctx.throwIfDone();
+  // This write is not bound to `ctx`, so that a failure is reported even if the worker drains before the response.
+  return (await store.txn({ compare, success: ops, failure: [] })).succeeded;
+}
