@@ -78,7 +78,7 @@ export const work: readonly Mutant[] = [
     profile: "message groups",
     patches: [
       {
-        file: sender,
+        file: "src/client/work/queue/entry.ts",
         // biome-ignore lint/suspicious/noTemplateCurlyInString: this is the file's source text
         text: "    compare: [isAbsent(`${groupPrefix}${sequence}`, end)],",
         replacement: "    compare: [],",

@@ -17,10 +17,10 @@ import type { SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
 import { withMessageId } from "../result-aliases.ts";
+import { cleanupOps, entryOf } from "./entry.ts";
 import { decodeStored, encodeStored } from "./envelope.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 import { advancePastConflict, conflictReads } from "./promotion.ts";
-import { cleanupOps, entryOf } from "./sender.ts";
 
 const letterId: Rule = is.matching(/^[ -~]*$/, "the messageId of a dead letter from list()");
 

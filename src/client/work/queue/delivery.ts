@@ -22,9 +22,10 @@ import { fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
 import type { Claim } from "./claim.ts";
+import { cleanupOps } from "./entry.ts";
 import { type DecodedMessage, encodeStored } from "./envelope.ts";
 import type { Layout } from "./layout.ts";
-import { cleanupOps, type MessageLocation } from "./sender.ts";
+import type { MessageLocation } from "./sender.ts";
 
 /** A message as read from the store, with its key and ID. */
 export interface StoredMessage {

@@ -10,9 +10,9 @@ import { keyPart } from "../../kv/names.ts";
 import { encodeKeyTime, OrderedIds } from "../../kv/ordered-ids.ts";
 import { deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
+import { entryOf, type QueueEntry } from "./entry.ts";
 import { decodeLenient, encodeStored } from "./envelope.ts";
 import { type Layout, messageIdOf, sequenceOf } from "./layout.ts";
-import { entryOf, type QueueEntry } from "./sender.ts";
 
 const MAX_BATCH = 32;
 /** How long `promoteAll` may keep a consumer from claiming, in ms. */

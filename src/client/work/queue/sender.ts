@@ -18,16 +18,17 @@ import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { identifier, keyPart } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
-import { deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeRequest } from "../../kv/requests.ts";
+import { getOp, isAbsent, putOp, rangeRequest } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases, type TtlLeases } from "../../session/ttl-leases.ts";
-import { MAX_OPS_PER_WRITE, TxnBatcher, type WakeHint, type WriteResult } from "../../session/txn-batcher.ts";
+import { MAX_OPS_PER_WRITE, TxnBatcher, type WriteResult } from "../../session/txn-batcher.ts";
 import { type Chunks, isChunked, putChunks } from "../chunks.ts";
 import { messageHeaders } from "../option-rules.ts";
 import { withMessageId } from "../result-aliases.ts";
 import { Capacity } from "./capacity.ts";
+import { entryOf } from "./entry.ts";
 import { type Envelope, encodeStored } from "./envelope.ts";
 import { Handoff } from "./handoff.ts";
 import { type Layout, LOWEST_PRIORITY, sequenceOf } from "./layout.ts";
@@ -402,67 +403,6 @@ function noExtraOps(): ExtraOps {
  */
 function waitsForCapacity({ timeoutMs, signal }: CallOptions): boolean {
   return timeoutMs !== undefined || signal !== undefined;
-}
-
-/** The key at which a message is enqueued, with the comparisons and notifications for that write. */
-export interface QueueEntry {
-  readonly key: ByteString;
-  readonly compare: readonly Compare[];
-  /** Keys to put with the message: the partition's wake-up key and, for a message group, its marker. */
-  readonly wakeKeys: readonly ByteString[];
-  /** Passes the message's name to consumers in the wake-up key, so that they can claim it without a scan. */
-  readonly wakeHint: WakeHint | null;
-  /**
-   * Reads the group's last message, which explains a failure of `compare`. Null unless the write appends to a group.
-   */
-  readonly readLast: RequestOp | null;
-}
-
-/**
- * Returns where and how to enqueue a message.
- * @param sequence determines the message's order within its group
- * @param messageId differs from `sequence` only if the message enters its group later, after a delay, replay or
- * conflict
- * @param dueMs when the message is due, in Unix milliseconds, or 0 if it is not delayed
- */
-export function entryOf(
-  layout: Layout,
-  { l: partition, p: priority }: Envelope,
-  groupKey: ByteString | null,
-  sequence: ByteString,
-  messageId: ByteString,
-  dueMs: number,
-): QueueEntry {
-  if (dueMs > 0) {
-    return {
-      key: layout.delayed(dueMs, messageId),
-      compare: [],
-      wakeKeys: [layout.wake(partition)],
-      wakeHint: null,
-      readLast: null,
-    };
-  }
-  if (groupKey === null) {
-    const key = layout.message(partition, priority, messageId);
-    const wakeKey = layout.wake(partition);
-    const wakeHint = { key: wakeKey, messageName: key.slice(layout.ready(partition).length) };
-    return { key, compare: [], wakeKeys: [wakeKey], wakeHint: wakeHint, readLast: null };
-  }
-  const groupPrefix = layout.group(partition, groupKey);
-  const end = prefixEnd(groupPrefix);
-  return {
-    key: `${groupPrefix}${sequence}.${messageId}`,
-    compare: [isAbsent(`${groupPrefix}${sequence}`, end)],
-    wakeKeys: [layout.wake(partition), layout.groupMarker(partition, groupKey)],
-    wakeHint: null,
-    readLast: getOp(`${groupPrefix}${sequence}`, { rangeEnd: end, limit: 1, sortOrder: 2, keysOnly: true }),
-  };
-}
-
-/** Returns the operations that delete a message's attempts key and chunks, but not the message itself. */
-export function cleanupOps(layout: Layout, { c: chunks = 0 }: Envelope, messageId: ByteString): readonly RequestOp[] {
-  const prefix = layout.chunks(messageId);
-  return [deleteOp(layout.attempts(messageId)), ...(chunks === 0 ? [] : [deleteOp(prefix, prefixEnd(prefix))])];
 }
 
 function checkedPriority({ priority = DEFAULT_PRIORITY, key }: SendOptions): number {

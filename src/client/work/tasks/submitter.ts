@@ -11,7 +11,7 @@ import { SharedState } from "../../session/shared-state.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import { Queue } from "../queue/queue.ts";
-import { type ExtraOps, type SendOptions } from "../queue/sender.ts";
+import { type ExtraOps, type MessageLocation, type SendOptions } from "../queue/sender.ts";
 import { encodeBlocked } from "./dependencies.ts";
 import { TaskHandle } from "./handle.ts";
 import { TASK_HEADER } from "./key-limiter.ts";
@@ -99,26 +99,36 @@ export class Submitter<In, Out> {
 
   /** Writes the message and the open record. Returns false if a comparison in `extraOps` failed. */
   async enqueue(job: Job, options: SubmitOptions, extraOps: ExtraOps): Promise<boolean> {
-    const { id, key } = job;
-    const { after = [], join = "all" } = options;
-    const { keys } = this.#typeContext;
-    const headers = key === undefined ? {} : { headers: { [TASK_HEADER]: id } };
-    const { duplicate } = await this.#queue.sendWith(job, { ...sendOptions(options), ...headers }, (location) => ({
-      compare: extraOps.compare ?? [],
-      hasOneAttempt: job.attempts === 1,
-      success: [
-        putOp(keys.record(id), encodeOpen(location, key)),
-        ...(after.length === 0 ? [] : [putOp(keys.blocked(id), encodeBlocked({ ...location, after, join, key }))]),
-        ...extraOps.success,
-      ],
-      ...(after.length > 0
-        ? { deferred: { key: keys.blockedMessage(id), wakeKeys: [] } }
-        : key !== undefined
-          ? { deferred: releaseTarget(this.#typeContext, { ...location, key }) }
-          : {}),
-    }));
+    const { duplicate } = await this.#queue.sendWith(job, sendOptions(job, options), (location) =>
+      taskWrites(this.#typeContext, job, options, location, extraOps),
+    );
     return !duplicate;
   }
+}
+
+/** Returns the writes that accompany a task's message, and where that message waits if it cannot be enqueued yet. */
+function taskWrites(
+  typeContext: TaskTypeContext,
+  { id, key, attempts }: Job,
+  { after = [], join = "all" }: SubmitOptions,
+  location: MessageLocation,
+  extraOps: ExtraOps,
+): ExtraOps {
+  const { keys } = typeContext;
+  return {
+    compare: extraOps.compare ?? [],
+    hasOneAttempt: attempts === 1,
+    success: [
+      putOp(keys.record(id), encodeOpen(location, key)),
+      ...(after.length === 0 ? [] : [putOp(keys.blocked(id), encodeBlocked({ ...location, after, join, key }))]),
+      ...extraOps.success,
+    ],
+    ...(after.length > 0
+      ? { deferred: { key: keys.blockedMessage(id), wakeKeys: [] } }
+      : key !== undefined
+        ? { deferred: releaseTarget(typeContext, { ...location, key }) }
+        : {}),
+  };
 }
 
 function checkSubmission(call: string, input: unknown, options: SubmitOptions): SubmitOptions {
@@ -127,8 +137,9 @@ function checkSubmission(call: string, input: unknown, options: SubmitOptions): 
   return options;
 }
 
-function sendOptions({ priority, delayMs, affinity, signal, timeoutMs }: SubmitOptions): SendOptions {
+function sendOptions({ id, key }: Job, { priority, delayMs, affinity, signal, timeoutMs }: SubmitOptions): SendOptions {
   return {
+    ...(key === undefined ? {} : { headers: { [TASK_HEADER]: id } }),
     ...(priority === undefined ? {} : { priority }),
     ...(delayMs === undefined ? {} : { delayMs }),
     ...(affinity === undefined ? {} : { affinity }),
