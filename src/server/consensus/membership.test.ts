@@ -36,8 +36,8 @@ const change = fc.record({
   }),
   remove: ids,
 });
-/** Generates the first membership of a random change, which is joint if several voters change. */
-const joint = fc.tuple(nonJoint, change).map(([from, request]) => {
+/** Generates a joint or non-joint membership by a random change. A rejected change leaves the original membership. */
+const anyMembership = fc.tuple(nonJoint, change).map(([from, request]) => {
   const step = changeMembership(from, request);
   return step.kind === "joint" || step.kind === "simple" ? step.next : from;
 });
@@ -88,8 +88,8 @@ describe("quorums", () => {
   // See docs/internals/scenarios.md and openraft#1802. The result must agree with `hasQuorum`.
   it("scenario 8: quorumValue returns the highest index that a quorum holds", () => {
     fc.assert(
-      fc.property(joint, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (membership, reached) => {
-        const matchIndexOf = (id: bigint): number => reached[Number(id)] ?? 0;
+      fc.property(anyMembership, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (membership, matchIndexes) => {
+        const matchIndexOf = (id: bigint): number => matchIndexes[Number(id)] ?? 0;
         const index = quorumValue(membership, matchIndexOf);
         assert.equal(
           hasQuorum(membership, (id) => matchIndexOf(id) >= index),
@@ -197,7 +197,7 @@ describe("changing a membership", () => {
 describe("membership encoding", () => {
   it("round-trips a membership and its context", () => {
     fc.assert(
-      fc.property(joint, fc.uint8Array({ maxLength: 30 }), (membership, context) => {
+      fc.property(anyMembership, fc.uint8Array({ maxLength: 30 }), (membership, context) => {
         assert.deepEqual(decodeMembership(encodeMembership(membership)), membership);
         const entry = decodeMembershipEntry(encodeMembershipEntry({ membership, context }));
         assert.deepEqual(entry.membership, membership);

@@ -156,12 +156,16 @@ export const target: Target = {
     recovery,
     tail,
     { name: "identity file", seeds: () => [encodeIdentity(identity)], parse: decodeIdentity },
-    hardState("Raft state", raft.decodeHardState, raft.encodeHardState(raft.noHardState)),
-    hardState("Zab state", zab.decodeHardState, zab.encodeHardState(zab.noHardState)),
+    hardState("Raft state", raft.decodeHardState, raft.encodeHardState(raft.emptyHardState)),
+    hardState("Zab state", zab.decodeHardState, zab.encodeHardState(zab.emptyHardState)),
     hardState(
       "Paxos state",
       paxos.decodeHardState,
-      paxos.encodeHardState({ ...paxos.noHardState, round: 2, runs: [1, 2].map((n) => ({ startSlot: n, round: n })) }),
+      paxos.encodeHardState({
+        ...paxos.emptyHardState,
+        round: 2,
+        runs: [1, 2].map((n) => ({ startSlot: n, round: n })),
+      }),
     ),
   ],
 };

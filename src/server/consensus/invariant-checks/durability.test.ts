@@ -1,5 +1,5 @@
 import { describe, it } from "node:test";
-import { noHardState } from "../raft/hard-state.ts";
+import { emptyHardState } from "../raft/hard-state.ts";
 import { assertViolation, FakeCluster, hardState, noop, snapshotAt } from "../testing/fake-engines.ts";
 import { command } from "../testing/raft-harness.ts";
 
@@ -40,7 +40,7 @@ describe("durability", () => {
 
   it("is violated if the hard state regresses or a snapshot is lost", () => {
     const cluster = new FakeCluster();
-    cluster.store(1n, [], { state: hardState({ ...noHardState, epoch: 3 }) });
+    cluster.store(1n, [], { state: hardState({ ...emptyHardState, epoch: 3 }) });
     assertViolation("durability", /no prefix/, () => cluster.start(1n, { entries: cluster.engine(1n).log, state }));
     const secondCluster = new FakeCluster();
     secondCluster.step(1n, {}, { type: "compact", snapshot: snapshotAt(1, 1), upTo: 1 });

@@ -50,10 +50,12 @@ export function tickElection(s: PaxosState): void {
     return;
   }
   if (isEarlyElectionDue) {
-    s.earlyAttempts++;
+    s.earlyElectionAttempts++;
     const retryIntervalMs = s.options.heartbeatIntervalMs;
     s.earlyElectionAt =
-      s.earlyAttempts < maxEarlyAttempts ? s.now + s.random.between(0.5 * retryIntervalMs, retryIntervalMs) : null;
+      s.earlyElectionAttempts < maxEarlyAttempts
+        ? s.now + s.random.between(0.5 * retryIntervalMs, retryIntervalMs)
+        : null;
   }
   startPreVote(s);
 }

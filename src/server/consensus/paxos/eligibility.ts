@@ -51,7 +51,7 @@ export function isBoundToLeader(s: PaxosState, candidate: MemberId): boolean {
   if (s.leadership !== null) return isQuorumActive(s, s.leadership);
   // Do not reject the current leader itself: if it is campaigning, it has already stepped down.
   if (s.leader === 0n || s.leader === candidate) return false;
-  return !s.leaderLinkLost && s.now < s.leaderContact + s.options.electionTimeoutMs;
+  return !s.leaderLinkLost && s.now < s.lastLeaderContactAt + s.options.electionTimeoutMs;
 }
 
 /**
@@ -111,7 +111,7 @@ export function hasPrecedence(s: PaxosState, peer: MemberId): boolean {
  * campaign.
  */
 export function scheduleEarlyElection(s: PaxosState, delayMs: number): void {
-  if (s.earlyElectionAt !== null || s.earlyAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
+  if (s.earlyElectionAt !== null || s.earlyElectionAttempts >= maxEarlyAttempts || !canCampaign(s)) return;
   const otherVoters = electorate(s).filter((id) => id !== s.leader && id !== s.id);
   // Non-voters campaign after all voters.
   const rank =

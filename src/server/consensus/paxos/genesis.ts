@@ -3,9 +3,9 @@
 import { createGenesis } from "../common/genesis.ts";
 import type { Genesis } from "../engine.ts";
 import type { Membership } from "../membership.ts";
-import { encodeHardState, noHardState } from "./hard-state.ts";
+import { emptyHardState, encodeHardState } from "./hard-state.ts";
 
 export function genesis(membership: Membership, context: Uint8Array): Genesis {
-  const state = encodeHardState({ ...noHardState, round: 1, decided: 1 });
+  const state = encodeHardState({ ...emptyHardState, round: 1, decided: 1 });
   return createGenesis(membership, context, state);
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
-import { decodeHardState, encodeHardState, type HardState, noHardState } from "./hard-state.ts";
+import { decodeHardState, emptyHardState, encodeHardState, type HardState } from "./hard-state.ts";
 
 const numbers = fc.nat({ max: Number.MAX_SAFE_INTEGER });
 
@@ -25,7 +25,7 @@ describe("the hard state", () => {
   });
 
   it("rejects truncated input, an unknown version or flag, and invalid runs", () => {
-    const bytes = encodeHardState({ ...noHardState, round: 4, runs: [{ startSlot: 2, round: 4 }] });
+    const bytes = encodeHardState({ ...emptyHardState, round: 4, runs: [{ startSlot: 2, round: 4 }] });
     for (let size = 0; size < bytes.length; size++) {
       assert.throws(() => decodeHardState(bytes.subarray(0, size)), DecodeError);
     }

@@ -5,7 +5,7 @@
  *     version u8 (1) | flags u8 (1: untrusted | 2: phase 2 size known) | round u64 | proposer u64 | decided u64
  *     | lease duration ms u32 | phase 2 size u16 | count u32 | count x (start slot u64 | round u64)
  *
- * The runs are those of `ballots.ts` at the time of the write. The last run also covers slots appended later. `decided`
+ * The runs are the run-length encoded ballots of `ballots.ts`. The last run also covers slots appended later. `decided`
  * may be stale, but it always covers the latest membership change known to be decided (see decided.ts).
  */
 import type { MemberId } from "../../../environment.ts";
@@ -35,7 +35,7 @@ export interface HardState {
   readonly runs: readonly Run[];
 }
 
-export const noHardState: HardState = {
+export const emptyHardState: HardState = {
   round: 0,
   proposer: 0n,
   decided: 0,

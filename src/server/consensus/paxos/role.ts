@@ -52,7 +52,7 @@ export function setLeader(s: PaxosState, leader: MemberId): void {
   if (leader !== 0n) {
     s.leaderLinkLost = false;
     s.earlyElectionAt = null;
-    s.earlyAttempts = 0;
+    s.earlyElectionAttempts = 0;
     s.lagRejections = 0;
     if (leader !== s.id)
       s.notice("info", `following ${formatId(leader)} in round ${s.round}`, { leader: formatId(leader) });
@@ -99,9 +99,13 @@ export function onLeaderMessage(s: PaxosState, from: MemberId, round: number): b
   if (round > s.round) {
     becomeFollower(s, round, from, `${formatId(from)} leads round ${round}`);
   } else if (s.role === "leader" || (s.leader !== 0n && s.leader !== from)) {
-    s.notice("warn", `${formatId(from)} claims to lead round ${round}, but its leader is ${formatId(s.leader)}`, {
-      from: formatId(from),
-    });
+    s.notice(
+      "warn",
+      `${formatId(from)} claims to lead round ${round}, but that round's leader is ${formatId(s.leader)}`,
+      {
+        from: formatId(from),
+      },
+    );
     return false;
   } else if (s.role !== "follower") {
     becomeFollower(s, round, from, `${formatId(from)} leads this round`);
@@ -113,12 +117,12 @@ export function onLeaderMessage(s: PaxosState, from: MemberId, round: number): b
     s.proposer = from;
     s.saveState();
   }
-  s.leaderContact = s.now;
+  s.lastLeaderContactAt = s.now;
   s.leaderLinkLost = false;
   // A crashed leader's last message may arrive after the link loss is reported, so only a second message cancels the
   // early election.
   s.earlyElectionAt = wasLinkLost ? s.now + 2 * s.options.heartbeatIntervalMs : null;
-  s.earlyAttempts = 0;
+  s.earlyElectionAttempts = 0;
   s.electionDeadline = s.now + s.electionTimeoutMs;
   return true;
 }

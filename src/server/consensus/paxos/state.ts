@@ -13,7 +13,7 @@ import { isMember, type Membership } from "../membership.ts";
 import { Ballots } from "./ballots.ts";
 import type { Candidacy } from "./candidacy.ts";
 import { encodeMessage } from "./codec.ts";
-import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
+import { decodeHardState, emptyHardState, encodeHardState } from "./hard-state.ts";
 import type { Message } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { hasPhase1Quorum, hasPhase2Quorum, phase2QuorumReached } from "./quorums.ts";
@@ -55,9 +55,9 @@ export class PaxosState extends EngineState<Leadership> {
    */
   earlyElectionAt: number | null = null;
   /** The number of early elections started since the last contact with a leader. Limited by `maxEarlyAttempts`. */
-  earlyAttempts = 0;
+  earlyElectionAttempts = 0;
   /** The time of the last accept or heartbeat from the leader. */
-  leaderContact: number = Number.NEGATIVE_INFINITY;
+  lastLeaderContactAt: number = Number.NEGATIVE_INFINITY;
   /** True from the loss of the link to the leader until the link is up again or a leader makes contact. */
   leaderLinkLost = false;
   /**
@@ -74,7 +74,7 @@ export class PaxosState extends EngineState<Leadership> {
   ack: { readonly to: MemberId; readonly round: number; readonly session: number } | null = null;
 
   constructor(options: EngineOptions, start: EngineStart, now: number) {
-    const saved = start.state === null ? noHardState : decodeHardState(start.state);
+    const saved = start.state === null ? emptyHardState : decodeHardState(start.state);
     super(options, start, now, { ...saved, epoch: saved.round, commit: saved.decided });
     this.phase2 = this.#checkPhase2(saved.phase2);
     // A snapshot may have raised the round, because a member that knows of a membership change is never in a round

@@ -1,5 +1,5 @@
 import type { AcceptedEpochs } from "../engine-kind.ts";
-import { decodeHardState, noHardState } from "./hard-state.ts";
+import { decodeHardState, emptyHardState } from "./hard-state.ts";
 
 /**
  * Implements `AcceptedEpochs` for Raft. By log matching, the whole log is a prefix of the log of the leader that wrote
@@ -7,6 +7,6 @@ import { decodeHardState, noHardState } from "./hard-state.ts";
  * the hard state is untrusted.
  */
 export const acceptedEpochs: AcceptedEpochs = (bytes, last) => {
-  const state = bytes === null ? noHardState : decodeHardState(bytes);
+  const state = bytes === null ? emptyHardState : decodeHardState(bytes);
   return ({ index }) => (!state.untrusted && index <= state.commit ? Number.POSITIVE_INFINITY : last.epoch);
 };

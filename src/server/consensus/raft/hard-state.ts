@@ -22,7 +22,7 @@ export interface HardState {
   readonly leaseDurationMs: number;
 }
 
-export const noHardState: HardState = { epoch: 0, vote: 0n, commit: 0, untrusted: false, leaseDurationMs: 0 };
+export const emptyHardState: HardState = { epoch: 0, vote: 0n, commit: 0, untrusted: false, leaseDurationMs: 0 };
 
 const version = 1;
 

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import fc from "fast-check";
 import type { InspectedMessage } from "../inspect.ts";
 import { command } from "../testing/raft-harness.ts";
-import { encodeHardState, noHardState } from "./hard-state.ts";
+import { emptyHardState, encodeHardState } from "./hard-state.ts";
 import { raftInspector } from "./inspect.ts";
 import { encodeMessage, type Message } from "./messages.ts";
 
@@ -60,7 +60,7 @@ describe("raftInspector", () => {
   });
 
   it("reads the epoch, vote and lease promise from a hard state", () => {
-    const state = { ...noHardState, epoch, vote: 3n, leaseDurationMs: 8 };
+    const state = { ...emptyHardState, epoch, vote: 3n, leaseDurationMs: 8 };
     assert.deepEqual(raftInspector.state(encodeHardState(state)), state);
   });
 

@@ -5,7 +5,7 @@ import { assert } from "../../../errors.ts";
 import { formatId } from "../common/format-id.ts";
 import { type BaseLeadership, EngineState } from "../common/state.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
-import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
+import { decodeHardState, emptyHardState, encodeHardState } from "./hard-state.ts";
 import { encodeMessage, type Message } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 
@@ -45,7 +45,7 @@ export class RaftState extends EngineState<Leadership> {
   ack: { readonly to: MemberId; readonly epoch: number; session: number; index: number } | null = null;
 
   constructor(options: EngineOptions, start: EngineStart, now: number) {
-    const saved = start.state === null ? noHardState : decodeHardState(start.state);
+    const saved = start.state === null ? emptyHardState : decodeHardState(start.state);
     super(options, start, now, saved);
     this.vote = this.epoch === saved.epoch ? saved.vote : 0n;
   }

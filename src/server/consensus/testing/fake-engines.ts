@@ -7,7 +7,7 @@ import { Properties } from "../invariant-checks/properties.ts";
 import { SafetyViolation } from "../invariant-checks/violation.ts";
 import { createMembership, type Membership } from "../membership.ts";
 import { genesis } from "../raft/genesis.ts";
-import { encodeHardState, type HardState, noHardState } from "../raft/hard-state.ts";
+import { emptyHardState, encodeHardState, type HardState } from "../raft/hard-state.ts";
 import { raftInspector } from "../raft/inspect.ts";
 import { encodeMessage, type Message } from "../raft/messages.ts";
 import { concatBytes, defaultEngine } from "./cluster.ts";
@@ -183,7 +183,7 @@ export class FakeCluster {
 }
 
 export function hardState(state: Partial<HardState>): Uint8Array {
-  return encodeHardState({ ...noHardState, ...state });
+  return encodeHardState({ ...emptyHardState, ...state });
 }
 
 export function snapshotAt(index: number, epoch: number, membership: Membership = initialMembership): SnapshotMeta {

@@ -2,7 +2,7 @@
 import type { MemberId } from "../../../environment.ts";
 import { type Effects, type EngineOptions, type EngineStart, type Entry, EntryKind, type Input } from "../engine.ts";
 import { createMembership, encodeMembershipEntry, type Membership } from "../membership.ts";
-import { encodeHardState, type HardState, noHardState } from "../raft/hard-state.ts";
+import { emptyHardState, encodeHardState, type HardState } from "../raft/hard-state.ts";
 import { decodeMessage, type Envelope, encodeMessage, type Message } from "../raft/messages.ts";
 import { Raft } from "../raft/raft.ts";
 import { concatBytes, defaultEngine } from "./cluster.ts";
@@ -59,7 +59,7 @@ export class RaftHarness {
     for (const epoch of epochs) entries.push(command(epoch, entries.length + 1));
     const lastEpoch = entries.at(-1)?.epoch ?? 0;
     const state = encodeHardState({
-      ...noHardState,
+      ...emptyHardState,
       epoch: lastEpoch,
       commit: Math.min(1, entries.length),
       ...setup.state,

@@ -1,5 +1,5 @@
 import type { AcceptedEpochs } from "../engine-kind.ts";
-import { decodeHardState, noHardState } from "./hard-state.ts";
+import { decodeHardState, emptyHardState } from "./hard-state.ts";
 
 /**
  * Treats the whole uncommitted log as accepted in `currentEpoch` (or the last entry's epoch, if that is higher), even
@@ -7,7 +7,7 @@ import { decodeHardState, noHardState } from "./hard-state.ts";
  * member is ignored.
  */
 export const acceptedEpochs: AcceptedEpochs = (bytes, lastEntry) => {
-  const saved = bytes === null ? noHardState : decodeHardState(bytes);
-  const { commit, currentEpoch } = saved.untrusted ? noHardState : saved;
+  const saved = bytes === null ? emptyHardState : decodeHardState(bytes);
+  const { commit, currentEpoch } = saved.untrusted ? emptyHardState : saved;
   return ({ index }) => (index <= commit ? Number.POSITIVE_INFINITY : Math.max(currentEpoch, lastEntry.epoch));
 };

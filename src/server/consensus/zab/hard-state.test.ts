@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { createMembership } from "../membership.ts";
 import { genesis } from "./genesis.ts";
-import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
+import { decodeHardState, emptyHardState, encodeHardState } from "./hard-state.ts";
 
 describe("hard state", () => {
   it("round-trips through encoding and decoding", () => {
@@ -27,7 +27,7 @@ describe("hard state", () => {
   });
 
   it("rejects malformed bytes with a descriptive DecodeError", () => {
-    const validBytes = encodeHardState(noHardState);
+    const validBytes = encodeHardState(emptyHardState);
     const withByte = (offset: number, value: number): Uint8Array =>
       validBytes.map((byte, i) => (i === offset ? value : byte));
     // Byte 0 is the version, byte 1 the flags, and byte 18 the low byte of the current epoch.
@@ -42,7 +42,7 @@ describe("hard state", () => {
 describe("genesis", () => {
   it("creates a single committed entry in epoch 1, and requires a voter", () => {
     const { state, entries } = genesis(createMembership([1n, 2n]), new Uint8Array([5]));
-    assert.deepEqual(decodeHardState(state), { ...noHardState, acceptedEpoch: 1, currentEpoch: 1, commit: 1 });
+    assert.deepEqual(decodeHardState(state), { ...emptyHardState, acceptedEpoch: 1, currentEpoch: 1, commit: 1 });
     assert.deepEqual(
       entries.map(({ epoch, index }) => [epoch, index]),
       [[1, 1]],

@@ -31,7 +31,7 @@ export interface HardState {
 }
 
 /** The state of a member that has never persisted one. */
-export const noHardState: HardState = {
+export const emptyHardState: HardState = {
   acceptedEpoch: 0,
   acceptedFrom: 0n,
   currentEpoch: 0,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
 import type { InspectedMessage } from "../inspect.ts";
-import { encodeHardState, noHardState } from "./hard-state.ts";
+import { emptyHardState, encodeHardState } from "./hard-state.ts";
 import { zabInspector } from "./inspect.ts";
 import { type Envelope, encodeMessage, type Message } from "./messages.ts";
 import { command } from "./testing/harness.ts";
@@ -61,7 +61,7 @@ describe("inspecting Zab messages and state", () => {
   });
 
   it("reads the accepted epoch, its proposer and the lease promise from the hard state", () => {
-    const state = { ...noHardState, acceptedEpoch: epoch, acceptedFrom: 3n, currentEpoch: 2, leaseDurationMs: 8 };
+    const state = { ...emptyHardState, acceptedEpoch: epoch, acceptedFrom: 3n, currentEpoch: 2, leaseDurationMs: 8 };
     assert.deepEqual(zabInspector.state(encodeHardState(state)), { epoch, vote: 3n, leaseDurationMs: 8 });
   });
 

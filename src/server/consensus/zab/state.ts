@@ -8,7 +8,7 @@ import { assert } from "../../../errors.ts";
 import { formatId } from "../common/format-id.ts";
 import { type BaseLeadership, EngineState } from "../common/state.ts";
 import type { EngineOptions, EngineStart } from "../engine.ts";
-import { decodeHardState, encodeHardState, noHardState } from "./hard-state.ts";
+import { decodeHardState, emptyHardState, encodeHardState } from "./hard-state.ts";
 import type { History } from "./history.ts";
 import { encodeMessage, type Message, type Vote } from "./messages.ts";
 import type { Progress } from "./progress.ts";
@@ -113,7 +113,7 @@ export class ZabState extends EngineState<Leadership> {
   ack: { readonly to: MemberId; readonly session: number; index: number } | null = null;
 
   constructor(options: EngineOptions, limits: ZabLimits, start: EngineStart, now: number) {
-    const saved = start.state === null ? noHardState : decodeHardState(start.state);
+    const saved = start.state === null ? emptyHardState : decodeHardState(start.state);
     super(options, start, now, { ...saved, epoch: saved.acceptedEpoch });
     this.limits = limits;
     this.acceptedFrom = this.epoch === saved.acceptedEpoch ? saved.acceptedFrom : 0n;

@@ -6,7 +6,7 @@ import type { EngineOptions, Input } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { concatBytes, defaultEngine } from "../testing/cluster.ts";
 import { genesis } from "./genesis.ts";
-import { encodeHardState, noHardState } from "./hard-state.ts";
+import { emptyHardState, encodeHardState } from "./hard-state.ts";
 import { encodeMessage, type Message } from "./messages.ts";
 import { ofType, ZabHarness } from "./testing/harness.ts";
 import { Zab } from "./zab.ts";
@@ -66,7 +66,7 @@ describe("Zab engine startup", () => {
 
   it("starts in the snapshot's epoch if the hard state is older than the snapshot", () => {
     const snapshot = { index: 9, epoch: 6, membership: createMembership([1n, 2n]) };
-    const state = encodeHardState({ ...noHardState, acceptedEpoch: 4, acceptedFrom: 2n, currentEpoch: 4 });
+    const state = encodeHardState({ ...emptyHardState, acceptedEpoch: 4, acceptedFrom: 2n, currentEpoch: 4 });
     const harness = new ZabHarness({ voters: [], start: { state, snapshot, entries: [] } });
     assert.equal(harness.engine.status.epoch, 6);
     assert.equal(

@@ -7,7 +7,7 @@ import type { ObservedMember } from "../../invariant-checks/observed-member.ts";
 import type { ObservedGroup } from "../../invariant-checks/property.ts";
 import { SafetyViolation } from "../../invariant-checks/violation.ts";
 import { createMembership } from "../../membership.ts";
-import { encodeHardState, type HardState, noHardState } from "../hard-state.ts";
+import { emptyHardState, encodeHardState, type HardState } from "../hard-state.ts";
 import { change, command, noop } from "../testing/harness.ts";
 import { ChosenInOneBallot } from "./chosen-in-one-ballot.ts";
 import { DecidedValuesStable } from "./decided-values-stable.ts";
@@ -47,7 +47,7 @@ class FakeMember {
   }
 }
 
-const state = (rest: Partial<HardState>): Uint8Array => encodeHardState({ ...noHardState, ...rest });
+const state = (rest: Partial<HardState>): Uint8Array => encodeHardState({ ...emptyHardState, ...rest });
 const start = (rest: Partial<EngineStart> = {}): EngineStart => {
   return { state: null, snapshot: null, entries: [], untrusted: false, ...rest };
 };
@@ -126,7 +126,7 @@ describe("Paxos invariant checks", () => {
     assertViolation(property, /restarts in round 3, but had durably promised round 5/, () =>
       property.starting(member.member, start({ state: state({ round: 3 }) })),
     );
-    const above = encodeHardState({ ...noHardState, round: 6, runs: [{ startSlot: 2, round: 7 }] });
+    const above = encodeHardState({ ...emptyHardState, round: 6, runs: [{ startSlot: 2, round: 7 }] });
     assertViolation(property, /writes an invalid hard state: .* round 7, above the promised round 6/, () =>
       property.drained(member.member, effectsWithWrite({ state: above })),
     );

@@ -4,7 +4,7 @@ import { type Effects, type EngineOptions, type EngineStart, type Entry, EntryKi
 import { createMembership, encodeMembershipEntry, type Membership } from "../../membership.ts";
 import { concatBytes, defaultEngine } from "../../testing/cluster.ts";
 import { decodeMessage, encodeMessage } from "../codec.ts";
-import { encodeHardState, type HardState, noHardState } from "../hard-state.ts";
+import { emptyHardState, encodeHardState, type HardState } from "../hard-state.ts";
 import type { Envelope, Message, ReportedSlot } from "../messages.ts";
 import { Paxos } from "../paxos.ts";
 
@@ -78,7 +78,7 @@ export class PaxosHarness {
     const { entries, runs } = storedSlots(slots);
     const round = Math.max(initialEntries.length, ...slots.map((slot) => slot?.[1] ?? 0));
     const state = encodeHardState({
-      ...noHardState,
+      ...emptyHardState,
       phase2: 0,
       round,
       decided: initialEntries.length,

@@ -8,7 +8,7 @@ import { createMembership } from "../../membership.ts";
 import { defaultEngine } from "../../testing/cluster.ts";
 import { assertViolation, FakeEngine } from "../../testing/fake-engines.ts";
 import { genesis } from "../genesis.ts";
-import { encodeHardState, noHardState } from "../hard-state.ts";
+import { emptyHardState, encodeHardState } from "../hard-state.ts";
 import { zabInspector } from "../inspect.ts";
 import { command } from "../testing/harness.ts";
 import { CommittedByAdoption } from "./committed-by-adoption.ts";
@@ -35,7 +35,7 @@ class Group {
       const member = new ObservedMember(id, zabInspector);
       this.members.set(id, member);
       const currentEpoch = adopters.includes(id) ? 2 : 1;
-      const state = encodeHardState({ ...noHardState, acceptedEpoch: 2, acceptedFrom: 1n, currentEpoch });
+      const state = encodeHardState({ ...emptyHardState, acceptedEpoch: 2, acceptedFrom: 1n, currentEpoch });
       const start = { state, snapshot: null, entries: [genesisEntry, entry], untrusted: false };
       const engine = new FakeEngine(id, 1, start);
       engine.status = { ...engine.status, role: id === 1n ? "leader" : "follower" };

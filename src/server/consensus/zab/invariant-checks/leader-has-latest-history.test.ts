@@ -7,7 +7,7 @@ import { createMembership } from "../../membership.ts";
 import { defaultEngine } from "../../testing/cluster.ts";
 import { assertViolation, FakeEngine } from "../../testing/fake-engines.ts";
 import { genesis } from "../genesis.ts";
-import { encodeHardState, noHardState } from "../hard-state.ts";
+import { emptyHardState, encodeHardState } from "../hard-state.ts";
 import { zabInspector } from "../inspect.ts";
 import { command } from "../testing/harness.ts";
 import { LeaderHasLatestHistory } from "./leader-has-latest-history.ts";
@@ -32,7 +32,7 @@ class Group {
   start(id: MemberId, entries: readonly Entry[], adopted = true): this {
     const member = new ObservedMember(id, zabInspector);
     const state = encodeHardState({
-      ...noHardState,
+      ...emptyHardState,
       acceptedEpoch: 2,
       acceptedFrom: 1n,
       currentEpoch: adopted ? 2 : 1,

@@ -10,7 +10,7 @@ import { createMembership } from "../../membership.ts";
 import { defaultEngine } from "../../testing/cluster.ts";
 import { assertViolation, FakeEngine } from "../../testing/fake-engines.ts";
 import { genesis } from "../genesis.ts";
-import { encodeHardState, noHardState } from "../hard-state.ts";
+import { emptyHardState, encodeHardState } from "../hard-state.ts";
 import { zabInspector } from "../inspect.ts";
 import { command } from "../testing/harness.ts";
 import { specifiedProperties } from "./properties.ts";
@@ -88,7 +88,7 @@ class FakeGroup {
 
   /** Makes the member write `epoch` as its accepted and current epoch, as it does when it starts synchronisation. */
   persistEpoch(id: MemberId, epoch: number): void {
-    const state = encodeHardState({ ...noHardState, acceptedEpoch: epoch, acceptedFrom: id, currentEpoch: epoch });
+    const state = encodeHardState({ ...emptyHardState, acceptedEpoch: epoch, acceptedFrom: id, currentEpoch: epoch });
     const write = { number: ++this.#writes, snapshot: null, truncateFrom: null, entries: [], state };
     this.drain(id, { write });
   }

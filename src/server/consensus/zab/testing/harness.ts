@@ -11,7 +11,7 @@ import {
 } from "../../engine.ts";
 import { createMembership, encodeMembershipEntry, type Membership } from "../../membership.ts";
 import { concatBytes, defaultEngine } from "../../testing/cluster.ts";
-import { encodeHardState, type HardState, noHardState } from "../hard-state.ts";
+import { emptyHardState, encodeHardState, type HardState } from "../hard-state.ts";
 import type { History } from "../history.ts";
 import { decodeMessage, type Envelope, encodeMessage, type Message, type Propose } from "../messages.ts";
 import { defaultLimits, type ZabLimits } from "../state.ts";
@@ -78,7 +78,7 @@ export class ZabHarness {
     for (const epoch of epochs) entries.push(command(epoch, entries.length + 1));
     const lastEpoch = entries.at(-1)?.epoch ?? 0;
     const defaults = { acceptedEpoch: lastEpoch, currentEpoch: lastEpoch, commit: Math.min(1, entries.length) };
-    this.state = encodeHardState({ ...noHardState, ...defaults, ...setup.state });
+    this.state = encodeHardState({ ...emptyHardState, ...defaults, ...setup.state });
     const options = { ...defaultEngine, id: 1n, seed: 1, ...setup.options };
     const start = { state: this.state, snapshot: null, entries, untrusted: false, ...setup.start };
     this.#disk = [...start.entries];
