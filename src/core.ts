@@ -243,7 +243,13 @@ export { Queue, type QueueLength, type QueueOptions } from "./client/work/queue/
 export type { SendOptions, Sent } from "./client/work/queue/sender.ts";
 export { type Relay, type RelayOptions, type RelayTarget, relay } from "./client/work/relay/relay.ts";
 export type { When } from "./client/work/schedules/calendar.ts";
-export { type Missed, type Schedule, type ScheduleOptions, Schedules } from "./client/work/schedules/schedules.ts";
+export {
+  type Missed,
+  type Overlap,
+  type Schedule,
+  type ScheduleOptions,
+  Schedules,
+} from "./client/work/schedules/schedules.ts";
 export type { TaskContext, TaskGuard } from "./client/work/tasks/attempt.ts";
 export type { Join, TaskOutcome, TaskReference } from "./client/work/tasks/dependencies.ts";
 export { NonRetryableError } from "./client/work/tasks/errors.ts";

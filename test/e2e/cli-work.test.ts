@@ -250,6 +250,11 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
       await expectSuccess("schedule", "list"),
       /^yearly\t0 0 1 1 \* Europe\/Berlin\tshout\t.*\tonce\t"now"$/m,
     );
+    await expectSuccess(
+      "schedule",
+      ..."add solo --every 1h --task idle --overlap skip --key k --priority 1".split(" "),
+    );
+    assert.match(await expectSuccess("schedule", "list"), /^solo\t.*\tnull\tskip\tk\t1$/m);
     const running = await startWorker("--schedules");
     await eventually(
       "the schedule has fired",

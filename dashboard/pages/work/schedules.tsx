@@ -38,7 +38,10 @@ function NextRun({ schedule }: { schedule: ScheduleRow }): ReactNode {
       <div>
         <Time ms={schedule.next} /> {isOverdue(schedule) && <Badge tone="warn">overdue</Badge>}
       </div>
-      <small className="muted">if missed: {MISSED[schedule.missed ?? "once"]}</small>
+      <small className="muted">
+        if missed: {MISSED[schedule.missed ?? "once"]}
+        {schedule.overlap === "skip" && "; if overlapping: skip"}
+      </small>
     </>
   );
 }
@@ -61,14 +64,18 @@ export function SchedulesPage(): ReactNode {
         columns={[
           {
             header: "Schedule",
-            cell: ({ name, task }) => (
+            cell: ({ name, task, key, priority }) => (
               <>
                 <div>
                   <a href={href("tasks", { type: task, prefix: `${name}@` })} title="Show its runs">
                     {name}
                   </a>
                 </div>
-                <small className="muted">submits {task}</small>
+                <small className="muted">
+                  submits {task}
+                  {key !== undefined && `, key ${key}`}
+                  {priority !== undefined && `, priority ${priority}`}
+                </small>
               </>
             ),
           },

@@ -1,6 +1,8 @@
 /** Implements the `quorate schedule` subcommands: `list`, `add`, `remove` and `trigger`. */
 import { type Command, Option } from "commander";
-import type { Missed, Schedule, ScheduleOptions } from "../../client/work/schedules/schedules.ts";
+import { DEFAULT_PRIORITY } from "../../client/work/queue/sender.ts";
+import type { Missed, Overlap, Schedule, ScheduleOptions } from "../../client/work/schedules/schedules.ts";
+import { submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
@@ -8,6 +10,7 @@ import { callError, usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";
 import { table } from "../format/table.ts";
 import { isStdinRedirected, readJsonArgument } from "../input.ts";
+import { wholeNumber } from "../parse-arguments.ts";
 import { type Terminal, warn } from "../terminal.ts";
 import { setHelp } from "./help.ts";
 import { escapeText, jsonText, longDuration, tabSeparated } from "./work-arguments.ts";
@@ -35,6 +38,9 @@ interface AddFlags {
   readonly every?: number;
   readonly input?: string;
   readonly missed?: Missed;
+  readonly overlap?: Overlap;
+  readonly key?: string;
+  readonly priority?: number;
 }
 
 function addAdd(schedule: Command, terminal: Terminal): void {
@@ -52,13 +58,20 @@ function addAdd(schedule: Command, terminal: Terminal): void {
         "--missed <policy>",
         "how to catch up on runs missed while no scheduler was running (default: once)",
       ).choices(["skip", "once", "all"]),
-    );
+    )
+    .addOption(
+      new Option("--overlap <policy>", "skip drops a run while an earlier task is unfinished (default: allow)").choices(
+        ["allow", "skip"],
+      ),
+    )
+    .option("--key <key>", "key for the task type's per-key limits")
+    .option("--priority <number>", "priority, from 0 (highest) to 9 (default: 5)", wholeNumber(0));
   setHelp(command, "Create or replace a schedule, and print its next run time.", [
     "quorate schedule add report --cron '0 9 * * 1-5' --time-zone Europe/Berlin --task report",
-    "quorate schedule add sweep --every 10m --task sweep --missed skip",
+    "quorate schedule add sweep --every 10m --task sweep --missed skip --overlap skip",
   ]);
   addClientOptions(command).action(async (name: string, flags: AddFlags) => {
-    const { task, cron, timeZone, every, input, missed } = flags;
+    const { task, cron, timeZone, every, input, missed, overlap, key, priority } = flags;
     if ((cron === undefined) === (every === undefined)) {
       throw usageError("specify exactly one of --cron and --every");
     }
@@ -72,6 +85,9 @@ function addAdd(schedule: Command, terminal: Terminal): void {
       task,
       input: await readJsonArgument(terminal, "--input", input ?? "null"),
       ...(missed === undefined ? {} : { missed }),
+      ...(overlap === undefined ? {} : { overlap }),
+      ...(key === undefined ? {} : { key }),
+      ...(priority === undefined ? {} : { priority }),
     };
     await withQuorate(terminal, command, {}, async ({ q, print }) => {
       const next = formatNextRun(await q.schedules.put(name, options));
@@ -90,16 +106,20 @@ function formatNextRun(next: number | null): string {
 
 function addList(schedule: Command, terminal: Terminal): void {
   const command = schedule.command("list").summary("list schedules");
-  setHelp(command, "List schedules: name, timing, task type, next run, missed-run policy and input.", [
-    "quorate schedule list -w table",
-  ]);
+  setHelp(
+    command,
+    "List schedules: name, timing, task type, next run, missed-run policy and input, then overlap policy, key and priority if one of them is set.",
+    ["quorate schedule list -w table"],
+  );
   addClientOptions(command).action(() =>
     withQuorate(terminal, command, {}, async ({ q, print }) => {
       const schedules = await q.schedules.list();
       const rows = schedules.map(rowOf);
       print({
-        plain: () => tabSeparated(rows),
-        table: () => table(["SCHEDULE", "WHEN", "TASK", "NEXT", "MISSED", "INPUT"], rows),
+        // Scripts may read the input as the rest of the line, so the later columns appear only if they are used.
+        plain: () =>
+          tabSeparated(schedules.map((entry) => rowOf(entry).slice(0, hasTaskOptions(entry) ? undefined : 6))),
+        table: () => table(["SCHEDULE", "WHEN", "TASK", "NEXT", "MISSED", "INPUT", "OVERLAP", "KEY", "PRIORITY"], rows),
         json: () => ({
           schedules: schedules.map((entry) => ({
             ...(entry as object as Readonly<Record<string, Json>>),
@@ -111,7 +131,13 @@ function addList(schedule: Command, terminal: Terminal): void {
   );
 }
 
-function rowOf({ name, task, next, missed = "once", input, ...when }: Schedule): string[] {
+function hasTaskOptions(schedule: Schedule): boolean {
+  return schedule.overlap === "skip" || Object.keys(submitOptionsOf(schedule)).length > 0;
+}
+
+function rowOf(schedule: Schedule): string[] {
+  const { name, task, next, missed = "once", input, overlap, ...when } = schedule;
+  const { key = "", priority = DEFAULT_PRIORITY } = submitOptionsOf(schedule);
   const text =
     when.cron === undefined ? `every ${formatDuration(when.everyMs)}` : `${when.cron} ${when.timeZone ?? "UTC"}`;
   return [
@@ -121,6 +147,9 @@ function rowOf({ name, task, next, missed = "once", input, ...when }: Schedule):
     formatNextRun(next),
     missed,
     escapeText(jsonText(input)),
+    overlap === "skip" ? overlap : "allow",
+    escapeText(key),
+    String(priority),
   ];
 }
 
@@ -153,6 +182,8 @@ function addTrigger(schedule: Command, terminal: Terminal): void {
     withQuorate(terminal, command, {}, async ({ q, print }) => {
       const task = await q.schedules.trigger(name);
       if (task === null) throw notFoundError(name);
+      if (task.duplicate)
+        warn(terminal, "no task was submitted: the schedule skips overlapping runs, and this task is unfinished");
       print({
         plain: () => byteStringOfText(`${task.id}\n`),
         table: () => table(["TYPE", "ID"], [[escapeText(task.type), escapeText(task.id)]]),

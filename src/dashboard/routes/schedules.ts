@@ -1,5 +1,6 @@
 /** Defines the routes that list, trigger and delete cron and interval schedules. */
-import type { Missed, Schedule, TaskReference, When } from "../../index.ts";
+import { submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
+import type { Missed, Overlap, Schedule, TaskReference, When } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { HttpError } from "../http.ts";
@@ -12,6 +13,9 @@ export type ScheduleRow = When & {
   readonly task: string;
   readonly next: number | null;
   readonly missed?: Missed;
+  readonly overlap?: Overlap;
+  readonly key?: string;
+  readonly priority?: number;
   readonly input: Payload | null;
 };
 
@@ -19,7 +23,8 @@ export const listSchedules: Query<NameFilter, Rows<ScheduleRow>> = query(NAME_FI
   const schedules = new Map((await q.schedules.list(call)).map((schedule) => [schedule.name, schedule]));
   return await pageByName(schedules.keys(), filter, (name) => {
     const schedule = schedules.get(name) as Schedule;
-    return { ...schedule, input: previewJson(schedule.input) };
+    const { key: _, priority: __, ...fields } = schedule;
+    return { ...fields, ...submitOptionsOf(schedule), input: previewJson(schedule.input) };
   });
 });
 
@@ -29,6 +34,12 @@ export const triggerSchedule: Action<{ name: string }, TaskReference> = action(
     const task = await q.schedules.trigger(name, call);
     if (task === null)
       throw new HttpError(404, "NOT_FOUND", `schedule "${name}" was not found: it may have been deleted`);
+    if (task.duplicate)
+      throw new HttpError(
+        409,
+        "FAILED_PRECONDITION",
+        `schedule "${name}" skips overlapping runs, and task "${task.id}" is unfinished: wait for it or cancel it`,
+      );
     return { type: task.type, id: task.id };
   },
 );

@@ -22,7 +22,9 @@ export function nextTime(when: When, afterMs: number): number | null {
   if (when.cron === undefined) {
     const { everyMs } = when;
     if (!(everyMs >= 1_000)) throw invalidArgument(`everyMs is ${String(everyMs)}: use 1000 ms or more`);
-    return (Math.floor(afterMs / everyMs) + 1) * everyMs;
+    const count = Math.floor(afterMs / everyMs) + 1;
+    // With a fractional interval, rounding can give `afterMs` itself, and the schedule would never advance.
+    return (count * everyMs > afterMs ? count : count + 1) * everyMs;
   }
   const { cron, timeZone = "UTC" } = when;
   try {

@@ -6,6 +6,7 @@ import { intendedOption } from "../../../shared/arguments/near-miss.ts";
 import { stringifyResult } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { SUBMIT } from "../tasks/options.ts";
 import { nextTime } from "./calendar.ts";
 
 const CALL = "schedules.put";
@@ -17,12 +18,22 @@ const SCHEDULE: Spec<Record<string, unknown>> = {
   task: required(is.nameOf("task")),
   input: nullable(jsonValue),
   missed: is.oneOf("skip", "once", "all"),
+  overlap: is.oneOf("allow", "skip"),
+  key: SUBMIT.key,
+  priority: SUBMIT.priority,
   // Accept `name` and `next`, so that a schedule returned by `list()` can be passed to `put` again.
   name: is.anything,
   next: is.anything,
 };
 
-const OPTIONS = ["cron", "timeZone", "everyMs", "task", "input", "missed"];
+const OPTIONS = ["cron", "timeZone", "everyMs", "task", "input", "missed", "overlap", "key", "priority"];
+
+/** The types of the options whose names earlier releases stored as the caller's own fields. */
+const LATER_OPTIONS = new Map([
+  ["overlap", "string"],
+  ["key", "string"],
+  ["priority", "number"],
+]);
 
 /**
  * Returns the options together with the caller's own fields, such as a description, which `list()` returns.
@@ -38,7 +49,12 @@ export function checkSchedule<T extends object>(given: T): T {
     throw invalidArgument(`${CALL}: give exactly one of cron and everyMs`);
   if ("everyMs" in options && "timeZone" in options)
     warnOnce(`${CALL}: timeZone is ignored with everyMs; use cron for local times`);
-  for (const [key] of extra) {
+  for (const [key, value] of extra) {
+    if (LATER_OPTIONS.has(key)) {
+      const advice = key === "overlap" ? '"allow" or "skip"' : `a ${LATER_OPTIONS.get(key)}`;
+      warnOnce(`${CALL}: ${key} is ${describe(value)}, which is stored but has no effect; give ${advice}`);
+      continue;
+    }
     const meant = intendedOption(key, OPTIONS);
     const advice = meant === undefined ? `the options are ${OPTIONS.join(", ")}` : `did you mean ${meant}?`;
     warnOnce(`${CALL}: unknown option ${describe(key)} is stored but has no effect; ${advice}`);
@@ -48,11 +64,12 @@ export function checkSchedule<T extends object>(given: T): T {
 }
 
 /**
- * Whether a field is the caller's own data. False for an option, for an undefined value, and for every field if a
+ * Whether a field is the caller's own data. False for an option (unless it is a later one of another type), for an undefined value, and for every field if a
  * required option is missing. Also false for a misspelled `missed` or `timeZone` that could change when the schedule
  * runs.
  */
 function isExtra(given: object, key: string, value: unknown): boolean {
+  if (LATER_OPTIONS.has(key)) return value !== undefined && value !== null && typeof value !== LATER_OPTIONS.get(key);
   if (Object.hasOwn(SCHEDULE, key) || value === undefined) return false;
   const has = (option: string): boolean => Reflect.get(given, option) !== undefined;
   if (!has("task") || !(has("cron") || has("everyMs"))) return false;

@@ -7,7 +7,7 @@
  *
  * Any number of processes can run the scheduler. All of them see a run become due, but only one transaction succeeds,
  * and it advances the schedule and submits the task atomically. Each run is therefore submitted once, or handled by the
- * `missed` policy. Timing is only as accurate as the processes' clocks, and nothing is submitted while no scheduler
+ * `missed` and `overlap` policies. Timing is only as accurate as the processes' clocks, and nothing is submitted while no scheduler
  * runs. At most 1000 missed runs are caught up.
  *
  * A process whose clock is ahead fires schedules early and stores a next due time that is too far in the future. A
@@ -17,14 +17,14 @@
 
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { warnOnce } from "../../../shared/arguments/warning.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { reasonOf } from "../../context/error-message.ts";
 import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
-import { decodeJson } from "../../kv/codec.ts";
-import { malformed } from "../../kv/errors.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
-import { identifier, keyPart, textOfPart } from "../../kv/names.ts";
+import { identifier } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { comparison, deleteRequest, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
@@ -35,26 +35,28 @@ import { isPermanentError } from "../tasks/errors.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { checkSize, encodeJson } from "../tasks/record.ts";
 import type { TaskType } from "../tasks/tasks.ts";
-import { nextTime, type When } from "./calendar.ts";
+import { nextTime } from "./calendar.ts";
 import { checkSchedule } from "./check-schedule.ts";
+import { dueRun, MAX_GRACE_MS } from "./due-run.ts";
+import { unfinishedRun } from "./overlap.ts";
+import {
+  decodeSchedule,
+  keyOf,
+  nameOf,
+  PREFIX,
+  positionOf,
+  replacement,
+  type Schedule,
+  type ScheduleOptions,
+  type StoredSchedule,
+  submitOptionsOf,
+  tryDecodeSchedule,
+} from "./stored-schedule.ts";
 
-/** Policy for runs missed while no scheduler ran: skip them, submit one task, or submit one each (up to 1000). */
-export type Missed = "skip" | "once" | "all";
+export type { Missed, Overlap, Schedule, ScheduleOptions } from "./stored-schedule.ts";
 
-/** The definition of a schedule, for `Schedules.put`. */
-export type ScheduleOptions = When & {
-  /** Name of the task type to submit. */
-  readonly task: string;
-  readonly input?: unknown;
-  /** How to handle missed runs; default `"once"`. */
-  readonly missed?: Missed;
-};
-
-/** A stored schedule. `next` is its next run in Unix milliseconds, or null if there is none. */
-export type Schedule = ScheduleOptions & { readonly name: string; readonly next: number | null };
-
-/** A schedule's stored JSON. `madeUp` is the number of consecutive missed runs that have been caught up. */
-type StoredSchedule = ScheduleOptions & { readonly next: number | null; readonly madeUp?: number };
+/** The fields that a scheduler changes. */
+type Progress = Pick<StoredSchedule, "next" | "madeUp" | "unfinishedFrom">;
 
 /** A schedule in the scheduler's in-memory cache. */
 interface CachedSchedule {
@@ -64,17 +66,13 @@ interface CachedSchedule {
   checkedAt: number;
 }
 
-const PREFIX = "schedule//s/";
 /**
  * Leaves space in a task ID for the due time or the unique ID of a manual trigger, which follows the schedule's name.
  */
 const MAX_NAME_LENGTH = 480;
-/** A run that is overdue by more than this counts as missed. */
-const GRACE_MS = 60_000;
 /** Maximum random delay that keeps the schedulers from all firing at the same moment. */
 const JITTER_MS = 25;
 const MAX_SLEEP_MS = 30_000;
-const MAX_CATCH_UP_RUNS = 1_000;
 /**
  * How long to wait before correcting a next due time that seems too late, because its writer's clock may be the correct
  * one.
@@ -106,7 +104,6 @@ export class Schedules {
     identifier(name, "schedules.put", "name");
     call = checkOptions("schedules.put", call, is.CALL);
     options = checkSchedule(options);
-    const { missed = "once" } = options;
     const key = keyOf(name);
     if (name.length > MAX_NAME_LENGTH) {
       throw invalidArgument(
@@ -120,12 +117,9 @@ export class Schedules {
     using ctx = clusterContext(store, call);
     for (;;) {
       const existing = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs[0];
-      const progress = existing === undefined ? null : progressOf(existing, options);
-      // Cap the stored due time by the local clock, because a client whose clock was ahead may have written it.
-      const next = progress === null ? first : Math.min(progress.next, first ?? Number.POSITIVE_INFINITY);
-      const madeUp = progress?.madeUp ?? 0;
+      const stored = replacement(existing === undefined ? null : tryDecodeSchedule(existing), options, first);
       // The size limit is below the store's, because firing the schedule writes more data in the same transaction.
-      const value = encodeJson({ ...options, missed, next, madeUp } satisfies StoredSchedule);
+      const value = encodeJson(stored);
       checkSize(value.length, "a schedule");
       const put = putOp(key, value);
       const compare = [comparison(key, { modRevision: existing?.modRevision ?? 0 })];
@@ -133,7 +127,7 @@ export class Schedules {
         store.txn({ compare, success: [put], failure: [] }, ctx.callOptions()),
       );
       // On a conflict, the schedule was fired or replaced concurrently, so the loop reads it again.
-      if (succeeded) return next;
+      if (succeeded) return stored.next;
     }
   }
 
@@ -152,23 +146,38 @@ export class Schedules {
     return kvs.flatMap((kv) => {
       const stored = tryDecodeSchedule(kv);
       if (stored === null) return [];
-      const { madeUp: _, ...schedule } = stored;
+      const { madeUp: _, unfinishedFrom: __, ...schedule } = stored;
       return [{ ...schedule, name: nameOf(kv.key) }];
     });
   }
 
   /**
    * Submits the schedule's task now, without affecting its regular runs. Returns null if the schedule does not exist.
+   * With `overlap: "skip"`, an unfinished task of the schedule is returned instead, with `duplicate` set.
    * @throws QuorateError `OUTCOME_UNKNOWN`
    */
   async trigger(name: string, call: CallOptions = {}): Promise<TaskHandle<unknown> | null> {
     identifier(name, "schedules.trigger", "name");
     call = checkOptions("schedules.trigger", call, is.CALL);
     const { store } = this.#sessions;
-    const kv = (await store.range(rangeRequest(keyOf(name)), call)).kvs[0];
-    if (kv === undefined) return null;
-    const { task, input = null } = decodeSchedule(kv);
-    return await this.#taskType(task).submit(input, { ...call, id: `${name}@now-${this.#orderedIds.next()}` });
+    for (;;) {
+      const kv = (await store.range(rangeRequest(keyOf(name)), call)).kvs[0];
+      if (kv === undefined) return null;
+      const stored = decodeSchedule(kv);
+      const { task, input = null } = stored;
+      const options = { ...call, ...submitOptionsOf(stored), id: `${name}@now-${this.#orderedIds.next()}` };
+      if (stored.overlap !== "skip") return await this.#taskType(task).submit(input, options);
+      const unfinished = await unfinishedRun(store, name, stored, call);
+      if (unfinished !== null) return this.#taskType(unfinished.position.task).handle(unfinished.id);
+      // Writing the schedule makes a concurrent run or trigger fail its comparison, and find this task.
+      const before = positionOf(stored);
+      const unfinishedFrom = before.task === task ? before : { task, at: 0 };
+      const handle = await this.#taskType(task).submitWith(input, options, {
+        compare: [comparison(kv.key, { modRevision: kv.modRevision })],
+        success: [putOp(kv.key, encodeJson({ ...stored, unfinishedFrom } satisfies StoredSchedule))],
+      });
+      if (!handle.duplicate) return handle;
+    }
   }
 
   /**
@@ -256,25 +265,19 @@ export class Schedules {
 
   async #fire(schedule: CachedSchedule, cache: Map<ByteString, CachedSchedule>): Promise<void> {
     const { kv, stored } = schedule;
+    const name = nameOf(kv.key);
     const { store } = this.#sessions;
-    const now = store.clock.wallClock();
-    const at = stored.next ?? now;
-    const isMissed = now - at > GRACE_MS;
-    const madeUp = isMissed && stored.missed === "all" ? (stored.madeUp ?? 0) + 1 : 0;
-    // With `missed: "all"`, missed runs are caught up one at a time, up to the limit. Otherwise skip to the first run
-    // after now.
-    const next = nextTime(stored, isMissed && (madeUp === 0 || madeUp >= MAX_CATCH_UP_RUNS) ? now : at);
-    const putSchedule = putOp(kv.key, encodeJson({ ...stored, next, madeUp } satisfies StoredSchedule));
     const isUnchanged = comparison(kv.key, { modRevision: kv.modRevision });
     // Remove the schedule from the cache, so that it does not fire again until the watch reports its new state.
     cache.delete(kv.key);
     try {
-      const isSkipped = isMissed && stored.missed === "skip";
-      if (!isSkipped) {
-        const id = `${nameOf(kv.key)}@${at}`;
+      const { at, changes } = await this.#plan(name, stored);
+      const putSchedule = putOp(kv.key, encodeJson({ ...stored, ...changes } satisfies StoredSchedule));
+      if (at !== null) {
+        const options = { ...submitOptionsOf(stored), id: `${name}@${at}` };
         const extraOps = { compare: [isUnchanged], success: [putSchedule] };
         const taskType = this.#taskType(stored.task);
-        const { duplicate } = await outsideTrace(() => taskType.submitWith(stored.input ?? null, { id }, extraOps));
+        const { duplicate } = await outsideTrace(() => taskType.submitWith(stored.input ?? null, options, extraOps));
         if (!duplicate) return;
       }
       // Advance the schedule without submitting a task: the run is skipped, or was submitted before the schedule was
@@ -283,10 +286,25 @@ export class Schedules {
     } catch (error) {
       // If the store refused this particular write, it would refuse a retry too. Ignore the schedule until it is
       // replaced, so that it does not block the others.
-      if (isRefusal(error) && !isPermanentError(error)) return;
+      if (isRefusal(error) && !isPermanentError(error)) {
+        const message = `schedule ${JSON.stringify(name)} is suspended until it is put again: ${reasonOf(error)}`;
+        return warnOnce(message, "QUORATE_SCHEDULE_SUSPENDED");
+      }
       if (!cache.has(kv.key)) cache.set(kv.key, schedule);
       throw error;
     }
+  }
+
+  /** Returns the due time of the run to submit, if any, and the fields that advance the schedule. */
+  async #plan(name: string, stored: StoredSchedule): Promise<{ at: number | null; changes: Progress }> {
+    const { store } = this.#sessions;
+    const now = store.clock.wallClock();
+    const { at, ...changes } = dueRun(stored, now);
+    if (at === null || stored.overlap !== "skip") return { at, changes };
+    const unfinished = await unfinishedRun(store, name, stored);
+    if (unfinished === null) return { at, changes: { ...changes, unfinishedFrom: { task: stored.task, at } } };
+    // All due runs overlap the unfinished one, including those that `missed: "all"` would catch up.
+    return { at: null, changes: { next: nextTime(stored, now), madeUp: 0, unfinishedFrom: unfinished.position } };
   }
 
   /** Resets the next due time to the first run after now, to correct a write by a client whose clock was ahead. */
@@ -314,51 +332,11 @@ async function inBatches<T>(
   }
 }
 
-/** Whether the stored next due time is more than `GRACE_MS` later than the first run after `wall`. */
+/** Whether the stored next due time is more than `MAX_GRACE_MS` later than the first run after `wall`. */
 function isTooFarAhead(stored: StoredSchedule, wall: number): boolean {
   if (stored.next === null) return false;
   const expected = nextTime(stored, wall);
-  return expected !== null && stored.next - expected > GRACE_MS;
-}
-
-function keyOf(name: string): ByteString {
-  return `${PREFIX}${keyPart(name, "a schedule's name")}`;
-}
-
-function nameOf(key: ByteString): string {
-  return textOfPart(key.slice(PREFIX.length));
-}
-
-/**
- * Returns a stored schedule's next due time and catch-up count, or null if it is malformed, has no further run or its
- * timing differs from `when`.
- */
-function progressOf(kv: KeyValue, when: When): { readonly next: number; readonly madeUp: number } | null {
-  const stored = tryDecodeSchedule(kv);
-  if (stored === null) return null;
-  const { next, madeUp = 0, ...before } = stored;
-  return next !== null && describeTiming(before) === describeTiming(when) ? { next, madeUp } : null;
-}
-
-function describeTiming(when: When): string {
-  return when.cron === undefined ? `every ${when.everyMs}` : `${when.cron} in ${when.timeZone ?? "UTC"}`;
-}
-
-/** Returns null if the record is malformed. */
-function tryDecodeSchedule(kv: KeyValue): StoredSchedule | null {
-  try {
-    return decodeSchedule(kv);
-  } catch (error) {
-    if (!hasCode(error, "MALFORMED")) throw error;
-    return null;
-  }
-}
-
-/** @throws QuorateError `MALFORMED` */
-function decodeSchedule(kv: KeyValue): StoredSchedule {
-  const stored = decodeJson(kv.key, kv.value) as StoredSchedule | null;
-  if (typeof stored?.task !== "string") throw malformed(`the schedule at ${kv.key}`);
-  return stored;
+  return expected !== null && stored.next - expected > MAX_GRACE_MS;
 }
 
 function msToNext(cache: ReadonlyMap<ByteString, CachedSchedule>, now: number): number {

@@ -1,0 +1,115 @@
+/** The definition of a schedule, and its stored form at `schedule//s/<name>`. */
+import type { Rule } from "../../../shared/arguments/check.ts";
+import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import { hasCode } from "../../context/operation-context.ts";
+import { decodeJson } from "../../kv/codec.ts";
+import { malformed } from "../../kv/errors.ts";
+import { keyPart, textOfPart } from "../../kv/names.ts";
+import { SUBMIT, type SubmitOptions } from "../tasks/options.ts";
+import type { When } from "./calendar.ts";
+
+/** Policy for runs missed while no scheduler ran: skip them, submit one task, or submit one each (up to 1000). */
+export type Missed = "skip" | "once" | "all";
+
+/** Policy for a run that is due while an earlier task of its schedule is unfinished: submit it anyway, or drop it. */
+export type Overlap = "allow" | "skip";
+
+/** The definition of a schedule, for `Schedules.put`. */
+export type ScheduleOptions = When & {
+  /** Name of the task type to submit. */
+  readonly task: string;
+  readonly input?: unknown;
+  /** How to handle missed runs; default `"once"`. */
+  readonly missed?: Missed;
+  /** With `"skip"`, no task is submitted while an earlier one is waiting, running or being retried; default `"allow"`. */
+  readonly overlap?: Overlap;
+  /** The key to which the task type's `perKey` limits apply. */
+  readonly key?: string;
+  /** Priority of the tasks, from 0 (highest) to 9; default 5. */
+  readonly priority?: number;
+};
+
+/** A stored schedule. `next` is its next run in Unix milliseconds, or null if there is none. */
+export type Schedule = ScheduleOptions & { readonly name: string; readonly next: number | null };
+
+/** A schedule's stored JSON. Older schedulers copy the fields that they do not know when they advance it. */
+export type StoredSchedule = ScheduleOptions & {
+  readonly next: number | null;
+  /** The number of consecutive missed runs that have been caught up. */
+  readonly madeUp?: number;
+  readonly unfinishedFrom?: RunPosition | undefined;
+};
+
+/** A due time in the runs of one task type. The schedule's earlier runs are known to be finished; see `overlap.ts`. */
+export interface RunPosition {
+  readonly task: string;
+  readonly at: number;
+}
+
+export const PREFIX = "schedule//s/";
+
+export function keyOf(name: string): ByteString {
+  return `${PREFIX}${keyPart(name, "a schedule's name")}`;
+}
+
+export function nameOf(key: ByteString): string {
+  return textOfPart(key.slice(PREFIX.length));
+}
+
+/** Returns the stored form of a definition that replaces `before`. `first` is its first run after now. */
+export function replacement(
+  before: StoredSchedule | null,
+  options: ScheduleOptions,
+  first: number | null,
+): StoredSchedule {
+  const { missed = "once" } = options;
+  const unfinishedFrom = before !== null && options.overlap === "skip" ? positionOf(before) : undefined;
+  if (before === null || before.next === null || describeTiming(before) !== describeTiming(options))
+    return { ...options, missed, next: first, madeUp: 0, unfinishedFrom };
+  // Cap the stored due time by the local clock, because a client whose clock was ahead may have written it.
+  const next = Math.min(before.next, first ?? Number.POSITIVE_INFINITY);
+  return { ...options, missed, next, madeUp: before.madeUp ?? 0, unfinishedFrom };
+}
+
+/** Returns the position from which the schedule's runs may be unfinished. */
+export function positionOf({ task, unfinishedFrom }: StoredSchedule): RunPosition {
+  return unfinishedFrom ?? { task, at: 0 };
+}
+
+/** Returns the options that the schedule gives to its tasks. */
+export function submitOptionsOf({ key, priority }: ScheduleOptions): Pick<SubmitOptions, "key" | "priority"> {
+  // Earlier releases stored unknown fields, so these names may hold the application's own data.
+  return {
+    ...(isValid(SUBMIT.key, key) ? { key } : {}),
+    ...(isValid(SUBMIT.priority, priority) ? { priority } : {}),
+  };
+}
+
+function isValid<T>(check: Rule, value: T | undefined): value is T {
+  try {
+    return value !== undefined && check(value, "schedule", "option") === value;
+  } catch {
+    return false;
+  }
+}
+
+function describeTiming(when: When): string {
+  return when.cron === undefined ? `every ${when.everyMs}` : `${when.cron} in ${when.timeZone ?? "UTC"}`;
+}
+
+/** Returns null if the record is malformed. */
+export function tryDecodeSchedule(kv: KeyValue): StoredSchedule | null {
+  try {
+    return decodeSchedule(kv);
+  } catch (error) {
+    if (!hasCode(error, "MALFORMED")) throw error;
+    return null;
+  }
+}
+
+/** @throws QuorateError `MALFORMED` */
+export function decodeSchedule(kv: KeyValue): StoredSchedule {
+  const stored = decodeJson(kv.key, kv.value) as StoredSchedule | null;
+  if (typeof stored?.task !== "string") throw malformed(`the schedule at ${kv.key}`);
+  return stored;
+}
