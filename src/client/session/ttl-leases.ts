@@ -4,17 +4,33 @@ import { hasCode, type OperationContext } from "../context/operation-context.ts"
 import { SharedState } from "./shared-state.ts";
 
 const GRANT_ATTEMPTS = 3;
+/**
+ * The store deletes all keys of an expired lease in one step, and other writes wait for it. A write attaches only a few
+ * keys, so this bounds a lease to a few thousand.
+ */
+export const MAX_WRITES_PER_LEASE = 1_000;
+/** Multiples of the golden ratio, modulo 1, are spread evenly however many are taken. */
+const SPREAD_STEP = (Math.sqrt(5) - 1) / 2;
+
+interface SharedLease {
+  readonly granting: Promise<LeaseId>;
+  /** Null until the lease is granted. `until` is when it is no longer handed out, by the monotonic clock. */
+  granted: { readonly id: LeaseId; readonly until: number } | null;
+  writes: number;
+}
 
 /**
  * Provides leases for keys that must be retained for a fixed time and then deleted. Many keys share one lease, and no
- * scan for expired keys is needed. Each lease is handed out for a quarter of the retention time, and is never renewed.
+ * scan for expired keys is needed. Each lease is handed out for at most a quarter of the retention time, and is never
+ * renewed. A burst of writes gets several leases with different TTLs, so that its keys do not expire together.
  */
 export class TtlLeases {
   readonly #store: Store;
   readonly #keepMs: number;
   readonly #marginMs: number;
-  #current: { readonly lease: LeaseId; readonly until: number } | null = null;
-  #granting: Promise<LeaseId> | null = null;
+  #current: SharedLease | null = null;
+  /** From 0 to 1: where the TTL of the last lease of a burst lies in the permitted range. */
+  #spread: number | null = null;
 
   /**
    * @param marginMs must exceed the time that a write can be in flight, because the write fails if its lease expires
@@ -26,19 +42,19 @@ export class TtlLeases {
     this.#marginMs = marginMs;
   }
 
-  /** The lease to attach new keys to, or null if a new one must be granted. */
-  get current(): LeaseId | null {
-    return this.#current !== null && this.#store.clock.now() < this.#current.until ? this.#current.lease : null;
+  /** Like `lease`, but returns null instead of waiting for a grant. */
+  tryLease(): LeaseId | null {
+    const current = this.#usable();
+    if (current === null || current.granted === null) return null;
+    current.writes += 1;
+    return current.granted.id;
   }
 
-  /** Returns a lease, granting one if necessary. A key attached to it now is retained for at least `keepMs`. */
+  /** Returns a lease for one write, granting one if necessary. A key attached now is retained for at least `keepMs`. */
   async lease(ctx: OperationContext): Promise<LeaseId> {
-    const { current } = this;
-    if (current !== null) return current;
-    this.#granting ??= this.#grant().finally(() => {
-      this.#granting = null;
-    });
-    return await ctx.race(this.#granting);
+    const current = this.#usable() ?? this.#open();
+    current.writes += 1;
+    return current.granted?.id ?? (await ctx.race(current.granting));
   }
 
   /**
@@ -46,16 +62,39 @@ export class TtlLeases {
    * because it was revoked.
    */
   retire(): void {
-    this.#current = null;
+    if (this.#current?.granted !== null) this.#current = null;
   }
 
-  async #grant(): Promise<LeaseId> {
-    const seconds = Math.ceil((this.#keepMs * 1.25 + this.#marginMs) / 1_000);
+  #usable(): SharedLease | null {
+    const current = this.#current;
+    if (current === null || current.writes >= MAX_WRITES_PER_LEASE) return null;
+    return current.granted === null || this.#store.clock.now() < current.granted.until ? current : null;
+  }
+
+  #open(): SharedLease {
+    let [useMs, marginMs] = [this.#keepMs / 4, this.#marginMs];
+    if (this.#current?.writes === MAX_WRITES_PER_LEASE) {
+      // The random start separates the leases of different clients.
+      this.#spread = ((this.#spread ?? this.#store.random.uint32() / 2 ** 32) + SPREAD_STEP) % 1;
+      useMs *= (1 + this.#spread) / 2;
+      marginMs *= 1 + this.#spread / 2;
+    }
+    const granting = this.#grant(Math.ceil((this.#keepMs + useMs + marginMs) / 1_000)).then(({ id, sentAt }) => {
+      opened.granted = { id, until: sentAt + useMs };
+      return id;
+    });
+    const opened: SharedLease = { granting, granted: null, writes: 0 };
+    granting.catch(() => {
+      if (this.#current === opened) this.#current = null;
+    });
+    this.#current = opened;
+    return opened;
+  }
+
+  async #grant(seconds: number): Promise<{ readonly id: LeaseId; readonly sentAt: number }> {
     for (let attempt = 1; ; attempt++) {
       try {
-        const { id, sentAt } = await this.#store.grantLease(seconds);
-        this.#current = { lease: id, until: sentAt + this.#keepMs / 4 };
-        return id;
+        return await this.#store.grantLease(seconds);
       } catch (error) {
         // It is safe to retry an unknown outcome: if the lease was granted, it is never used and simply expires.
         if (!hasCode(error, "OUTCOME_UNKNOWN") || attempt === GRANT_ATTEMPTS) throw error;

@@ -100,7 +100,7 @@ export class ClaimedTask {
       ]);
     };
     try {
-      await write(resultLeases.current ?? (await this.#lease()));
+      await write(resultLeases.tryLease() ?? (await this.#lease()));
     } catch (error) {
       if (!hasCode(error, "LEASE_NOT_FOUND") || !delivery.held) throw error;
       resultLeases.retire();
