@@ -17,3 +17,20 @@ export function addClient(world: MemoryWorld): TestClient {
     sleep: (ms) => new Promise((done) => store.clock.after(ms, done)),
   };
 }
+
+/** Counts the keys that a store's reads return. */
+export function countKeysRead(store: MemoryClient["store"]): { keys: number } {
+  const cost = { keys: 0 };
+  const [range, txn] = [store.range.bind(store), store.txn.bind(store)];
+  store.range = async (request, options) => {
+    const reply = await range(request, options);
+    cost.keys += reply.kvs.length;
+    return reply;
+  };
+  store.txn = async (request, options) => {
+    const reply = await txn(request, options);
+    for (const response of reply.responses) if (response.type === "range") cost.keys += response.result.kvs.length;
+    return reply;
+  };
+  return cost;
+}

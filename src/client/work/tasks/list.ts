@@ -1,11 +1,9 @@
 import { checkOptions, type Rule, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { byteString } from "../../../shared/wire/byte-string.ts";
 import type { ReadOptions } from "../../connection/store.ts";
-import { bytes } from "../../kv/codec.ts";
-import { textOfPart } from "../../kv/names.ts";
-import { entries } from "../../kv/pages.ts";
-import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
+import { OperationContext } from "../../context/operation-context.ts";
+import { getOp, rangeAt } from "../../kv/requests.ts";
+import { candidates } from "./candidates.ts";
 import { blockingKeys } from "./location.ts";
 import { decodeRecord, type OpenRecord, type TaskRecord } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
@@ -60,29 +58,20 @@ export async function* listTasks(
   options: TaskListOptions = {},
 ): AsyncGenerator<TaskSummary, void, undefined> {
   const { limit = Number.POSITIVE_INFINITY, state, prefix = "", ...read } = checkOptions("tasks.list", options, LIST);
-  const { store, keys } = typeContext;
+  using ctx = new OperationContext(typeContext.store.clock, read);
+  const nextRead = (): ReadOptions => {
+    ctx.throwIfDone();
+    return { ...read, ...ctx.callOptions() };
+  };
   let remaining = limit;
-  const page: ListedTask[] = [];
-  const take = (): Promise<TaskSummary[]> => summarize(typeContext, page.splice(0), state, read);
-  const range = prefixRange(`${keys.records}${encodeURIComponent(prefix)}`);
-  for await (const { keyBytes, value } of entries(
-    store,
-    range,
-    { prefix: "", codec: bytes },
-    { ...read, pageSize: 500 },
-  )) {
-    const key = byteString(keyBytes);
-    const id = textOfPart(key.slice(keys.records.length));
-    page.push({ id, record: decodeRecord(key, byteString(value)) });
-    if (page.length < PAGE) continue;
-    for (const summary of await take()) {
-      if (remaining-- <= 0) return;
-      yield summary;
+  if (remaining <= 0) return;
+  for await (const tasks of candidates(typeContext, state, encodeURIComponent(prefix), nextRead)) {
+    for (let at = 0; at < tasks.length; at += PAGE) {
+      for (const summary of await summarize(typeContext, tasks.slice(at, at + PAGE), state, read)) {
+        yield summary;
+        if (--remaining <= 0) return;
+      }
     }
-  }
-  for (const summary of await take()) {
-    if (remaining-- <= 0) return;
-    yield summary;
   }
 }
 

@@ -3,16 +3,11 @@
  */
 import { badValue, checkOptions, nullable, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
-import { decodeJson } from "../../kv/codec.ts";
-import { textOfPart } from "../../kv/names.ts";
 import { getOp, prefixEnd, rangeAt, rangeRequest } from "../../kv/requests.ts";
-import { decodeLenient } from "../queue/envelope.ts";
-import { LOWEST_PRIORITY, messageIdOf } from "../queue/layout.ts";
-import { type ListedTask, summarize, type TaskState, type TaskSummary, taskState } from "./list.ts";
-import { decodeRecord } from "./record.ts";
+import { summarize, type TaskState, type TaskSummary, taskState } from "./list.ts";
+import { sourcesOf } from "./sources.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Options of `TaskType.page`. */
@@ -44,13 +39,6 @@ const PAGE: Spec<TaskPageOptions> = {
 /** Small enough for a response of large messages or records to stay under 4 MiB. */
 const KEYS_PER_READ = 50;
 const MAX_READS = 20;
-
-/** A key range that has a key for each candidate task. */
-interface Source {
-  readonly prefix: ByteString;
-  readonly keysOnly: boolean;
-  readonly taskOf: (kv: KeyValue) => ListedTask | null | Promise<ListedTask | null>;
-}
 
 export async function countTasks(
   { store, keys, layout }: TaskTypeContext,
@@ -88,7 +76,7 @@ export async function pageOfTasks(typeContext: TaskTypeContext, options?: TaskPa
   const { state, prefix = "", limit = 50, cursor = null, ...call } = checkOptions("tasks.page", options, PAGE);
   const { store, layout } = typeContext;
   using ctx = new OperationContext(store.clock, call);
-  const sources = sourcesOf(typeContext, state, encodeURIComponent(prefix), ctx);
+  const sources = sourcesOf(typeContext, state, encodeURIComponent(prefix), () => ctx.callOptions());
   let last = `${layout.prefix}${cursor ?? ""}`;
   const first = cursor === null ? 0 : sources.findIndex((source) => last.startsWith(source.prefix));
   if (first < 0) throw badValue(cursor, "tasks.page", "cursor", "use a cursor with the state and prefix of its page");
@@ -122,74 +110,4 @@ export async function pageOfTasks(typeContext: TaskTypeContext, options?: TaskPa
     }
   }
   return page(true);
-}
-
-function sourcesOf(
-  typeContext: TaskTypeContext,
-  state: TaskState | undefined,
-  idPrefix: ByteString,
-  ctx: OperationContext,
-): readonly Source[] {
-  const { keys, layout } = typeContext;
-  const index = (prefix: ByteString): Source => ({
-    prefix: `${prefix}${idPrefix}`,
-    keysOnly: true,
-    taskOf: ({ key }) => ({ id: textOfPart(key.slice(prefix.length)) }),
-  });
-  const messages = (prefix: ByteString): Source => ({
-    prefix,
-    keysOnly: false,
-    taskOf: (kv) => taskOfMessage(typeContext, kv, ctx),
-  });
-  if (state === "failed" || state === "cancelled") return [index(keys.histories(state))];
-  // Messages are not sorted by ID, so a prefix search reads the records.
-  if (idPrefix === "") {
-    if (state === "blocked") return [index(keys.blockedMessages), messages(keys.allKeyed)];
-    if (state === "waiting")
-      return [messages(layout.allDelayed), messages(keys.allDelayedKeyed), messages(keys.readyMessages)];
-    if (state === "running")
-      return [{ prefix: keys.claims, keysOnly: true, taskOf: (kv) => taskOfClaim(typeContext, kv, ctx) }];
-  }
-  const taskOf = ({ key, value }: KeyValue): ListedTask => ({
-    id: textOfPart(key.slice(keys.records.length)),
-    record: decodeRecord(key, value),
-  });
-  return [{ prefix: `${keys.records}${idPrefix}`, keysOnly: false, taskOf }];
-}
-
-/**
- * Finds the task of a claim. The claim's key has the partition and message ID but not the priority, so every priority
- * is read.
- */
-async function taskOfClaim(
-  typeContext: TaskTypeContext,
-  { key }: KeyValue,
-  ctx: OperationContext,
-): Promise<ListedTask | null> {
-  const { store, keys, layout } = typeContext;
-  const partition = Number.parseInt(key.slice(keys.claims.length), 16);
-  const success = Array.from({ length: LOWEST_PRIORITY + 1 }, (_, priority) =>
-    getOp(layout.message(partition, priority, messageIdOf(key))),
-  );
-  const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-  const [message] = success.flatMap((_, at) => rangeAt(responses, at).kvs);
-  return message === undefined ? null : await taskOfMessage(typeContext, message, ctx);
-}
-
-/**
- * Finds the task of a message. The task ID is the first field of a job's JSON, so only the first chunk of a large job
- * is read.
- */
-async function taskOfMessage(
-  { store, layout }: TaskTypeContext,
-  { key, value }: KeyValue,
-  ctx: OperationContext,
-): Promise<ListedTask | null> {
-  const { envelope, payload } = decodeLenient(key, value, 0);
-  const start =
-    envelope.c === undefined
-      ? payload
-      : (await ctx.race(store.range(rangeRequest(layout.chunk(messageIdOf(key), 0)), ctx.callOptions()))).kvs[0]?.value;
-  const quoted = /^\{"id":("(?:[^"\\]|\\.)+")/.exec(start ?? "")?.[1];
-  return quoted === undefined ? null : { id: decodeJson(key, quoted) as string };
 }

@@ -15,7 +15,7 @@ import type { Carrier } from "../../telemetry/tracing.ts";
 import { DEFAULT_PRIORITY } from "../queue/sender.ts";
 import type { AttemptFailure } from "./task-error.ts";
 
-/** The message of a task. `id` must be serialized first; see `page.ts`. */
+/** The message of a task. `id` must be serialized first; see `sources.ts`. */
 export interface Job {
   readonly id: string;
   readonly input: unknown;
@@ -78,7 +78,8 @@ export interface OpenRecord {
 
 /**
  * A task's record. It is written on submission, when a retry is scheduled, and when the task finishes. The stored field
- * `apart` means that the result is in the separate key `result(id)`.
+ * `apart` means that the result is in the separate key `result(id)`. `state` must be serialized first; see
+ * `record-scan.ts`.
  */
 export type TaskRecord =
   | OpenRecord
