@@ -21,6 +21,7 @@ export const MODULES = {
   "client/files": { layer: 7 },
   "client/discovery": { layer: 7 },
   "client/session": { layer: 6 },
+  "client/codec": { layer: 6 },
   "client/telemetry": { layer: 6 },
   "client/kv": { layer: 5 },
   "client/connection": { layer: 4 },

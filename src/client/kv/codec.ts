@@ -10,7 +10,7 @@
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
-import { parseExact, stringifyExact } from "../../shared/arguments/json.ts";
+import { type DateWarning, parseExact, stringifyExact } from "../../shared/arguments/json.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteString, byteStringOfText, bytesOf, isShortAscii, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
@@ -58,6 +58,20 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  */
 const textDecoders = new WeakMap<object, (value: string) => unknown>();
 
+/** Maps a JSON codec's `encode` function to a factory for one that names its queue or topic in warnings. */
+const namedEncoders = new WeakMap<object, (owner: string) => (value: unknown) => string>();
+
+/** Starts the output of `structured()` for a value that is not plain JSON. */
+export const STRUCTURED_PREFIX = "devalue:";
+/**
+ * Marks a codec whose output, unless it starts with `STRUCTURED_PREFIX`, is the value's JSON. It is a global symbol because
+ * `quorate worker` and its handlers can load different copies of the package.
+ */
+export const EXTENDS_JSON: unique symbol = Symbol.for("quorate.extendsJson");
+
+export const DATE_REMEDY =
+  'use the codec structured() from "quorate/codec", or convert the Date to a string or a number';
+
 /** A codec for raw bytes. */
 export const bytes: Codec<Uint8Array> = {
   encode: (value) => value,
@@ -87,19 +101,33 @@ export const plain: Codec<Encoded, string> = { encode: (value) => value, decode:
  * @throws QuorateError `NOT_JSON`, `INVALID_VALUE`; `INVALID_ARGUMENT` for values that JSON cannot represent
  */
 export function json<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, Out> {
-  if (schema !== undefined)
-    is.objectWith("a Standard Schema (zod, valibot, ...)", "~standard")(schema, "json", "schema");
+  checkSchema(schema, "json");
   const checked = (read: unknown): Out =>
     schema === undefined ? (read as Out) : validate(schema, read, "in the store");
   const decode = (value: Uint8Array): Out => checked(parseJson(value));
   textDecoders.set(decode, (value) => checked(parseJson(value)));
-  return {
-    encode(value) {
+  const encoderFor = (owner: string): ((value: unknown) => string) => {
+    // A schema checks or converts a date's string when it is read, so it needs no warning.
+    const dates: DateWarning | undefined = schema === undefined ? { owner, remedy: DATE_REMEDY } : undefined;
+    return (value) => {
       if (schema !== undefined) validate(schema, value, "to be written");
-      return stringifyExact(value, "json codec", "value");
-    },
-    decode,
+      return stringifyExact(value, "json codec", "value", dates);
+    };
   };
+  const encode = encoderFor("json codec");
+  namedEncoders.set(encode, encoderFor);
+  return { encode, decode };
+}
+
+/** Returns an equivalent codec whose warnings name a queue or topic. */
+export function codecFor<In, Out>(kind: "queue" | "topic", name: string, codec: Codec<In, Out>): Codec<In, Out> {
+  const encoderFor = namedEncoders.get((codec as { readonly encode: object }).encode);
+  return encoderFor === undefined ? codec : { ...codec, encode: encoderFor(`${kind} ${JSON.stringify(name)}`) };
+}
+
+/** @throws QuorateError `INVALID_ARGUMENT` */
+export function checkSchema(schema: unknown, call: string): void {
+  if (schema !== undefined) is.objectWith("a Standard Schema (zod, valibot, ...)", "~standard")(schema, call, "schema");
 }
 
 /** @throws QuorateError `NOT_JSON` */
@@ -111,7 +139,8 @@ export function parseJson(value: Encoded): unknown {
   }
 }
 
-function validate<Out>(schema: Schema<unknown, Out>, value: unknown, where: string): Out {
+/** @throws QuorateError `INVALID_VALUE` */
+export function validate<Out>(schema: Schema<unknown, Out>, value: unknown, where: string): Out {
   const result = schema["~standard"].validate(value);
   if (result instanceof Promise) {
     throw invalidArgument(

@@ -8,7 +8,7 @@
 import { isError } from "../../errors.ts";
 import { invalidArgument, type Rule } from "./check.ts";
 import { describe, isPlainObject } from "./describe.ts";
-import { warnConverted } from "./warning.ts";
+import { hasWarned, warnConverted, warnOnce } from "./warning.ts";
 
 interface Loss {
   /** The path from the root value, such as `.items[2].price`. */
@@ -19,27 +19,58 @@ interface Loss {
   readonly keepsData?: true;
 }
 
+/** The state of a search for losses. */
+interface Walk {
+  readonly ancestors: object[];
+  /** Reports the first valid `Date` as a loss. Otherwise dates only set `hasDate`, so that no path is built for them. */
+  readonly stopsAtDate: boolean;
+  hasDate: boolean;
+}
+
+/** Asks for a warning if a value contains a `Date`, which its reader receives as a string. */
+export interface DateWarning {
+  /** What holds the values, such as `queue "mail"`. Each owner is reported once. */
+  readonly owner: string;
+  readonly remedy: string;
+}
+
 /** @throws QuorateError `INVALID_ARGUMENT` with the path of the first part whose contents JSON would lose */
-export function stringifyExact(value: unknown, call: string, name: string): string {
-  jsonValue(value, call, name);
+export function stringifyExact(value: unknown, call: string, name: string, dates?: DateWarning): string {
+  checkJson(value, call, name, dates);
   return serializing(call, name, () => JSON.stringify(value));
 }
 
 /** Accepts a value that can be serialized as JSON without losing data. */
-export const jsonValue: Rule = (value, call, name) => {
-  const loss = serializing(call, name, () => findLoss(value, "", []));
+export const jsonValue: Rule = (value, call, name) => checkJson(value, call, name);
+
+/** Like `jsonValue`, with an optional warning about dates. */
+export function checkJson<T>(value: T, call: string, name: string, dates?: DateWarning): T {
+  const loss = serializing(call, name, () => search(value, name, dates));
   if (loss === null) return value;
   if (!loss.keepsData) throw invalidArgument(`${call}: ${name} is not a JSON value (${located(loss)}): ${loss.remedy}`);
   warnConverted(call, name, `is changed by JSON (${located(loss)}): ${loss.remedy}`);
   return value;
-};
+}
 
 /**
  * Describes a part of `value` that JSON would change, or returns null if there is none. Getters and `toJSON` can throw.
  */
-export function describeLoss(value: unknown): string | null {
-  const loss = findLoss(value, "", []);
+export function describeLoss(value: unknown, dates?: DateWarning & { readonly name: string }): string | null {
+  const loss = search(value, dates?.name ?? "", dates);
   return loss === null ? null : located(loss);
+}
+
+/** Returns the value's loss, if any. Warns about a date unless the value has a worse problem. */
+function search(value: unknown, name: string, dates: DateWarning | undefined): Loss | null {
+  const walk: Walk = { ancestors: [], stopsAtDate: false, hasDate: false };
+  const loss = findLoss(value, "", walk);
+  if (!walk.hasDate || dates === undefined || (loss !== null && !loss.keepsData)) return loss;
+  const subject = `${dates.owner} has a Date`;
+  if (hasWarned(subject)) return loss;
+  const path = findLoss(value, "", { ancestors: [], stopsAtDate: true, hasDate: false })?.path ?? "";
+  const problem = `${path === "" ? "is a Date" : `has a Date at ${path}`}, which is read back as a string`;
+  warnOnce(`${dates.owner}: ${name} ${problem}: ${dates.remedy}`, "QUORATE_DATE_AS_STRING", subject);
+  return loss;
 }
 
 function located({ path, value }: Loss): string {
@@ -86,7 +117,7 @@ function serializing<T>(call: string, name: string, run: () => T): T {
  * Returns the first part of a value that loses data in JSON, or else the first that changes shape, or null if there is
  * neither.
  */
-function findLoss(given: unknown, key: string | number, ancestors: object[]): Loss | null {
+function findLoss(given: unknown, key: string | number, walk: Walk): Loss | null {
   if (typeof given === "string" || typeof given === "boolean" || given === null || Number.isFinite(given)) return null;
   if (ArrayBuffer.isView(given)) {
     const loss = { path: "", value: given, remedy: "encode bytes as a base64 string" };
@@ -94,7 +125,11 @@ function findLoss(given: unknown, key: string | number, ancestors: object[]): Lo
   }
   const toJson: unknown = Reflect.get(Object(given) as object, "toJSON");
   const value: unknown = typeof toJson === "function" ? toJson.call(given, String(key)) : given;
-  if (value === null && tagOf(given) === "Date") return { path: "", value: given, remedy: "give a valid date" };
+  if (typeof toJson === "function" && tagOf(given) === "Date") {
+    if (value === null || walk.stopsAtDate) return { path: "", value: given, remedy: "give a valid date" };
+    walk.hasDate = true;
+  }
+  const { ancestors } = walk;
   if (value === undefined && typeof key === "string" && ancestors.length > 0) return null;
   const remedy = remedyFor(value);
   if (remedy !== null) {
@@ -109,7 +144,7 @@ function findLoss(given: unknown, key: string | number, ancestors: object[]): Lo
   ancestors.push(value);
   let change: Loss | null = null;
   for (const inner of Array.isArray(value) ? value.keys() : Object.keys(value)) {
-    const loss = findLoss((value as Readonly<Record<string, unknown>>)[inner], inner, ancestors);
+    const loss = findLoss((value as Readonly<Record<string, unknown>>)[inner], inner, walk);
     if (loss === null || (loss.keepsData && change !== null)) continue;
     change = { ...loss, path: accessor(inner) + loss.path };
     if (!loss.keepsData) return change;
@@ -143,7 +178,7 @@ function hasMembers(value: object): boolean {
 const DATA_TYPES = new Set(["Map", "Set", "ArrayBuffer", "SharedArrayBuffer", "Date", "RegExp", "Error", "Promise"]);
 
 /** Returns the built-in type tag, such as "Map". Unlike `instanceof`, this works across realms. */
-function tagOf(value: unknown): string {
+export function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 

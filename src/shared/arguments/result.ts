@@ -5,7 +5,7 @@
 
 import { isError } from "../../errors.ts";
 import { describe } from "./describe.ts";
-import { describeLoss } from "./json.ts";
+import { type DateWarning, describeLoss } from "./json.ts";
 import { warnOnce } from "./warning.ts";
 
 /** Limits on copying an object graph, such as an HTTP client's response, which references its sockets. */
@@ -19,12 +19,17 @@ const encoder = new TextEncoder();
  * or a getter that throws is omitted. Above `maxBytes`, the largest fields or else the whole value become null.
  * @param description names the value in the warning: `task "resize": the result`
  */
-export function stringifyResult(value: unknown, description: string, maxBytes: number = Infinity): string | undefined {
+export function stringifyResult(
+  value: unknown,
+  description: string,
+  maxBytes: number = Infinity,
+  dates?: DateWarning & { readonly name: string },
+): string | undefined {
   if (value === undefined) return undefined;
   let text: string | undefined;
   try {
     text = JSON.stringify(value);
-    const loss = describeLoss(value);
+    const loss = describeLoss(value, dates);
     if (loss !== null) warnLossy(description, `loses data as JSON (${loss}): use plain data`);
   } catch (error) {
     const why = isError(error) ? String(error.message).split("\n")[0] : describe(error);
@@ -45,7 +50,8 @@ export function warnTooLarge(description: string, bytes: number, maxBytes: numbe
   warnOnce(message, "QUORATE_LOSSY_RESULT", `${description} is too large`);
 }
 
-function warnLossy(description: string, problem: string): void {
+/** Warns once per `description` that a value is not stored as it was given. */
+export function warnLossy(description: string, problem: string): void {
   warnOnce(`${description} ${problem}`, "QUORATE_LOSSY_RESULT", description);
 }
 

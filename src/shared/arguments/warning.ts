@@ -14,11 +14,16 @@ const warned = new Set<string>();
  * @param subject the deduplication key; pass it if the message varies with the data
  */
 export function warnOnce(message: string, code = "QUORATE_UNKNOWN_OPTION", subject: string = message): void {
-  if (warned.has(subject) || warned.size >= MAX_WARNINGS) return;
+  if (hasWarned(subject)) return;
   warned.add(subject);
   const host = globalThis as Host;
   if (host.process?.emitWarning === undefined) host.console?.warn(`QuorateWarning: ${message}`);
   else host.process.emitWarning(message, { type: "QuorateWarning", code });
+}
+
+/** Whether `warnOnce` would ignore this subject. Check it before building a costly message. */
+export function hasWarned(subject: string): boolean {
+  return warned.has(subject) || warned.size >= MAX_WARNINGS;
 }
 
 /** Warns once about an argument that has the wrong type but a clear meaning. */

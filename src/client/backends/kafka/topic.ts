@@ -2,7 +2,7 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { encodeBody, encodeHeaders } from "../../drivers/messages/encoding.ts";
 import { BROKER_GROUP, BROKER_PUBLISH } from "../../drivers/messages/option-rules.ts";
-import { bytes, type Codec } from "../../kv/codec.ts";
+import { bytes, type Codec, codecFor } from "../../kv/codec.ts";
 import { describeNamed, identifier } from "../../kv/names.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
@@ -38,7 +38,7 @@ export class Topic<In, Out> implements KafkaTopic<In, Out> {
     this.#destination = { system: "kafka", kind: "topic", name: spec.name };
     this.#client = client;
     this.#spec = spec;
-    this.#codec = codec;
+    this.#codec = codecFor("topic", name, codec);
     this.#producer = client.producer(spec);
   }
 

@@ -6,7 +6,7 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import { encodeBody } from "../../drivers/messages/encoding.ts";
 import { BROKER_CONSUMER, BROKER_PROCESS, BROKER_SEND } from "../../drivers/messages/option-rules.ts";
 import { startProcessor } from "../../drivers/messages/process.ts";
-import { bytes, type Codec } from "../../kv/codec.ts";
+import { bytes, type Codec, codecFor } from "../../kv/codec.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing.ts";
@@ -51,7 +51,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     this.#destination = { system: "rabbitmq", kind: "queue", name: context.name };
     this.deadLetters = new RabbitDeadLetters(context, codec);
     this.#context = context;
-    this.#codec = codec;
+    this.#codec = codecFor("queue", this.name, codec);
     this.#attempts = options.attempts ?? 5;
     this.#maxLength = options.maxLength ?? Infinity;
   }

@@ -148,7 +148,7 @@ export class SagaType<Input, Outputs> {
     return {
       state: "running",
       shape: this.shape,
-      input: asJson(input),
+      input: asJson(input, this.name),
       reason: null,
       startedAt: at,
       endedAt: null,
@@ -164,8 +164,9 @@ export class SagaType<Input, Outputs> {
  * Returns the input after a JSON round trip, as other processes will read it.
  * @throws QuorateError `INVALID_ARGUMENT`
  */
-function asJson(input: unknown): unknown {
-  const text = stringifyExact(input ?? null, "saga.start", "input");
+function asJson(input: unknown, type: string): unknown {
+  const dates = { owner: `saga ${JSON.stringify(type)}`, remedy: "convert the Date to a string or a number" };
+  const text = stringifyExact(input ?? null, "saga.start", "input", dates);
   const { length } = byteStringOfText(text);
   if (length > MAX_INPUT_BYTES) {
     throw invalidArgument(

@@ -24,7 +24,7 @@ import { period } from "../../../shared/arguments/times.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../../connection/store.ts";
 import { type OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
-import { bytes, type Codec, decodeWith, encodeWith } from "../../kv/codec.ts";
+import { bytes, type Codec, codecFor, decodeWith, encodeWith } from "../../kv/codec.ts";
 import { describeNamed, namePrefix } from "../../kv/names.ts";
 import { getOp, prefixRange, putRequest, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
@@ -140,7 +140,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     this.#sessions = sessions;
     this.#senderSessions = senderSessions;
     this.#options = options;
-    this.#codec = codec;
+    this.#codec = codecFor("queue", name, codec);
     this.#attempts = attempts;
     this.#lastAttempt = lastAttempt;
     this.layout = new Layout(namePrefix(kind, name), partitions);

@@ -15,7 +15,8 @@ import { deleteOp, putOp, putRequest } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
 import type { TaskOutcome } from "./dependencies.ts";
 import { taskCancelled, taskTimeout } from "./errors.ts";
-import { encodeCheckpoint, encodeResult, type Job, type TaskKeys } from "./record.ts";
+import type { Job, TaskKeys } from "./record.ts";
+import type { TaskCodec } from "./task-codec.ts";
 
 /** Fenced writes of text or bytes, which succeed only while this worker holds the task. */
 export interface TaskGuard {
@@ -45,12 +46,12 @@ export interface TaskContext<State = unknown> {
   /** Returns the outcomes of the tasks listed in `after`, in the same order. */
   dependencies(this: void): Promise<readonly TaskOutcome[]>;
   /**
-   * Saves state as JSON for the next attempt. State over 1.3 MB is skipped with a warning.
+   * Saves state for the next attempt. State over 1.3 MB is skipped with a warning.
    * @throws QuorateError `FENCED`
    */
   checkpoint(this: void, state: State): Promise<void>;
   /**
-   * Reports progress, as JSON, to `TaskHandle.progress`.
+   * Reports progress to `TaskHandle.progress`.
    * @throws QuorateError `FENCED`
    */
   progress(this: void, value: unknown): Promise<void>;
@@ -78,13 +79,12 @@ const MAX_EFFECTS = 48;
 
 /** The constructor arguments of `Attempt`. */
 export interface AttemptParts<State> {
-  /** Names the task type in warnings. */
-  readonly description: string;
+  readonly codec: TaskCodec;
   readonly delivery: Delivery<Job>;
   readonly keys: TaskKeys;
   readonly clock: Clock;
   readonly limits: AttemptLimits;
-  /** The state from the last checkpoint, or null if there is none. */
+  /** The last checkpoint in its stored form, or null if there is none. */
   readonly state: State | null;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
 }
@@ -94,7 +94,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   readonly attempt: number;
   readonly fence: bigint;
   readonly guard: TaskGuard;
-  readonly #description: string;
+  readonly #codec: TaskCodec;
   readonly #delivery: Delivery<Job>;
   readonly #keys: TaskKeys;
   readonly #clock: Clock;
@@ -112,8 +112,8 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   #heartbeatTimer: Scheduled | null = null;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
 
-  constructor({ description, delivery, keys, clock, limits, state, dependencies }: AttemptParts<State>) {
-    this.#description = description;
+  constructor({ codec, delivery, keys, clock, limits, state, dependencies }: AttemptParts<State>) {
+    this.#codec = codec;
     this.#delivery = delivery;
     this.#keys = keys;
     this.#clock = clock;
@@ -157,6 +157,15 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     });
   }
 
+  /**
+   * Decodes the checkpoint into `state`, and returns the decoded input. Call it once, before the handler.
+   * @throws QuorateError `INVALID_VALUE`
+   */
+  decode(): unknown {
+    this.#state = this.#codec.revive(this.#state, "the checkpoint") as State | null;
+    return this.#codec.revive(this.#delivery.value.input, "the input");
+  }
+
   get state(): State | null {
     return this.#state;
   }
@@ -168,7 +177,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the effects are too large */
   encodeResult(value: unknown): ByteString {
-    return encodeResult(value, `${this.#description}: the result`, this.#effectBytes);
+    return this.#codec.encodeResult(value, "the result", this.#effectBytes);
   }
 
   /** Whether this attempt may have written a checkpoint or a progress value. */
@@ -177,10 +186,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   }
 
   readonly checkpoint = (state: State): Promise<void> => {
-    const put = this.#save(
-      this.#keys.checkpoint(this.id),
-      encodeCheckpoint(state, `${this.#description}: a checkpoint`),
-    );
+    const put = this.#save(this.#keys.checkpoint(this.id), this.#codec.encodeCheckpoint(state));
     return suppressUnhandledRejection(
       put.then(() => {
         this.#state = state;
@@ -190,7 +196,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
 
   readonly progress = (value: unknown): Promise<void> =>
     suppressUnhandledRejection(
-      this.#save(this.#keys.progress(this.id), encodeResult(value, `${this.#description}: a progress value`)),
+      this.#save(this.#keys.progress(this.id), this.#codec.encodeResult(value, "a progress value")),
     );
 
   async #save(key: ByteString, value: ByteString | null): Promise<void> {

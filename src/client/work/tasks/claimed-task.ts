@@ -8,6 +8,7 @@ import type { FinishedRecord } from "./completion-watcher.ts";
 import type { TaskReference } from "./dependencies.ts";
 import { finishWrites, historyOfJob } from "./history.ts";
 import { encodeLimitKey, encodeOpen, type History, type Job, type OpenRecord } from "./record.ts";
+import { attemptsOf, parseCheckpoint } from "./task-codec.ts";
 import { toTaskError, withFailure } from "./task-error.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -28,7 +29,7 @@ export class ClaimedTask {
   constructor(typeContext: TaskTypeContext, delivery: Delivery<Job>, defaultAttempts: number) {
     this.#typeContext = typeContext;
     this.delivery = delivery;
-    this.maxAttempts = delivery.value.attempts ?? defaultAttempts;
+    this.maxAttempts = attemptsOf(delivery.value) ?? defaultAttempts;
     // Copies the input before the handler can modify it.
     this.#history = historyOfJob(delivery.value, delivery.sentAt, delivery.priority);
   }
@@ -46,7 +47,7 @@ export class ClaimedTask {
       this.#history.after = ((await this.#read(keys.after(value.id))) as readonly TaskReference[] | null) ?? [];
     }
     if (attempt > 1) this.#history.errors = ((await this.#read(keys.record(value.id))) as OpenRecord | null)?.errors;
-    return attempt === 1 && this.maxAttempts > 1 ? null : await this.#read(keys.checkpoint(value.id));
+    return attempt === 1 && this.maxAttempts > 1 ? null : await this.#read(keys.checkpoint(value.id), parseCheckpoint);
   }
 
   recordStart(): void {
@@ -114,8 +115,8 @@ export class ClaimedTask {
     return await resultLeases.lease(ctx);
   }
 
-  async #read(key: ByteString): Promise<unknown> {
+  async #read(key: ByteString, parse = decodeJson): Promise<unknown> {
     const kv = (await this.#typeContext.store.range(rangeRequest(key), { signal: this.delivery.signal })).kvs[0];
-    return kv === undefined ? null : decodeJson(kv.key, kv.value);
+    return kv === undefined ? null : parse(kv.key, kv.value);
   }
 }

@@ -7,12 +7,12 @@ import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../context/error-message.ts";
 
 /** Emitted after a task's result is committed. */
-export interface TaskCompleted {
+export interface TaskCompleted<Out = unknown> {
   readonly type: string;
   readonly id: string;
   readonly attempt: number;
   /** The handler's return value. */
-  readonly result: unknown;
+  readonly result: Out;
 }
 
 /** Emitted after the failure of an attempt or a task is committed. */
@@ -29,8 +29,8 @@ export interface TaskFailed {
 }
 
 /** The events of `TaskWorker`, by name. */
-export interface TaskWorkerEvents {
-  readonly completed: TaskCompleted;
+export interface TaskWorkerEvents<Out = unknown> {
+  readonly completed: TaskCompleted<Out>;
   readonly failed: TaskFailed;
 }
 

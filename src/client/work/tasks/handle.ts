@@ -33,9 +33,9 @@ export type TaskStatus<Out> =
   | { readonly state: "cancelled" };
 
 /** A task's status with its history. Times are Unix milliseconds by the clock of the client that recorded them. */
-export type TaskDetails<Out> = TaskStatus<Out> & {
+export type TaskDetails<Out, In = unknown> = TaskStatus<Out> & {
   /** Absent if the task is done or cancelled and its input exceeded 4 KiB of JSON. */
-  readonly input?: unknown;
+  readonly input?: In;
   readonly submittedAt?: number;
   /** When a waiting task's delay or backoff ends. */
   readonly dueAt?: number;
@@ -51,7 +51,7 @@ export type TaskDetails<Out> = TaskStatus<Out> & {
 const STATUS = { ...is.READ, details: is.boolean };
 
 /** Awaits, inspects or cancels a task submitted by any process. */
-export class TaskHandle<Out> implements TaskReference {
+export class TaskHandle<Out, In = unknown> implements TaskReference {
   readonly type: string;
   readonly id: string;
   /** True if a task with this ID already existed. */
@@ -67,12 +67,12 @@ export class TaskHandle<Out> implements TaskReference {
   }
 
   /**
-   * Waits for the handler's result, decoded from JSON. A client's waiters share one watch per task type.
-   * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`, `TASK_UNKNOWN`
+   * Waits for the handler's result. A client's waiters share one watch per task type.
+   * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`, `TASK_UNKNOWN`; `INVALID_VALUE` if this client lacks the result's codec
    */
   async result(options?: CallOptions): Promise<Out> {
     options = checkOptions("task.result", options, is.CALL);
-    const { store, keys, completionWatcherFor } = this.#typeContext;
+    const { store, keys, codec, completionWatcherFor } = this.#typeContext;
     using ctx = new OperationContext(store.clock, tryOnceIfZeroTimeout(options));
     if (options.timeoutMs === 0 && (await this.#read(ctx.callOptions())).record.state === "open") ctx.beforeBlocking();
     const record = await completionWatcherFor(this.type).waitFor(this.id, ctx);
@@ -83,14 +83,15 @@ export class TaskHandle<Out> implements TaskReference {
       throw taskFailed(this.id, record.reason, last?.error);
     }
     if (record.state === "cancelled") throw taskCancelled(this.id);
-    return (await readResult(store, keys, this.id, record, ctx.callOptions())) as Out;
+    const stored = await readResult(store, keys, this.id, record, ctx.callOptions());
+    return (await codec.read(stored, `the result of task ${this.id}`)) as Out;
   }
 
   /**
    * Returns the task's status with its input, timestamps, errors and dependencies.
    * @throws QuorateError `TASK_UNKNOWN`
    */
-  status(options: CallOptions & { readonly details: true }): Promise<TaskDetails<Out>>;
+  status(options: CallOptions & { readonly details: true }): Promise<TaskDetails<Out, In>>;
   /**
    * Returns the task's current status.
    * @throws QuorateError `TASK_UNKNOWN`
@@ -132,9 +133,10 @@ export class TaskHandle<Out> implements TaskReference {
     const { submittedAt, startedAt, finishedAt, errors = [], after = [] } = history;
     const dueAt = record.state === "open" && status.state === "waiting" ? record.dueMs : undefined;
     const times = Object.entries({ submittedAt, dueAt, startedAt, finishedAt }).filter(([, at]) => at !== undefined);
+    const retained = await readInput(this.#typeContext, history, ctx);
     return {
       ...status,
-      ...(await readInput(this.#typeContext, history, ctx)),
+      ...(retained && { input: await this.#typeContext.codec.inspect(retained.input) }),
       ...Object.fromEntries(times),
       errors,
       after,
@@ -151,12 +153,12 @@ export class TaskHandle<Out> implements TaskReference {
 
   /** Returns null if the record has changed since it was read. */
   async #status(record: TaskRecord, kv: KeyValue, options: CallOptions): Promise<TaskStatus<Out> | null> {
-    const { store, keys, layout } = this.#typeContext;
+    const { store, keys, layout, codec } = this.#typeContext;
     switch (record.state) {
       case "open":
         break;
       case "done": {
-        const result = (await readResult(store, keys, this.id, record, options)) as Out;
+        const result = (await codec.inspect(await readResult(store, keys, this.id, record, options))) as Out;
         return { state: "done", attempts: record.attempts, result };
       }
       default:
@@ -178,7 +180,7 @@ export class TaskHandle<Out> implements TaskReference {
     return {
       state: claim === undefined ? "waiting" : "running",
       attempts: attemptCountOf(attemptCount),
-      progress: progress === undefined ? null : decodeJson(progress.key, progress.value),
+      progress: progress === undefined ? null : await codec.inspect(decodeJson(progress.key, progress.value)),
       ...(record.reason === undefined ? {} : { reason: record.reason }),
     };
   }
@@ -201,7 +203,7 @@ export class TaskHandle<Out> implements TaskReference {
       for await (const { events } of listAndWatch(store, { key: progress, rangeEnd: "" }, { signal: end.signal })) {
         for (const { type, kv } of events) {
           if (type === "delete") return;
-          yield decodeJson(record, kv.value);
+          yield await this.#typeContext.codec.inspect(decodeJson(record, kv.value));
         }
       }
     } finally {

@@ -4,6 +4,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { delay, period } from "../../../shared/arguments/times.ts";
 import { type RetryPolicy, retryPolicy } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import type { Codec } from "../../kv/codec.ts";
 import { identifier } from "../../kv/names.ts";
 import { SEND } from "../queue/sender.ts";
 import { dependencyList, type Join, type TaskReference } from "./dependencies.ts";
@@ -43,6 +44,11 @@ export interface TaskOptions {
   readonly keepMs?: number;
   /** Queue length at which `submit` waits or fails with `QUEUE_FULL`; default: no limit. */
   readonly maxLength?: number;
+  /**
+   * Encodes inputs, results, checkpoints and progress, such as `structured()` from `quorate/codec`; default: plain JSON.
+   * Tasks that were submitted as plain JSON still run. Set it in the workers first.
+   */
+  readonly codec?: Codec<unknown>;
 }
 
 /** Settings of a task type whose input is validated. */
@@ -61,6 +67,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   perKey: nested(KEY_LIMITS),
   keepMs: period,
   maxLength: is.countLimit,
+  codec: is.codec,
   [MISPLACED]: { concurrency: "set it in start() or work(), or use perKey.concurrency" },
 };
 

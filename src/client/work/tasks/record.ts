@@ -4,7 +4,6 @@
  */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
-import { stringifyResult, warnTooLarge } from "../../../shared/arguments/result.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { decodeJson } from "../../kv/codec.ts";
@@ -18,6 +17,7 @@ import type { AttemptFailure } from "./task-error.ts";
 /** The message of a task. `id` must be serialized first; see `sources.ts`. */
 export interface Job {
   readonly id: string;
+  /** In its stored form; see `task-codec.ts`. */
   readonly input: unknown;
   /**
    * The task fails unless it starts within this many ms. The timeout has expired once the key `queueTimeout(id)` is
@@ -28,7 +28,7 @@ export interface Job {
   readonly key?: string | undefined;
   /** Set if the task has dependencies, which are stored at `after(id)`. `joins` is the stored field name. */
   readonly joins?: true | undefined;
-  /** Overrides the type's `attempts`. */
+  /** Overrides the type's `attempts`. Read it with `attemptsOf`. */
   readonly attempts?: number | undefined;
   /** The OpenTelemetry context of the submission. */
   readonly trace?: Carrier | undefined;
@@ -113,7 +113,7 @@ export const MAX_INLINE_BYTES = 1_024;
  * Maximum size of a checkpoint, a progress report, or a result together with its effects. It leaves a margin below the
  * request size limit of 1.5 MiB.
  */
-const MAX_VALUE_BYTES = 1_300_000;
+export const MAX_VALUE_BYTES = 1_300_000;
 
 export class TaskKeys {
   readonly #prefix: ByteString;
@@ -270,29 +270,6 @@ export function encodeJson(value: unknown): ByteString {
   const encoded: string | undefined = JSON.stringify(value ?? null);
   if (encoded === undefined) throw new TypeError(`it is a ${typeof value}`);
   return byteStringOfText(encoded);
-}
-
-/**
- * Encodes a handler's return value or progress report. `effectBytes`, the size of the task's effects, counts against
- * the size limit.
- * @param description names the value in a warning
- * @throws QuorateError `INVALID_ARGUMENT` if the effects alone are too large to commit, in which case the task cannot
- * succeed
- */
-export function encodeResult(value: unknown, description: string, effectBytes = 0): ByteString {
-  checkSize(effectBytes, "the set of a task's effects");
-  return byteStringOfText(stringifyResult(value, description, MAX_VALUE_BYTES - effectBytes) ?? "null");
-}
-
-/**
- * Encodes a checkpoint, or returns null if it is too large. It is never truncated, because the next attempt can resume
- * from an earlier checkpoint but not from a partial one.
- */
-export function encodeCheckpoint(state: unknown, description: string): ByteString | null {
-  const encoded = byteStringOfText(stringifyResult(state, description) ?? "null");
-  if (encoded.length <= MAX_VALUE_BYTES) return encoded;
-  warnTooLarge(description, encoded.length, MAX_VALUE_BYTES, "the previous checkpoint is kept");
-  return null;
 }
 
 /** @throws QuorateError `INVALID_ARGUMENT` if `bytes` do not fit in one request together with a task's keys */

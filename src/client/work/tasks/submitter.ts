@@ -1,7 +1,6 @@
 /** Validates submissions, and writes each task's message and record in one transaction. */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
-import { jsonValue } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
@@ -20,6 +19,7 @@ import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOpti
 import { QueueTimeouts } from "./queue-timeouts.ts";
 import { encodeOpen, type Job } from "./record.ts";
 import { parseInput } from "./schema.ts";
+import { attemptsOf } from "./task-codec.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Maximum number of submissions that `submitAll` has in flight. */
@@ -46,22 +46,24 @@ export class Submitter<In, Out> {
     this.#queueTimeouts = sharedQueueTimeouts.get(store, type, () => new QueueTimeouts(store, keys));
   }
 
-  async submit(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out>> {
-    options = checkSubmission("tasks.submit", input, options);
-    if (this.#options.schema !== undefined) await this.#validate("tasks.submit", input);
-    return await this.#submit(input, options, extraOps);
+  async submit(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out, In>> {
+    options = checkOptions("tasks.submit", options, SUBMIT);
+    const stored = this.#store("tasks.submit", input);
+    if (this.#options.schema !== undefined) await this.#validate("tasks.submit", stored);
+    return await this.#submit(stored, options, extraOps);
   }
 
-  async submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out>[]> {
+  async submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out, In>[]> {
     is.arrayOf(is.objectWith("an object { input, ...options }", "input"))(tasks, "tasks.submitAll", "tasks");
     options = checkOptions("tasks.submitAll", options, is.CALL);
-    const checked: { readonly input: In; readonly own: SubmitOptions }[] = [];
+    const checked: { readonly input: unknown; readonly own: SubmitOptions }[] = [];
     for (const [at, { input, ...own }] of tasks.entries()) {
       const call = `tasks.submitAll: tasks[${at}]`;
-      checked.push({ input, own: checkSubmission(call, input, own) });
-      if (this.#options.schema !== undefined) await this.#validate(call, input);
+      const task = { own: checkOptions(call, own, SUBMIT), input: this.#store(call, input) };
+      if (this.#options.schema !== undefined) await this.#validate(call, task.input);
+      checked.push(task);
     }
-    const handles: TaskHandle<Out>[] = [];
+    const handles: TaskHandle<Out, In>[] = [];
     while (checked.length > 0) {
       const batch = checked
         .splice(0, SUBMIT_BATCH)
@@ -73,14 +75,31 @@ export class Submitter<In, Out> {
     return handles;
   }
 
-  /** Validates the input as the worker will receive it, after conversion to JSON. */
-  async #validate(call: string, input: In): Promise<void> {
-    const { schema } = this.#options;
-    const received: unknown = input === undefined ? input : JSON.parse(JSON.stringify(input));
-    if (schema !== undefined) await parseInput(schema, received, `${call}: input`);
+  /** Validates an input, and returns its stored form. */
+  async storeInput(input: In, call: string): Promise<unknown> {
+    const stored = this.#store(call, input);
+    await this.#validate(call, stored);
+    return stored;
   }
 
-  async #submit(input: In, options: SubmitOptions, extraOps: ExtraOps, trace?: Carrier): Promise<TaskHandle<Out>> {
+  #store(call: string, input: In): unknown {
+    return this.#typeContext.codec.storeInput(input, call, this.#options.schema !== undefined);
+  }
+
+  /** Validates a stored input as the worker will receive it, after decoding. */
+  async #validate(call: string, stored: unknown): Promise<void> {
+    const { schema } = this.#options;
+    if (schema === undefined) return;
+    const received: unknown = stored === undefined ? stored : JSON.parse(JSON.stringify(stored));
+    await parseInput(schema, this.#typeContext.codec.revive(received, `${call}: input`), `${call}: input`);
+  }
+
+  async #submit(
+    input: unknown,
+    options: SubmitOptions,
+    extraOps: ExtraOps,
+    trace?: Carrier,
+  ): Promise<TaskHandle<Out, In>> {
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, {}, ({ headers }) => this.#submit(input, options, extraOps, headers));
     }
@@ -117,7 +136,7 @@ function taskWrites(
   const { keys } = typeContext;
   return {
     compare: extraOps.compare ?? [],
-    hasOneAttempt: attempts === 1,
+    hasOneAttempt: attemptsOf({ attempts }) === 1,
     success: [
       putOp(keys.record(id), encodeOpen(location, key)),
       ...(after.length === 0 ? [] : [putOp(keys.blocked(id), encodeBlocked({ ...location, after, join, key }))]),
@@ -129,12 +148,6 @@ function taskWrites(
         ? { deferred: releaseTarget(typeContext, { ...location, key }) }
         : {}),
   };
-}
-
-function checkSubmission(call: string, input: unknown, options: SubmitOptions): SubmitOptions {
-  options = checkOptions(call, options, SUBMIT);
-  jsonValue(input ?? null, call, "input");
-  return options;
 }
 
 function sendOptions({ id, key }: Job, { priority, delayMs, affinity, signal, timeoutMs }: SubmitOptions): SendOptions {

@@ -96,8 +96,15 @@ export class TaskRunner {
     if (this.#parts.consumer.closing) return await delivery.unused();
     const dependencies = (): Promise<readonly TaskOutcome[]> => this.#dependencies(task);
     const { clock } = store;
-    const description = `task ${JSON.stringify(typeContext.type)}`;
-    const attempt = new Attempt<unknown>({ description, delivery, keys, clock, limits, state, dependencies });
+    const attempt = new Attempt<unknown>({
+      codec: typeContext.codec,
+      delivery,
+      keys,
+      clock,
+      limits,
+      state,
+      dependencies,
+    });
     this.#running.set(id, attempt);
     onStarted(attempt);
     task.recordStart();
@@ -120,7 +127,7 @@ export class TaskRunner {
       const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
       const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
       return await traceProcess<Outcome>(destination, message, async () => {
-        const result = await attempt.run(() => handler(value.input, attempt));
+        const result = await attempt.run(() => handler(attempt.decode(), attempt));
         return { type: "done", result: attempt.encodeResult(result), returned: result };
       });
     } catch (error) {
@@ -139,8 +146,12 @@ export class TaskRunner {
   }
 
   async #dependencies({ delivery, after }: ClaimedTask): Promise<readonly TaskOutcome[]> {
-    const { store } = this.#parts.typeContext;
+    const { store, codec } = this.#parts.typeContext;
     using ctx = new OperationContext(store.clock, { signal: delivery.signal });
-    return await outcomesOf(store, after, ctx);
+    const decode = async (outcome: TaskOutcome): Promise<TaskOutcome> =>
+      outcome.state === "done"
+        ? { ...outcome, result: await codec.read(outcome.result, `the result of task ${outcome.id}`, outcome.type) }
+        : outcome;
+    return await Promise.all((await outcomesOf(store, after, ctx)).map(decode));
   }
 }

@@ -3,7 +3,6 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { type Codec, json } from "../../kv/codec.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
@@ -26,13 +25,14 @@ import { countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./
 import { type Job, TaskKeys } from "./record.ts";
 import { parseInput } from "./schema.ts";
 import { Submitter } from "./submitter.ts";
+import { type CodecsByType, JOB, TaskCodec } from "./task-codec.ts";
 import { TaskWorker, type TaskWorkerOptions, WORKER } from "./task-worker.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /**
- * Runs a task. The result is stored as JSON.
+ * Runs a task. The result is stored as JSON, or with the type's codec.
  *
- * @typeParam In the submitted input, decoded from JSON.
+ * @typeParam In the submitted input, decoded.
  * @typeParam Out the result.
  * @typeParam State the checkpoint state.
  */
@@ -44,9 +44,6 @@ export type TaskHandler<In, Out, State = unknown> = (input: In, context: TaskCon
  */
 const RETENTION_MARGIN_MS = 60_000;
 const DAY_MS = 86_400_000;
-
-/** Encodes without validation, because `checkSubmission` has already checked the input. */
-const JOB: Codec<Job> = { ...json<Job>(), encode: (job) => JSON.stringify(job) };
 
 /** Submits, inspects and runs tasks of one type. `Parsed` is the output of its schema, if it has one. */
 export class TaskType<In, Out, Parsed = In> {
@@ -60,7 +57,7 @@ export class TaskType<In, Out, Parsed = In> {
    * @internal Use `q.tasks.type()`.
    * @throws QuorateError `INVALID_ARGUMENT`
    */
-  constructor({ sessions, writers, completionWatcherFor }: TaskServices, name: string, options: TaskOptions) {
+  constructor({ sessions, writers, completionWatcherFor, codecs }: TaskServices, name: string, options: TaskOptions) {
     options = checkOptions("task type", options, TASK);
     const { keepMs = DAY_MS, attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
     const { store } = sessions;
@@ -79,6 +76,7 @@ export class TaskType<In, Out, Parsed = In> {
       store,
       layout: this.#queue.layout,
       keys,
+      codec: new TaskCodec(name, options.codec, codecs),
       resultLeases,
       completionWatcherFor,
       enqueue: (job, submitOptions, extraOps) => this.#submitter.enqueue(job, submitOptions, extraOps),
@@ -92,7 +90,7 @@ export class TaskType<In, Out, Parsed = In> {
    * @throws QuorateError `QUEUE_FULL`; `OUTCOME_UNKNOWN`, after which you should submit the task again with the same
    * `id`
    */
-  submit(input: In, options: SubmitOptions = {}): Promise<TaskHandle<Out>> {
+  submit(input: In, options: SubmitOptions = {}): Promise<TaskHandle<Out, In>> {
     return this.submitWith(input, options, { success: [] });
   }
 
@@ -100,7 +98,7 @@ export class TaskType<In, Out, Parsed = In> {
    * @internal Like `submit`, with extra writes and comparisons in the same transaction. If a comparison fails, the task
    * is reported as a duplicate.
    */
-  submitWith(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out>> {
+  submitWith(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out, In>> {
     return this.#submitter.submit(input, options, extraOps);
   }
 
@@ -108,18 +106,25 @@ export class TaskType<In, Out, Parsed = In> {
    * Validates all tasks, then submits them in batches. Returns their handles in order. Not atomic: give each task an
    * `id`, so that the call can be repeated after an error.
    */
-  submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out>[]> {
+  submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out, In>[]> {
     return this.#submitter.submitAll(tasks, options);
   }
 
+  /**
+   * @internal Checks an input as `submit` does, and returns its stored form, which a type without a codec can submit.
+   */
+  storeInput(input: In, call: string): Promise<unknown> {
+    return this.#submitter.storeInput(input, call);
+  }
+
   /** Returns a handle to a task submitted by any process. */
-  handle(id: string): TaskHandle<Out> {
+  handle(id: string): TaskHandle<Out, In> {
     identifier(id, "tasks.handle", "id");
     return new TaskHandle(this.#typeContext, id, true);
   }
 
   /** Starts a worker that runs tasks of this type with `handler`. */
-  work<State = unknown>(handler: TaskHandler<Parsed, Out, State>, options: TaskWorkerOptions = {}): TaskWorker {
+  work<State = unknown>(handler: TaskHandler<Parsed, Out, State>, options: TaskWorkerOptions = {}): TaskWorker<Out> {
     is.callback(handler, "task worker", "handler");
     options = checkOptions("task worker", options, WORKER);
     const { concurrency = 1 } = options;
@@ -203,5 +208,6 @@ export interface TaskCounts {
 export interface TaskServices {
   readonly sessions: SessionSource;
   readonly writers: SessionSource;
+  readonly codecs: CodecsByType;
   readonly completionWatcherFor: (type: string) => CompletionWatcher;
 }

@@ -48,7 +48,7 @@ export interface TaskWorkerParts {
 }
 
 /** Runs tasks of one type until `drain()` is called. */
-export class TaskWorker implements AsyncDisposable {
+export class TaskWorker<Out = unknown> implements AsyncDisposable {
   /** Resolves when the worker has stopped, and rejects with the error that stopped it, if any. */
   readonly ended: Promise<void>;
   readonly #parts: TaskWorkerParts;
@@ -94,14 +94,20 @@ export class TaskWorker implements AsyncDisposable {
   }
 
   /** Adds a listener for outcomes that this worker commits. Listeners are not awaited; their errors become warnings. */
-  on<Name extends keyof TaskWorkerEvents>(event: Name, listener: (event: TaskWorkerEvents[Name]) => unknown): this {
-    this.#events.on(event, listener);
+  on<Name extends keyof TaskWorkerEvents>(
+    event: Name,
+    listener: (event: TaskWorkerEvents<Out>[Name]) => unknown,
+  ): this {
+    this.#events.on(event, listener as (event: unknown) => unknown);
     return this;
   }
 
   /** Removes a listener that was added with `on`. */
-  off<Name extends keyof TaskWorkerEvents>(event: Name, listener: (event: TaskWorkerEvents[Name]) => unknown): this {
-    this.#events.off(event, listener);
+  off<Name extends keyof TaskWorkerEvents>(
+    event: Name,
+    listener: (event: TaskWorkerEvents<Out>[Name]) => unknown,
+  ): this {
+    this.#events.off(event, listener as (event: unknown) => unknown);
     return this;
   }
 

@@ -43,7 +43,7 @@ export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskT
   }
 
   /** Starts a worker that runs the handler of this definition. */
-  start(options?: TaskWorkerOptions): TaskWorker {
+  start(options?: TaskWorkerOptions): TaskWorker<Out> {
     return this.work(this.#handler, options);
   }
 }
@@ -67,7 +67,7 @@ export class Tasks {
     const { store } = sessions;
     const completionWatcherFor = (type: string): CompletionWatcher =>
       sharedCompletionWatchers.get(store, type, () => new CompletionWatcher(store, type));
-    this.#services = { sessions, writers, completionWatcherFor };
+    this.#services = { sessions, writers, completionWatcherFor, codecs: new Map() };
   }
 
   /** Defines a task type whose input is validated and typed by `options.schema`. */

@@ -5,6 +5,7 @@ import type { ExtraOps } from "../queue/sender.ts";
 import type { CompletionWatcher } from "./completion-watcher.ts";
 import type { SubmitOptions } from "./options.ts";
 import type { Job, TaskKeys } from "./record.ts";
+import type { TaskCodec } from "./task-codec.ts";
 
 /** The keys and services of one task type. */
 export interface TaskTypeContext {
@@ -12,6 +13,7 @@ export interface TaskTypeContext {
   readonly store: Store;
   readonly layout: Layout;
   readonly keys: TaskKeys;
+  readonly codec: TaskCodec;
   /** The leases that retain the outcomes of finished tasks for `keepMs`. */
   readonly resultLeases: TtlLeases;
   /** Returns the completion watcher of any task type. All of a client's waiters for that type share it. */

@@ -22,7 +22,7 @@
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { bytes, type Codec, decodeWith, encodeWith } from "../../kv/codec.ts";
+import { bytes, type Codec, codecFor, decodeWith, encodeWith } from "../../kv/codec.ts";
 import { describeNamed, identifier, keyPart, namePrefix, textOfPart } from "../../kv/names.ts";
 import { prefixRange, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
@@ -103,7 +103,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     this.#sessions = sessions;
     this.#writers = writers;
     this.#options = options;
-    this.#codec = codec;
+    this.#codec = codecFor("topic", name, codec);
     this.#layout = new TopicLayout(namePrefix("topic", name), partitions);
     this.#publisher = publishers.get(writers, `${partitions} ${name}`, () => new Publisher(this.#layout, writers));
     const retention = [partitions, options.retainMs, options.retainBytes, options.retainUndone, name].join();

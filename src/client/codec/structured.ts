@@ -1,0 +1,117 @@
+/**
+ * A value that JSON represents exactly is stored as JSON, so the `json()` codec and other programs can read it. Any
+ * other value is stored as `devalue:` and devalue's text. That is not JSON, so a JSON reader fails instead of misreading it.
+ */
+import { DevalueError, defaultStringifyOperations as defaults, parse, type StringifyOptions, stringify } from "devalue";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
+import { invalidArgument } from "../../shared/arguments/check.ts";
+import { describe, isPlainObject } from "../../shared/arguments/describe.ts";
+import { tagOf } from "../../shared/arguments/json.ts";
+import {
+  type Codec,
+  checkSchema,
+  EXTENDS_JSON,
+  parseJson,
+  type Schema,
+  STRUCTURED_PREFIX,
+  text,
+  validate,
+} from "../kv/codec.ts";
+
+/**
+ * Returns a codec for JSON values and for `Date`, `bigint`, `Buffer`, typed arrays, `ArrayBuffer`, `Map`, `Set`,
+ * `RegExp`, `URL`, `undefined`, `NaN`, infinities, and repeated or circular references. As in JSON, an instance of any
+ * other class arrives as its `toJSON()` or its fields. The codec also reads plain JSON. With a schema, values are
+ * validated on both write and read.
+ * @throws QuorateError `NOT_JSON`, `INVALID_VALUE`; `INVALID_ARGUMENT` for a function, symbol, promise or error
+ */
+export function structured<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, Out> {
+  checkSchema(schema, "structured");
+  const codec: Codec<In, Out> = {
+    encode(value) {
+      if (schema !== undefined) validate(schema, value, "to be written");
+      return encode(value);
+    },
+    decode(bytes) {
+      const value = decode(text.decode(bytes));
+      return schema === undefined ? (value as Out) : validate(schema, value, "in the store");
+    },
+  };
+  return schema === undefined ? Object.assign(codec, { [EXTENDS_JSON]: true }) : codec;
+}
+
+const NodeBuffer = (globalThis as { readonly Buffer?: typeof Buffer }).Buffer;
+
+/** The names of the reducers are part of the stored format. */
+const REDUCERS = {
+  // devalue would return a Uint8Array, whose `toString()` gives different text.
+  Buffer: (value: unknown) => NodeBuffer?.isBuffer(value) === true && new Uint8Array(value),
+  toJSON: (value: { readonly toJSON?: unknown } | null) =>
+    typeof value?.toJSON === "function" && !isBuiltIn(value) && [value.toJSON("")],
+};
+
+const REVIVERS = {
+  Buffer(bytes: unknown) {
+    if (!(bytes instanceof Uint8Array)) throw new TypeError("a Buffer has no bytes");
+    return NodeBuffer?.from(bytes.buffer, bytes.byteOffset, bytes.length) ?? bytes;
+  },
+  toJSON: ([value]: readonly unknown[]) => value,
+};
+
+const OPTIONS: StringifyOptions = {
+  operations: {
+    // devalue would store a view's whole buffer, which can hold unrelated data such as Node's allocation pool.
+    viewInfo(view: ArrayBufferView) {
+      const { buffer } = new Uint8Array(view.buffer, view.byteOffset, view.byteLength).slice();
+      return { ...defaults.viewInfo(view), buffer, byteOffset: 0, bufferByteLength: view.byteLength };
+    },
+    // An instance without fields keeps its state elsewhere, so devalue's refusal stands.
+    shapeOf(value: object) {
+      const keys = Object.keys(value);
+      if (Object.getPrototypeOf(value) === null) return { kind: "null-proto", keys };
+      const hasOnlyFields = isPlainObject(value) || (tagOf(value) === "Object" && keys.length > 0);
+      return hasOnlyFields ? { kind: "plain", keys } : { kind: "not-plain" };
+    },
+  },
+};
+
+/** Whether devalue stores this type itself, although it has a `toJSON` method. */
+function isBuiltIn(value: object): boolean {
+  return /^(Date|URL|BigInt|Temporal\..*)$/.test(tagOf(value));
+}
+
+function encode(value: unknown): string {
+  try {
+    if (isExactJson(value, new Set())) return JSON.stringify(value);
+    return STRUCTURED_PREFIX + stringify(value, REDUCERS, OPTIONS);
+  } catch (error) {
+    // Getters and `toJSON` can throw, and deep nesting overflows the stack.
+    let why = isError(error) ? error.message : describe(error);
+    if (error instanceof DevalueError) {
+      const part = why.includes("__proto__") ? 'an object with the key "__proto__"' : describe(error.value);
+      why = error.path === "" ? part : `${part} at ${error.path}`;
+    }
+    throw invalidArgument(`structured codec: the value cannot be stored (${why}): give plain data`);
+  }
+}
+
+function decode(stored: string): unknown {
+  if (!stored.startsWith(STRUCTURED_PREFIX)) return parseJson(stored);
+  try {
+    return parse(stored.slice(STRUCTURED_PREFIX.length), REVIVERS);
+  } catch (cause) {
+    const why = isError(cause) ? cause.message : describe(cause);
+    const message = `the value was not written by the structured codec (${why}): read it with the codec that wrote it`;
+    throw new QuorateError("INVALID_VALUE", GrpcStatus.invalidArgument, message, { cause });
+  }
+}
+
+/** Whether a JSON round trip returns an equal value. */
+function isExactJson(value: unknown, seen: Set<object>): boolean {
+  if (typeof value === "string" || typeof value === "boolean" || value === null) return true;
+  if (typeof value !== "object") return Number.isFinite(value) && !Object.is(value, -0);
+  if (seen.has(value) || !(Array.isArray(value) || isPlainObject(value))) return false;
+  seen.add(value);
+  for (const inner of Array.isArray(value) ? value : Object.values(value)) if (!isExactJson(inner, seen)) return false;
+  return true;
+}

@@ -1,0 +1,200 @@
+/**
+ * Converts a task's input, result, checkpoint and progress to and from their stored form, which is always a JSON value.
+ * A codec's output is wrapped in an object with one key:
+ *
+ *     {"$quorate.text": "<text>"}      {"$quorate.bytes": "<base64>"}
+ *
+ * Any other value is plain JSON, whatever the type's codec. Clients without the codec can therefore submit tasks, and can
+ * retry, schedule and list encoded ones, because they copy the stored form.
+ */
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { invalidArgument } from "../../../shared/arguments/check.ts";
+import { checkJson, type DateWarning } from "../../../shared/arguments/json.ts";
+import { stringifyResult, warnLossy, warnTooLarge } from "../../../shared/arguments/result.ts";
+import { byteStringOfText, bytesOf } from "../../../shared/wire/byte-string.ts";
+import type { ByteString } from "../../../shared/wire/kv.ts";
+import { reasonOf } from "../../context/error-message.ts";
+import {
+  byteStringOf,
+  type Codec,
+  DATE_REMEDY,
+  decodeJson,
+  EXTENDS_JSON,
+  json,
+  STRUCTURED_PREFIX,
+} from "../../kv/codec.ts";
+import { checkSize, encodeJson, type Job, MAX_VALUE_BYTES } from "./record.ts";
+
+const TEXT = "$quorate.text";
+const BYTES = "$quorate.bytes";
+
+type Wrapped = { readonly [TEXT]: string } | { readonly [BYTES]: string };
+
+/** Whether a stored value is a codec's output. */
+export function isEncoded(stored: unknown): stored is Wrapped {
+  if (typeof stored !== "object" || stored === null) return false;
+  const { [TEXT]: text, [BYTES]: bytes } = stored as Readonly<Record<string, unknown>>;
+  return typeof (text ?? bytes) === "string" && Object.keys(stored).length === 1;
+}
+
+const plainJob = json<Job>();
+
+/**
+ * The codec of a type's queue. It does not validate, because `storeInput` has already checked the input.
+ *
+ * A job with an encoded input stores `attempts` negated, with 0 for the default. A worker of a release without codecs
+ * then fails the task and retains its input, instead of passing the wrapper to the handler.
+ */
+export const JOB: Codec<Job> = {
+  encode: (job) => JSON.stringify(isEncoded(job.input) ? { ...job, attempts: -Math.abs(job.attempts ?? 0) } : job),
+  decode: plainJob.decode,
+};
+
+/** Returns a job's own attempt limit, or undefined if the type's limit applies. See `JOB`. */
+export function attemptsOf({ attempts = 0 }: Pick<Job, "attempts">): number | undefined {
+  return Math.abs(attempts) || undefined;
+}
+
+/** Precedes an encoded checkpoint, so that a worker of a release without codecs cannot parse it and resume from it. */
+const ENCODED_CHECKPOINT = "!";
+
+/**
+ * Returns the stored form of a checkpoint.
+ * @throws QuorateError `MALFORMED`
+ */
+export function parseCheckpoint(key: ByteString, value: ByteString): unknown {
+  return decodeJson(key, value.startsWith(ENCODED_CHECKPOINT) ? value.slice(ENCODED_CHECKPOINT.length) : value);
+}
+
+/** The codecs that a client's task types were given, by type. */
+export type CodecsByType = Map<string, Codec<unknown>>;
+
+export class TaskCodec {
+  readonly #type: string;
+  readonly #description: string;
+  readonly #codec: Codec<unknown> | undefined;
+  readonly #codecs: CodecsByType;
+  readonly #dates: DateWarning;
+
+  constructor(type: string, codec: Codec<unknown> | undefined, codecs: CodecsByType) {
+    this.#type = type;
+    this.#description = `task ${JSON.stringify(type)}`;
+    this.#codec = codec;
+    this.#codecs = codecs;
+    this.#dates = { owner: this.#description, remedy: DATE_REMEDY };
+    if (codec !== undefined) codecs.set(type, codec);
+  }
+
+  /**
+   * Returns the stored form of an input.
+   * @param hasSchema turns off the warning about a `Date`, because the schema checks or converts the string
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
+  storeInput(input: unknown, call: string, hasSchema: boolean): unknown {
+    if (input === undefined || input === null) return input;
+    if (this.#codec === undefined) return checkJson(input, call, "input", hasSchema ? undefined : this.#dates);
+    try {
+      return wrap(this.#codec, input);
+    } catch (error) {
+      throw invalidArgument(`${call}: input cannot be encoded: ${reasonOf(error)}`);
+    }
+  }
+
+  /**
+   * Encodes a handler's return value or progress report. `effectBytes`, the size of the task's effects, counts against
+   * the size limit.
+   * @throws QuorateError `INVALID_ARGUMENT` if the effects alone are too large to commit, in which case the task cannot
+   * succeed
+   */
+  encodeResult(value: unknown, name: string, effectBytes = 0): ByteString {
+    checkSize(effectBytes, "the set of a task's effects");
+    const maxBytes = MAX_VALUE_BYTES - effectBytes;
+    const stored = this.#storeOutput(value, name);
+    if (!isEncoded(stored)) return this.#stringify(stored, name, maxBytes);
+    const encoded = encodeJson(stored);
+    if (encoded.length <= maxBytes) return encoded;
+    warnTooLarge(`${this.#description}: ${name}`, encoded.length, maxBytes, "it is stored as null");
+    return "null";
+  }
+
+  /**
+   * Encodes a checkpoint, or returns null if it is too large. It is never truncated, because the next attempt can resume
+   * from an earlier checkpoint but not from a partial one.
+   */
+  encodeCheckpoint(state: unknown): ByteString | null {
+    const name = "a checkpoint";
+    const stored = this.#storeOutput(state, name);
+    const encoded = isEncoded(stored) ? ENCODED_CHECKPOINT + encodeJson(stored) : this.#stringify(stored, name);
+    if (encoded.length <= MAX_VALUE_BYTES) return encoded;
+    warnTooLarge(`${this.#description}: ${name}`, encoded.length, MAX_VALUE_BYTES, "the previous checkpoint is kept");
+    return null;
+  }
+
+  /**
+   * Decodes a value for the handler. A worker without a codec refuses an encoded value, because it would store the
+   * handler's result as plain JSON. The error is retryable, so the task can reach a worker that has the codec.
+   * @throws QuorateError `INVALID_VALUE`
+   */
+  revive(stored: unknown, name: string): unknown {
+    return isEncoded(stored) ? unwrap(this.#codec, stored, this.#type, name) : stored;
+  }
+
+  /**
+   * Decodes a value of this or another task type. The output of `structured()` can be read without having set that codec.
+   * @throws QuorateError `INVALID_VALUE`
+   */
+  async read(stored: unknown, name: string, type: string = this.#type): Promise<unknown> {
+    if (!isEncoded(stored)) return stored;
+    let codec = (type === this.#type ? this.#codec : undefined) ?? this.#codecs.get(type);
+    if (codec === undefined && TEXT in stored && stored[TEXT].startsWith(STRUCTURED_PREFIX)) {
+      codec = (await import("../../codec/index.ts")).structured();
+    }
+    return unwrap(codec ?? this.#codec, stored, type, name);
+  }
+
+  /** Like `read`, but returns the stored form if it cannot be decoded, so that the task can still be inspected. */
+  inspect(stored: unknown): Promise<unknown> {
+    return this.read(stored, "a value").catch(() => stored);
+  }
+
+  /** Never throws, because the handler has already done its work. */
+  #storeOutput(value: unknown, name: string): unknown {
+    if (this.#codec === undefined || value === undefined || value === null) return value;
+    try {
+      return wrap(this.#codec, value);
+    } catch (error) {
+      // Another codec may encrypt, so its values must not fall back to JSON.
+      const isJson = EXTENDS_JSON in this.#codec;
+      const problem = `is stored as ${isJson ? "plain JSON" : "null"}, because it cannot be encoded: ${reasonOf(error)}`;
+      warnLossy(`${this.#description}: ${name}`, problem);
+      return isJson ? value : null;
+    }
+  }
+
+  #stringify(value: unknown, name: string, maxBytes?: number): ByteString {
+    const dates = this.#codec === undefined ? { ...this.#dates, name } : undefined;
+    return byteStringOfText(stringifyResult(value, `${this.#description}: ${name}`, maxBytes, dates) ?? "null");
+  }
+}
+
+function wrap(codec: Codec<unknown>, value: unknown): unknown {
+  const encoded = codec.encode(value);
+  if (typeof encoded !== "string") return { [BYTES]: btoa(byteStringOf(encoded, "the codec's output")) };
+  if (EXTENDS_JSON in codec && !encoded.startsWith(STRUCTURED_PREFIX)) {
+    const copy: unknown = JSON.parse(encoded);
+    if (!isEncoded(copy)) return copy;
+  }
+  return { [TEXT]: encoded };
+}
+
+function unwrap(codec: Codec<unknown> | undefined, stored: Wrapped, type: string, name: string): unknown {
+  const remedy = `set the same codec option for the task type ${JSON.stringify(type)} in every client`;
+  const failure = (problem: string, cause?: unknown): QuorateError =>
+    new QuorateError("INVALID_VALUE", GrpcStatus.invalidArgument, `${name} ${problem}: ${remedy}`, { cause });
+  if (codec === undefined) throw failure("was written with a codec, and this client has none");
+  try {
+    return codec.decode(bytesOf(TEXT in stored ? byteStringOfText(stored[TEXT]) : atob(stored[BYTES])));
+  } catch (error) {
+    throw failure(`cannot be decoded (${reasonOf(error)})`, error);
+  }
+}
