@@ -39,6 +39,8 @@ export interface Arrival {
 
 /** How long other consumers leave a dirty partition to its owner, in ms. */
 const GRACE_MS = 30;
+/** An idle consumer scans every dirty partition well within this many ms. */
+const OVERDUE_MS = 100;
 
 export class Partitions {
   readonly #partitions: readonly PartitionState[];
@@ -91,9 +93,11 @@ export class Partitions {
     return partitions.length === 0 ? null : { revision, partitions };
   }
 
-  /** Returns the partitions of other consumers that may have unclaimed messages. */
-  dirtyOfOthers(): readonly number[] {
-    return this.#partitions.flatMap(({ own, dirtySince }, index) => (own || dirtySince === null ? [] : [index]));
+  /** Returns the partitions that may have unclaimed messages, apart from `listed`. */
+  dirtyExcept(listed: readonly number[]): readonly number[] {
+    return this.#partitions.flatMap(({ dirtySince }, index) =>
+      dirtySince === null || listed.includes(index) ? [] : [index],
+    );
   }
 
   isOwn(index: number): boolean {
@@ -167,9 +171,12 @@ export class Partitions {
 
   /**
    * Removes and returns the messages that were announced while no other scan was pending. Their partitions stay dirty.
+   * Returns none if another consumer's partition is overdue for a scan, because its messages may be more urgent.
    */
-  takeArrivals(): readonly Arrival[] {
-    return this.#arrivals.splice(0);
+  takeArrivals(now: number): readonly Arrival[] {
+    const arrivals = this.#arrivals.splice(0);
+    const isOverdue = ({ own, dirtySince }: PartitionState): boolean => !own && now - (dirtySince ?? now) > OVERDUE_MS;
+    return arrivals.length > 0 && this.#partitions.some(isOverdue) ? [] : arrivals;
   }
 
   /**

@@ -103,7 +103,7 @@ export class Scanner {
   /** Claims up to `want` messages and message groups. */
   async claim(want: number, ctx: OperationContext): Promise<ScanResult> {
     let listing = this.#reusableListing(want) ?? this.#announcedListing() ?? (await this.#scan(want, ctx));
-    if (listing.messages.length > 0 && (await this.#promoteFirst(ctx))) listing = await this.#scan(want, ctx);
+    if (this.#hasDueMessages && (await this.#promoteFirst(ctx))) listing = await this.#scan(want, ctx);
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
     const chosen = this.#choose(listing, this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
@@ -121,7 +121,7 @@ export class Scanner {
    */
   async #promoteFirst(ctx: OperationContext): Promise<boolean> {
     const { clock } = this.#store;
-    if (!this.#hasDueMessages || this.#pause.isPaused || clock.now() - this.#promotedAt < LISTING_TTL_MS) return false;
+    if (this.#pause.isPaused || clock.now() - this.#promotedAt < LISTING_TTL_MS) return false;
     await promoteAll(this.#store, this.#layout, this.#batcher, ctx);
     this.#promotedAt = clock.now();
     this.#partitions.wakeAll(this.#promotedAt);
@@ -143,7 +143,7 @@ export class Scanner {
    * scan.
    */
   #announcedListing(): Listing | null {
-    const arrivals = this.#partitions.takeArrivals();
+    const arrivals = this.#partitions.takeArrivals(this.#store.clock.now());
     if (arrivals.length === 0) return null;
     this.#isStealing = false;
     const messages = arrivals.map(({ partition, name, revision }): MessageCandidate => {
@@ -230,8 +230,12 @@ export class Scanner {
       getPrefixOp(layout.claims(partition), { keysOnly: true }),
       this.#listGroupsOp(partition),
     ]);
-    const others = isStealing ? [] : this.#partitions.dirtyOfOthers();
+    const others = this.#partitions.dirtyExcept(partitions);
     const { responses, revision } = await this.#read([...ranges, ...this.#urgent.countOps(others)], ctx);
+    // The read may have shown that some of the partitions now belong to a new consumer.
+    if (!isStealing && partitions.some((partition) => !this.#partitions.isOwn(partition))) {
+      return await this.#scan(want, ctx);
+    }
 
     const messages: MessageCandidate[] = [];
     const groups: Candidate[] = [];
@@ -240,9 +244,6 @@ export class Scanner {
     // priorities have to wait for the next scan.
     let priorityCutoff = "\xff";
     const progress = partitions.map((partition, index) => {
-      // The read showed that the partition now belongs to a new consumer.
-      if (!isStealing && !this.#partitions.isOwn(partition))
-        return [partition, { remaining: 0, isComplete: false }] as const;
       const ready = rangeAt(responses, 3 * index);
       const claims = new Set(namesAt(responses, 3 * index + 1, layout.claims(partition)));
       const markers = rangeAt(responses, 3 * index + 2);
@@ -272,13 +273,15 @@ export class Scanner {
     // If other consumers hold most of what was listed, list more keys in the next scan.
     this.#extraKeys = needsDeeperScan ? Math.min(MAX_KEYS, 2 * this.#extraKeys) : EXTRA_KEYS;
     messages.sort(byDescendingOrder);
-    messages.splice(0, messages.findLastIndex(({ order }) => order.charAt(0) > priorityCutoff) + 1);
+    dropLessUrgent(messages, priorityCutoff);
     skipHead(messages, skip, want);
     const priority = Number((messages.at(-want) ?? messages[0])?.order[0]);
     if (others.length > 0 && !Number.isNaN(priority)) {
       const read = async (ops: readonly RequestOp[]): Promise<readonly ResponseOp[]> =>
         (await this.#read(ops, ctx)).responses;
       const urgent = await this.#urgent.list(others, responses.slice(ranges.length), priority, read);
+      // The other partitions were not searched for messages that rank between this priority and less urgent ones.
+      dropLessUrgent(messages, `${priority}`);
       messages.push(...urgent);
       messages.sort(byDescendingOrder);
     }
@@ -334,6 +337,11 @@ function skipHead(messages: MessageCandidate[], skip: number, want: number): voi
   const priority = messages.at(-1)?.order[0];
   const spare = messages.length - messages.findIndex(({ order }) => order[0] === priority) - want;
   if (spare > 0) messages.length -= skip % (spare + 1);
+}
+
+/** Drops the messages with a lower priority from a list in reverse delivery order. */
+function dropLessUrgent(messages: MessageCandidate[], priority: string): void {
+  messages.splice(0, messages.findLastIndex(({ order }) => order.charAt(0) > priority) + 1);
 }
 
 function byDescendingOrder(a: MessageCandidate, b: MessageCandidate): number {

@@ -1,7 +1,7 @@
 /**
- * Finds messages in other consumers' partitions that are more urgent than this consumer's own, so that a priority holds
- * even if the partition's owner is busy. Each scan counts the keys above the priority of the previous scan. Those ranges
- * are usually empty, and are listed only if they are not.
+ * Finds messages that are more urgent than those in the partitions that a scan lists, so that a priority holds even if
+ * their partition's owner is busy. Each scan counts the keys above the priority of the previous scan. Those ranges are
+ * usually empty, and are listed only if they are not.
  */
 import type { RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
 import { getOp, prefixEnd, rangeAt } from "../../kv/requests.ts";
@@ -14,7 +14,7 @@ const MIN_KEYS = 64;
 
 export class UrgentMessages {
   readonly #layout: Layout;
-  /** The priority of the consumer's own messages in the previous scan. */
+  /** The priority of the messages that the previous scan found. */
   #priority = DEFAULT_PRIORITY;
   readonly #claimCounts = new Map<number, number>();
 

@@ -10,8 +10,10 @@
  */
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import { OperationContext } from "../../context/operation-context.ts";
-import { comparison, deleteOp, getOp, putOp, rangeAt } from "../../kv/requests.ts";
+import { comparison, deleteOp, getOp, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
+import { decodeLenient } from "../queue/envelope.ts";
+import { LOWEST_PRIORITY } from "../queue/layout.ts";
 import { CheckLoop } from "./check-loop.ts";
 import { isPermanentError } from "./errors.ts";
 import { releaseOps } from "./location.ts";
@@ -99,9 +101,16 @@ export class StartLimiter {
     const { store, keys } = this.#typeContext;
     const { concurrency, rate } = this.#limits;
     const windowKey = keys.window(limitKey);
-    const reads = [...batch.map(({ delivery }) => getOp(keys.slot(limitKey, delivery.value.id))), getOp(windowKey)];
+    const backlog = keys.keyed(limitKey);
+    const reads = [
+      ...batch.map(({ delivery }) => getOp(keys.slot(limitKey, delivery.value.id))),
+      getOp(backlog, { rangeEnd: prefixEnd(backlog), limit: 1 }),
+      getOp(windowKey),
+    ];
     const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
     const window = { key: windowKey, kv: rangeAt(responses, -1).kvs[0] };
+    const [next] = rangeAt(responses, -2).kvs;
+    const nextPriority = next === undefined ? LOWEST_PRIORITY : decodeLenient(next.key, next.value, 0).envelope.p;
     const granted = new Set<StartRequest>();
     const compare: Compare[] = [];
     const success: RequestOp[] = [];
@@ -110,14 +119,20 @@ export class StartLimiter {
       const [slot] = rangeAt(responses, at).kvs;
       // Admission writes the slot and the message together, and a start rewrites or deletes the slot.
       const isReserved = slot?.modRevision === request.delivery.enqueuedAt && isReservedIn(window, slot);
-      if (!isReserved && countOf(window) + change >= (rate?.limit ?? 0)) continue;
-      if (!isReserved) change += 1;
-      granted.add(request);
+      const isFull = countOf(window) + change >= (rate?.limit ?? 0);
+      if (isFull && !isReserved) continue;
+      if (isFull && nextPriority < request.delivery.priority) {
+        // Give the reservation up, so that the more urgent task is admitted in this window.
+        change -= 1;
+      } else {
+        granted.add(request);
+        if (!isReserved) change += 1;
+      }
       if (slot === undefined) continue;
       compare.push(comparison(slot.key, { modRevision: slot.modRevision }));
       success.push(concurrency === undefined ? deleteOp(slot.key) : putOp(slot.key, ""));
     }
-    if (granted.size === 0) return granted;
+    if (granted.size === 0 && change === 0) return granted;
     return (await commitCounted(store, { rate, window, change }, { compare, success }, ctx)) ? granted : null;
   }
 }
