@@ -182,6 +182,7 @@ export {
 } from "./client/transactions/http/participant-handler.ts";
 export type { HttpSecret, HttpSecrets } from "./client/transactions/http/signature.ts";
 export type { DatabaseOptions, IsolationLevel } from "./client/transactions/isolation.ts";
+export type { GlobalTransactionOptions, TransactionsOptions } from "./client/transactions/options.ts";
 export type {
   Branch,
   BranchStatus,
@@ -227,19 +228,14 @@ export {
 } from "./client/transactions/tcc/sql-barrier.ts";
 export { type StoreBarrier, type StoreBarrierOptions, storeBarrier } from "./client/transactions/tcc/store-barrier.ts";
 export { Tcc, TccPlan, type TccService, tcc } from "./client/transactions/tcc/tcc.ts";
-export {
-  type GlobalTransactionOptions,
-  type TransactionStats,
-  Transactions,
-  type TransactionsOptions,
-} from "./client/transactions/transactions.ts";
+export { type TransactionStats, Transactions } from "./client/transactions/transactions.ts";
 export type * from "./client/work/interfaces.ts";
 export type { MessageOperation } from "./client/work/message-operations.ts";
 export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/work/queue/consumer.ts";
 export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";
 export { Delivery } from "./client/work/queue/delivery.ts";
 export { type Handled, Processor, type ProcessorOptions, type Source } from "./client/work/queue/processor.ts";
-export { Queue, type QueueLength, type QueueOptions } from "./client/work/queue/queue.ts";
+export { Queue, type QueueLength, type QueueOptions, type TransactionQueue } from "./client/work/queue/queue.ts";
 export type { SendOptions, Sent } from "./client/work/queue/sender.ts";
 export { type Relay, type RelayOptions, type RelayTarget, relay } from "./client/work/relay/relay.ts";
 export type { When } from "./client/work/schedules/calendar.ts";
@@ -266,6 +262,7 @@ export type {
 } from "./client/work/tasks/options.ts";
 export type { TaskPage, TaskPageOptions } from "./client/work/tasks/page.ts";
 export type { StandardSchema, StandardSchemaResult } from "./client/work/tasks/schema.ts";
+export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
 export type { AttemptFailure, TaskError } from "./client/work/tasks/task-error.ts";
 export { TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/task-worker.ts";
 export {

@@ -419,3 +419,35 @@ test("reserved keys, unregistered or duplicate stores, invalid names and calls a
   );
   await assert.rejects(late as unknown as () => Promise<void>, /has ended/);
 });
+
+test("a pessimistic write fails at once if an earlier read has changed", async () => {
+  const world = new TransactionWorld();
+  const { q, store } = world.startProcess();
+  const running = q.transaction(async (tx) => {
+    const kv = tx.on(q.kv, { locking: "pessimistic" });
+    await kv.get("a");
+    await q.kv.put("a", "changed");
+    await kv.put("b", "1");
+  });
+  const startedAt = store.clock.now();
+  await assert.rejects(world.runUntil(running), /another client changed keys that the transaction read/);
+  assert.ok(store.clock.now() - startedAt < 100);
+});
+
+test("a pessimistic write waits for a range lock that did not cover the transaction's earlier writes", async () => {
+  const world = new TransactionWorld();
+  const { q, store } = world.startProcess();
+  const reader = q.transaction(async (tx) => {
+    await tx.on(q.kv, { locking: "pessimistic" }).range({ prefix: "b/" });
+    await new Promise((resolve) => store.clock.after(1_000, resolve));
+    return world.keys("b/");
+  });
+  await waitForLock(world, "txn/range/");
+  const writer = q.transaction(async (tx) => {
+    const kv = tx.on(q.kv, { locking: "pessimistic" });
+    await kv.put("a", "1");
+    await kv.put("b/1", "1");
+  });
+  assert.deepEqual((await world.runUntil(Promise.all([reader, writer])))[0], []);
+  assert.deepEqual(world.keys("b/"), ["b/1"]);
+});

@@ -50,14 +50,10 @@ import { DEFAULT_TTL_MS, Session, type SessionOptions } from "../session/session
 import { SharedSession } from "../session/shared-session.ts";
 import { SharedState } from "../session/shared-state.ts";
 import type { GlobalTransaction } from "../transactions/global-transaction.ts";
+import { type GlobalTransactionOptions, TRANSACTIONS, type TransactionsOptions } from "../transactions/options.ts";
 import { Sagas } from "../transactions/saga/sagas.ts";
 import { Tcc } from "../transactions/tcc/tcc.ts";
-import {
-  type GlobalTransactionOptions,
-  TRANSACTIONS,
-  Transactions,
-  type TransactionsOptions,
-} from "../transactions/transactions.ts";
+import { Transactions } from "../transactions/transactions.ts";
 import { listNames } from "../work/list-names.ts";
 import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
 import { Schedules } from "../work/schedules/schedules.ts";

@@ -10,6 +10,7 @@ import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { Store } from "../connection/store.ts";
 import { hasCode, type OperationContext } from "../context/operation-context.ts";
 import { Kv } from "../kv/kv.ts";
+import type { TransactionTarget } from "../kv/staging.ts";
 import { partiallyCommitted, transactionEnded } from "./errors.ts";
 import { handleOf } from "./handle.ts";
 import { InFlightCalls } from "./handle-calls.ts";
@@ -17,7 +18,8 @@ import { type DatabaseOptions, type IsolationLevel, isolationOf } from "./isolat
 import { participantName, validParticipant } from "./names.ts";
 import type { Branch, Participant, TransactionName } from "./participant.ts";
 import type { StoreParticipant } from "./store/store-participant.ts";
-import { TransactionKv, type TransactionKvOptions } from "./store/transaction-kv.ts";
+import { Submissions } from "./store/submissions.ts";
+import { checkedLocking, TransactionKv, type TransactionKvOptions } from "./store/transaction-kv.ts";
 
 /** A participant that has joined the transaction. Its branch may still be starting. */
 export interface EnlistedBranch {
@@ -57,6 +59,11 @@ export interface GlobalTransaction {
    */
   on<In, Out>(kv: Kv<In, Out>, options?: TransactionKvOptions): TransactionKv<In, Out>;
   /**
+   * Returns a handle that submits tasks of a type, or sends messages to a queue, if and only if the transaction commits.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
+  on<Handle>(target: TransactionTarget<Handle>, options?: TransactionKvOptions): Handle;
+  /**
    * Returns the handle of a participant, such as a database or service. All methods of a handle return promises.
    * @param options database options, set on the first use of the database in the transaction
    * @throws QuorateError `INVALID_ARGUMENT`
@@ -69,6 +76,7 @@ export class RunningTransaction implements GlobalTransaction {
   readonly #context: TransactionContext;
   readonly #enlisted = new Map<string, EnlistedBranch>();
   readonly #branches = new Map<string, Branch<object>>();
+  readonly #submissions = new Map<Store, Submissions>();
   readonly #calls = new InFlightCalls();
 
   constructor(context: TransactionContext) {
@@ -84,6 +92,7 @@ export class RunningTransaction implements GlobalTransaction {
   }
 
   on<In, Out>(kv: Kv<In, Out>, options?: TransactionKvOptions): TransactionKv<In, Out>;
+  on<Handle>(target: TransactionTarget<Handle>, options?: TransactionKvOptions): Handle;
   on<Handle extends object>(participant: Participant<Handle>, options?: DatabaseOptions): Handle;
   on(target: object, options: TransactionKvOptions & DatabaseOptions = {}): object {
     if (this.#calls.hasEnded) throw transactionEnded();
@@ -91,6 +100,15 @@ export class RunningTransaction implements GlobalTransaction {
       const participant = this.#context.storeOf(target);
       const { branch } = this.#begin(participant);
       return new TransactionKv(branch as ReturnType<StoreParticipant["begin"]>, target.scope, this.#calls, options);
+    }
+    if (isTarget(target)) {
+      const locking = checkedLocking(options);
+      return target.joinTransaction((store) => this.#submissionsTo(store).staging(locking));
+    }
+    if (isOtherDestination(target)) {
+      throw invalidArgument(
+        "tx.on: topics and the queues of other backends cannot join a transaction: submit a task that sends the message",
+      );
     }
     const participant = validParticipant(target, "tx.on", "participant") as Participant<object>;
     const isolation = isolationOf("tx.on", options);
@@ -108,6 +126,11 @@ export class RunningTransaction implements GlobalTransaction {
     return { enlisted: [...this.#enlisted.values()], unfinished: this.#calls.end() };
   }
 
+  /** The stores to which the callback has submitted tasks or messages. */
+  get storesWithSubmissions(): readonly Store[] {
+    return [...this.#submissions].filter(([, { writes }]) => writes.length > 0).map(([store]) => store);
+  }
+
   /**
    * Returns the error to report in place of an abort if a participant has changes that it cannot roll back; otherwise
    * null.
@@ -120,6 +143,22 @@ export class RunningTransaction implements GlobalTransaction {
     // HTTP participant.
     if (changes.length === 0 && hasCode(cause, "PARTIALLY_COMMITTED")) return cause as QuorateError;
     return changes.length === 0 ? null : partiallyCommitted(changes.join("; "), cause);
+  }
+
+  #submissionsTo(store: Store): Submissions {
+    const existing = this.#submissions.get(store);
+    if (existing !== undefined) return existing;
+    const participant = this.#context.storeOf({ store });
+    const submissions = new Submissions({
+      name: this.name,
+      store,
+      branch: this.#begin(participant).branch as ReturnType<StoreParticipant["begin"]>,
+      ctx: this.#context.ctx,
+      calls: this.#calls,
+      others: () => [...this.#enlisted.keys()].filter((name) => name !== participant.name),
+    });
+    this.#submissions.set(store, submissions);
+    return submissions;
   }
 
   #begin(participant: Participant<object>, isolation?: IsolationLevel): EnlistedBranch {
@@ -158,4 +197,13 @@ export class RunningTransaction implements GlobalTransaction {
     this.#enlisted.set(name, enlisted);
     return enlisted;
   }
+}
+
+function isTarget(target: unknown): target is TransactionTarget<object> {
+  return typeof (target as Partial<TransactionTarget<object>> | null)?.joinTransaction === "function";
+}
+
+function isOtherDestination(target: unknown): boolean {
+  const fields = Object(target) as object;
+  return !("begin" in fields) && ("send" in fields || "publish" in fields);
 }

@@ -10,13 +10,14 @@
  *        ├─ three-phase/   the coordinator and recovery of three-phase commit
  *        ├─ protocol/      two-phase and three-phase commit as pure state machines
  *        ├─ participant.ts the participant interface
+ *        ├─ outboxes.ts    enqueues submitted tasks and messages after the commit
  *        ├─ store/         the key-value store as a participant
  *        ├─ databases/     PostgreSQL, MariaDB, MySQL
  *        └─ http/ saga/ tcc/   services
  */
 
 import { isError } from "../../errors.ts";
-import { checkOptions, invalidArgument, MISPLACED, type Spec } from "../../shared/arguments/check.ts";
+import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { publishDiagnostic } from "../connection/diagnostics.ts";
@@ -45,6 +46,8 @@ import type { CommitResult } from "./coordinator/two-phase-run.ts";
 import { closedTransactions, notAwaited, outcomeUnknown, transactionAborted } from "./errors.ts";
 import { type EnlistedBranch, type GlobalTransaction, RunningTransaction } from "./global-transaction.ts";
 import { isThreePhase, KV, realmOf, validParticipant } from "./names.ts";
+import { type GlobalTransactionOptions, RUN, type TransactionsOptions } from "./options.ts";
+import { Outboxes } from "./outboxes.ts";
 import type { Branch, Participant, TransactionName } from "./participant.ts";
 import type { Outcome } from "./protocol/machine.ts";
 import { StoreParticipant } from "./store/store-participant.ts";
@@ -53,47 +56,6 @@ import { ThreePhaseCoordinator } from "./three-phase/coordinator.ts";
 import { Directory, type RecoveryContext } from "./three-phase/directory.ts";
 import { ThreePhaseOperations } from "./three-phase/operations.ts";
 import { DEFAULT_SWEEP_MS, DEFAULT_TAKEOVER_MS, type Schedule, Sweeper } from "./three-phase/sweeper.ts";
-
-/** Settings for all distributed transactions of a `Quorate` client. */
-export interface TransactionsOptions {
-  /** Interval between recovery passes for other processes' in-doubt transactions, in ms; default 10 s. */
-  readonly sweepMs?: number;
-  /** How long transaction outcomes are retained, in ms; default one hour. 0 disables the audit log. */
-  readonly auditMs?: number;
-  /** How long background recovery leaves a prepared three-phase transaction to its coordinator, in ms; default 5 s. */
-  readonly takeoverMs?: number;
-}
-
-export const TRANSACTIONS: Spec<TransactionsOptions> = {
-  sweepMs: is.positiveLimit,
-  auditMs: is.duration,
-  takeoverMs: is.duration,
-};
-
-/** Options of one distributed transaction. */
-export interface GlobalTransactionOptions extends CallOptions {
-  /**
-   * The commit protocol; default `"2pc"`. With `"3pc"`, a majority of the participants can finish the transaction while
-   * this process and its cluster are down.
-   */
-  readonly protocol?: "2pc" | "3pc";
-  /**
-   * Time allowed from the start to the commit decision, in ms, for all attempts together; default 30 s. On timeout, the
-   * transaction aborts.
-   */
-  readonly timeoutMs?: number;
-  /** Maximum number of attempts when the transaction fails with `CONFLICT`; default 1. */
-  readonly attempts?: number;
-}
-
-const ISOLATION = "set it for each database: tx.on(db, { isolation })";
-
-const RUN: Spec<GlobalTransactionOptions> = {
-  ...is.CALL,
-  protocol: is.oneOf("2pc", "3pc"),
-  attempts: is.integer(1),
-  [MISPLACED]: { isolation: ISOLATION, isolationlevel: ISOLATION },
-};
 
 /** Transaction counts of this client since it was created. */
 export interface TransactionStats {
@@ -123,6 +85,7 @@ export class Transactions implements AsyncDisposable {
   readonly #outcomeLog: OutcomeLog;
   readonly #slots: Slots;
   readonly #recovery: Recovery;
+  readonly #outboxes: Outboxes;
   readonly #operations: Operations;
   readonly #threePhase: ThreePhaseCoordinator;
   readonly #threePhaseContext: RecoveryContext;
@@ -149,6 +112,7 @@ export class Transactions implements AsyncDisposable {
     const realm = new CoordinatorId(store);
     this.#slots = new Slots(store, sessions, realm);
     this.#operations = new Operations(store, realm);
+    this.#outboxes = new Outboxes({ store, realm, participants: this.#participants, lifetime: this.#lifetime });
     this.#recovery = new Recovery(
       {
         store,
@@ -158,6 +122,7 @@ export class Transactions implements AsyncDisposable {
         participants: this.#participants,
         isInFlight: (name) => this.#inFlight.has(name),
         ended: (name, outcome) => this.#recordRecovered(name, outcome),
+        applyOutboxes: () => this.#outboxes.recover(),
       },
       sweepMs,
     );
@@ -182,6 +147,7 @@ export class Transactions implements AsyncDisposable {
           note: "",
         });
         this.#recordRecovered(name, outcome);
+        if (outcome === "committed") void this.#outboxes.recover();
       },
     };
     this.#sweeper = new Sweeper(this.#threePhaseContext, this.#lifetime);
@@ -248,11 +214,12 @@ export class Transactions implements AsyncDisposable {
       return { slots: 0, committed: 0, aborted: 0, errors: [error] };
     });
     const [twoPhase, threePhase] = await ctx.raceKeepingAlive(Promise.all([twoPhasePass, threePhasePass]));
+    const outboxErrors = threePhase.committed === 0 ? [] : await ctx.raceKeepingAlive(this.#outboxes.recover());
     return {
       slots: twoPhase.slots,
       committed: twoPhase.committed + threePhase.committed,
       aborted: twoPhase.aborted + threePhase.aborted,
-      errors: [...twoPhase.errors, ...threePhase.errors],
+      errors: [...twoPhase.errors, ...threePhase.errors, ...outboxErrors],
     };
   }
 
@@ -382,8 +349,12 @@ export class Transactions implements AsyncDisposable {
     }
     const { participants, rejection } = await this.#collectParticipants(name, enlisted, "error" in done ? done : null);
     const voteTimeoutMs = Math.max(1, endsAt - this.#store.clock.now());
-    const run = attempt.commit({ participants, refused: rejection !== null, ctx, voteTimeoutMs, since });
-    void run.ended.then(release);
+    const stores = tx.storesWithSubmissions;
+    const outboxes = stores.length === 0 ? null : this.#outboxes.track(name, participants, stores);
+    const request = { refused: rejection !== null, ctx, voteTimeoutMs, since };
+    const run = attempt.commit({ ...request, participants: outboxes?.participants ?? participants });
+    const applied = outboxes === null ? run.ended : run.ended.then(() => outboxes.finish());
+    void applied.then(release);
     const decided = await run.decided;
     const result =
       decided.outcome === "aborted" && rejection !== null ? { ...decided, cause: rejection.error } : decided;
@@ -401,7 +372,7 @@ export class Transactions implements AsyncDisposable {
           { timeoutMs: run.applyTimeoutMs ?? voteTimeoutMs },
           ctx,
         );
-        await applyCtx.raceKeepingAlive(run.ended).catch(() => undefined);
+        await applyCtx.raceKeepingAlive(applied).catch(() => undefined);
         return (done as { readonly result: T }).result;
       }
     }

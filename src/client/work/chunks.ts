@@ -42,6 +42,12 @@ export function isChunked(payload: ByteString): boolean {
   return payload.length > MAX_INLINE_BYTES;
 }
 
+/** Returns the chunks of a large payload, or none if it fits inline. */
+export function splitPayload(payload: ByteString): readonly ByteString[] {
+  const length = isChunked(payload) ? Math.ceil(payload.length / CHUNK_BYTES) : 0;
+  return Array.from({ length }, (_, index) => payload.slice(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES));
+}
+
 /**
  * Writes the chunks of a large payload on the session's lease. Writes nothing if the payload fits inline.
  * @param keyOf returns the key of the chunk with the given index
@@ -55,7 +61,8 @@ export async function putChunks(
   ctx: OperationContext,
 ): Promise<Chunks> {
   if (!isChunked(payload)) return { count: 0, compare: [], detach: [], discard: async () => undefined };
-  const count = Math.ceil(payload.length / CHUNK_BYTES);
+  const values = splitPayload(payload);
+  const count = values.length;
   if (count > MAX_CHUNKS) {
     throw invalidArgument(
       `message is ${payload.length} bytes, limit is ${MAX_CHUNKS * CHUNK_BYTES}; store the payload externally and send a reference`,
@@ -69,9 +76,9 @@ export async function putChunks(
     // Errors can be ignored: a rejected put wrote nothing, and the chunks of an ended session expire with its lease.
     await Promise.allSettled(discards);
   };
-  for (let index = 0; index < count; index++) {
+  for (const [index, value] of values.entries()) {
     const key = keyOf(index);
-    const chunk = { key, value: payload.slice(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES) };
+    const chunk = { key, value };
     const emptyTxn = { compare: [], success: [], failure: [] };
     const settled = session.writes.transact(emptyTxn, chunk);
     puts.push({ key, settled });

@@ -121,9 +121,8 @@ export const coordinator: readonly Mutant[] = [
     `${textbook}: write skew`,
     {
       file: branch,
-      text: '    if (this.#writes.size === 0 && this.#reads.size === 0 && this.#ranges.length === 0) return "readOnly";',
-      replacement:
-        '    if (this.#writes.size === 0) {\n      await this.#transact([], ctx);\n      return "readOnly";\n    }',
+      text: "    if (writes.size === 0 && this.#reads.size === 0 && this.#ranges.length === 0) {",
+      replacement: "    if (writes.size === 0) {\n      await this.#transact([], ctx);",
     },
   ),
   mutant(

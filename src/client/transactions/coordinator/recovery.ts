@@ -56,6 +56,8 @@ export interface RecoveryContext {
   isInFlight(name: TransactionName): boolean;
   /** Called when recovery has committed or aborted a branch, or has finished applying a slot's commit decision. */
   ended(name: TransactionName, outcome: Outcome): void;
+  /** Enqueues the tasks and messages of committed transactions, and resolves to the errors. */
+  applyOutboxes(): Promise<readonly unknown[]>;
 }
 
 interface StoredSlot {
@@ -210,6 +212,7 @@ export class Recovery {
         }
       }),
     );
+    totals.errors.push(...(await this.#context.applyOutboxes()));
     return totals;
   }
 

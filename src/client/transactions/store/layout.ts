@@ -7,6 +7,8 @@
  *     txn/read/<key>//<name>  a read lock; no other transaction may change the key
  *     txn/range/<name>        read locks on ranges
  *     txn/3pc/<name>          the record of a three-phase transaction
+ *     txn/outbox/<name>       the tasks and messages of a committed transaction, until they are enqueued
+ *     txn/reserved/<key>      an outbox will create this key, which holds the ID of a task or message
  *
  * The keys of a prepared branch remain until it commits or aborts. Locks taken before prepare are attached to the
  * branch's own lease.
@@ -25,6 +27,8 @@ const WRITES: ByteString = "txn/write/";
 const READS: ByteString = "txn/read/";
 export const RANGES: ByteString = "txn/range/";
 export const RECORDS: ByteString = "txn/3pc/";
+export const OUTBOXES: ByteString = "txn/outbox/";
+const RESERVATIONS: ByteString = "txn/reserved/";
 
 /** A buffered write. Null means that the key is deleted. */
 export type BufferedWrite = { readonly value: ByteString; readonly lease: LeaseId } | null;
@@ -42,6 +46,14 @@ export function branchKey(name: TransactionName): ByteString {
 
 export function recordKey(name: TransactionName): ByteString {
   return `${RECORDS}${name}`;
+}
+
+export function outboxKey(name: TransactionName): ByteString {
+  return `${OUTBOXES}${name}`;
+}
+
+export function reservationKey(key: ByteString): ByteString {
+  return `${RESERVATIONS}${key}`;
 }
 
 export function writeLock(key: ByteString): ByteString {

@@ -34,26 +34,28 @@ import {
   rangeAt,
   rangeRequest,
 } from "../../kv/requests.ts";
+import type { StagedWrite } from "../../kv/staging.ts";
 import { conflict, transactionEnded } from "../errors.ts";
 import type { Branch, PreparedVote, TransactionName } from "../participant.ts";
 import {
   type BufferedWrite,
   branchKey,
-  decodeRanges,
   encodeBranch,
   encodeRanges,
   othersReadLocks,
-  RANGES,
+  outboxKey,
   RESERVED,
   rangeLock,
   readLock,
+  reservationKey,
   writeLock,
   writeLocks,
 } from "./layout.ts";
+import { type Locking, noWriteLocks, RangeLocks } from "./locks.ts";
+import { transactWith } from "./staged-writes.ts";
+import type { Submissions } from "./submissions.ts";
 import { validateReads } from "./validate-reads.ts";
 
-/** The default time that a pessimistic transaction waits for a lock. */
-const DEFAULT_LOCK_TIMEOUT_MS = 5_000;
 /**
  * Each read revalidates the earlier reads, unless more than this many keys have been read, because the store limits the
  * comparisons per request.
@@ -62,19 +64,6 @@ const MAX_REVALIDATED_READS = 100;
 /** The lease of the locks taken before prepare outlasts the transaction's timeout by this margin. */
 const LEASE_MARGIN_MS = 10_000;
 const MAX_LEASE_MS = 3_600_000;
-
-/**
- * The settings of pessimistic locking. Passing null instead selects optimistic locking, which takes locks only at
- * prepare.
- */
-export interface Locking {
-  readonly timeoutMs: number;
-}
-
-export function lockingOf(locking: "optimistic" | "pessimistic", timeoutMs?: number): Locking | null {
-  if (locking === "optimistic") return null;
-  return { timeoutMs: timeoutMs ?? DEFAULT_LOCK_TIMEOUT_MS };
-}
 
 /** The comparisons and operations of one read or lock acquisition. */
 interface KeyAccess {
@@ -102,16 +91,14 @@ export class StoreBranch implements Branch<StoreBranch> {
   #readCount = 0;
   /** Set at prepare, commit or rollback. No more locks may be taken afterwards. */
   #isWorkFinished = false;
-  /**
-   * The revision up to which other transactions' range locks are known not to conflict, or 0 if they were never
-   * checked.
-   */
-  #rangeLocksCheckedRevision = 0;
+  readonly #rangeLocks: RangeLocks;
+  #submissions: Submissions | null = null;
 
   constructor(participant: string, store: Store, name: TransactionName, { signal, timeoutMs }: CallOptions) {
     this.#participant = participant;
     this.#store = store;
     this.#name = name;
+    this.#rangeLocks = new RangeLocks(name);
     this.#ctx = new OperationContext(store.clock, signal === undefined ? {} : { signal });
     this.#endsAt = store.clock.now() + Math.min(timeoutMs ?? MAX_LEASE_MS, MAX_LEASE_MS);
   }
@@ -172,36 +159,59 @@ export class StoreBranch implements Branch<StoreBranch> {
         `the key ${JSON.stringify(textOf(key))} is reserved for transaction records: use a key outside ${RESERVED}`,
       );
     }
-    if (locking !== null && !this.#held.has(writeLock(key))) {
-      await this.#access(
-        {
-          compare: this.#noLocks(key),
-          success: [],
-          locks: [writeLocks({ key, rangeEnd: "" }), ...othersReadLocks(key, this.#name)],
-          description: this.#describeKey(key),
-        },
-        locking,
-        { key: writeLock(key), value: this.#name },
-      );
-    }
+    if (locking !== null) await this.#lockForWrite(key, locking);
     this.#writes.set(key, write);
+  }
+
+  /**
+   * Returns the value that a submission's unique key has, or that a committed outbox will give it; otherwise null. Unlike
+   * `get`, it does not pin the revision, because the record of an existing task keeps changing.
+   */
+  async readUnique(key: ByteString, locking: Locking | null): Promise<ByteString | null> {
+    const reservation = { key: reservationKey(key), rangeEnd: "" };
+    if (locking !== null) await this.#lockForWrite(reservation.key, locking);
+    const access = {
+      compare: this.#noWriteLocks(reservation),
+      success: [getOp(key), getOp(reservation.key)],
+      locks: [writeLocks(reservation)],
+      description: this.#describeKey(key),
+    };
+    const { responses } = await this.#access(access, null, null);
+    return (rangeAt(responses, 0).kvs[0] ?? rangeAt(responses, 1).kvs[0])?.value ?? null;
+  }
+
+  /** Commits `submissions` with this branch. */
+  attach(submissions: Submissions): void {
+    if (this.#isWorkFinished) throw transactionEnded();
+    this.#submissions = submissions;
   }
 
   async prepare(call: CallOptions): Promise<PreparedVote> {
     this.#isWorkFinished = true;
     using ctx = new OperationContext(this.#store.clock, call);
-    if (this.#writes.size === 0 && this.#reads.size === 0 && this.#ranges.length === 0) return "readOnly";
+    const writes = new Map([...this.#writes, ...(this.#submissions?.preparedWrites() ?? [])]);
+    if (writes.size === 0 && this.#reads.size === 0 && this.#ranges.length === 0) {
+      // A duplicate submission locks its ID and writes nothing.
+      void this.#release();
+      return "readOnly";
+    }
     const reads = [...this.#reads.keys()].filter((key) => !this.#writes.has(key));
     const hasRanges = this.#ranges.length > 0;
-    const record = encodeBranch({ writes: this.#writes, reads, hasRanges });
+    const record = encodeBranch({ writes, reads, hasRanges });
     const success = [
-      ...[...this.#writes.keys()].map((key) => putOp(writeLock(key), this.#name)),
+      ...[...writes.keys()].map((key) => putOp(writeLock(key), this.#name)),
       ...reads.map((key) => putOp(readLock(key, this.#name), "")),
       ...(hasRanges ? [putOp(rangeLock(this.#name), encodeRanges(this.#ranges.map(({ range }) => range)))] : []),
       putOp(branchKey(this.#name), record),
     ];
+    // Two comparisons per written key ensure that the commit fits the store's operation limit if the prepare does.
+    const outbox = this.#submissions === null ? [] : [outboxKey(this.#name), writeLock(outboxKey(this.#name))];
     try {
-      await this.#transact(success, ctx, [isAbsent(branchKey(this.#name))]);
+      await this.#transact(
+        success,
+        ctx,
+        [branchKey(this.#name), ...outbox].map((key) => isAbsent(key)),
+      );
     } catch (error) {
       if (hasCode(error, "CONFLICT") && (await this.#isPrepared(ctx))) {
         throw invalidArgument(
@@ -221,7 +231,8 @@ export class StoreBranch implements Branch<StoreBranch> {
     const writes = [...this.#writes].map(([key, write]) =>
       write === null ? deleteOp(key) : putOp(key, write.value, write.lease),
     );
-    if (writes.length > 0) await this.#transact([...writes, ...locked], ctx);
+    const staged = this.#submissions?.writes ?? [];
+    if (writes.length + staged.length > 0) await this.#transact([...writes, ...locked], ctx, [], staged);
     // A single read is already a consistent snapshot, so only multiple reads need validation.
     else if (this.#readCount > 1) await this.#validateReadOnly(ctx);
     void this.#release();
@@ -231,6 +242,17 @@ export class StoreBranch implements Branch<StoreBranch> {
     this.#isWorkFinished = true;
     this.#ctx[Symbol.dispose]();
     await this.#release();
+  }
+
+  async #lockForWrite(key: ByteString, locking: Locking): Promise<void> {
+    if (this.#held.has(writeLock(key))) return;
+    const access = {
+      compare: this.#noLocks(key),
+      success: [],
+      locks: [writeLocks({ key, rangeEnd: "" }), ...othersReadLocks(key, this.#name)],
+      description: this.#describeKey(key),
+    };
+    await this.#access(access, locking, { key: writeLock(key), value: this.#name });
   }
 
   /**
@@ -260,9 +282,10 @@ export class StoreBranch implements Branch<StoreBranch> {
     success: readonly RequestOp[],
     ctx: OperationContext,
     extraCompares: readonly Compare[] = [],
+    staged: readonly StagedWrite[] = [],
   ): Promise<void> {
     for (;;) {
-      const { key, rangeEnd } = prefixRange(RANGES);
+      const rangeLocks = this.#rangeLocks.check([...this.#writes.keys()]);
       const compare = [
         ...[...this.#reads].map(([readKey, modRevision]) => comparison(readKey, { modRevision })),
         ...[...this.#reads.keys()]
@@ -273,20 +296,27 @@ export class StoreBranch implements Branch<StoreBranch> {
           ...this.#noWriteLocks(range),
         ]),
         ...[...this.#writes.keys()].flatMap((writtenKey) => this.#noLocks(writtenKey)),
-        ...(this.#writes.size === 0 ? [] : [this.#noNewRanges()]),
+        ...(this.#writes.size === 0 ? [] : [rangeLocks.compare]),
+        ...[...(this.#submissions?.unique.keys() ?? [])].flatMap((key) => [
+          isAbsent(key),
+          isAbsent(reservationKey(key)),
+          ...this.#noWriteLocks({ key: reservationKey(key), rangeEnd: "" }),
+        ]),
         ...[...this.#held].map(([lock, revision]) => isCreatedAt(lock, revision)),
         ...extraCompares,
       ];
-      const request = { compare, success, failure: [getOp(key, { rangeEnd })] };
+      const request = { compare, success, failure: [rangeLocks.read] };
       let result: TxnResult & { readonly header: { readonly revision: number } };
       try {
         // Not wrapped in `ctx.race`, so that a write that was already sent is reported as having an unknown outcome.
-        result = await this.#store.txn(request, ctx.callOptions());
+        result = await (staged.length === 0
+          ? this.#store.txn(request, ctx.callOptions())
+          : transactWith(this.#store, request, staged, ctx));
       } catch (error) {
         throw hasCode(error, "TOO_MANY_OPS") ? this.#tooLarge(compare.length, error) : error;
       }
       if (result.succeeded) return;
-      if (!this.#checkRangeLocks(rangeAt(result.responses, 0).kvs, result.header.revision)) {
+      if (rangeLocks.explain(rangeAt(result.responses, 0).kvs, result.header.revision) !== "outdated") {
         throw conflict(`another client changed or locked keys that the transaction uses in ${this.#participant}`);
       }
     }
@@ -306,20 +336,20 @@ export class StoreBranch implements Branch<StoreBranch> {
     const unchanged = before.map(([key, modRevision]) => comparison(key, { modRevision }));
     const deadline = locking === null ? Number.POSITIVE_INFINITY : clock.now() + locking.timeoutMs;
     const backoff = new Backoff(random, 4, 100);
-    const { key: ranges, rangeEnd } = prefixRange(RANGES);
     for (;;) {
       this.#ctx.throwIfDone();
       const isWrite = lock !== null && access.success.length === 0;
+      const rangeLocks = this.#rangeLocks.check(isWrite ? [lock.key.slice(writeLock("").length)] : []);
       const result = await this.#ctx.race(
         this.#store.txn(
           {
-            compare: [...access.compare, ...unchanged, ...(isWrite ? [this.#noNewRanges()] : [])],
+            compare: [...access.compare, ...unchanged, ...(isWrite ? [rangeLocks.compare] : [])],
             success: [
               ...access.success,
               ...(lock === null ? [] : [putOp(lock.key, lock.value, await this.#getLease())]),
             ],
             failure: [
-              getOp(ranges, { rangeEnd }),
+              rangeLocks.read,
               ...access.locks.map(({ key, rangeEnd: end }) => getOp(key, { rangeEnd: end, keysOnly: false })),
             ],
           },
@@ -334,11 +364,9 @@ export class StoreBranch implements Branch<StoreBranch> {
       const isBlocked = access.locks.some((_lock, at) =>
         rangeAt(result.responses, at + 1).kvs.some((kv) => !this.#held.has(kv.key)),
       );
-      const isFree = this.#checkRangeLocks(rangeAt(result.responses, 0).kvs, revision, isWrite ? lock.key : null);
-      if (!isBlocked && isFree && isWrite) continue;
-      if (!isBlocked && !isWrite) {
-        throw this.#readsChangedError();
-      }
+      const ranges = isWrite ? rangeLocks.explain(rangeAt(result.responses, 0).kvs, revision) : "passed";
+      if (!isBlocked && ranges === "outdated") continue;
+      if (!isBlocked && ranges === "passed") throw this.#readsChangedError();
       if (clock.now() >= deadline) {
         throw conflict(
           `${access.description} was locked by another transaction for over ${locking?.timeoutMs} ms, possibly in a deadlock`,
@@ -348,45 +376,9 @@ export class StoreBranch implements Branch<StoreBranch> {
     }
   }
 
-  /**
-   * Checks other transactions' range locks against the written keys. If none conflicts, records `revision` so that
-   * these locks are not checked again. Returns true if there are newly checked locks and none conflicts, so a retry may
-   * succeed.
-   */
-  #checkRangeLocks(locks: readonly KeyValue[], revision: number, extraLock: ByteString | null = null): boolean {
-    const others = locks.filter(({ key }) => key !== rangeLock(this.#name)).flatMap((kv) => decodeRanges(kv));
-    const keys = [...this.#writes.keys(), ...(extraLock === null ? [] : [extraLock.slice(writeLock("").length)])];
-    if (others.some((range) => keys.some((key) => isWithin(range, key)))) return false;
-    const wasSeen = this.#rangeLocksCheckedRevision >= this.#newest(locks) && this.#rangeLocksCheckedRevision > 0;
-    this.#rangeLocksCheckedRevision = revision;
-    return !wasSeen && locks.length > 0;
-  }
-
-  #newest(locks: readonly KeyValue[]): number {
-    return Math.max(0, ...locks.map(({ modRevision }) => modRevision));
-  }
-
-  #noNewRanges(): Compare {
-    const { key, rangeEnd } = prefixRange(RANGES);
-    if (this.#rangeLocksCheckedRevision === 0) return isAbsent(key, rangeEnd);
-    return comparison(key, { modRevision: this.#rangeLocksCheckedRevision + 1 }, "<", rangeEnd);
-  }
-
   /** Returns comparisons that hold if no other transaction has a write lock in the range. */
   #noWriteLocks(range: KeyRange): Compare[] {
-    const { key, rangeEnd } = writeLocks(range);
-    const ownLocks = [...this.#held.keys()].filter((lock) => isWithin({ key, rangeEnd }, lock)).sort();
-    if (ownLocks.length === 0) return [isAbsent(key, rangeEnd)];
-    if (rangeEnd === "") return [];
-    // Check the gaps between this branch's own locks.
-    const gaps: Compare[] = [];
-    let from = key;
-    for (const lock of ownLocks) {
-      if (from < lock) gaps.push(isAbsent(from, lock));
-      from = `${lock}\0`;
-    }
-    if (from < rangeEnd) gaps.push(isAbsent(from, rangeEnd));
-    return gaps;
+    return noWriteLocks(range, this.#held.keys());
   }
 
   /** Returns comparisons that hold if no other transaction has a read or write lock on the key. */
@@ -466,7 +458,7 @@ export class StoreBranch implements Branch<StoreBranch> {
       "TOO_MANY_OPS",
       GrpcStatus.invalidArgument,
       `the transaction reads ${this.#reads.size} keys and writes ${this.#writes.size} keys of ${this.#participant}, ` +
-        `which needs ${comparisons} comparisons (two or three per key) and exceeds the store's limit (etcd: 128): ` +
+        `which needs ${comparisons} comparisons (two or three per key, and three per submitted id) and exceeds the store's limit (etcd: 128): ` +
         "use fewer keys, or raise --max-txn-ops",
       { cause },
     );

@@ -8,9 +8,10 @@ import { LEASE, leaseIdOf, type Scope } from "../../kv/conditions.ts";
 import { Entry } from "../../kv/entry.ts";
 import { type Key, type Keys, keyIn, keysIn } from "../../kv/key-range.ts";
 import type { InFlightCalls } from "../handle-calls.ts";
-import { type Locking, lockingOf, type StoreBranch } from "./store-branch.ts";
+import { type Locking, lockingOf } from "./locks.ts";
+import type { StoreBranch } from "./store-branch.ts";
 
-/** Concurrency control options of `tx.on(kv)`. */
+/** Concurrency control options of `tx.on(kv)`. For a task type or queue, they apply to the submitted IDs. */
 export interface TransactionKvOptions {
   /**
    * - `optimistic` (default): takes no locks while the callback runs; the transaction aborts with `CONFLICT` if another
@@ -26,6 +27,12 @@ const OPTIONS: Spec<TransactionKvOptions> = {
   locking: is.oneOf("optimistic", "pessimistic"),
   lockTimeoutMs: is.timeout,
 };
+
+/** @throws QuorateError `INVALID_ARGUMENT` */
+export function checkedLocking(options: TransactionKvOptions): Locking | null {
+  const { locking = "optimistic", lockTimeoutMs } = checkOptions("tx.on", options, OPTIONS);
+  return lockingOf(locking, lockTimeoutMs);
+}
 
 /**
  * Reads and writes keys in a distributed transaction. Returned by `tx.on(kv)`.
@@ -49,11 +56,10 @@ export class TransactionKv<In, Out> {
     calls: InFlightCalls,
     options: TransactionKvOptions,
   ) {
-    const { locking = "optimistic", lockTimeoutMs } = checkOptions("tx.on", options, OPTIONS);
     this.#branch = branch;
     this.#scope = scope;
     this.#calls = calls;
-    this.#locking = lockingOf(locking, lockTimeoutMs);
+    this.#locking = checkedLocking(options);
   }
 
   /**

@@ -26,6 +26,8 @@ export class Capacity {
   readonly #description: string;
   readonly #maxLength: number;
   #allowance = 0;
+  /** The free capacity at the last count. */
+  #free = 0;
   #countedAt = 0;
   /** Number of reservations whose sends have not yet succeeded or failed. */
   #inFlight = 0;
@@ -74,6 +76,23 @@ export class Capacity {
     return true;
   }
 
+  /**
+   * Checks that the queue has capacity for a transaction's next message after its `staged` earlier ones. It reserves
+   * nothing, because every count would then wait for the transaction to end.
+   * @throws QuorateError `QUEUE_FULL`, or the error that ended `ctx`
+   */
+  async check(staged: number, ctx: OperationContext, shouldWait: boolean): Promise<void> {
+    if (this.#maxLength === Number.POSITIVE_INFINITY) return;
+    const backoff = new Backoff(this.#store.random, 10, 500);
+    while ((await this.#isFull(ctx, shouldWait)) || staged >= this.#free) {
+      if (!shouldWait || staged >= this.#maxLength) throw queueFull(this.#description, this.#maxLength);
+      ctx.beforeBlocking();
+      await ctx.sleep(backoff.next());
+    }
+    // The transaction may use up the capacity, so the next send must count again.
+    this.#countedAt = Number.NEGATIVE_INFINITY;
+  }
+
   /** Records that `count` sends with a reservation have succeeded or failed. */
   finishSend(count = 1): void {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return;
@@ -116,7 +135,8 @@ export class Capacity {
       (sum, response) => sum + (response.type === "range" ? response.result.count : 0),
       0,
     );
-    this.#allowance = Math.max(0, Math.ceil((this.#maxLength - length) / ALLOWANCE_DIVISOR));
+    this.#free = this.#maxLength - length;
+    this.#allowance = Math.max(0, Math.ceil(this.#free / ALLOWANCE_DIVISOR));
     this.#countedAt = this.#store.clock.now();
     return this.#allowance === 0;
   }

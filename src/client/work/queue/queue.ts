@@ -22,11 +22,12 @@ import { badValue, checkOptions, olderNameOf, pick, type Spec } from "../../../s
 import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import type { CallOptions, ReadOptions } from "../../connection/store.ts";
+import type { CallOptions, ReadOptions, Store } from "../../connection/store.ts";
 import { type OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { bytes, type Codec, codecFor, decodeWith, encodeWith } from "../../kv/codec.ts";
 import { describeNamed, namePrefix } from "../../kv/names.ts";
 import { getOp, prefixRange, putRequest, rangeRequest } from "../../kv/requests.ts";
+import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
@@ -44,6 +45,7 @@ import { CONSUMER } from "./consumer-options.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import type { Delivery } from "./delivery.ts";
 import { Layout } from "./layout.ts";
+import type { StagedExtras } from "./new-message.ts";
 import { PROCESSING, Processor, type ProcessorOptions } from "./processor.ts";
 import { type ExtraOps, type MessageLocation, SEND, Sender, type SendOptions, type Sent } from "./sender.ts";
 
@@ -96,6 +98,15 @@ export interface QueueLength {
   /** Messages and message groups that consumers hold. */
   readonly held: number;
   readonly dead: number;
+}
+
+/** Sends messages in a transaction. Returned by `tx.on(queue)`. */
+export interface TransactionQueue<In> {
+  /**
+   * Sends a message if and only if the transaction commits.
+   * @throws QuorateError `QUEUE_FULL`, `MISMATCH`; `INVALID_ARGUMENT`, also if the transaction would exceed a limit
+   */
+  send(value: In, options?: SendOptions): Promise<Required<Sent>>;
 }
 
 /** A durable message queue with at-least-once delivery. Unacknowledged messages are redelivered. */
@@ -210,6 +221,31 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   ): Promise<Required<Sent>> {
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
     return await this.#sender.send(encodeWith(this.#codec, value), options, ctx, extraOps);
+  }
+
+  /** Called by `tx.on(queue)`. Applications do not call it. */
+  joinTransaction(stagingFor: (store: Store) => Staging): TransactionQueue<In> {
+    const staging = stagingFor(this.#sessions.store);
+    const send = async (value: In, options?: SendOptions): Promise<Required<Sent>> => {
+      options = checkOptions("queue.send", options, SEND);
+      if (needsSendSpan(this.#destination)) {
+        return await traceSend(this.#destination, options, (traced) => send(value, traced));
+      }
+      return await this.stage(staging, value, options);
+    };
+    return { send: (value, options) => staging.run(() => send(value, options)) };
+  }
+
+  /** @internal Like `sendWith`, but adds the writes to a transaction. */
+  stage(
+    staging: Staging,
+    value: In,
+    options: SendOptions,
+    extraOps?: (location: MessageLocation) => ExtraOps,
+    extras?: StagedExtras,
+  ): Promise<Required<Sent>> {
+    const verify = async (ctx: OperationContext): Promise<void> => await this.#partitionCount?.verify(ctx);
+    return this.#sender.stage(staging, encodeWith(this.#codec, value), options, verify, extraOps, extras);
   }
 
   /** Creates a consumer, for receiving messages singly or in batches and settling them explicitly. */

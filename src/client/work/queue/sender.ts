@@ -19,19 +19,21 @@ import { hasCode, type OperationContext } from "../../context/operation-context.
 import { identifier, keyPart } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { getOp, isAbsent, putOp, rangeRequest } from "../../kv/requests.ts";
+import type { Staging } from "../../kv/staging.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases, type TtlLeases } from "../../session/ttl-leases.ts";
 import { MAX_OPS_PER_WRITE, TxnBatcher, type WriteResult } from "../../session/txn-batcher.ts";
-import { type Chunks, isChunked, putChunks } from "../chunks.ts";
+import { type Chunks, isChunked, putChunks, splitPayload } from "../chunks.ts";
 import { messageHeaders } from "../option-rules.ts";
 import { withMessageId } from "../result-aliases.ts";
 import { Capacity } from "./capacity.ts";
 import { entryOf } from "./entry.ts";
-import { type Envelope, encodeStored } from "./envelope.ts";
+import { encodeStored } from "./envelope.ts";
 import { Handoff } from "./handoff.ts";
 import { type Layout, LOWEST_PRIORITY, sequenceOf } from "./layout.ts";
+import { newMessage, type StagedExtras, stagedWriteOf } from "./new-message.ts";
 
 /** Options of `Queue.send` and `Queue.sendAll`. */
 export interface SendOptions extends CallOptions {
@@ -137,6 +139,7 @@ export class Sender {
   readonly #orderedIds: OrderedIds;
   readonly #writer: Writer;
   readonly #dedupeLeases: TtlLeases;
+  readonly #dedupeMs: number;
   readonly #capacity: Capacity;
 
   constructor(layout: Layout, sessions: SessionSource, description: string, options: SenderOptions) {
@@ -157,6 +160,7 @@ export class Sender {
       sending: 0,
     }));
     this.#orderedIds = this.#writer.orderedIds;
+    this.#dedupeMs = dedupeMs;
     this.#dedupeLeases = sharedLeases(store, layout.prefix, dedupeMs, DEDUPE_MARGIN_MS);
   }
 
@@ -170,10 +174,7 @@ export class Sender {
     ctx: OperationContext,
     extraOps: (location: MessageLocation) => ExtraOps = noExtraOps,
   ): Promise<Required<Sent>> {
-    const { key, id } = options;
-    const priority = checkedPriority(options);
-    const dedupeKey = id === undefined ? null : this.#layout.dedupeKey(keyPart(id, "a message's id"));
-    const groupKey = key === undefined ? null : keyPart(key, "a message's key");
+    const { priority, dedupeKey, groupKey } = this.#check(options);
     await this.#capacity.reserve(ctx, waitsForCapacity(options));
     this.#writer.sending += 1;
     try {
@@ -240,6 +241,46 @@ export class Sender {
     return sent;
   }
 
+  /**
+   * Adds a message to a transaction, which writes it at its commit.
+   * @param verify checks the queue's settings
+   * @throws QuorateError `QUEUE_FULL`, `INVALID_ARGUMENT`
+   */
+  async stage(
+    staging: Staging,
+    payload: ByteString,
+    options: SendOptions,
+    verify: (ctx: OperationContext) => Promise<void>,
+    extraOps: (location: MessageLocation) => ExtraOps = noExtraOps,
+    extras?: StagedExtras,
+  ): Promise<Required<Sent>> {
+    const { priority, dedupeKey, groupKey } = this.#check(options);
+    const token = this.#orderedIds.next();
+    const lane = this.#choosePartition(groupKey ?? options.affinity ?? null);
+    const chunks = splitPayload(payload);
+    const at = this.#sessions.store.clock.wallClock();
+    const message = newMessage({ lane, priority, token }, payload, chunks.length, options, at);
+    extras ??= {
+      uniqueKey: dedupeKey,
+      puts: dedupeKey === null ? [] : [{ key: dedupeKey, value: token, keepMs: this.#dedupeMs }],
+    };
+    const write = stagedWriteOf(this.#layout, message, groupKey, chunks, extraOps(message.location), extras);
+    const existing = await staging.add(write, this.#layout.prefix, options, async (staged, ctx) => {
+      await verify(ctx);
+      await this.#capacity.check(staged, ctx, waitsForCapacity(options));
+    });
+    return withMessageId({ token: dedupeKey === null ? token : (existing ?? token), duplicate: existing !== null });
+  }
+
+  #check(options: SendOptions): Pick<PendingSend, "priority" | "dedupeKey" | "groupKey"> {
+    const { key, id } = options;
+    return {
+      priority: checkedPriority(options),
+      dedupeKey: id === undefined ? null : this.#layout.dedupeKey(keyPart(id, "a message's id")),
+      groupKey: key === undefined ? null : keyPart(key, "a message's key"),
+    };
+  }
+
   async #put(send: PendingSend): Promise<Required<Sent>> {
     const { batcher, ctx, payload } = send;
     const messageId = this.#orderedIds.next();
@@ -258,21 +299,17 @@ export class Sender {
     messageId: ByteString,
     chunks: Chunks,
   ): Promise<Required<Sent>> {
-    const { key, id, delayMs = 0, headers, affinity } = options;
-    const partition = this.#choosePartition(groupKey ?? affinity ?? null);
+    const partition = this.#choosePartition(groupKey ?? options.affinity ?? null);
     const at = this.#sessions.store.clock.wallClock();
-    const dueMs = delayMs > 0 ? at + delayMs : 0;
-    const extra = extraOps({ lane: partition, priority, token: messageId, ...(dueMs === 0 ? {} : { dueMs }) });
-    const envelope: Envelope = {
-      l: partition,
-      p: priority,
+    const { location, envelope, value } = newMessage(
+      { lane: partition, priority, token: messageId },
+      payload,
+      chunks.count,
+      options,
       at,
-      ...(key === undefined ? {} : { k: key }),
-      ...(id === undefined ? {} : { i: id }),
-      ...(chunks.count === 0 ? {} : { c: chunks.count }),
-      ...(headers === undefined ? {} : { h: headers }),
-    };
-    const value = encodeStored({ envelope, payload: chunks.count === 0 ? payload : "" });
+    );
+    const { dueMs = 0 } = location;
+    const extra = extraOps(location);
     let dedupeOps = await this.#dedupeOps(dedupeKey, messageId, ctx);
     for (let sequence = messageId; ; sequence = this.#orderedIds.next()) {
       const entry =

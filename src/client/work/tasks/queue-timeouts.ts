@@ -10,6 +10,7 @@ import { isResponseLost, noSpaceOf } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { isAbsent, putOp } from "../../kv/requests.ts";
+import type { StagedPut } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
 import { encodeJson, type TaskKeys } from "./record.ts";
@@ -58,6 +59,12 @@ export class QueueTimeouts {
         this.#leasesByTimeout.delete(ms);
       }
     }
+  }
+
+  /** Returns the write with which a transaction starts a task's queue timeout at its commit. */
+  staged(id: string, ms: number): StagedPut {
+    period(ms, "tasks.submit", "queueMs plus delayMs");
+    return { key: this.#keys.queueTimeout(id), value: encodeJson(ms), keepMs: ms };
   }
 
   #leasesFor(ms: number): TtlLeases {

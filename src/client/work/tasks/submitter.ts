@@ -6,6 +6,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { isAbsent, putOp } from "../../kv/requests.ts";
+import type { Staging } from "../../kv/staging.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
@@ -28,6 +29,18 @@ const SUBMIT_BATCH = 1_024;
 const sharedOrderedIds = new SharedState<OrderedIds>();
 const sharedQueueTimeouts = new SharedState<QueueTimeouts>();
 
+/** Submits tasks in a transaction. Returned by `tx.on(taskType)`. */
+export interface TransactionTasks<In, Out> {
+  /**
+   * Submits a task if and only if the transaction commits. Until then, use the handle only in `after`.
+   * @throws QuorateError `QUEUE_FULL`; `INVALID_ARGUMENT`, also if the transaction would exceed a limit
+   */
+  submit(input: In, options?: SubmitOptions): Promise<TaskHandle<Out, In>>;
+}
+
+/** What a submission commits with: additional operations, or a distributed transaction. */
+type CommitWith = ExtraOps | Staging;
+
 export class Submitter<In, Out> {
   readonly #typeContext: TaskTypeContext;
   readonly #queue: Queue<Job>;
@@ -46,7 +59,7 @@ export class Submitter<In, Out> {
     this.#queueTimeouts = sharedQueueTimeouts.get(store, type, () => new QueueTimeouts(store, keys));
   }
 
-  async submit(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out, In>> {
+  async submit(input: In, options: SubmitOptions, extraOps: CommitWith): Promise<TaskHandle<Out, In>> {
     options = checkOptions("tasks.submit", options, SUBMIT);
     const stored = this.#store("tasks.submit", input);
     if (this.#options.schema !== undefined) await this.#validate("tasks.submit", stored);
@@ -97,7 +110,7 @@ export class Submitter<In, Out> {
   async #submit(
     input: unknown,
     options: SubmitOptions,
-    extraOps: ExtraOps,
+    extraOps: CommitWith,
     trace?: Carrier,
   ): Promise<TaskHandle<Out, In>> {
     if (needsSendSpan(this.#destination)) {
@@ -107,6 +120,8 @@ export class Submitter<In, Out> {
     // JSON cannot represent Infinity.
     const attempts = options.attempts && Math.min(options.attempts, Number.MAX_SAFE_INTEGER);
     const job: Job = { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined };
+    if (!("success" in extraOps))
+      return new TaskHandle(this.#typeContext, id, await this.#stage(job, options, extraOps));
     if (queueMs !== undefined) await this.#queueTimeouts.start(id, delayMs + queueMs, tryOnceIfZeroTimeout(options));
     const record = this.#typeContext.keys.record(id);
     const isNew = await this.enqueue(job, options, {
@@ -114,6 +129,23 @@ export class Submitter<In, Out> {
       success: extraOps.success,
     });
     return new TaskHandle(this.#typeContext, id, !isNew);
+  }
+
+  /** Adds a task's writes to a transaction. Returns true if its ID is in use. */
+  async #stage(job: Job, options: SubmitOptions, staging: Staging): Promise<boolean> {
+    const { queueMs, delayMs = 0 } = options;
+    const { duplicate } = await this.#queue.stage(
+      staging,
+      job,
+      sendOptions(job, options),
+      (location) => taskWrites(this.#typeContext, job, options, location, { success: [] }),
+      {
+        // A generated ID is unique, so it needs no check and no lock.
+        uniqueKey: options.id === undefined ? null : this.#typeContext.keys.record(job.id),
+        puts: queueMs === undefined ? [] : [this.#queueTimeouts.staged(job.id, delayMs + queueMs)],
+      },
+    );
+    return duplicate;
   }
 
   /** Writes the message and the open record. Returns false if a comparison in `extraOps` failed. */

@@ -2,8 +2,9 @@
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import type { CallOptions } from "../../connection/store.ts";
+import type { CallOptions, Store } from "../../connection/store.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
+import type { Staging } from "../../kv/staging.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
@@ -24,7 +25,7 @@ import {
 import { countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./page.ts";
 import { type Job, TaskKeys } from "./record.ts";
 import { parseInput } from "./schema.ts";
-import { Submitter } from "./submitter.ts";
+import { Submitter, type TransactionTasks } from "./submitter.ts";
 import { type CodecsByType, JOB, TaskCodec } from "./task-codec.ts";
 import { TaskWorker, type TaskWorkerOptions, WORKER } from "./task-worker.ts";
 import type { TaskTypeContext } from "./type-context.ts";
@@ -115,6 +116,12 @@ export class TaskType<In, Out, Parsed = In> {
    */
   storeInput(input: In, call: string): Promise<unknown> {
     return this.#submitter.storeInput(input, call);
+  }
+
+  /** Called by `tx.on(taskType)`. Applications do not call it. */
+  joinTransaction(stagingFor: (store: Store) => Staging): TransactionTasks<In, Out> {
+    const staging = stagingFor(this.#typeContext.store);
+    return { submit: (input, options = {}) => staging.run(() => this.#submitter.submit(input, options, staging)) };
   }
 
   /** Returns a handle to a task submitted by any process. */

@@ -6,7 +6,7 @@
 import { Quorate } from "../../../client/api/quorate.ts";
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";
-import type { TransactionsOptions } from "../../../client/transactions/transactions.ts";
+import type { TransactionsOptions } from "../../../client/transactions/options.ts";
 import type { Clock, Logger, Network } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";

@@ -5,7 +5,7 @@
  */
 
 import { rangeRequest } from "../../../client/kv/requests.ts";
-import { TRANSACTIONS } from "../../../client/transactions/transactions.ts";
+import { TRANSACTIONS } from "../../../client/transactions/options.ts";
 import { isError, QuorateError } from "../../../errors.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { pick } from "../../../shared/arguments/check.ts";

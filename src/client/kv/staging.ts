@@ -1,0 +1,47 @@
+/** The interface through which a feature such as a queue adds writes to a transaction, without importing transactions. */
+
+import type { ByteString } from "../../shared/wire/kv.ts";
+import type { CallOptions, Store } from "../connection/store.ts";
+import type { OperationContext } from "../context/operation-context.ts";
+
+export interface StagedPut {
+  readonly key: ByteString;
+  readonly value: ByteString;
+  /** The key expires no earlier than this many ms after it is written. */
+  readonly keepMs?: number;
+}
+
+/** The writes of one task or message. They are plain data, so that any process can store them and apply them later. */
+export interface StagedWrite {
+  /** The key of one of `puts`. If it exists, the submission is a duplicate and writes nothing. */
+  readonly uniqueKey: ByteString | null;
+  readonly puts: readonly StagedPut[];
+  /** Puts `<prefix><sequence><suffix>`, with a sequence number that is higher than all others under `prefix`. */
+  readonly append: { readonly prefix: ByteString; readonly suffix: ByteString; readonly value: ByteString } | null;
+  /** Keys to put with an empty value. Any number of submissions may share them. */
+  readonly wakeKeys: readonly ByteString[];
+}
+
+/** Collects the submissions of one transaction to one store. */
+export interface Staging {
+  /** Runs a call of a handle. The transaction aborts if its callback returns first. */
+  run<T>(call: () => Promise<T>): Promise<T>;
+  /**
+   * Adds a submission, after those of earlier calls. Resolves to null, or for a duplicate to the value of its `uniqueKey`.
+   * @param destination identifies the queue
+   * @param admit throws to reject the submission; `staged` counts the earlier ones for `destination`
+   * @throws QuorateError `INVALID_ARGUMENT` if the transaction would exceed a limit
+   */
+  add(
+    write: StagedWrite,
+    destination: ByteString,
+    options: CallOptions,
+    admit: (staged: number, ctx: OperationContext) => Promise<void>,
+  ): Promise<ByteString | null>;
+}
+
+/** A task type or queue, which `tx.on()` accepts. */
+export interface TransactionTarget<Handle> {
+  /** Called by `tx.on()`. Applications do not call it. */
+  joinTransaction(stagingFor: (store: Store) => Staging): Handle;
+}
