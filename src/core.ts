@@ -261,6 +261,7 @@ export type {
   ValidatedTaskOptions,
 } from "./client/work/tasks/options.ts";
 export type { TaskPage, TaskPageOptions } from "./client/work/tasks/page.ts";
+export type { TaskPageEntry } from "./client/work/tasks/page-details.ts";
 export type { StandardSchema, StandardSchemaResult } from "./client/work/tasks/schema.ts";
 export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
 export type { AttemptFailure, TaskError } from "./client/work/tasks/task-error.ts";
@@ -285,6 +286,7 @@ export {
   type TopicProcessorOptions,
 } from "./client/work/topics/topic-group.ts";
 export { TopicMessage } from "./client/work/topics/topic-message.ts";
+export type { WorkerInfo, WorkerListOptions } from "./client/work/workers.ts";
 export type { Clock, Random, Scheduled } from "./environment.ts";
 export type { ErrorCode, KnownErrorCode } from "./error-codes.ts";
 export { GrpcStatus, InvariantViolation, QuorateError, type QuorateErrorOptions } from "./errors.ts";

@@ -65,6 +65,11 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       async () => (await import("./commands/schedule.ts")).addSchedule,
     ],
     ["worker", "process tasks with handlers from a file", async () => (await import("./commands/worker.ts")).addWorker],
+    [
+      "workers",
+      "list running task workers and queue consumers",
+      async () => (await import("./commands/workers.ts")).addWorkers,
+    ],
   ],
   "Files:": [
     [

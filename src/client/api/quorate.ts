@@ -59,6 +59,7 @@ import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
 import { Schedules } from "../work/schedules/schedules.ts";
 import { Tasks } from "../work/tasks/tasks.ts";
 import { TOPIC, Topic, type TopicOptions } from "../work/topics/topic.ts";
+import { allWorkers, type WorkerInfo, type WorkerListOptions } from "../work/workers.ts";
 
 /** Options shared by all features of a `Quorate` client. */
 export interface QuorateOptions {
@@ -279,6 +280,11 @@ export class Quorate implements AsyncDisposable {
     return (
       await Array.fromAsync(listNames(this.store, "queue", checkOptions("q.queueNames", options, is.CALL)))
     ).sort();
+  }
+
+  /** Returns the task workers and queue consumers of all processes. Takes one request per task type and queue. */
+  workers(options?: WorkerListOptions): Promise<WorkerInfo[]> {
+    return allWorkers(this.store, options);
   }
 
   /** Returns the sorted names of the topics that have been used. Takes one request per name. */

@@ -44,6 +44,8 @@ export interface ConsumerParts<T> {
   readonly attempts: number;
   /** The number of the last attempt, whether the consumer or its caller enforces the limit. */
   readonly lastAttempt: number;
+  /** The number of handlers that the consumer supplies, for the worker registry. Default: the prefetch count. */
+  readonly concurrency?: number | undefined;
   /** Checks that the queue's stored settings match this client's. */
   readonly checkSettings: (ctx: OperationContext) => Promise<void>;
 }

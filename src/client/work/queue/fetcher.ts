@@ -24,7 +24,7 @@ import { promote } from "./promotion.ts";
 import { Scanner } from "./scanner.ts";
 
 export interface FetcherOptions {
-  readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "lastAttempt">;
+  readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "lastAttempt" | "concurrency">;
   readonly buffer: Pick<ReceiveBuffer<Delivery>, "signal" | "hasWaitingReceivers" | "remove">;
   readonly window: Pick<PrefetchWindow, "capacity" | "claimable">;
   readonly dispatcher: Dispatcher;
@@ -81,7 +81,7 @@ export class Fetcher {
       const dispatched = dispatcher.dispatch([message]);
       this.#handoffsDispatched = Promise.all([this.#handoffsDispatched, dispatched]).then(() => undefined);
     });
-    const registeredAt = await scanner.register(window.capacity);
+    const registeredAt = await scanner.register(window.capacity, queue.concurrency ?? window.capacity);
     partitions.wakeAll(this.#clock.now());
     try {
       while (!ctx.isDone) {
@@ -115,7 +115,8 @@ export class Fetcher {
       }
     } finally {
       await inbox.withdraw();
-      await batcher.discard(layout.consumer(consumerId), registeredAt);
+      const registered = [layout.consumer(consumerId), layout.registration(consumerId)];
+      await Promise.all(registered.map((key) => batcher.discard(key, registeredAt)));
     }
   }
 

@@ -107,6 +107,16 @@ export class Layout {
   get consumers(): ByteString {
     return `${this.prefix}u/`;
   }
+  /** A consumer's host, process and concurrency; see `../workers.ts`. It is attached to the consumer's lease. */
+  registration(id: ByteString): ByteString {
+    return `${this.registrations}${id}`;
+  }
+  get registrations(): ByteString {
+    return `${this.prefix}worker/`;
+  }
+  get allClaims(): ByteString {
+    return `${this.prefix}c/`;
+  }
   /**
    * The prefix of the offer keys, with which waiting consumers request a direct handoff. Each is attached to its
    * consumer's lease.

@@ -40,6 +40,7 @@ import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount }
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { withAlias } from "../result-aliases.ts";
+import { countWorkers, type WorkerInfo, workersOf } from "../workers.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
 import { CONSUMER } from "./consumer-options.ts";
 import { DeadLetters } from "./dead-letters.ts";
@@ -250,6 +251,11 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
 
   /** Creates a consumer, for receiving messages singly or in batches and settling them explicitly. */
   consumer(options?: ConsumerOptions): Consumer<Out> {
+    return this.consumerFor(undefined, options);
+  }
+
+  /** @internal Creates a consumer that supplies `concurrency` handlers. */
+  consumerFor(concurrency: number | undefined, options?: ConsumerOptions): Consumer<Out> {
     const { layout } = this;
     const [attempts, lastAttempt] = [this.#attempts, this.#lastAttempt];
     const decode = (payload: string): Out => decodeWith(this.#codec, payload);
@@ -261,6 +267,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       decode,
       attempts,
       lastAttempt,
+      concurrency,
       checkSettings,
     };
     return new Consumer(parts, options);
@@ -274,7 +281,10 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     is.callback(handle, "queue.process", "handle");
     options = checkOptions("queue.process", options, { ...CONSUMER, ...PROCESSING });
     const concurrency = options.concurrency ?? 1;
-    const consumer = this.consumer({ prefetch: Math.max(1, 2 * concurrency), ...pick(options, CONSUMER) });
+    const consumer = this.consumerFor(concurrency, {
+      prefetch: Math.max(1, 2 * concurrency),
+      ...pick(options, CONSUMER),
+    });
     const traced = tracedHandler(this.#destination, handle);
     return new Processor(this.#sessions.store, consumer, traced, { ...options, attempts: this.#attempts });
   }
@@ -298,6 +308,16 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   async isPaused(options?: ReadOptions): Promise<boolean> {
     options = checkOptions("queue.isPaused", options, is.READ);
     return (await this.#sessions.store.range(rangeRequest(this.layout.paused), options)).count > 0;
+  }
+
+  /** Returns the consumers that are receiving from this queue, in all processes. */
+  async workers(options?: CallOptions): Promise<WorkerInfo[]> {
+    return await workersOf(this.#sessions.store, "queue", [this.name], checkOptions("queue.workers", options, is.CALL));
+  }
+
+  /** Counts the consumers that are receiving from this queue, in one request. */
+  async workerCount(options?: CallOptions): Promise<number> {
+    return await countWorkers(this.#sessions.store, this.layout, checkOptions("queue.workerCount", options, is.CALL));
   }
 
   /** Returns the same queue, with the same settings, without its codec. */

@@ -14,6 +14,7 @@ import { decodeKeyTime } from "../../kv/ordered-ids.ts";
 import { getOp, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
 import { MAX_WEIGHT } from "../../placement/placement.ts";
 import type { TxnBatcher } from "../../session/txn-batcher.ts";
+import { encodeRegistration } from "../workers.ts";
 import { type Candidate, type Claimed, Claimer, type MessageCandidate } from "./claimer.ts";
 import { type Layout, LOWEST_PRIORITY, messageIdOf } from "./layout.ts";
 import type { Partitions } from "./partitions.ts";
@@ -90,10 +91,12 @@ export class Scanner {
   }
 
   /** Registers the consumer and finds its partitions. Returns the revision of the registration. */
-  async register(capacity: number): Promise<number> {
+  async register(capacity: number, concurrency: number): Promise<number> {
+    const registration = encodeRegistration(this.#store, concurrency);
     const success = [
       putOp(this.#layout.consumer(this.#consumerId), `${capacity}`, this.#batcher.session.id),
       getPrefixOp(this.#layout.consumers, { keysOnly: false }),
+      putOp(this.#layout.registration(this.#consumerId), registration, this.#batcher.session.id),
     ];
     const { responses, revision } = await this.#batcher.add({ request: { compare: [], success, failure: [] } });
     if (responses !== null) this.#assignPartitions(rangeAt(responses, 1).kvs);

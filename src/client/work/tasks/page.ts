@@ -5,8 +5,11 @@ import { badValue, checkOptions, nullable, type Spec } from "../../../shared/arg
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
-import { getOp, prefixEnd, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { getOp, prefixEnd, rangeAt } from "../../kv/requests.ts";
 import { summarize, type TaskState, type TaskSummary, taskState } from "./list.ts";
+import { MAX_EXAMINED, newestTasks, type PageQuery } from "./newest.ts";
+import { type TaskPageEntry, withDetails } from "./page-details.ts";
+import { scanRange } from "./record-scan.ts";
 import { sourcesOf } from "./sources.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -17,15 +20,27 @@ export interface TaskPageOptions extends CallOptions {
   readonly prefix?: string;
   /** Maximum number of tasks, 1 to 500; default 50. */
   readonly limit?: number;
-  /** The cursor of the previous page with the same `state` and `prefix`. */
+  /** The cursor of the previous page with the same `state`, `prefix` and `order`. */
   readonly cursor?: string | null;
+  /**
+   * "newest" starts with the tasks that entered `state` last, or were submitted last; see `TaskPage.sortedBy`. Default:
+   * the order in which they are stored.
+   */
+  readonly order?: "newest";
+  /** Adds each task's times and input. */
+  readonly details?: boolean;
 }
 
 /** A page of tasks. It can be short or empty although more pages follow. */
 export interface TaskPage {
-  readonly tasks: readonly TaskSummary[];
+  readonly tasks: readonly TaskPageEntry[];
   /** Null on the last page. */
   readonly cursor: string | null;
+  /**
+   * Set with `order: "newest"`. "id" means that there were too many tasks to sort by time. They are then in descending
+   * ID order, which for generated IDs is newest submission first.
+   */
+  readonly sortedBy?: "time" | "id";
 }
 
 const PAGE: Spec<TaskPageOptions> = {
@@ -34,11 +49,12 @@ const PAGE: Spec<TaskPageOptions> = {
   prefix: is.text,
   limit: is.integer(1, 500),
   cursor: nullable(is.matching(/^[!-~]+$/, "the cursor of the previous page")),
+  order: is.oneOf("newest"),
+  details: is.boolean,
 };
 
 /** Small enough for a response of large messages or records to stay under 4 MiB. */
 const KEYS_PER_READ = 50;
-const MAX_READS = 20;
 
 export async function countTasks(
   { store, keys, layout }: TaskTypeContext,
@@ -73,10 +89,28 @@ export async function countTasks(
 }
 
 export async function pageOfTasks(typeContext: TaskTypeContext, options?: TaskPageOptions): Promise<TaskPage> {
-  const { state, prefix = "", limit = 50, cursor = null, ...call } = checkOptions("tasks.page", options, PAGE);
+  const checked = checkOptions("tasks.page", options, PAGE);
+  const { state, prefix = "", limit = 50, cursor = null, order, details = false, ...call } = checked;
+  using ctx = new OperationContext(typeContext.store.clock, call);
+  const query = { state, idPrefix: encodeURIComponent(prefix), limit, cursor };
+  const countOthers = async (): Promise<number> => {
+    const { done: _, ...others } = await countTasks(typeContext, ctx.callOptions());
+    return Object.values(others).reduce((sum, count) => sum + count);
+  };
+  const page =
+    order === "newest"
+      ? await ctx.race(newestTasks(typeContext, query, countOthers, () => ctx.callOptions()))
+      : await inStoredOrder(typeContext, query, ctx);
+  return details ? { ...page, tasks: await withDetails(typeContext, page.tasks, ctx) } : page;
+}
+
+async function inStoredOrder(
+  typeContext: TaskTypeContext,
+  { state, idPrefix, limit, cursor }: PageQuery,
+  ctx: OperationContext,
+): Promise<TaskPage> {
   const { store, layout } = typeContext;
-  using ctx = new OperationContext(store.clock, call);
-  const sources = sourcesOf(typeContext, state, encodeURIComponent(prefix), () => ctx.callOptions());
+  const sources = sourcesOf(typeContext, state, idPrefix, () => ctx.callOptions());
   let last = `${layout.prefix}${cursor ?? ""}`;
   const first = cursor === null ? 0 : sources.findIndex((source) => last.startsWith(source.prefix));
   if (first < 0) throw badValue(cursor, "tasks.page", "cursor", "use a cursor with the state and prefix of its page");
@@ -85,28 +119,25 @@ export async function pageOfTasks(typeContext: TaskTypeContext, options?: TaskPa
     tasks: [...tasks.values()],
     cursor: isLast ? null : last.slice(layout.prefix.length),
   });
-  let reads = 0;
+  let examined = 0;
   for (const { prefix: start, keysOnly, taskOf } of sources.slice(first)) {
-    for (let more = true; more; ) {
-      if (reads++ === MAX_READS) return page(false);
-      const from = last.startsWith(start) ? `${last}\0` : start;
-      const request = rangeRequest(from, { rangeEnd: prefixEnd(start), limit: KEYS_PER_READ, keysOnly });
-      const found = await ctx.race(store.range(request, ctx.callOptions()));
-      if (tasks.size === limit && found.kvs.length > 0) return page(false);
-      const listed = await Promise.all(found.kvs.map(async (kv) => await taskOf(kv)));
+    const range = { key: last.startsWith(start) ? `${last}\0` : start, rangeEnd: prefixEnd(start) };
+    const scan = { state: state === "done" ? state : undefined, keysOnly, maxPage: KEYS_PER_READ };
+    for await (const { kvs } of scanRange(store, range, scan, () => ctx.callOptions())) {
+      if (tasks.size === limit && kvs.length > 0) return page(false);
+      const listed = await Promise.all(kvs.map(async (kv) => await taskOf(kv)));
       const summaries = await summarize(
         typeContext,
         listed.filter((task) => task !== null),
         state,
         ctx.callOptions(),
       );
-      for (const [at, { key }] of found.kvs.entries()) {
-        if (tasks.size === limit) return page(false);
+      for (const [at, { key }] of kvs.entries()) {
+        if (tasks.size === limit || examined++ === MAX_EXAMINED) return page(false);
         last = key;
         const summary = summaries.find(({ id }) => id === listed[at]?.id);
         if (summary !== undefined) tasks.set(summary.id, summary);
       }
-      more = found.more;
     }
   }
   return page(true);

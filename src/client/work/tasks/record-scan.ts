@@ -24,6 +24,8 @@ export interface ScanOptions {
   readonly state?: TaskRecord["state"] | undefined;
   readonly reverse?: boolean;
   readonly keysOnly?: boolean;
+  /** The most keys to read at once. */
+  readonly maxPage?: number;
 }
 
 export interface ScannedPage {
@@ -40,12 +42,12 @@ const MAX_PAGE = 512;
 export async function* scanRange(
   store: Store,
   whole: KeyRange,
-  { state, reverse = false, keysOnly = false }: ScanOptions,
+  { state, reverse = false, keysOnly = false, maxPage = MAX_PAGE }: ScanOptions,
   nextRead: NextRead,
 ): AsyncGenerator<ScannedPage, void, undefined> {
   const pending = [whole];
   const order = reverse ? { sortOrder: SortOrder.descend } : {};
-  let [size, maxSize] = [MIN_PAGE, MAX_PAGE];
+  let [size, maxSize] = [MIN_PAGE, maxPage];
   // While pages have matches, the next page probably has some too, and testing the range would be wasted.
   let hadMatch = true;
   for (let range = pending.pop(); range !== undefined; range = pending.pop()) {

@@ -10,6 +10,7 @@ import { sharedLeases } from "../../session/ttl-leases.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { Queue } from "../queue/queue.ts";
 import { type ExtraOps } from "../queue/sender.ts";
+import { type WorkerInfo, workersOf } from "../workers.ts";
 import type { TaskContext } from "./attempt.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { type FailedTasksOptions, removeFailed, retryFailed } from "./failed.ts";
@@ -146,7 +147,7 @@ export class TaskType<In, Out, Parsed = In> {
             context.signal.throwIfAborted();
             return await handler(parsed, context);
           };
-    const consumer = this.#queue.consumer({ prefetch: concurrency });
+    const consumer = this.#queue.consumerFor(concurrency, { prefetch: concurrency });
     return new TaskWorker(
       { typeContext: this.#typeContext, consumer, limits: { runMs, startMs, heartbeatMs }, perKey, attempts, retry },
       run,
@@ -167,6 +168,17 @@ export class TaskType<In, Out, Parsed = In> {
   /** Returns whether any client has paused this type. */
   async isPaused(options?: CallOptions): Promise<boolean> {
     return await this.#queue.isPaused(checkOptions("tasks.isPaused", options, is.READ));
+  }
+
+  /** Returns the workers of this type, in all processes. A worker that is draining is not included. */
+  async workers(options?: CallOptions): Promise<WorkerInfo[]> {
+    const { store } = this.#typeContext;
+    return await workersOf(store, "task", [this.name], checkOptions("tasks.workers", options, is.CALL));
+  }
+
+  /** Counts the workers of this type, in one request. */
+  async workerCount(options?: CallOptions): Promise<number> {
+    return await this.#queue.workerCount(checkOptions("tasks.workerCount", options, is.CALL));
   }
 
   /** Counts unfinished tasks. `blocked` tasks are waiting for dependencies or per-key limits. */

@@ -1,0 +1,159 @@
+/**
+ * The worker registry: which processes consume a queue or a task type.
+ *
+ * A consumer writes `worker/<consumer>` once, together with `u/<consumer>` and on the same lease. The key is under the
+ * queue's own prefix, so it needs no further permission. It is never refreshed: a reader derives the load from the
+ * claims, and the time of the last contact from the lease. Consumers of earlier releases have only `u/`.
+ */
+import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
+import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
+import { processIdentity } from "../connection/process-identity.ts";
+import type { CallOptions, Store } from "../connection/store.ts";
+import { hasCode, OperationContext } from "../context/operation-context.ts";
+import { namePrefix } from "../kv/names.ts";
+import { getOp, prefixEnd, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { listNames } from "./list-names.ts";
+import { Layout } from "./queue/layout.ts";
+
+/** A running worker of a task type, or a consumer of a queue. */
+export interface WorkerInfo {
+  readonly kind: "task" | "queue";
+  /** The task type or queue. */
+  readonly name: string;
+  /** The ID of the session's lease, in hexadecimal. The workers of one client share it. */
+  readonly session: string;
+  /** Null for a worker of an earlier release, or one that does not know its host. */
+  readonly host: string | null;
+  readonly pid: number | null;
+  /** The maximum number of concurrent handlers, or a plain consumer's prefetch count. */
+  readonly concurrency: number;
+  /** The number of tasks or messages that the worker holds, at most `concurrency`. */
+  readonly running: number;
+  /** When it registered in this session, in Unix milliseconds by its own clock. Null for an earlier release. */
+  readonly startedAt: number | null;
+  /** When it last renewed its session, in Unix milliseconds, to within a second. */
+  readonly lastSeenAt: number;
+}
+
+/** Options of `Quorate.workers`. */
+export interface WorkerListOptions extends CallOptions {
+  /** Lists only task workers, or only queue consumers; default: both. */
+  readonly kind?: "task" | "queue";
+}
+
+const LIST: Spec<WorkerListOptions> = { ...is.CALL, kind: is.oneOf("task", "queue") };
+
+type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "startedAt">>;
+
+/** Each queue takes two reads, and etcd allows 128 operations in a transaction. */
+const QUEUES_PER_READ = 50;
+const CLAIMS_PER_READ = 5_000;
+
+/** Returns the value of a consumer's key in the registry. */
+export function encodeRegistration(store: Store, concurrency: number): ByteString {
+  const startedAt = Math.floor(store.clock.wallClock());
+  return byteStringOfText(JSON.stringify({ ...processIdentity(store), concurrency, startedAt } satisfies Registration));
+}
+
+/** Returns the workers of all task types and queues. */
+export async function allWorkers(store: Store, options?: WorkerListOptions): Promise<WorkerInfo[]> {
+  const { kind: wanted, ...call } = checkOptions("q.workers", options, LIST);
+  using ctx = new OperationContext(store.clock, call);
+  const workers: WorkerInfo[] = [];
+  for (const kind of wanted === undefined ? (["task", "queue"] as const) : [wanted]) {
+    const names = await Array.fromAsync(listNames(store, kind, ctx.callOptions()));
+    workers.push(...(await workersOf(store, kind, names, ctx.callOptions())));
+  }
+  return workers;
+}
+
+/** Returns the workers of the named task types or queues, in the order of `names`. */
+export async function workersOf(
+  store: Store,
+  kind: WorkerInfo["kind"],
+  names: readonly string[],
+  options: CallOptions,
+): Promise<WorkerInfo[]> {
+  using ctx = new OperationContext(store.clock, options);
+  const renewals = new Map<LeaseId, Promise<number | null>>();
+  const lastSeen = (lease: LeaseId): Promise<number | null> => {
+    const renewal = renewals.get(lease) ?? lastRenewal(store, lease, ctx);
+    renewals.set(lease, renewal);
+    return renewal;
+  };
+  const workers: WorkerInfo[] = [];
+  for (let from = 0; from < names.length; from += QUEUES_PER_READ) {
+    const queues = names.slice(from, from + QUEUES_PER_READ).flatMap((name) => {
+      // A key that another program wrote can give a name that is not valid.
+      return name === "" || name.endsWith("/") ? [] : [{ name, layout: new Layout(namePrefix(kind, name), 1) }];
+    });
+    const success = queues
+      .flatMap(({ layout }) => [layout.consumers, layout.registrations])
+      .map((prefix) => getOp(prefix, { rangeEnd: prefixEnd(prefix) }));
+    const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
+    const found = queues.map(async ({ name, layout }, at) => {
+      const consumers = rangeAt(responses, 2 * at).kvs;
+      if (consumers.length === 0) return [];
+      const registrations = new Map(rangeAt(responses, 2 * at + 1).kvs.map((kv) => [kv.key, kv]));
+      const [held, seen] = await Promise.all([
+        countClaims(store, layout, ctx),
+        Promise.all(consumers.map(({ lease }) => lastSeen(lease))),
+      ]);
+      return consumers.flatMap(({ key, value, lease }, index): WorkerInfo[] => {
+        const lastSeenAt = seen[index] ?? null;
+        if (lastSeenAt === null) return [];
+        const id = key.slice(layout.consumers.length);
+        const registration = decodeRegistration(registrations.get(layout.registration(id)));
+        const { host = null, pid = null, concurrency = Number(value) || 1, startedAt = null } = registration;
+        const running = Math.min(held.get(id) ?? 0, concurrency);
+        return [{ kind, name, session: lease.toString(16), host, pid, concurrency, running, startedAt, lastSeenAt }];
+      });
+    });
+    workers.push(...(await Promise.all(found)).flat());
+  }
+  return workers;
+}
+
+export async function countWorkers(store: Store, { consumers }: Layout, options: CallOptions): Promise<number> {
+  return (await store.range(rangeRequest(consumers, { rangeEnd: prefixEnd(consumers), countOnly: true }), options))
+    .count;
+}
+
+/** Keeps the fields that have the expected type, so that one damaged key does not hide the other workers. */
+function decodeRegistration(kv: KeyValue | undefined): Registration {
+  try {
+    const { host, pid, concurrency, startedAt } = JSON.parse(textOf(kv?.value ?? "{}")) as Record<string, unknown>;
+    const numbers = Object.entries({ pid, concurrency, startedAt }).filter(([, value]) => typeof value === "number");
+    return { ...Object.fromEntries(numbers), ...(typeof host === "string" && { host }) };
+  } catch {
+    return {};
+  }
+}
+
+/** Returns the number of claims by consumer ID. */
+async function countClaims(store: Store, layout: Layout, ctx: OperationContext): Promise<Map<ByteString, number>> {
+  const counts = new Map<ByteString, number>();
+  const rangeEnd = prefixEnd(layout.allClaims);
+  for (let from = layout.allClaims; ; ) {
+    const request = rangeRequest(from, { rangeEnd, limit: CLAIMS_PER_READ });
+    const { kvs, more } = await ctx.race(store.range(request, ctx.callOptions()));
+    for (const { value } of kvs) counts.set(value, (counts.get(value) ?? 0) + 1);
+    if (!more) return counts;
+    from = `${kvs.at(-1)?.key}\0`;
+  }
+}
+
+/** Returns null if the lease has expired. A new leader renews all leases, which also counts as a renewal. */
+async function lastRenewal(store: Store, lease: LeaseId, ctx: OperationContext): Promise<number | null> {
+  try {
+    const { ttlSeconds, grantedTtlSeconds } = await ctx.race(store.leaseState(lease, false, ctx.callOptions()));
+    if (ttlSeconds < 0) return null;
+    // The remaining time is rounded down.
+    return Math.floor(store.clock.wallClock()) - 1_000 * Math.max(0, grantedTtlSeconds - ttlSeconds - 1);
+  } catch (error) {
+    if (hasCode(error, "LEASE_NOT_FOUND")) return null;
+    throw error;
+  }
+}
