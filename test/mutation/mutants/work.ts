@@ -206,6 +206,22 @@ export const work: readonly Mutant[] = [
     ],
   },
   {
+    name: "slots-not-counted",
+    module: "work",
+    description:
+      "Admission ignores the slots that a key's tasks hold, so more of them run than its concurrency limit allows.",
+    source: "client/work/tasks/key-limiter.ts",
+    engine: "any",
+    profile: "tasks",
+    patches: [
+      {
+        file: "src/client/work/tasks/key-limiter.ts",
+        text: "concurrency - rangeAt(responses, 2).count",
+        replacement: "concurrency",
+      },
+    ],
+  },
+  {
     name: "schedule-moved-before-it-fires",
     module: "work",
     description:

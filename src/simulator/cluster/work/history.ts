@@ -57,6 +57,9 @@ export interface DeliveryRecord {
   outcome: WriteOutcome;
 }
 
+/** The per-key concurrency limit of the workload's tasks. */
+export const KEY_CONCURRENCY = 2;
+
 /** A task that a client submitted. */
 export interface Submission {
   readonly type: string;

@@ -6,12 +6,13 @@ import type { TaskWorker } from "../../../client/work/tasks/task-worker.ts";
 import type { TaskDefinition, TaskOptions, TaskType } from "../../../client/work/tasks/tasks.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
-import { EFFECT_PREFIX, GUARDED_PREFIX, type TaskRun } from "./history.ts";
+import { EFFECT_PREFIX, GUARDED_PREFIX, KEY_CONCURRENCY, type TaskRun } from "./history.ts";
 import { workPlanOf } from "./queue-operations.ts";
 import type { TaskState } from "./recorder.ts";
 
 /** The name of the task type. */
 const JOB = "job";
+const PER_KEY = { concurrency: KEY_CONCURRENCY, rate: { limit: 8, windowMs: 1_000 } };
 const MAX_STEPS = 4;
 const MAX_BACKLOG = 6;
 const RETRY_DELAY_MS = 60;
@@ -28,7 +29,7 @@ export interface Result {
 /** Returns the options for all task types. Retry delays are short, so that a run covers many attempts. */
 export function taskOptions(ctx: ClientContext): TaskOptions {
   const { retryMs } = workPlanOf(ctx);
-  return { attempts: 6, retry: { baseMs: Math.max(5, retryMs), maxMs: 2_000 } };
+  return { attempts: 6, retry: { baseMs: Math.max(5, retryMs), maxMs: 2_000 }, perKey: PER_KEY };
 }
 
 function typeOf(ctx: ClientContext): TaskType<null, Result> {
@@ -51,10 +52,16 @@ export const useTasks: Operation = async (ctx) => {
 async function submit(ctx: ClientContext, id: string): Promise<TaskHandle<Result>> {
   const { random, shared, incarnation } = ctx;
   const delayMs = random.bernoulli(0.2) ? random.between(1, MAX_DELAY_MS) : 0;
+  const earlier = shared.work.submissions.findLast(({ outcome }) => outcome === "acknowledged");
+  const scheduling = {
+    ...(random.bernoulli(0.3) ? { key: "k" } : {}),
+    ...(random.bernoulli(0.3) ? { priority: random.below(10) } : {}),
+    ...(earlier !== undefined && random.bernoulli(0.15) ? ({ after: [earlier], join: "settled" } as const) : {}),
+  };
   for (;;) {
     const submission = shared.work.submit(incarnation, JOB, id);
     try {
-      const handle = await typeOf(ctx).submit(null, { id, delayMs, ...ctx.callOptions() });
+      const handle = await typeOf(ctx).submit(null, { id, delayMs, ...scheduling, ...ctx.callOptions() });
       submission.isDuplicate = handle.duplicate;
       shared.work.finished(submission, "acknowledged");
       return handle;

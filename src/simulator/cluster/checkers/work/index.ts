@@ -1,5 +1,6 @@
 /** Checkers for queues, tasks and schedules. Like the other checkers, each is a pure function in its own file. */
 import type { WorkChecker } from "../../work/history.ts";
+import { admission } from "./admission.ts";
 import { attempts } from "./attempts.ts";
 import { checkpoints } from "./checkpoints.ts";
 import { deduplication } from "./deduplication.ts";
@@ -18,6 +19,7 @@ export const workCheckers: readonly WorkChecker[] = [
   deduplication,
   attempts,
   tasks,
+  admission,
   checkpoints,
   schedules,
 ];
