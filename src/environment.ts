@@ -18,6 +18,23 @@ export type GroupId = number;
 export interface Scheduled {
   /** Cancels the call if it has not run yet. */
   cancel(): void;
+  /**
+   * Marks a timer that achieves nothing while the system is idle, such as a heartbeat or a poll. Only a simulated clock
+   * has this method: when it skips idle time, it postpones the timer by the time skipped.
+   */
+  deferrable?(deferral?: Deferral): void;
+}
+
+/** The conditions on postponing a timer. See `Scheduled.deferrable`. */
+export interface Deferral {
+  /** The timer must still fire within this many ms. Default: no limit. */
+  readonly withinMs?: number;
+  /** For a poll: postpone it only if the store had not changed for this many ms when the timer was set. */
+  readonly unchangedMs?: number;
+  /** The lease that the timer renews. Its expiry is postponed too. */
+  readonly lease?: bigint | undefined;
+  /** Called with the ms skipped, so that the timer's owner can move its own deadlines. */
+  readonly onDeferred?: (ms: number) => void;
 }
 
 /** A source of time and timers. */

@@ -16,6 +16,8 @@ export interface Validity {
 }
 
 export interface Renewable {
+  /** The lease's ID, if it is a lease of a `Store`. */
+  readonly id?: bigint;
   /** Returns whether the lease is alive, and ends it if `heldUntil` has passed. */
   check(): boolean;
   /** Renews the lease. If the lease no longer exists, ends it locally and returns null. A rejected call is retried. */
@@ -58,6 +60,7 @@ export class Renewal {
   #onRenewed(validity: Validity): void {
     this.extend(validity);
     this.#scheduleRenewal(Math.min(validity.sentAt + validity.ttlMs / RENEWALS_PER_TTL, this.heldUntil));
+    this.#next?.deferrable?.({ lease: this.#lease.id, onDeferred: (ms) => (this.heldUntil += ms) });
   }
 
   #scheduleAt(time: number, run: () => void): Scheduled {
@@ -68,6 +71,7 @@ export class Renewal {
     this.#expiry = this.#scheduleAt(this.heldUntil, () => {
       if (this.#lease.check()) this.#watchExpiry();
     });
+    this.#expiry.deferrable?.();
   }
 
   #scheduleRenewal(time: number): void {

@@ -112,6 +112,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     this.writes = new ExactlyOnceWriter(this);
     const granted = { sentAt: grant.sentAt, ttlMs: 1_000 * grant.ttlSeconds };
     this.#renewal = new Renewal(store.clock, granted, {
+      id: grant.id,
       check: () => this.check(),
       renew: (timeoutMs) => this.#renew(timeoutMs),
     });

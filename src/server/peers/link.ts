@@ -249,7 +249,9 @@ export class Link {
   }
 
   #waiting(delayMs: number): LinkState {
-    return { type: "waiting", retry: this.#context.clock.after(delayMs, () => this.#connect()) };
+    const retry = this.#context.clock.after(delayMs, () => this.#connect());
+    retry.deferrable?.();
+    return { type: "waiting", retry };
   }
 
   #connect(): void {

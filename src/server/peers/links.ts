@@ -277,6 +277,7 @@ class Links implements PeerTransport {
       this.#acceptor.tick();
       if (!this.#closed) this.#scheduleTick();
     });
+    this.#ticker.deferrable?.();
   }
 }
 

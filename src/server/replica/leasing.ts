@@ -91,6 +91,16 @@ export class Leasing {
     for (const { resolve } of waiting) resolve();
   }
 
+  /** The time until the first lease other than `ignored` expires, in ms. */
+  untilExpiryMs(ignored: ReadonlySet<LeaseId>): number {
+    return this.#lessor.firstDeadline(ignored) - this.#ports.clock.now();
+  }
+
+  /** Extends a lease without a renewal. The test cluster does this for the time that it skips. */
+  postpone(id: LeaseId, ms: number): void {
+    this.#lessor.postpone(id, ms);
+  }
+
   tick(): void {
     const { epoch } = this;
     if (epoch === 0) return;

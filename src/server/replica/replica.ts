@@ -55,6 +55,7 @@ export class GroupReplica implements Replica {
   readonly memberId: MemberId;
   readonly clusterId: ClusterId;
   readonly watches: WatchHub;
+  readonly leasing: Leasing;
   readonly counters: ReplicaCounters = new ReplicaCounters();
   readonly #options: ReplicaOptions;
   readonly #clock: Clock;
@@ -70,7 +71,6 @@ export class GroupReplica implements Replica {
   readonly #rpc: PeerRpc;
   readonly #reconfigurations: Reconfigurations;
   readonly #transfers: Transfers;
-  readonly #leasing: Leasing;
   readonly #leaderCalls: LeaderCalls;
   readonly #compactor: Compactor;
   readonly #snapshots: Snapshots;
@@ -135,7 +135,7 @@ export class GroupReplica implements Replica {
     );
     this.#trimmer = new LogTrimmer(options, this.#rpc, step);
     this.#reconfigurations = new Reconfigurations(step);
-    this.#leasing = new Leasing({
+    this.leasing = new Leasing({
       clock,
       keyspace: () => this.keyspace,
       leaderEpoch: () => (this.#isLeader ? this.#engine.status.epoch : 0),
@@ -149,7 +149,7 @@ export class GroupReplica implements Replica {
       clock,
       counters: this.counters,
       rpc: this.#rpc,
-      leasing: this.#leasing,
+      leasing: this.leasing,
       status: () => this.#engine.status,
       stopped: () => this.#stopped,
       members: () => this.keyspace.members,
@@ -164,7 +164,7 @@ export class GroupReplica implements Replica {
     });
     this.#compactor = new Compactor(
       options.compactor,
-      (command) => this.propose(command, () => {}, { onlyInEpoch: this.#leasing.epoch }),
+      (command) => this.propose(command, () => {}, { onlyInEpoch: this.leasing.epoch }),
       logger,
     );
     this.#peers = new Peers({ self: memberId, transport, clock, logger, known: options.knownPeers });
@@ -178,7 +178,7 @@ export class GroupReplica implements Replica {
       peers: this.#peers,
       leaderTracker: this.#leaderTracker,
       reconfigurations: this.#reconfigurations,
-      leasing: this.#leasing,
+      leasing: this.leasing,
       removed: () => options.events.removed(),
       step,
       failed,
@@ -219,7 +219,7 @@ export class GroupReplica implements Replica {
     this.#stopped = true;
     this.#scheduler.stop();
     this.#transport.stopProbes();
-    this.#leasing.demote();
+    this.leasing.demote();
     this.#proposer.stop(this.keyspace.revision);
     this.#reads.stop();
     this.#rpc.stop();
@@ -465,11 +465,11 @@ export class GroupReplica implements Replica {
     if (this.#stopped) return;
     this.counters.proposalsFailed += this.#proposer.expire(now, this.#leaderTracker.hasLeader, this.keyspace.revision);
     this.counters.slowReadIndexes += this.#reads.expire(now);
-    this.#leasing.tick();
+    this.leasing.tick();
     this.#snapshots.tick();
     this.#trimmer.tick(now);
     this.#peers.tick();
-    if (this.#leasing.epoch !== 0) this.#compactor.tick(now, this.keyspace);
+    if (this.leasing.epoch !== 0) this.#compactor.tick(now, this.keyspace);
     this.#runIteration();
   }
 
@@ -486,7 +486,7 @@ export class GroupReplica implements Replica {
     if (status.role === "leader") {
       this.#promoteIfLeading();
     } else {
-      this.#leasing.demote();
+      this.leasing.demote();
       this.#compactor.demote();
       this.#snapshots.demote();
     }
@@ -499,6 +499,6 @@ export class GroupReplica implements Replica {
    */
   #promoteIfLeading(): void {
     const { role, epoch } = this.#engine.status;
-    if (role === "leader" && this.#applier.epoch === epoch) this.#leasing.promote();
+    if (role === "leader" && this.#applier.epoch === epoch) this.leasing.promote();
   }
 }

@@ -32,6 +32,7 @@ export class Scheduler {
   start(): void {
     if (this.#isStopped) return;
     this.#ticker = this.#clock.after(this.#tickMs, () => this.start());
+    this.#ticker.deferrable?.();
     this.#events.tick();
   }
 

@@ -251,6 +251,21 @@ export class Lessor {
     return Math.min(expiry, checkpoint);
   }
 
+  /** The earliest deadline of the leases other than `ignored`, or Infinity. */
+  firstDeadline(ignored: ReadonlySet<LeaseId>): number {
+    let first = Number.POSITIVE_INFINITY;
+    for (const { id, deadline } of this.#leases.values()) if (deadline < first && !ignored.has(id)) first = deadline;
+    return first;
+  }
+
+  /** Moves the deadline of a lease that has not expired. */
+  postpone(id: LeaseId, ms: number): void {
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return;
+    lease.deadline += ms;
+    this.#expiries.set(lease.expiry, lease.deadline);
+  }
+
   #track(stored: Lease, deadline: number, now: number): void {
     const lease = new TrackedLease(stored, deadline);
     this.#leases.set(lease.id, lease);

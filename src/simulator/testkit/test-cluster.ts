@@ -24,6 +24,7 @@ import { WorldMember } from "../cluster/world/member.ts";
 import { VirtualMachine } from "../virtual/machine.ts";
 import { VirtualNetwork } from "../virtual/network.ts";
 import { streamFrom } from "../virtual/random.ts";
+import { IdleTime } from "./idle-time.ts";
 import { invalid, resolveOptions, type TestClusterOptions } from "./options.ts";
 import { TestMember } from "./test-member.ts";
 import { TestProgram } from "./test-program.ts";
@@ -85,6 +86,7 @@ export async function testCluster(options: TestClusterOptions = {}): Promise<Tes
 export class TestCluster implements AsyncDisposable {
   readonly members: readonly TestMember[];
   readonly #time: TestTime;
+  readonly #idle: IdleTime;
   readonly #random: SeededRandom;
   readonly #network: VirtualNetwork;
   readonly #logger: Logger;
@@ -96,6 +98,7 @@ export class TestCluster implements AsyncDisposable {
   /** @internal Use `testCluster`. */
   constructor({ members, clock, engine, seed, logger }: Required<TestClusterOptions>) {
     this.#time = new TestTime(clock);
+    this.#idle = new IdleTime(this.#time.timeline, () => this.#worldMembers);
     this.#random = new SeededRandom(seed);
     this.#logger = logger;
     this.#network = new VirtualNetwork({ timeline: this.#time.timeline, random: streamFrom(this.#random) });
@@ -113,6 +116,7 @@ export class TestCluster implements AsyncDisposable {
       "all members to become ready",
       () => this.members.every(({ up }) => up) && this.leader !== null,
     );
+    this.#idle.start();
     this.#time.start();
   }
 
@@ -166,10 +170,13 @@ export class TestCluster implements AsyncDisposable {
     return new TestProgram(this.#clientOf(quorate));
   }
 
-  /** Advances virtual time by `ms` milliseconds, without waiting in real time. */
+  /**
+   * Advances virtual time by `ms` milliseconds, without waiting in real time. Time in which a healthy cluster is idle is
+   * skipped.
+   */
   async advance(ms: number): Promise<void> {
     ms = is.duration(ms, "cluster.advance", "ms");
-    await this.#time.advance(ms);
+    await this.#time.advance(ms, (limit) => this.#idle.skip(limit));
     this.#throwIfViolated();
   }
 
@@ -221,6 +228,7 @@ export class TestCluster implements AsyncDisposable {
     for (const [at, host] of hosts.entries()) {
       for (const other of hosts.slice(at + 1)) this.#network.heal(host, other);
     }
+    this.#idle.blockedLinks = 0;
   }
 
   /**
@@ -290,7 +298,7 @@ export class TestCluster implements AsyncDisposable {
         initialClusterToken: "test",
         engine: kind.name,
       },
-      kind,
+      kind: this.#idle.hideSkips(kind),
       tuning: {},
       later: (delayMs, run) => void this.#time.timeline.at(this.#time.now + delayMs, run),
       events: {
@@ -325,11 +333,13 @@ export class TestCluster implements AsyncDisposable {
   #block(one: string, other: string): void {
     this.#network.block(one, other);
     this.#network.block(other, one);
+    this.#idle.blockedLinks++;
   }
 
   #unblock(one: string, other: string): void {
     this.#network.unblock(one, other);
     this.#network.unblock(other, one);
+    this.#idle.blockedLinks--;
   }
 
   /** Returns true if any serving, unpaused member has the lease, or if there is no such member to check. */

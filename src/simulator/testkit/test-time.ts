@@ -22,6 +22,10 @@ const TICK_MS = 1;
 const MAX_TICK_MS = 50;
 /** Time advances in slices of this many ms, so that concurrent callers can interleave. */
 const SLICE_MS = 100;
+/** The slice between two attempts to skip idle time, in ms. */
+const SKIP_SLICE_MS = 25;
+/** The end of an `advance` is not skipped, so that the members' periodic work is up to date when it returns. */
+const UNSKIPPED_MS = 100;
 
 export class TestTime {
   readonly timeline: Timeline = new Timeline(() => new Promise((resolve) => host.setImmediate(resolve)));
@@ -29,6 +33,8 @@ export class TestTime {
   #last: Promise<unknown> = Promise.resolve();
   #tick: NodeJS.Timeout | null = null;
   #closed = false;
+  /** For each caller that is advancing time, the time up to which it allows skipping. */
+  readonly #skipLimits: number[] = [];
 
   constructor(mode: ClockMode) {
     this.mode = mode;
@@ -44,19 +50,43 @@ export class TestTime {
     if (this.mode === "free") this.#followFrom(host.now());
   }
 
-  /** Advances virtual time by `ms`, as fast as possible. */
-  async advance(ms: number): Promise<void> {
+  /**
+   * Advances virtual time by `ms`, as fast as possible.
+   * @param skipIdle skips idle time, at most up to the time that it is given
+   */
+  async advance(ms: number, skipIdle: (limit: number) => void): Promise<void> {
     const end = this.now + ms;
-    await this.until(() => this.now >= end, ms);
+    await this.#whileLimiting(end - UNSKIPPED_MS, async () => {
+      while (this.now < end && !this.#closed) {
+        await this.#runExclusive(async () => {
+          await this.timeline.run(Math.min(SKIP_SLICE_MS, Math.max(0, end - this.now)));
+          skipIdle(Math.min(...this.#skipLimits));
+        });
+      }
+    });
   }
 
-  /** Advances virtual time until `condition` is true, for at most `maxMs`. Returns whether the condition was met. */
+  /**
+   * Advances virtual time until `condition` is true, for at most `maxMs`. Returns whether the condition was met. Skips
+   * no time, because the condition may be waiting for real IO.
+   */
   async until(condition: () => boolean, maxMs: number): Promise<boolean> {
     const end = this.now + maxMs;
-    while (!condition() && this.now < end && !this.#closed) {
-      await this.#runExclusive(() => this.timeline.run(Math.min(SLICE_MS, Math.max(0, end - this.now)), condition));
-    }
+    await this.#whileLimiting(this.now, async () => {
+      while (!condition() && this.now < end && !this.#closed) {
+        await this.#runExclusive(() => this.timeline.run(Math.min(SLICE_MS, Math.max(0, end - this.now)), condition));
+      }
+    });
     return condition();
+  }
+
+  async #whileLimiting(skipLimit: number, run: () => Promise<void>): Promise<void> {
+    this.#skipLimits.push(skipLimit);
+    try {
+      await run();
+    } finally {
+      this.#skipLimits.splice(this.#skipLimits.indexOf(skipLimit), 1);
+    }
   }
 
   close(): void {

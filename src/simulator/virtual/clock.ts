@@ -6,7 +6,7 @@
  * the requested time, however the caller computes that time. Otherwise, a rounding error could wake a program slightly
  * too early, and a program that then waits for the remaining time would loop forever.
  */
-import type { Clock, Scheduled } from "../../environment.ts";
+import type { Clock, Deferral, Scheduled } from "../../environment.ts";
 import { assert } from "../../errors.ts";
 import type { VirtualProcess } from "./process.ts";
 import type { Action, Timeline } from "./timeline.ts";
@@ -14,6 +14,9 @@ import type { Action, Timeline } from "./timeline.ts";
 const STEPS_PER_MS = 2 ** 20;
 /** The Unix time at which every simulation starts, in milliseconds. */
 const EPOCH_MS = 1_700_000_000_000;
+/** On a slower clock, heartbeats and renewals may come too late. Postponing them would hide that. */
+const MIN_DEFERRABLE_RATE = 0.5;
+const UNCONDITIONAL: Deferral = {};
 
 /** The machine clock. It drives the clocks of the machine's processes, and keeps running across their restarts. */
 export class ClockRate {
@@ -125,11 +128,15 @@ export class VirtualClock implements Clock {
   }
 }
 
-class Timer implements Action, Scheduled {
+/** A pending call in a simulated process. */
+export class Timer implements Action, Scheduled {
   readonly rate: ClockRate;
   /** The reading of the machine clock at which the timer fires. */
-  readonly due: number;
+  due: number;
   entry: Scheduled | null = null;
+  deferral: Deferral | null = null;
+  /** The reading of the machine clock when the timer was marked as deferrable. */
+  #markedAt = 0;
   readonly #process: VirtualProcess;
   #run: (() => void) | null;
 
@@ -150,6 +157,35 @@ class Timer implements Action, Scheduled {
   cancel(): void {
     this.#run = null;
     this.entry?.cancel();
+  }
+
+  deferrable(deferral: Deferral = UNCONDITIONAL): void {
+    this.deferral = deferral;
+    this.#markedAt = this.rate.now();
+  }
+
+  /**
+   * Returns the timeline time up to which the timer may be postponed, or null if it must fire when it is due.
+   * @param unchangedSince the timeline time since which the store has not changed
+   */
+  deferrableUntil(unchangedSince: number): number | null {
+    const { deferral, rate } = this;
+    if (deferral === null || !this.#process.isRunnable || rate.rate < MIN_DEFERRABLE_RATE) return null;
+    const { unchangedMs } = deferral;
+    if (unchangedMs !== undefined && rate.trueTimeOf(this.#markedAt - unchangedMs) < unchangedSince) return null;
+    return rate.trueTimeOf(this.#latest);
+  }
+
+  /** Postpones the timer by `ms` of timeline time. Returns the timeline time to which its event must be moved. */
+  defer(ms: number): number {
+    const clockMs = roundUp(ms * this.rate.rate);
+    this.due = Math.min(this.due + clockMs, this.#latest);
+    this.deferral?.onDeferred?.(clockMs);
+    return this.rate.trueTimeOf(this.due);
+  }
+
+  get #latest(): number {
+    return Math.max(this.due, this.#markedAt + roundUp(this.deferral?.withinMs ?? Infinity));
   }
 
   #call(): void {

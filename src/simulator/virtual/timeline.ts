@@ -3,12 +3,14 @@
  * drift. The queue reads no real clock and starts no timer. The caller supplies the function that lets promises settle
  * between events.
  */
-import type { Scheduled } from "../../environment.ts";
+import type { Deferral, Scheduled } from "../../environment.ts";
 import { assert } from "../../errors.ts";
 
 /** The work of an event. An object that implements `fire` can be scheduled without allocating a closure. */
 export interface Action {
   fire(): void;
+  /** Set if the event may be postponed while nothing else happens. */
+  readonly deferral?: Deferral | null;
 }
 
 /** One event in the queue. All events share this class, so that comparisons stay monomorphic and cheap. */
@@ -55,6 +57,7 @@ export class Timeline {
   #immediateHead = 0;
   #running = false;
   #eventsThisInstant = 0;
+  #busyAt = 0;
 
   /**
    * @param settle Resolves when all promise callbacks triggered by an event have run, as between two event-loop
@@ -72,6 +75,23 @@ export class Timeline {
   /** The number of events that have run. */
   get events(): number {
     return this.#events;
+  }
+
+  /** When the last event that was not deferrable ran. */
+  get busyAt(): number {
+    return this.#busyAt;
+  }
+
+  /** Calls `visit` for each event that has yet to run, in no particular order. */
+  forEach(visit: (action: Action, time: number) => void): void {
+    for (const { action, time } of this.#heap) if (action !== null) visit(action, time);
+    for (const { action, time } of this.#immediate) if (action !== null) visit(action, time);
+  }
+
+  /** Moves time forward without running events. The caller must have moved those that are due earlier. */
+  skip(ms: number): void {
+    assert(!this.#running, "time cannot be skipped while the timeline is running");
+    this.#now += ms;
   }
 
   /** Schedules `run` at `time`. If that time has passed, it runs after the events that are already due. */
@@ -170,6 +190,7 @@ export class Timeline {
         `${MAX_EVENTS_PER_INSTANT} events at ${this.#now} ms: something schedules itself without letting time pass`,
       );
     }
+    if (!action.deferral) this.#busyAt = this.#now;
     return action;
   }
 

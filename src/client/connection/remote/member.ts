@@ -158,6 +158,7 @@ export class Member {
       this.#connectionState = { type: "idle" };
       this.#ports.onChange();
     });
+    timer.deferrable?.();
     this.#connectionState = { type: "backoff", timer };
     this.#ports.onChange();
   }

@@ -326,6 +326,7 @@ export class WatchStream {
     // If the timer fires slightly early because of rounding, the only effect is one extra probe.
     const untilMs = (isQuiet ? silenceMs : silenceMs / 2) - quietMs;
     this.#timer = clock.after(Math.max(1, untilMs), () => this.#checkLiveness());
+    this.#timer.deferrable?.({ onDeferred: (ms) => (this.#lastResponseAt += ms) });
   }
 
   #probe(): void {

@@ -134,6 +134,7 @@ export class Fetcher {
    */
   async #sleepUntilPoll(nextDue: number | null, ctx: OperationContext): Promise<void> {
     const timer = this.#clock.after(this.#polling.nextDelayMs(nextDue), () => this.wake());
+    timer.deferrable?.(this.#polling.deferral(nextDue));
     try {
       await this.#sleep(ctx);
     } finally {

@@ -100,6 +100,10 @@ export class Partitions {
     );
   }
 
+  get ownsAll(): boolean {
+    return this.#partitions.every(({ own }) => own);
+  }
+
   isOwn(index: number): boolean {
     return this.#partitions[index]?.own === true;
   }

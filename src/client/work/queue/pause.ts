@@ -36,6 +36,7 @@ export class PauseState {
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#onResume = resolve;
       const timer = this.#store.clock.after(pollMs, resolve);
+      timer.deferrable?.({ unchangedMs: 0 });
       await ctx.race(promise).finally(() => timer.cancel());
     }
   }

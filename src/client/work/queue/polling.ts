@@ -1,4 +1,5 @@
 /** Decides when an idle consumer scans without a wake-up: for delayed messages, expired claims and work to steal. */
+import type { Deferral } from "../../../environment.ts";
 import type { Store } from "../../connection/store.ts";
 import type { Partitions } from "./partitions.ts";
 
@@ -22,12 +23,22 @@ export class Polling {
 
   /** @param nextDue when the next delayed message is due, in Unix milliseconds */
   nextDelayMs(nextDue: number | null): number {
-    const { clock, random } = this.#store;
-    const poll = this.intervalMs * (0.75 + random.uint32() / 2 ** 33);
-    const due = nextDue === null ? poll : nextDue - clock.wallClock() + PROMOTION_SLACK_MS;
-    const grace = this.#partitions.graceLeftMs(clock.now()) ?? poll;
-    this.#jitteredMs = poll;
-    return Math.max(1, Math.min(poll, due, Math.max(grace, PROMOTION_SLACK_MS)));
+    this.#jitteredMs = this.intervalMs * (0.75 + this.#store.random.uint32() / 2 ** 33);
+    return Math.max(1, Math.min(this.#jitteredMs, this.#untilWorkMs(nextDue)));
+  }
+
+  /** Polls of an unchanged store find nothing new once one of them has covered all partitions. */
+  deferral(nextDue: number | null): Deferral {
+    const unchangedMs = this.#partitions.ownsAll ? 0 : 1.25 * POLLS_PER_FULL_SCAN * this.intervalMs;
+    return { withinMs: this.#untilWorkMs(nextDue), unchangedMs };
+  }
+
+  /** The time until a delayed message is due, or until other consumers' messages may be stolen. */
+  #untilWorkMs(nextDue: number | null): number {
+    const { clock } = this.#store;
+    const due = nextDue === null ? Infinity : nextDue - clock.wallClock() + PROMOTION_SLACK_MS;
+    const grace = this.#partitions.graceLeftMs(clock.now()) ?? Infinity;
+    return Math.min(due, Math.max(grace, PROMOTION_SLACK_MS));
   }
 
   /** Marks partitions for the next scan if the interval has passed. */

@@ -204,6 +204,7 @@ class NetworkChannel implements Channel {
       if (silentMs >= timeMs) this.#send(0, FrameKind.ping, NO_PAYLOAD);
       this.#scheduleKeepalive(silentMs >= timeMs ? timeoutMs : timeMs - silentMs);
     });
+    this.#keepaliveTimer.deferrable?.({ onDeferred: (ms) => (this.#lastReceivedAt += ms) });
   }
 
   #failureOf(kind: FrameKind, payload: Uint8Array): CallFailure {

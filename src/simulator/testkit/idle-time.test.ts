@@ -1,0 +1,130 @@
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { setImmediate as nextIteration } from "node:timers/promises";
+import { Timeline } from "../virtual/timeline.ts";
+import { testCluster } from "./index.ts";
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+
+function assertNear(actual, expected, toleranceMs) {
+  assert.ok(actual >= expected && actual <= expected + toleranceMs, `${actual} is not just after ${expected}`);
+}
+
+describe("advance() over idle time", { timeout: 120_000 }, () => {
+  for (const [engine, members] of [["raft", 1], ["raft", 3], ["paxos", 3], ["zab", 3]]) {
+    test(`runs a daily schedule on time, and keeps the leader and the locks (${engine}, ${members})`, async (t) => {
+      await using cluster = await testCluster({ members, engine, clock: "manual" });
+      const q = await cluster.connect();
+      const runs = [];
+      q.tasks.define("report", () => void runs.push(q.store.clock.wallClock())).start();
+      await cluster.play(q.schedules.put("daily", { cron: "0 9 * * *", task: "report" }));
+      q.schedules.run().catch(() => undefined);
+      const lock = await cluster.play(q.lock("held").acquire());
+      const { leader, now } = cluster;
+      const { schedule } = Timeline.prototype;
+      let events = 0;
+      Timeline.prototype.schedule = function (...args) {
+        events++;
+        return schedule.apply(this, args);
+      };
+      t.after(() => (Timeline.prototype.schedule = schedule));
+      await cluster.advance(DAY);
+      // Without skipping, each member's ticks alone are 8,640,000 events.
+      assert.ok(events < 150_000, `${events} events`);
+      assert.equal(cluster.now, now + DAY);
+      assert.equal(runs.length, 1);
+      assertNear(runs[0] % DAY, 9 * HOUR, 200);
+      assert.equal(cluster.leader, leader);
+      assert.equal(lock.held, true);
+      assert.equal(await cluster.play(q.lock("held").tryAcquire()), null);
+    });
+  }
+
+  test("keeps the times of timers, delays, retries and lease expiry, and is deterministic", async () => {
+    const run = async () => {
+      await using cluster = await testCluster({ clock: "manual" });
+      const [q, other] = [await cluster.connect(), await cluster.connect()];
+      const start = cluster.now;
+      const times = { attempts: [] };
+      const failing = () => {
+        if (times.attempts.push(cluster.now - start) === 1) throw new Error("once");
+      };
+      const retry = { attempts: 2, backoff: () => HOUR };
+      const [type] = [q, other].map(({ tasks }) => tasks.define("later", failing, retry));
+      type.start();
+      other.tasks.define("unrelated", () => undefined).start();
+      await cluster.play(type.submit(null, { delayMs: 2 * HOUR }));
+      q.store.clock.after(HOUR, () => (times.timer = cluster.now - start));
+      const { id } = await cluster.play(q.store.grantLease(4 * 3_600));
+      await cluster.advance(4 * HOUR - 2_000);
+      assert.notEqual(await cluster.play(q.store.leaseTimeToLive(id)), null);
+      await cluster.advance(2_500);
+      assert.equal(await cluster.play(q.store.leaseTimeToLive(id)), null);
+      return times;
+    };
+    const times = await run();
+    assertNear(times.timer, HOUR, 1_000);
+    assertNear(times.attempts[0], 2 * HOUR, 1_000);
+    assertNear(times.attempts[1], 3 * HOUR, 1_000);
+    assert.deepEqual(await run(), times);
+  });
+
+  for (const fault of ["kill", "pause", "slow clock", "isolate"]) {
+    test(`frees the lock of a client when its lease expires: ${fault}`, async () => {
+      await using cluster = await testCluster({ members: 1, clock: "manual" });
+      const [holder, waiter] = [await cluster.connect({ sessionTtlMs: 3 * MINUTE }), await cluster.connect()];
+      await cluster.play(holder.lock("job").acquire());
+      await cluster.advance(HOUR);
+      const faultAt = cluster.now;
+      if (fault === "isolate") cluster.isolate(holder);
+      else if (fault === "slow clock") cluster.program(holder).clockRate = 0.001;
+      else cluster.program(holder)[fault]();
+      const acquiredAt = waiter.lock("job").acquire().then(() => cluster.now);
+      await cluster.advance(4 * MINUTE);
+      assertNear((await cluster.play(acquiredAt)) - faultAt, 2 * MINUTE, MINUTE + 100);
+    });
+  }
+
+  test("fails over, continues with a member down, and loses sessions without a quorum", async () => {
+    await using cluster = await testCluster({ clock: "manual" });
+    const q = await cluster.connect({ sessionTtlMs: MINUTE });
+    const lock = await cluster.play(q.lock("job").acquire());
+    await cluster.advance(HOUR);
+    const first = cluster.leader;
+    first.powerOff();
+    await cluster.advance(HOUR);
+    assert.notEqual(cluster.leader, null);
+    assert.equal(lock.held, true);
+    cluster.members.find((member) => member.up && !member.leads).crash();
+    await cluster.advance(2 * MINUTE);
+    assert.equal(cluster.leader, null);
+    assert.equal(lock.held, false);
+    await first.restart();
+    await cluster.advance(HOUR);
+    assert.notEqual(await cluster.play(q.lock("job").tryAcquire()), null);
+  });
+
+  test("does not skip while a handler waits for the real event loop", async () => {
+    await using cluster = await testCluster({ members: 1, clock: "manual" });
+    const q = await cluster.connect();
+    let tookMs = Infinity;
+    const type = q.tasks.define("io", async () => {
+      const startedAt = cluster.now;
+      for (let i = 0; i < 500; i++) await nextIteration();
+      tookMs = cluster.now - startedAt;
+    });
+    type.start();
+    await cluster.play(type.submit(null, { delayMs: HOUR }));
+    await cluster.advance(DAY);
+    assert.ok(tookMs < 30_000, `${tookMs} ms`);
+  });
+
+  test("a short advance ends on time beside a long one", async () => {
+    await using cluster = await testCluster({ members: 1, clock: "manual" });
+    const start = cluster.now;
+    const [, ended] = await Promise.all([cluster.advance(DAY), cluster.advance(HOUR).then(() => cluster.now)]);
+    assertNear(ended - start, HOUR, 100);
+  });
+});
