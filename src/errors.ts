@@ -7,6 +7,24 @@
 
 import type { ErrorCode } from "./error-codes.ts";
 
+/**
+ * Makes `instanceof` on `type` also accept instances of the same class in another copy of the library. A bundler can
+ * include one copy for each entry point, and an application can share one client between them. Call it in the class's
+ * static block. A subclass that does not call it keeps the ordinary check. Code that relies on it must not use the
+ * instance's private members.
+ * @param name identifies the class in every copy, also after minification
+ */
+export function matchAcrossCopies(type: { readonly prototype: object }, name: string): void {
+  const brand = Symbol.for(`quorate.class.${name}`);
+  Object.defineProperty(type.prototype, brand, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      return typeof value === "object" && value !== null && brand in Object(Object.getPrototypeOf(value));
+    },
+  });
+}
+
 /** gRPC status codes by name (https://grpc.io/docs/guides/status-codes/). */
 export const GrpcStatus = {
   ok: 0,
@@ -40,6 +58,10 @@ export interface QuorateErrorOptions {
 
 /** An error that the caller can handle. Match on `code`, which is stable; `message` gives the value and the remedy. */
 export class QuorateError extends Error {
+  static {
+    matchAcrossCopies(this, "QuorateError");
+  }
+
   override readonly name = "QuorateError";
   /** A stable identifier, such as `KEY_NOT_PROVIDED`, `NO_LEADER` or `CONFIG`. */
   readonly code: ErrorCode;
@@ -65,6 +87,10 @@ export function isError(value: unknown): value is Error {
 
 /** An internal assertion failure. The member that raises it must stop, because its state can no longer be trusted. */
 export class InvariantViolation extends Error {
+  static {
+    matchAcrossCopies(this, "InvariantViolation");
+  }
+
   override readonly name = "InvariantViolation";
 }
 

@@ -50,7 +50,7 @@ describe("an embedded member", { timeout: 300_000 }, () => {
     await using first = await start({ dataDir });
     await assert.rejects(start({ dataDir }), (error: QuorateError) => {
       assert.equal(error.code, "DATA_DIR");
-      assert.match(error.message, new RegExp(`${dataDir} is in use by process ${process.pid}; stop that process`));
+      assert.match(error.message, new RegExp(`${dataDir} is already open in this process .*; reuse that client`));
       return true;
     });
     await first.kv.put("a", "1", CALL_OPTIONS);

@@ -1,11 +1,11 @@
 import type { Store } from "../connection/store.ts";
-import { defaultStorages } from "../files/default-storage.ts";
+import { setDefaultStorage } from "../files/default-storage.ts";
 import type { FileStorage } from "../files/storage.ts";
 
 /** Makes the `files` subdirectory of the data directory the default storage of `q.files`. */
 export function storeFilesIn(dataDir: string, store: Store): void {
   let storage: Promise<FileStorage> | undefined;
-  defaultStorages.set(store, () => {
+  setDefaultStorage(store, () => {
     storage ??= import("../files/node/directory.ts").then(({ directory }) => directory(`${dataDir}/files`));
     return storage;
   });

@@ -1,5 +1,6 @@
 import type { RunningMember } from "../../server/member/assemble.ts";
 import type { MemberOptions } from "../../server/member/member-options.ts";
+import { isStandalone } from "../../server/member/standalone.ts";
 import { EMBEDDED_MEMBER, MEMBER } from "../../server/member/thread/option-checks.ts";
 import { dataDirOf, type EmbeddedMemberOptions, memberOptions } from "../../server/member/thread/options.ts";
 import { START_STORE, type StartStoreOptions, startStore } from "../../server/member/thread/start-store.ts";
@@ -61,13 +62,10 @@ export async function start(options: StartOptions = {}): Promise<Quorate> {
     storeFilesIn(shared.dataDir, shared);
     return new Quorate(shared, pick(checked, QUORATE));
   }
-  const { dataDir, initialCluster, listenPeerUrls } = memberOptions(
-    pick<EmbeddedMemberOptions>(checked, EMBEDDED_MEMBER),
-  );
+  const member = memberOptions(pick<EmbeddedMemberOptions>(checked, EMBEDDED_MEMBER));
   const store = await startStore(pick(checked, START_STORE));
-  // Files are stored locally by default only for a standalone member. If it listens for peers, other members may have
-  // joined, and they cannot read files on its disk.
-  if (initialCluster.length === 1 && listenPeerUrls.length === 0) storeFilesIn(dataDir, store);
+  // Other members could not read files on this member's disk.
+  if (isStandalone(member)) storeFilesIn(member.dataDir, store);
   return new Quorate(store, pick(checked, QUORATE));
 }
 

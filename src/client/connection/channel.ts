@@ -4,7 +4,7 @@
  * `remote/` depends only on this interface, so gRPC over a socket, a worker thread's message port and simulated links
  * are interchangeable. A channel does not retry, reconnect or fail over to another member.
  */
-import { type GrpcStatus, QuorateError, type QuorateErrorOptions } from "../../errors.ts";
+import { type GrpcStatus, matchAcrossCopies, QuorateError, type QuorateErrorOptions } from "../../errors.ts";
 import type { Method } from "../../shared/wire/methods.ts";
 import { remoteError } from "./errors.ts";
 
@@ -20,6 +20,10 @@ export interface ChannelCall {
 
 /** The error of a failed call or stream. Records whether the request may have reached the member. */
 export class CallFailure extends QuorateError {
+  static {
+    matchAcrossCopies(this, "CallFailure");
+  }
+
   /** False if the request certainly did not reach the member. */
   readonly mayHaveArrived: boolean;
 

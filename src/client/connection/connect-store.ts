@@ -1,3 +1,4 @@
+import type { Scheduled } from "../../environment.ts";
 import { pick, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS, timerDuration } from "../../shared/arguments/times.ts";
@@ -83,9 +84,9 @@ export async function connectStore(
  * process that only waits for a call or a watch would exit early.
  */
 export function holdProcess(): (isBusy: boolean) => void {
-  let timer: NodeJS.Timeout | undefined;
+  let timer: Scheduled | undefined;
   return (isBusy) => {
-    clearInterval(timer);
-    timer = isBusy ? setInterval(() => undefined, MAX_TIMER_MS) : undefined;
+    timer?.cancel();
+    timer = isBusy ? nodeClock.after(MAX_TIMER_MS, () => undefined, true) : undefined;
   };
 }

@@ -182,6 +182,8 @@ export interface Store extends AsyncDisposable {
    * listener must not throw. Returns a function that removes the listener.
    */
   onClusterChange?(listener: (reason: QuorateError) => void): () => void;
+  /** @internal Set if the store's sessions cannot outlive it. */
+  readonly privateSessions?: PrivateSessions;
   /**
    * @internal Tries to route later calls and watches to the leader. Call it again to follow leader changes.
    * @returns a number that changes when the store switches members; existing watches stay on their member
@@ -197,4 +199,12 @@ export interface Store extends AsyncDisposable {
    * Leases are left to expire, so revoke yours first.
    */
   close(): Promise<void>;
+}
+
+/** @internal The sessions of a standalone embedded member's own process, which the member revokes at its next start. */
+export interface PrivateSessions {
+  /** Returns a lease ID that marks a session as one of them. */
+  newId(): LeaseId;
+  /** Calls `listener` when the store closes or fails. Returns a function that removes the listener. */
+  onEnd(listener: (cause: QuorateError) => void): () => void;
 }

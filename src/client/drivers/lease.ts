@@ -1,5 +1,5 @@
 import type { Clock } from "../../environment.ts";
-import type { QuorateError } from "../../errors.ts";
+import { matchAcrossCopies, type QuorateError } from "../../errors.ts";
 import { type EndSignal, OperationContext } from "../context/operation-context.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import { Renewal, type Validity } from "../session/renewal.ts";
@@ -20,6 +20,10 @@ export interface LeaseTerms {
 
 /** A backend's lease or session. It renews itself, and expires locally before it can expire on the server. */
 export class Lease implements EndSignal {
+  static {
+    matchAcrossCopies(this, "Lease");
+  }
+
   readonly #clock: Clock;
   readonly #description: string;
   readonly #lifetime = new Lifetime();

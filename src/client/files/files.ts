@@ -16,7 +16,7 @@ import { entries } from "../kv/pages.ts";
 import { deleteOp, prefixRange } from "../kv/requests.ts";
 import type { SessionSource } from "../session/session.ts";
 import { Catalog } from "./catalog.ts";
-import { defaultStorages } from "./default-storage.ts";
+import { defaultStorageOf } from "./default-storage.ts";
 import { alreadyExists, notFound } from "./errors.ts";
 import { Collector } from "./gc.ts";
 import { infoOf, Layout } from "./layout.ts";
@@ -206,7 +206,7 @@ export class Files {
 
   async #storages(): Promise<readonly FileStorage[]> {
     if (this.#given.length > 0) return this.#given;
-    const load = defaultStorages.get(this.#catalog.store);
+    const load = defaultStorageOf(this.#catalog.store);
     if (load !== undefined) return [await load()];
     throw invalidArgument(
       `${this.#catalog.layout.description} has no storage, and only an embedded single member without peer URLs has a default: ` +

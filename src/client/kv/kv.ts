@@ -13,6 +13,7 @@
  *            └─ cache.ts  list-and-watch.ts          a local cache, updated by a watch
  */
 
+import { matchAcrossCopies } from "../../errors.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
@@ -86,6 +87,10 @@ export interface Deleted<Out> {
  * @typeParam Out the type of values read
  */
 export class Kv<In = Encoded, Out = string> {
+  static {
+    matchAcrossCopies(this, "Kv");
+  }
+
   readonly store: Store;
   readonly #prefix: ByteString;
   readonly #codec: Codec<In, Out>;

@@ -83,6 +83,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   readonly #lifetime = new Lifetime();
   readonly #renewal: Renewal;
   readonly #unlisten: (() => void) | undefined;
+  readonly #unlistenEnd: (() => void) | undefined;
   #lastNumber = 0;
   #closing: Promise<void> | null = null;
 
@@ -95,9 +96,11 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     using ctx = new OperationContext(store.clock, checkOptions("session", call, is.CALL));
     for (let attempt = 1; ; attempt++) {
       try {
-        return new Session(store, await store.grantLease(Math.ceil(ttlMs / 1_000), 0n, ctx.callOptions()));
+        const id = store.privateSessions?.newId() ?? 0n;
+        return new Session(store, await store.grantLease(Math.ceil(ttlMs / 1_000), id, ctx.callOptions()));
       } catch (error) {
         ctx.throwIfDone();
+        if (hasCode(error, "LEASE_EXISTS") && attempt < GRANT_ATTEMPTS) continue;
         // It is safe to request another lease: if this one was granted, it is never used and simply expires.
         if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
         if (attempt === GRANT_ATTEMPTS) throw sessionNotOpened(error);
@@ -121,6 +124,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     this.#unlisten = store.onClusterChange?.((reason) => {
       if (this.check()) this.#finish(sessionLost(this.id, reason.message, reason));
     });
+    this.#unlistenEnd = store.privateSessions?.onEnd((cause) => this.gone(cause));
     publishDiagnostic(store, "quorate:session:opened", () => ({ store, lease: grant.id, error: null }));
   }
 
@@ -204,6 +208,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   #finish(reason: QuorateError): void {
     assert(this.#lifetime.reason === null, "a session ended twice");
     this.#unlisten?.();
+    this.#unlistenEnd?.();
     this.#renewal.stop();
     this.#lifetime.end(reason);
     this.#controller.abort(reason);

@@ -1,6 +1,7 @@
 import type * as PerfHooks from "node:perf_hooks";
 import type { Clock, Scheduled } from "../../environment.ts";
 import { MAX_TIMER_MS } from "../arguments/times.ts";
+import { dateNow, realImmediate, realMicrotask, realTimeout } from "./real-timers.ts";
 
 /** The `node:perf_hooks` module. It is loaded on first use, to keep importing the package cheap. */
 let perfHooks: typeof PerfHooks | undefined;
@@ -8,18 +9,35 @@ let perfHooks: typeof PerfHooks | undefined;
 /** The system clock. A timer keeps the process alive only if `held` is true. */
 export const nodeClock: Clock = {
   now: () => (perfHooks ??= process.getBuiltinModule("node:perf_hooks")).performance.now(),
-  wallClock: () => Date.now(),
-  after(delayMs: number, run: () => void, held = false): Scheduled {
-    if (delayMs > MAX_TIMER_MS) return afterLong(delayMs, run, held);
-    const timer = setTimeout(run, delayMs);
-    if (!held) timer.unref();
-    return { cancel: () => clearTimeout(timer) };
-  },
-  soon: (run: () => void) => {
-    setImmediate(run);
-  },
-  afterEvent: queueMicrotask,
+  wallClock: dateNow,
+  after: (delayMs: number, run: () => void, held = false): Scheduled =>
+    delayMs > MAX_TIMER_MS ? afterLong(delayMs, run, held) : realTimeout(delayMs, run, held),
+  soon: realImmediate,
+  afterEvent: realMicrotask,
 };
+
+/** Resolves in the next event-loop iteration. */
+export function nextIteration(): Promise<void> {
+  return new Promise(realImmediate);
+}
+
+/** Resolves after `ms`, or rejects with the signal's reason. Keeps the process alive unless `ref` is false. */
+export async function sleep(
+  ms: number,
+  { signal, ref = true }: { readonly signal?: AbortSignal | undefined; readonly ref?: boolean } = {},
+): Promise<void> {
+  signal?.throwIfAborted();
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  const timer = nodeClock.after(ms, resolve, ref);
+  const abort = (): void => reject(signal?.reason);
+  signal?.addEventListener("abort", abort);
+  try {
+    await promise;
+  } finally {
+    timer.cancel();
+    signal?.removeEventListener("abort", abort);
+  }
+}
 
 /** Chains timers to wait longer than `MAX_TIMER_MS`. */
 function afterLong(delayMs: number, run: () => void, held: boolean): Scheduled {

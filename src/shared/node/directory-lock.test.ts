@@ -38,7 +38,7 @@ test("a locked directory cannot be locked again until it is released, and releas
   const first = await lockDirectory(directory);
   await assert.rejects(lockDirectory(directory), (error: Error & { code: string }) => {
     assert.equal(error.code, "EBUSY");
-    assert.match(error.message, new RegExp(`${directory}.* process ${process.pid}`));
+    assert.match(error.message, new RegExp(`${directory} is already open in this process \\(${process.pid}\\)`));
     return true;
   });
   await first.release();

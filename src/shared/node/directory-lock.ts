@@ -20,16 +20,16 @@ import fs from "node:fs";
 import net from "node:net";
 import os from "node:os";
 import { join } from "node:path";
-import { setTimeout as wait } from "node:timers/promises";
 import type { DiskError, LockOptions } from "../../environment.ts";
 import { isError } from "../../errors.ts";
+import { sleep } from "./clock.ts";
 import { diskError } from "./disk-error.ts";
 
 /** Maximum length of a socket path. The limit is 108 bytes on Linux and 104 on macOS, including the terminating NUL. */
 const maxSocketPathBytes = 103;
 const prefix = "lock-";
 /**
- * Matches the name of a lock socket, `lock-<pid>-<random>`. All Quorate versions use this format, so that their locks
+ * Matches the name of a lock socket, `lock-<pid>-<12 hex digits>`. All Quorate versions use this format, so that their locks
  * exclude each other.
  */
 const socketName = /^lock-\d+-[0-9a-f]{12}$/;
@@ -52,7 +52,7 @@ export async function lockDirectory(
     } catch (error) {
       if (!hasCode(error, ["EBUSY"]) || attempt === maxAttempts) throw error;
     }
-    await wait(1 + Math.random() * maxRetryDelayMs);
+    await sleep(1 + Math.random() * maxRetryDelayMs);
   }
 }
 
@@ -62,10 +62,16 @@ export async function lockDirectory(
  */
 async function lockWithPipe(directory: string): Promise<{ release(): Promise<void> }> {
   const path = (await fs.promises.realpath(directory)).toLowerCase();
+  const pipe = `\\\\?\\pipe\\quorate-${createHash("sha256").update(path).digest("hex")}`;
+  // A second pipe, named after the process, tells whether this process is the owner.
+  const marker = await listenOnPath(`${pipe}-${process.pid}`).catch((error: unknown) => {
+    throw hasCode(error, ["EADDRINUSE"]) ? alreadyOpenError(directory) : error;
+  });
   try {
-    const server = await listenOnPath(`\\\\?\\pipe\\quorate-${createHash("sha256").update(path).digest("hex")}`);
-    return { release: () => stop(server) };
+    const server = await listenOnPath(pipe);
+    return { release: () => stop(server).then(() => stop(marker)) };
   } catch (error) {
+    await stop(marker);
     throw hasCode(error, ["EADDRINUSE"]) ? inUseError(directory, "another process") : error;
   }
 }
@@ -88,13 +94,16 @@ async function tryLockAt(
   directory: string,
   keepStale: boolean,
 ): Promise<{ release(): Promise<void> }> {
-  const ownName = `${prefix}${process.pid}-${randomBytes(6).toString("hex")}`;
+  const ownName = `${ownPrefix()}${randomBytes(4).toString("hex")}`;
   try {
     const server = await listenOnPath(location.socketPath(ownName));
     try {
       for (const name of await fs.promises.readdir(location.directory)) {
         if (name === ownName || !(await isLockSocket(location.directory, name))) continue;
-        if (await isListening(location.socketPath(name))) throw inUseError(directory, `process ${name.split("-")[1]}`);
+        if (await isListening(location.socketPath(name))) {
+          if (name.startsWith(ownPrefix())) throw alreadyOpenError(directory);
+          throw inUseError(directory, `process ${name.split("-")[1]}`);
+        }
         if (!keepStale) await fs.promises.rm(join(location.directory, name), { force: true });
       }
       // Between bind and listen a socket refuses connections, so a competitor may have removed ours as stale.
@@ -130,6 +139,27 @@ async function isLockSocket(directory: string, name: string): Promise<boolean> {
     if (hasCode(error, ["ENOENT"])) return false;
     throw error;
   }
+}
+
+/**
+ * The start of the socket names of this process, in every thread and every copy of the library. The PID alone would also
+ * match a process in another container.
+ */
+function ownPrefix(): string {
+  let namespace: string;
+  try {
+    namespace = fs.readlinkSync("/proc/self/ns/pid");
+  } catch {
+    namespace = os.hostname();
+  }
+  return `${prefix}${process.pid}-${createHash("sha256").update(namespace).digest("hex").slice(0, 4)}`;
+}
+
+function alreadyOpenError(directory: string): DiskError {
+  return diskError(
+    "EBUSY",
+    `the data directory ${directory} is already open in this process (${process.pid}); reuse that client (keep it on globalThis if modules are reloaded), close it first, or pass shared: true to every start()`,
+  );
 }
 
 function inUseError(directory: string, owner: string): DiskError {

@@ -4,10 +4,10 @@
  */
 import fs from "node:fs";
 import { dirname } from "node:path";
-import { setTimeout as wait } from "node:timers/promises";
 import { promisify } from "node:util";
 import type { Disk, DiskFile } from "../../environment.ts";
 import { DirectWriter } from "../direct-io/direct-writer.ts";
+import { sleep } from "./clock.ts";
 import { NodeDirectDescriptor } from "./direct-descriptor.ts";
 import { lockDirectory } from "./directory-lock.ts";
 import { diskError } from "./disk-error.ts";
@@ -106,7 +106,7 @@ async function withDescriptor<T>(open: () => Promise<T>): Promise<T> {
       const { code } = error as NodeJS.ErrnoException;
       if ((code !== "EMFILE" && code !== "ENFILE") || performance.now() >= giveUpAt) throw error;
     }
-    await wait(descriptorRetryMs);
+    await sleep(descriptorRetryMs);
   }
 }
 

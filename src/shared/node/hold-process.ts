@@ -1,4 +1,4 @@
-import { MAX_TIMER_MS } from "../arguments/times.ts";
+import { nodeClock } from "./clock.ts";
 
 /**
  * Keeps the process alive while an operation is in progress. A member's timers and sockets are unreferenced, so that an
@@ -6,10 +6,10 @@ import { MAX_TIMER_MS } from "../arguments/times.ts";
  * only for a timer.
  */
 export async function stayAlive<T>(work: Promise<T>): Promise<T> {
-  const timer = setInterval(() => {}, MAX_TIMER_MS);
+  const timer = nodeClock.after(Number.POSITIVE_INFINITY, () => undefined, true);
   try {
     return await work;
   } finally {
-    clearInterval(timer);
+    timer.cancel();
   }
 }

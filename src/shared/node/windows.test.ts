@@ -25,10 +25,14 @@ test("on Windows, a named pipe locks a directory, whichever path refers to it, u
   fs.symlinkSync("a", "link");
   const lock = await nodeDisk.lock("a");
   assert.deepEqual(fs.readdirSync("a"), []);
-  assert.equal(fs.readdirSync(root).filter((name) => name.startsWith("\\\\?\\pipe\\quorate-")).length, 1);
+  const pipes = fs.readdirSync(root).filter((name) => name.startsWith("\\\\?\\pipe\\quorate-"));
+  assert.equal(pipes.length, 2);
   for (const path of ["a", "link", join(root, "a")]) {
-    await assert.rejects(nodeDisk.lock(path), { code: "EBUSY", message: /is in use by another process/ });
+    await assert.rejects(nodeDisk.lock(path), { code: "EBUSY", message: /is already open in this process/ });
   }
+  // Without the pipe that is named after this process, the owner looks like another process.
+  fs.rmSync(pipes.find((name) => name.endsWith(`-${process.pid}`)));
+  await assert.rejects(nodeDisk.lock("a"), { code: "EBUSY", message: /is in use by another process/ });
   await (await nodeDisk.lock("b")).release();
   await lock.release();
   await (await nodeDisk.lock("link")).release();

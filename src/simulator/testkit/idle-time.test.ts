@@ -13,7 +13,12 @@ function assertNear(actual, expected, toleranceMs) {
 }
 
 describe("advance() over idle time", { timeout: 120_000 }, () => {
-  for (const [engine, members] of [["raft", 1], ["raft", 3], ["paxos", 3], ["zab", 3]]) {
+  for (const [engine, members] of [
+    ["raft", 1],
+    ["raft", 3],
+    ["paxos", 3],
+    ["zab", 3],
+  ]) {
     test(`runs a daily schedule on time, and keeps the leader and the locks (${engine}, ${members})`, async (t) => {
       await using cluster = await testCluster({ members, engine, clock: "manual" });
       const q = await cluster.connect();
@@ -51,23 +56,25 @@ describe("advance() over idle time", { timeout: 120_000 }, () => {
       const failing = () => {
         if (times.attempts.push(cluster.now - start) === 1) throw new Error("once");
       };
-      const retry = { attempts: 2, backoff: () => HOUR };
+      const retry = { attempts: 2, retry: { baseMs: HOUR, maxMs: HOUR } };
       const [type] = [q, other].map(({ tasks }) => tasks.define("later", failing, retry));
       type.start();
       other.tasks.define("unrelated", () => undefined).start();
       await cluster.play(type.submit(null, { delayMs: 2 * HOUR }));
       q.store.clock.after(HOUR, () => (times.timer = cluster.now - start));
       const { id } = await cluster.play(q.store.grantLease(4 * 3_600));
+      await cluster.play(q.kv.put("expiring", "1", { lease: id }));
       await cluster.advance(4 * HOUR - 2_000);
-      assert.notEqual(await cluster.play(q.store.leaseTimeToLive(id)), null);
+      assert.notEqual(await cluster.play(q.kv.get("expiring")), null);
       await cluster.advance(2_500);
-      assert.equal(await cluster.play(q.store.leaseTimeToLive(id)), null);
+      assert.equal(await cluster.play(q.kv.get("expiring")), null);
       return times;
     };
     const times = await run();
     assertNear(times.timer, HOUR, 1_000);
     assertNear(times.attempts[0], 2 * HOUR, 1_000);
-    assertNear(times.attempts[1], 3 * HOUR, 1_000);
+    // The backoff has jitter.
+    assertNear(times.attempts[1], 2.5 * HOUR, HOUR / 2 + 1_000);
     assert.deepEqual(await run(), times);
   });
 
@@ -81,7 +88,10 @@ describe("advance() over idle time", { timeout: 120_000 }, () => {
       if (fault === "isolate") cluster.isolate(holder);
       else if (fault === "slow clock") cluster.program(holder).clockRate = 0.001;
       else cluster.program(holder)[fault]();
-      const acquiredAt = waiter.lock("job").acquire().then(() => cluster.now);
+      const acquiredAt = waiter
+        .lock("job")
+        .acquire()
+        .then(() => cluster.now);
       await cluster.advance(4 * MINUTE);
       assertNear((await cluster.play(acquiredAt)) - faultAt, 2 * MINUTE, MINUTE + 100);
     });

@@ -149,7 +149,7 @@ export class IdleTime {
       this.#heldAtRevision = keyspace.revision;
       const keys = [...sessions].flatMap((id) => keyspace.leases.keys(id));
       this.#held = new Map(keys.map((key) => [key, this.#held.get(key) ?? now]));
-      this.#claimedAt = this.#held.values().reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
+      this.#claimedAt = [...this.#held.values()].reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
     }
     return now - this.#claimedAt < AFTER_CLAIM_MS;
   }

@@ -5,16 +5,14 @@
  *   blocked, for example at a breakpoint.
  * - `manual`: time advances only while the test waits for the cluster, as in `advance`, `play` or `expire`.
  *
- * The real timer functions are captured when this module loads, so a test's fake timers do not affect it.
+ * A test's fake timers do not affect it, because it takes real time from `nodeClock`.
  */
-import { performance } from "node:perf_hooks";
-import { clearTimeout, setImmediate, setTimeout } from "node:timers";
+import type { Scheduled } from "../../environment.ts";
+import { nextIteration, nodeClock } from "../../shared/node/clock.ts";
 import { Timeline } from "../virtual/timeline.ts";
 
 /** How virtual time advances: `free` follows real time, and `manual` advances only when the test requests it. */
 export type ClockMode = "free" | "manual";
-
-const host = { setImmediate, setTimeout, clearTimeout, now: () => performance.now() } as const;
 
 /** The interval at which the `free` clock samples real time, in ms. */
 const TICK_MS = 1;
@@ -28,10 +26,10 @@ const SKIP_SLICE_MS = 25;
 const UNSKIPPED_MS = 100;
 
 export class TestTime {
-  readonly timeline: Timeline = new Timeline(() => new Promise((resolve) => host.setImmediate(resolve)));
+  readonly timeline: Timeline = new Timeline(nextIteration);
   readonly mode: ClockMode;
   #last: Promise<unknown> = Promise.resolve();
-  #tick: NodeJS.Timeout | null = null;
+  #tick: Scheduled | null = null;
   #closed = false;
   /** For each caller that is advancing time, the time up to which it allows skipping. */
   readonly #skipLimits: number[] = [];
@@ -47,7 +45,7 @@ export class TestTime {
 
   /** Starts following real time in `free` mode. Does nothing in `manual` mode. */
   start(): void {
-    if (this.mode === "free") this.#followFrom(host.now());
+    if (this.mode === "free") this.#followFrom(nodeClock.now());
   }
 
   /**
@@ -91,17 +89,18 @@ export class TestTime {
 
   close(): void {
     this.#closed = true;
-    if (this.#tick !== null) host.clearTimeout(this.#tick);
+    this.#tick?.cancel();
   }
 
   #followFrom(before: number): void {
-    this.#tick = host.setTimeout(() => {
-      const now = host.now();
+    const tick = (): void => {
+      const now = nodeClock.now();
       const passed = Math.min(now - before, MAX_TICK_MS);
       void this.#runExclusive(() => this.timeline.run(passed)).then(() => {
         if (!this.#closed) this.#followFrom(now);
       });
-    }, TICK_MS);
+    };
+    this.#tick = nodeClock.after(TICK_MS, tick, true);
   }
 
   /** Serializes calls, so that only one advances the timeline at a time. */

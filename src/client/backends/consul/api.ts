@@ -1,8 +1,7 @@
 /** Calls Consul's HTTP API on one or more agents. Handles failover, retries, error mapping and blocking queries. */
 import type { AgentOptions } from "node:https";
-import { setTimeout as delay } from "node:timers/promises";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { nodeClock, sleep } from "../../../shared/node/clock.ts";
 import { escapeControls } from "../../../shared/node/control-characters.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { HttpClient, HttpFailure, type HttpResponse } from "../../../shared/node/http-client.ts";
@@ -137,7 +136,7 @@ export class ConsulApi {
   /** Waits between half and all of `ms`. Rejects if the signal aborts or the client closes. */
   async pause(ms: number, options: Pick<ApiOptions, "signal" | "background">): Promise<void> {
     const signal = AbortSignal.any([this.#closed.signal, ...(options.signal === undefined ? [] : [options.signal])]);
-    const timer = delay(ms * (0.5 + Math.random() / 2), undefined, { signal, ref: options.background !== true });
+    const timer = sleep(ms * (0.5 + Math.random() / 2), { signal, ref: options.background !== true });
     await timer.catch(() => signal.throwIfAborted());
   }
 

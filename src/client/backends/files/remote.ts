@@ -1,11 +1,10 @@
 /** Code shared by the HTTP-based storages: options, timeouts, errors and resumable downloads. */
 import type { AgentOptions } from "node:https";
 import type { Readable } from "node:stream";
-import { setImmediate as nextIteration } from "node:timers/promises";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { type Spec, STRICT } from "../../../shared/arguments/check.ts";
-import { MAX_TIMER_MS, timerDuration } from "../../../shared/arguments/times.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { timerDuration } from "../../../shared/arguments/times.ts";
+import { nextIteration, nodeClock } from "../../../shared/node/clock.ts";
 import { NO_RESUMPTION } from "../../../shared/node/http-client.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
@@ -97,13 +96,13 @@ export function contextOf({ signal }: StorageCall): OperationContext {
 export async function fromServer<T>(step: Promise<T>, timeoutMs: number, ctx: OperationContext): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const expire = (): void => reject(new Error(`no response within ${timeoutMs} ms`));
-  // `setImmediate` delays the expiry, so that a response that arrived during an event-loop stall is read first.
-  const timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, MAX_TIMER_MS));
+  // `soon` delays the expiry, so that a response that arrived during an event-loop stall is read first.
+  const timer = nodeClock.after(timeoutMs, () => nodeClock.soon(expire), true);
   step.then(resolve, reject);
   try {
     return await ctx.race(promise);
   } finally {
-    clearTimeout(timer);
+    timer.cancel();
   }
 }
 

@@ -172,7 +172,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
   #startTimeSlice(): void {
     if (this.#yieldAt !== null) return;
     this.#yieldAt = nodeClock.now() + YIELD_AFTER_MS;
-    setImmediate(() => {
+    nodeClock.soon(() => {
       this.#yieldAt = null;
       this.#fill();
     });

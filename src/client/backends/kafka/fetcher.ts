@@ -66,7 +66,7 @@ export class Fetcher {
   #schedule(): void {
     if (this.#isScheduled || this.#lifetimeCtx.isDone) return;
     this.#isScheduled = true;
-    setImmediate(() => void this.#dispatch());
+    nodeClock.soon(() => void this.#dispatch());
   }
 
   async #dispatch(): Promise<void> {

@@ -95,7 +95,7 @@ export class Producer {
   #schedule(): void {
     if (this.#isFlushing || this.isIdle) return;
     this.#isFlushing = true;
-    setImmediate(() => void this.#flush());
+    nodeClock.soon(() => void this.#flush());
   }
 
   async #flush(): Promise<void> {

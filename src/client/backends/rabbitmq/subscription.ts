@@ -5,8 +5,8 @@
  * RabbitMQ counts a delivery that is in flight during a cancellation as a failed one. A consumer is therefore cancelled
  * when it has no credit left, or after deliveries have paused.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Channel, Message } from "amqplib";
+import { sleep } from "../../../shared/node/clock.ts";
 import { InFlightMap } from "../../drivers/messages/in-flight-map.ts";
 import { closeChannel } from "./connection.ts";
 

@@ -3,8 +3,7 @@
  * fencing token per member. The lock passes between members without a request. A batch takes no members once its
  * request is sent, so no contender overtakes an earlier waiter of another client.
  */
-import { setImmediate as nextIteration } from "node:timers/promises";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { nextIteration, nodeClock } from "../../../shared/node/clock.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { Claim, ClaimRequest, Grant, LockDriver } from "../../drivers/driver.ts";
 import type { Context } from "./context.ts";

@@ -1,3 +1,4 @@
+import { nodeClock } from "../../../shared/node/clock.ts";
 import type { Channel, Dialler } from "../channel.ts";
 
 /** The delay in ms before the next address is tried in parallel (RFC 8305, section 5). */
@@ -34,11 +35,12 @@ export async function firstChannel(
         },
       );
   };
-  const stagger = setInterval(tryNext, Math.min(STAGGER_MS, timeoutMs / diallers.length));
+  const staggerMs = Math.min(STAGGER_MS, timeoutMs / diallers.length);
+  const stagger = diallers.map((_, at) => nodeClock.after((at + 1) * staggerMs, tryNext, true));
   tryNext();
   try {
     return await promise;
   } finally {
-    clearInterval(stagger);
+    for (const timer of stagger) timer.cancel();
   }
 }

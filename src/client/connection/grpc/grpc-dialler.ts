@@ -126,7 +126,7 @@ async function dialWithTimeout(
   const fail = (reason: string): void => reject(unavailable(authority, reason, false));
   const abort = (): void => fail(CANCELLED_MESSAGE);
   signal?.addEventListener("abort", abort);
-  const timer = setTimeout(() => fail(`no connection within ${timeoutMs} ms`), timeoutMs);
+  const timer = nodeClock.after(timeoutMs, () => fail(`no connection within ${timeoutMs} ms`), true);
   const failed = new AbortController();
   try {
     return await Promise.race([openChannel(failed.signal), interrupted]);
@@ -134,7 +134,7 @@ async function dialWithTimeout(
     failed.abort();
     throw error instanceof CallFailure ? error : unavailable(authority, reasonOf(error as Error), false, error);
   } finally {
-    clearTimeout(timer);
+    timer.cancel();
     signal?.removeEventListener("abort", abort);
   }
 }

@@ -3,6 +3,7 @@ import { QuorateError } from "../../../errors.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
 import * as methods from "../../../shared/wire/methods.ts";
+import { isPrivateSession } from "../../../shared/wire/private-session.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { storeErrors } from "../errors.ts";
 import { noSpaceOf } from "../no-space.ts";
@@ -48,9 +49,9 @@ export class Leases {
     const { response, sentAt } = await this.#calls
       .call(methods.leaseGrant, request, WRITE, ctx)
       .catch((error: unknown) => {
-        // Report NO_SPACE instead of an unknown outcome if the server was to choose the lease ID. Even if the lease was
-        // granted, no client knows its ID, so it expires unused.
-        throw (id === 0n ? noSpaceOf(error) : null) ?? error;
+        // Report NO_SPACE instead of an unknown outcome if the caller did not choose the lease ID. Even if the lease was
+        // granted, no client uses its ID, so it expires unused.
+        throw (id === 0n || isPrivateSession(id) ? noSpaceOf(error) : null) ?? error;
       });
     return { id: response.ID, ttlSeconds: Number(response.TTL), sentAt };
   }

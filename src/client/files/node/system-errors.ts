@@ -1,7 +1,7 @@
 /** Converts file system errors to `QuorateError`s, and retries after stale file handles. */
-import { setTimeout as delay } from "node:timers/promises";
 import type { ErrorCode } from "../../../error-codes.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { sleep } from "../../../shared/node/clock.ts";
 
 /** The delays between retries. Their total exceeds the one second for which a GlusterFS client caches a name. */
 const STALE_DELAYS_MS = [0, 50, 300, 1_000];
@@ -61,7 +61,7 @@ export async function retryStale<T>(operation: () => Promise<T>): Promise<T> {
     } catch (error) {
       if (!hasErrno(error, "ESTALE")) throw error;
     }
-    await delay(delayMs);
+    await sleep(delayMs);
   }
   return await operation();
 }

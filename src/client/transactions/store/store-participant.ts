@@ -5,6 +5,7 @@
  * keys.
  */
 
+import { matchAcrossCopies } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
@@ -19,6 +20,10 @@ import { StoreRecords } from "./store-records.ts";
 
 /** A key-value store as a transaction participant. Created by `storeParticipant`. */
 export class StoreParticipant implements Participant<StoreBranch> {
+  static {
+    matchAcrossCopies(this, "StoreParticipant");
+  }
+
   readonly name: string;
   readonly store: Store;
   readonly records: TransactionRecords;

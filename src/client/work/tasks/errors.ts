@@ -1,5 +1,5 @@
 /** Creates and classifies task errors. `docs/errors.md` describes the codes. */
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, matchAcrossCopies, QuorateError } from "../../../errors.ts";
 import { hasCode } from "../../context/operation-context.ts";
 
 /**
@@ -18,6 +18,10 @@ const NON_RETRYABLE = Symbol.for("quorate.nonRetryable");
 
 /** Throw this from a task handler to fail the task without using its remaining attempts. */
 export class NonRetryableError extends Error {
+  static {
+    matchAcrossCopies(this, "NonRetryableError");
+  }
+
   override name = "NonRetryableError";
 
   constructor(message?: string, options?: { readonly cause?: unknown }) {

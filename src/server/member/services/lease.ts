@@ -3,6 +3,7 @@
  * and are not logged.
  */
 import type { MessageInitShape } from "@bufbuild/protobuf";
+import type { Random } from "../../../environment.ts";
 import { bytesOf } from "../../../shared/wire/byte-string.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import {
@@ -17,6 +18,7 @@ import {
 } from "../../../shared/wire/gen/etcdserverpb/lease_pb.ts";
 import type { LeaseId, ResponseHeader } from "../../../shared/wire/kv.ts";
 import { decodeKeepAliveRequest, encodeKeepAliveResponse } from "../../../shared/wire/lease-codec.ts";
+import { isPrivateSession } from "../../../shared/wire/private-session.ts";
 import { encodeCommand } from "../../state-machine/command.ts";
 import { LEASE_BYTES } from "../../state-machine/leases.ts";
 import { subjectFields } from "../access/audit-fields.ts";
@@ -43,9 +45,8 @@ export function leaseMethods(context: ServiceContext, space: QuotaGuard): Method
         if (TTL > MAX_TTL) throw etcdErrors.leaseTtlTooLarge();
         space.check(LEASE_BYTES);
         const ttl = Math.max(Number(TTL), limits.minLeaseTtlSeconds);
-        // If the client gives no ID, one is generated before the proposal, so that all members apply the same one. A
-        // generated ID is positive, as in etcd.
-        const id = ID === 0n ? BigInt.asUintN(63, random.uint64()) || 1n : ID;
+        // If the client gives no ID, one is generated before the proposal, so that all members apply the same one.
+        const id = ID === 0n ? generateId(random) : ID;
         const result = await execute(
           replica,
           access.callerOf(call).sign(encodeCommand({ type: "leaseGrant", id, ttl })),
@@ -104,6 +105,12 @@ export function leaseMethods(context: ServiceContext, space: QuotaGuard): Method
       },
     ),
   ];
+}
+
+/** A generated ID is positive, as in etcd. */
+function generateId(random: Random): LeaseId {
+  const id = BigInt.asUintN(63, random.uint64()) || 1n;
+  return isPrivateSession(id) ? generateId(random) : id;
 }
 
 /** Serves a LeaseKeepAlive stream. Responses are sent in request order. */

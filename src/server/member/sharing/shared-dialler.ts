@@ -1,8 +1,7 @@
-import { setTimeout as delay } from "node:timers/promises";
 import { CallFailure, type Channel, type Dialler } from "../../../client/connection/channel.ts";
 import { dialPath } from "../../../client/connection/grpc/grpc-dialler.ts";
 import { QuorateError } from "../../../errors.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { nodeClock, sleep } from "../../../shared/node/clock.ts";
 import { asError, isBusy, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
 import { PortChannel } from "../thread/port-channel.ts";
@@ -104,7 +103,7 @@ export async function awaitHost(dataDir: string, timeoutMs: number): Promise<Cha
     } catch (error) {
       if (!(error instanceof CallFailure) || nodeClock.now() >= deadline) throw error;
     }
-    await delay(RETRY_MS);
+    await sleep(RETRY_MS);
   }
 }
 

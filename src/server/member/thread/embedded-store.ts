@@ -1,11 +1,15 @@
 import type { Channel, Dialler } from "../../../client/connection/channel.ts";
+import { storeErrors } from "../../../client/connection/errors.ts";
 import { ioFirstClock } from "../../../client/connection/io-first-clock.ts";
 import { nodeDiagnostics } from "../../../client/connection/node-diagnostics.ts";
 import { nodeIdentity } from "../../../client/connection/node-identity.ts";
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";
+import type { PrivateSessions } from "../../../client/connection/store.ts";
+import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
+import { privateSessionId } from "../../../shared/wire/private-session.ts";
 import type { MemberThread } from "./member-thread.ts";
 import { PortChannel } from "./port-channel.ts";
 
@@ -14,12 +18,14 @@ import { PortChannel } from "./port-channel.ts";
  * lasts as long as the member. If the member fails, the store fails with the same reason.
  */
 export class EmbeddedStore extends RemoteStore {
+  readonly privateSessions?: PrivateSessions;
+  readonly #endListeners = new Set<(cause: QuorateError) => void>();
   readonly #thread: MemberThread;
   readonly #channel: PortChannel;
   #closing: Promise<void> | null = null;
 
   /** @throws QuorateError INVALID_ARGUMENT naming the invalid option */
-  constructor(thread: MemberThread, limits: Partial<RemoteLimits>) {
+  constructor(thread: MemberThread, limits: Partial<RemoteLimits>, isStandalone: boolean) {
     const port = thread.calls;
     const channel = new PortChannel(`embedded:${thread.dataDir}`, port, nodeClock);
     port.unref();
@@ -34,9 +40,19 @@ export class EmbeddedStore extends RemoteStore {
     });
     this.#thread = thread;
     this.#channel = channel;
+    if (isStandalone) {
+      this.privateSessions = {
+        newId: () => privateSessionId(this.random.uint32()),
+        onEnd: (listener) => {
+          this.#endListeners.add(listener);
+          return () => void this.#endListeners.delete(listener);
+        },
+      };
+    }
     thread.onFailed((reason) => {
       this.fail(reason);
       channel.fail(reason);
+      this.#endSessions(reason);
     });
   }
 
@@ -44,9 +60,15 @@ export class EmbeddedStore extends RemoteStore {
     this.#closing ??= (async () => {
       await super.close();
       this.#channel.close();
+      this.#endSessions(null);
       await this.#thread.stop();
     })();
     return this.#closing;
+  }
+
+  /** The next `start` on the directory revokes the sessions, so their holders must not wait for the TTL to find out. */
+  #endSessions(reason: Error | null): void {
+    for (const listener of this.#endListeners) listener(storeErrors.closed("session", reason));
   }
 }
 

@@ -17,6 +17,7 @@ import { storeErrors } from "../../../client/connection/errors.ts";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { nodeClock } from "../../../shared/node/clock.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { nullLogger } from "../../../shared/node/logger.ts";
 import type { MemberOptions } from "../member-options.ts";
@@ -133,9 +134,9 @@ export class MemberThread {
     const timeoutError = new Error(
       `shutdown timed out after ${STOP_TIMEOUT_MS / 1000} s; acknowledged writes are safe`,
     );
-    const timer = setTimeout(() => this.#terminate(this.#failureError(timeoutError)), STOP_TIMEOUT_MS);
+    const timer = nodeClock.after(STOP_TIMEOUT_MS, () => this.#terminate(this.#failureError(timeoutError)));
     await this.#exited.promise;
-    clearTimeout(timer);
+    timer.cancel();
   }
 
   #handleMessage(message: FromThread): void {

@@ -15,9 +15,11 @@ import { capacityOf, fitDataLimits, keyReserveBytes } from "../memory-budget.ts"
 import { memoryLimits } from "../memory-limit.ts";
 import { type CallTable, startServer } from "../server.ts";
 import { serveSocket } from "../sharing/listener.ts";
+import { isStandalone } from "../standalone.ts";
 import { PortServer } from "./port-server.ts";
 import { type FromThread, type LogLevel, STOP, type ThreadConfig, type ToThread } from "./protocol.ts";
 import { serializeError } from "./serialized-error.ts";
+import { endStaleSessions } from "./stale-sessions.ts";
 
 const { options, logs, nodeFlags, calls, socketPath } = workerData as ThreadConfig;
 const callTable = Promise.withResolvers<CallTable>();
@@ -88,6 +90,7 @@ async function start(): Promise<RunningMember> {
   // A single member becomes leader immediately, so wait for that here and spare the first calls the delay. In a larger
   // cluster, the peers may take a long time to start.
   if (members === 1) await stayAlive(awaitLeadership(member));
+  if (isStandalone(options)) await stayAlive(endStaleSessions(member.replica, log));
   return member;
 }
 

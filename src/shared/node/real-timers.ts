@@ -1,0 +1,86 @@
+/**
+ * Timers that a test's fake timers do not stop. The other side of every call, a server or the member's thread, runs in
+ * real time, so batching, timeouts and lease renewal must too.
+ *
+ * Fake timers replace the globals and the exports of `node:timers`. Functions captured at import are safe from later
+ * ones. If they are fakes already, the methods of `Scheduler` take their place: they are slower, but neither `node:test`
+ * nor `@sinonjs/fake-timers` (Vitest, Jest) replaces them.
+ */
+import type { Scheduled } from "../../environment.ts";
+import { warnOnce } from "../arguments/warning.ts";
+
+const { setTimeout, clearTimeout, setImmediate } = process.getBuiltinModule("node:timers");
+const isCaptured = Object.entries({ setTimeout, clearTimeout, setImmediate }).every(
+  ([name, timer]) => timer.name === name && !isFake(timer),
+);
+
+/** Calls `run` after at most `MAX_TIMER_MS`. The timer keeps the process alive only if `held` is true. */
+export function realTimeout(delayMs: number, run: () => void, held: boolean): Scheduled {
+  if (process.nextTick !== checkedNextTick) checkNextTick();
+  if (!isCaptured) return schedulerTimeout(delayMs, run, held);
+  const timer = setTimeout(run, delayMs);
+  if (!held) timer.unref();
+  return { cancel: () => clearTimeout(timer) };
+}
+
+export function realImmediate(run: () => void): void {
+  if (isCaptured) setImmediate(run);
+  else void process.getBuiltinModule("node:timers/promises").scheduler.yield().then(run);
+}
+
+export const realMicrotask: (run: () => void) => void = isFake(queueMicrotask)
+  ? (run) => void Promise.resolve().then(run)
+  : queueMicrotask;
+
+function schedulerTimeout(delayMs: number, run: () => void, held: boolean): Scheduled {
+  const { scheduler } = process.getBuiltinModule("node:timers/promises");
+  // `node:test` mocks `wait` on the instance.
+  const { wait = scheduler.wait } = Object.getPrototypeOf(scheduler) as Partial<typeof scheduler>;
+  const controller = new AbortController();
+  const { signal } = controller;
+  const options = { signal, ref: held };
+  void wait.call(scheduler, Math.max(1, delayMs), options).then(
+    () => signal.aborted || run(),
+    () => undefined,
+  );
+  return { cancel: () => controller.abort() };
+}
+
+let checkedNextTick: unknown;
+let checkedDateNow: unknown;
+
+/** Returns `Date.now()`. A test may set the date on purpose, so a fake date is used, with a warning. */
+export function dateNow(): number {
+  if (Date.now !== checkedDateNow) checkDate();
+  return Date.now();
+}
+
+function checkDate(): void {
+  checkedDateNow = Date.now;
+  if (!isFake(Date) && !("isMock" in Date) && String(Date.now).includes("[native code]")) return;
+  warn(
+    "fake timers have replaced Date: delayed tasks and messages, retries and schedules wait until the fake date advances",
+    "leave Date real",
+  );
+}
+
+function checkNextTick(): void {
+  checkedNextTick = process.nextTick;
+  if (!isFake(process.nextTick)) return;
+  warn("fake timers have replaced process.nextTick: Node's sockets and streams may hang", "leave nextTick real");
+}
+
+function warn(problem: string, remedy: string): void {
+  const message = `${problem}; ${remedy}, or test in virtual time with testCluster() from quorate/testing`;
+  // `process.emitWarning` waits for `process.nextTick`.
+  if (!isFake(process.nextTick)) warnOnce(message, "QUORATE_FAKE_TIMERS");
+  else if (!printed.has(message)) console.warn(`[QUORATE_FAKE_TIMERS] QuorateWarning: ${message}`);
+  printed.add(message);
+}
+
+const printed = new Set<string>();
+
+/** `@sinonjs/fake-timers` attaches its clock to the functions that it installs. */
+function isFake(timer: object): boolean {
+  return "clock" in timer;
+}
