@@ -230,6 +230,7 @@ export { type StoreBarrier, type StoreBarrierOptions, storeBarrier } from "./cli
 export { Tcc, TccPlan, type TccService, tcc } from "./client/transactions/tcc/tcc.ts";
 export { type TransactionStats, Transactions } from "./client/transactions/transactions.ts";
 export type * from "./client/work/interfaces.ts";
+export type { MessageFailed } from "./client/work/message-failures.ts";
 export type { MessageOperation } from "./client/work/message-operations.ts";
 export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/work/queue/consumer.ts";
 export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";

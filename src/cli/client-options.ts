@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import type { Quorate } from "../client/api/quorate.ts";
 import type { CallOptions } from "../client/connection/store.ts";
 import { hasCode } from "../client/context/operation-context.ts";
-import { escapeControls } from "../shared/node/control-characters.ts";
+import { escapeControls } from "../shared/arguments/control-characters.ts";
 import { stayAlive } from "../shared/node/hold-process.ts";
 import { ClusterClient } from "./client/client.ts";
 import {

@@ -9,7 +9,7 @@
  */
 import { constants } from "node:os";
 import { GrpcStatus, isError, QuorateError } from "../errors.ts";
-import { escapeControls } from "../shared/node/control-characters.ts";
+import { escapeControls } from "../shared/arguments/control-characters.ts";
 
 export const ExitCode = {
   ok: 0,

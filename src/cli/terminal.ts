@@ -2,7 +2,7 @@ import { isUtf8 } from "node:buffer";
 import { once } from "node:events";
 import { fstatSync, writeFileSync } from "node:fs";
 import { styleText } from "node:util";
-import { escapeControls } from "../shared/node/control-characters.ts";
+import { escapeControls } from "../shared/arguments/control-characters.ts";
 import { hexEscaped } from "./format/plain.ts";
 import { processStdin, type StdinControl } from "./stdin.ts";
 

@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Command } from "commander";
-import { escapeControls } from "../../shared/node/control-characters.ts";
+import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { warnIgnored } from "../argument-checks.ts";
 import { setHelp } from "../commands/help.ts";
 import { oneLine, usageError } from "../failure.ts";

@@ -6,7 +6,7 @@
 import type { Command } from "commander";
 import type { TransactionView } from "../../client/transactions/coordinator/operations.ts";
 import type { ThreePhaseOperations } from "../../client/transactions/three-phase/operations.ts";
-import { escapeControls } from "../../shared/node/control-characters.ts";
+import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, asUsageError, createCommandContext, type Output, withQuorate } from "../client-options.ts";
 import { connectionOf } from "../client-settings.ts";

@@ -5,7 +5,7 @@
 import { type Command, Option } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { prefixEnd } from "../../client/kv/requests.ts";
-import { escapeControls } from "../../shared/node/control-characters.ts";
+import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import type * as authMethods from "../../shared/wire/auth-methods.ts";
 import { byteString, byteStringOfText, bytesOf } from "../../shared/wire/byte-string.ts";
 import { type Permission, Permission_Type as Type } from "../../shared/wire/gen/authpb/auth_pb.ts";

@@ -1,6 +1,6 @@
 /** Argument parsers and output helpers shared by the `queue`, `task` and `schedule` subcommands. */
 import { InvalidArgumentError } from "commander";
-import { escapeControls } from "../../shared/node/control-characters.ts";
+import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { plainRows, printable } from "../format/table.ts";
 import { duration } from "../parse-arguments.ts";

@@ -3,7 +3,7 @@
  * that they never reach the terminal.
  */
 import Table from "cli-table3";
-import { escapeControls } from "../../shared/node/control-characters.ts";
+import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type {
   ByteString,

@@ -2,7 +2,7 @@
 import { pino } from "pino";
 import type { Logger } from "../../environment.ts";
 import { isError } from "../../errors.ts";
-import { escapeControls } from "../../shared/node/control-characters.ts";
+import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import type { LogFormat, LogLevel } from "./config.ts";
 import { descriptorOutput, type LogOutput } from "./log-outputs.ts";
 

@@ -1,8 +1,10 @@
 /** The queue and topic interfaces that every backend implements. Code written against them runs on any backend. */
+
 import type { RetryPolicy } from "../connection/retry-policy.ts";
 import type { CallOptions } from "../connection/store.ts";
 import type { Codec, Encoded } from "../kv/codec.ts";
 import type { MessageCapabilities } from "./capabilities.ts";
+import type { MessageFailed } from "./message-failures.ts";
 import type { ReceiveOptions } from "./queue/consumer.ts";
 import type { TopicFrom } from "./topics/offset.ts";
 import type { Published, PublishOptions } from "./topics/publisher.ts";
@@ -72,6 +74,13 @@ export interface MessageProcessor extends AsyncDisposable {
   readonly ended: Promise<void>;
   /** Stops receiving, waits for running handlers and releases prefetched messages. */
   drain(options?: CallOptions): Promise<void>;
+  /**
+   * Adds a listener for failed messages. Without one, dead-lettered messages are logged to standard error. The result
+   * of `process` has this method on every backend.
+   */
+  on?(event: "failed", listener: (event: MessageFailed) => unknown): this;
+  /** Removes a listener that was added with `on`. */
+  off?(event: "failed", listener: (event: MessageFailed) => unknown): this;
 }
 
 /** The options of `consumer` on every backend. */
@@ -85,6 +94,8 @@ export interface MessageProcessorOptions extends MessageConsumerOptions {
   /** Maximum number of concurrent handlers; default 1. */
   readonly concurrency?: number;
   readonly retry?: RetryPolicy;
+  /** Drains this client's earlier processors of the queue or group, such as one that a hot reload left running. */
+  readonly replace?: boolean;
 }
 
 /** Messages that were rejected, could not be decoded, or used up their attempts. */

@@ -1,6 +1,10 @@
 interface Host {
-  readonly process?: { readonly emitWarning?: (message: string, options: { type: string; code: string }) => void };
-  readonly console?: { warn(message: string): void };
+  readonly process?: {
+    readonly emitWarning?: (message: string, options: { type: string; code: string }) => void;
+    readonly on?: (event: "exit", listener: () => void) => unknown;
+    readonly off?: (event: "exit", listener: () => void) => unknown;
+  };
+  readonly console?: { warn(message: string): void; error(message: string): void };
 }
 
 /** Maximum number of distinct warnings, which bounds memory and output if an application generates option names. */
@@ -29,4 +33,16 @@ export function hasWarned(subject: string): boolean {
 /** Warns once about an argument that has the wrong type but a clear meaning. */
 export function warnConverted(call: string, name: string, conversion: string): void {
   warnOnce(`${call}: ${name} ${conversion}`, "QUORATE_CONVERTED_ARGUMENT", `${call}: ${name}`);
+}
+
+/** Writes a line to standard error, or to the console outside Node. */
+export function writeError(line: string): void {
+  (globalThis as Host).console?.error(line);
+}
+
+/** Calls `write` when the process exits, if the runtime reports that. Returns a function that cancels the call. */
+export function writeOnExit(write: () => void): () => void {
+  const host = globalThis as Host;
+  host.process?.on?.("exit", write);
+  return () => void host.process?.off?.("exit", write);
 }

@@ -18,8 +18,14 @@ export function retries(suite: MessageSuite): void {
       },
       { retry: { baseMs: 20 } },
     );
+    const events: unknown[] = [];
+    processor.on("failed", (event) => events.push([event.id, event.attempt, event.willRetry]));
     await countsBecome(channel, 0, 1);
     await processor.drain(LIMIT);
+    assert.deepEqual(
+      events.toSorted(),
+      [1, 2, 3].map((attempt) => [id, attempt, attempt < 3]),
+    );
     assert.deepEqual(
       seen,
       [1, 2, 3].map((attempt) => [id, attempt, headers]),

@@ -160,6 +160,6 @@ export const WORK: readonly Probe[] = [
   [input, (c, value) => scheduled(c, { everyMs: 1_000, input: value })],
   [text, (c, value) => scheduled(c, { everyMs: 1_000, owner: value, payload: value, zone: value, tasks: value })],
   [result, (c, value) => scheduled(c, { cron: "0 9 * * *", tz: "UTC", extra: value })],
-  [few, (c, priority) => scheduled(c, { everyMs: 1_000, priority, key: "k", overlap: "skip" })],
+  [input, (c, own) => scheduled(c, { everyMs: 1_000, key: { own }, priority: { own }, overlap: { own } })],
   [short, (c, everyMs) => scheduled(c, { everyMs })],
 ];

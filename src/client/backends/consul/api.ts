@@ -1,8 +1,8 @@
 /** Calls Consul's HTTP API on one or more agents. Handles failover, retries, error mapping and blocking queries. */
 import type { AgentOptions } from "node:https";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { escapeControls } from "../../../shared/arguments/control-characters.ts";
 import { nodeClock, sleep } from "../../../shared/node/clock.ts";
-import { escapeControls } from "../../../shared/node/control-characters.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { HttpClient, HttpFailure, type HttpResponse } from "../../../shared/node/http-client.ts";
 import { hasCode } from "../../context/operation-context.ts";

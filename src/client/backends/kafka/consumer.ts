@@ -3,6 +3,7 @@
  *
  *     join ─▶ fetch ─▶ window ─▶ message ─▶ commit      rebalance ─▶ grace period ─▶ abort, commit ─▶ join
  */
+
 import type { QuorateError } from "../../../errors.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
@@ -10,11 +11,13 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { BrokerConsumer } from "../../drivers/messages/consumer.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
 import { messagesLost } from "../../work/errors.ts";
+import { MessageFailures } from "../../work/message-failures.ts";
 import type { TopicLoss } from "../../work/topics/topic-consumer.ts";
 import { Assignment } from "./assignment.ts";
 import type { GroupContext } from "./context.ts";
 import { Coordinator } from "./coordinator.ts";
 import { isRebalance, revoked, sessionExpired } from "./errors.ts";
+import { formatOffset } from "./layout.ts";
 import { letterRecord, readLetter } from "./letter.ts";
 import { Message, type Settle, type Taken } from "./message.ts";
 import type { KafkaConsumer, KafkaConsumerOptions } from "./types.ts";
@@ -40,6 +43,7 @@ export interface ConsumerSettings extends KafkaConsumerOptions {
 }
 
 export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaConsumer<T> {
+  readonly failures: MessageFailures;
   readonly #group: GroupContext<T>;
   readonly #settings: ConsumerSettings;
   readonly #leaving = new AbortController();
@@ -52,6 +56,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
 
   constructor(group: GroupContext<T>, settings: ConsumerSettings) {
     super();
+    this.failures = new MessageFailures(nodeClock, group.description);
     this.#group = group;
     this.#settings = settings;
   }
@@ -188,7 +193,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     entry.attempts++;
     if ("value" in decoded) this.push(new Message(decoded.value, taken, this.#settle));
     else
-      this.#deadLetter(taken, decoded.reason).then(
+      this.#giveUp(taken, decoded.reason, decoded.error).then(
         () => this.#fill(),
         (error: unknown) => assignment.fail(error),
       );
@@ -200,7 +205,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     if (how.type === "ack") return this.#finish(taken);
     if (how.type === "reject") return this.#deadLetter(taken, how.reason);
     if (entry.attempts >= this.#group.attempts)
-      return this.#deadLetter(taken, `not acknowledged after ${entry.attempts} attempts`);
+      return this.#giveUp(taken, `not acknowledged after ${entry.attempts} attempts`);
     if (how.delayMs <= 0) return window.requeue(entry);
     // Unlike a single timer, an `OperationContext` can wait longer than 24 days.
     const delayCtx = new OperationContext(nodeClock, { timeoutMs: how.delayMs }, assignment.lifetimeCtx);
@@ -217,6 +222,13 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     return assignment.commit().catch((error: unknown) => {
       throw isRebalance(error) ? revoked(this.#group.description) : error;
     });
+  }
+
+  /** Dead-letters a message that the application has not rejected, and reports it. */
+  async #giveUp(taken: Taken, reason: string, error?: unknown): Promise<void> {
+    const { entry, original } = taken;
+    await this.#deadLetter(taken, reason);
+    this.failures.deadLettered(formatOffset(original.partition, original.record.offset), entry.attempts, reason, error);
   }
 
   async #deadLetter(taken: Taken, reason: string): Promise<void> {

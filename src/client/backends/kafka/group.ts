@@ -48,9 +48,10 @@ export class Group<T> implements KafkaGroup<T> {
       awaitsCommits: false,
       prepare: this.#prepare,
     });
-    const { topic, groupId } = this.#context;
+    const { cluster, topic, groupId, description, attempts } = this.#context;
     const traced = tracedHandler({ system: "kafka", kind: "topic", name: topic.name, group: groupId }, handle);
-    return startProcessor<KafkaMessage<T>>(consumer, traced, { ...options, attempts: this.#context.attempts });
+    const start = { client: cluster, source: description, definition: this, handler: handle };
+    return startProcessor<KafkaMessage<T>>(consumer, traced, { ...options, attempts }, start);
   }
 
   async create(options?: CallOptions): Promise<void> {

@@ -1,14 +1,16 @@
 /** Keeps a subscription open through outages, and dead-letters the messages that no handler should receive. */
 
+import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { BrokerConsumer } from "../../drivers/messages/consumer.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
 import type { Codec } from "../../kv/codec.ts";
 import { endsDelivery } from "../../work/errors.ts";
+import { MessageFailures } from "../../work/message-failures.ts";
 import type { QueueContext } from "./context.ts";
 import { clientClosed, requestError } from "./errors.ts";
 import { type Delivered, deadLetter, move, RabbitMessage } from "./message.ts";
-import { attemptOf, requeuedProperties, wasInterrupted } from "./properties.ts";
+import { attemptOf, messageIdOf, requeuedProperties, wasInterrupted } from "./properties.ts";
 import { Subscription } from "./subscription.ts";
 
 /** AMQP's prefetch count has 16 bits. */
@@ -27,6 +29,7 @@ export interface ConsumerSettings<T> {
 }
 
 export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
+  readonly failures: MessageFailures;
   readonly #context: QueueContext;
   readonly #settings: ConsumerSettings<T>;
   /** The operations in flight that move a message back to the queue or to the dead-letter queue. */
@@ -38,6 +41,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
 
   constructor(context: QueueContext, settings: ConsumerSettings<T>) {
     super();
+    this.failures = new MessageFailures(nodeClock, context.description);
     this.#context = context;
     this.#settings = settings;
     this.#prefetch = Math.min(settings.prefetch, MAX_PREFETCH);
@@ -117,10 +121,10 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     const attempt = attemptOf(raw);
     if (attempt > attempts) {
       const reason = `delivered ${attempt - 1} times and never acknowledged`;
-      return this.#track(deadLetter(delivered, attempt - 1, reason));
+      return this.#giveUp(delivered, attempt - 1, reason);
     }
     const decoded = decodeBody(codec, raw.content);
-    if ("reason" in decoded) return this.#track(deadLetter(delivered, attempt, decoded.reason));
+    if ("reason" in decoded) return this.#giveUp(delivered, attempt, decoded.reason, decoded.error);
     const message = new RabbitMessage(delivered, decoded.value);
     if (isolates && attempt + 1 > attempts && wasInterrupted(raw)) {
       this.#isolating = this.#isolate(message);
@@ -153,6 +157,12 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     const properties = requeuedProperties(raw, attemptOf(raw) - 1, wasInterrupted(raw));
     // Pause first: a copy that is in flight to this consumer when it is cancelled would lose an attempt too.
     this.#track(subscription.pause().then(() => move(delivered, context.layout.toMain, properties)));
+  }
+
+  /** Dead-letters a message without delivering it, and reports it. */
+  #giveUp(delivered: Delivered, attempts: number, reason: string, error?: unknown): void {
+    const report = (): void => this.failures.deadLettered(messageIdOf(delivered.raw), attempts, reason, error);
+    this.#track(deadLetter(delivered, attempts, reason).then(report));
   }
 
   #track(moving: Promise<void>): void {

@@ -116,7 +116,13 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     options = checkOptions("queue.process", options, BROKER_PROCESS);
     const { concurrency = 1, prefetch = 2 * concurrency } = options;
     const traced = tracedHandler(this.#destination, handle);
-    return startProcessor(this.#consumer(prefetch, true), traced, { ...options, attempts: this.#attempts });
+    const start = {
+      client: this.#context.broker,
+      source: this.#context.description,
+      definition: this,
+      handler: handle,
+    };
+    return startProcessor(this.#consumer(prefetch, true), traced, { ...options, attempts: this.#attempts }, start);
   }
 
   async length(options?: CallOptions): Promise<MessageCounts> {

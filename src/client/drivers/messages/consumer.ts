@@ -4,9 +4,11 @@
  *     first receive ─▶ start()
  *     close or fail ─▶ stop(unused) ─▶ last received message is settled or lost ─▶ release()
  */
+
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import type { MessageConsumer } from "../../work/interfaces.ts";
+import type { MessageFailures } from "../../work/message-failures.ts";
 import type { ReceiveOptions } from "../../work/queue/consumer.ts";
 import { ReceiveBuffer } from "../../work/receive-buffer.ts";
 import { InFlightMap } from "./in-flight-map.ts";
@@ -27,6 +29,9 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
   #isStarted = false;
   #stopped: Promise<void> | null = null;
   #released: Promise<void> | null = null;
+
+  /** Reports the messages that this consumer or its processor fails. */
+  abstract readonly failures: MessageFailures;
 
   /** Starts fetching. */
   protected abstract start(): void;

@@ -34,13 +34,13 @@ export function encodeBody<In>(codec: Codec<In, unknown>, value: In, call: strin
 export function decodeBody<Out>(
   codec: Codec<never, Out>,
   body: Uint8Array | null | undefined,
-): { readonly value: Out } | { readonly reason: string } {
+): { readonly value: Out } | { readonly reason: string; readonly error: unknown } {
   try {
     // Codecs other than `plain` get a copy: the handler may modify it, and a retry or dead letter needs the original
     // bytes.
     return { value: codec.decode(body && codec.decode === plain.decode ? body : new Uint8Array(body ?? [])) };
   } catch (error) {
-    return { reason: `the message cannot be read: ${reasonOf(error)}` };
+    return { reason: `the message cannot be read: ${reasonOf(error)}`, error };
   }
 }
 

@@ -5,6 +5,7 @@ export type { RetryPolicy } from "../../connection/retry-policy.ts";
 export type { CallOptions } from "../../connection/store.ts";
 export { bytes, type Codec, type Encoded, json, text } from "../../kv/codec.ts";
 export type * from "../../work/interfaces.ts";
+export type { MessageFailed } from "../../work/message-failures.ts";
 export type { ReceiveOptions } from "../../work/queue/consumer.ts";
 export { type Relay, type RelayOptions, type RelayTarget, relay } from "../../work/relay/relay.ts";
 export type { TopicFrom } from "../../work/topics/offset.ts";

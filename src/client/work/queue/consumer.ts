@@ -13,6 +13,7 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { OperationContext } from "../../context/operation-context.ts";
+import { MessageFailures } from "../message-failures.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import {
   CONSUMER,
@@ -33,6 +34,8 @@ export type { ConsumerOptions, ReceiveOptions };
 
 /** Receives queue messages singly or in batches, and holds each until it is settled by `ack`, `retry` or `reject`. */
 export class Consumer<T> implements AsyncDisposable {
+  /** @internal Reports the messages that this consumer or its processor fails. */
+  readonly failures: MessageFailures;
   readonly #queue: ConsumerParts<T>;
   readonly #partitions: Partitions;
   readonly #buffer: ReceiveBuffer<Delivery<T>>;
@@ -67,7 +70,8 @@ export class Consumer<T> implements AsyncDisposable {
       buffer.fail(error);
     };
     const window = new PrefetchWindow({ clock, buffer, capacity: prefetch, visibilityMs, onCapacity: wakeFetcher });
-    const deliverer = new Deliverer({ queue, buffer, pause, visibilityMs, onFatalError });
+    this.failures = new MessageFailures(clock, queue.description);
+    const deliverer = new Deliverer({ failures: this.failures, queue, buffer, pause, visibilityMs, onFatalError });
     const dispatcher = new Dispatcher({ queue, window, deliverer, pause, signal: buffer.signal });
     this.#fetcher = new Fetcher({ queue, buffer, window, dispatcher, partitions, pause, pollMs });
     this.#queue = queue;

@@ -2,9 +2,11 @@
  * Turns a started attempt into a `Delivery` in the receive buffer: reads the chunks of a large payload and decodes it.
  * A message that has no attempts left or cannot be decoded goes to the dead-letter queue instead.
  */
+
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { readChunks } from "../chunks.ts";
+import type { MessageFailures } from "../message-failures.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import { type ConsumerParts, isFatal } from "./consumer-options.ts";
 import { Delivery, type DeliveryParts, type Settlement } from "./delivery.ts";
@@ -17,6 +19,7 @@ export interface DelivererOptions<T> {
   readonly queue: Pick<ConsumerParts<T>, "sessions" | "layout" | "decode" | "attempts">;
   readonly buffer: Pick<ReceiveBuffer<Delivery<T>>, "push" | "isClosed">;
   readonly pause: Pick<PauseState, "isPaused">;
+  readonly failures: MessageFailures;
   readonly visibilityMs: number;
   readonly onFatalError: (error: unknown) => void;
 }
@@ -58,7 +61,7 @@ export class Deliverer<T> {
     const parts = { claim, message, fence, condition, inGroup, store, layout, attempt, visibilityMs, onEnd };
     try {
       if (attempt > maxAttempts) {
-        await deadLetter(parts, `delivered ${attempt - 1} times and never acknowledged`);
+        await this.#deadLetter(parts, attempt - 1, `delivered ${attempt - 1} times and never acknowledged`);
         return;
       }
       let value: T;
@@ -73,7 +76,7 @@ export class Deliverer<T> {
         );
       } catch (error) {
         if (!claim.held || isFatal(error)) throw error;
-        await deadLetter(parts, `the message cannot be read: ${reasonOf(error)}`);
+        await this.#deadLetter(parts, attempt, `the message cannot be read: ${reasonOf(error)}`, error);
         return;
       }
       const delivery = new Delivery(parts, value);
@@ -86,8 +89,9 @@ export class Deliverer<T> {
       if (isFatal(error)) onFatalError(error);
     }
   }
-}
 
-async function deadLetter(parts: DeliveryParts, reason: string): Promise<void> {
-  await new Delivery({ ...parts, visibilityMs: Number.POSITIVE_INFINITY }, null).reject(reason);
+  async #deadLetter(parts: DeliveryParts, attempts: number, reason: string, error?: unknown): Promise<void> {
+    await new Delivery({ ...parts, visibilityMs: Number.POSITIVE_INFINITY }, null).reject(reason);
+    this.#options.failures.deadLettered(parts.message.messageId, attempts, reason, error);
+  }
 }

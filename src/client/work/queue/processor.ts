@@ -8,6 +8,7 @@ import { type BackgroundHost, endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { endsDelivery } from "../errors.ts";
+import type { MessageFailed, MessageFailures } from "../message-failures.ts";
 import { AdaptivePrefetch } from "./adaptive-prefetch.ts";
 import type { ConsumerOptions } from "./consumer.ts";
 import type { Delivery } from "./delivery.ts";
@@ -16,16 +17,21 @@ export interface ProcessorOptions extends ConsumerOptions {
   /** Maximum number of concurrent handlers; default 1. */
   readonly concurrency?: number;
   readonly retry?: RetryPolicy;
+  /** Drains this client's earlier processors of the queue or group, such as one that a hot reload left running. */
+  readonly replace?: boolean;
 }
 
 export const PROCESSING: Spec<Omit<ProcessorOptions, keyof ConsumerOptions>> = {
   concurrency: is.integer(1),
   retry: retryPolicy,
+  replace: is.boolean,
   [MISPLACED]: { attempts: "set attempts in the options of the queue or consumer group" },
 };
 
 /** A message that a `Processor` can settle: a queue's `Delivery` or a topic's `TopicMessage`. */
 export interface Handled {
+  readonly messageId?: string;
+  readonly offset?: string;
   readonly attempt: number;
   readonly held: boolean;
   ack(): Promise<void>;
@@ -35,6 +41,8 @@ export interface Handled {
 
 /** The consumer that supplies a `Processor` with messages. */
 export interface Source<Message> extends AsyncIterable<Message> {
+  readonly closing: boolean;
+  readonly failures: MessageFailures;
   close(): Promise<void>;
   /** Returns a prefetched message, if any, without waiting. */
   poll?(): Message | undefined;
@@ -72,6 +80,18 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
         : new AdaptivePrefetch(host.clock, { concurrency, minPrefetch: 2 * concurrency }, setPrefetch);
     const runs = Array.from({ length: concurrency }, () => this.#run());
     this.ended = endedPromise(host, Promise.all(runs));
+  }
+
+  /** Adds a listener for failed messages. Without one, dead-lettered messages are logged to standard error. */
+  on(event: "failed", listener: (event: MessageFailed) => unknown): this {
+    this.#consumer.failures.on(event, listener);
+    return this;
+  }
+
+  /** Removes a listener that was added with `on`. */
+  off(event: "failed", listener: (event: MessageFailed) => unknown): this {
+    this.#consumer.failures.off(event, listener);
+    return this;
   }
 
   /** Shuts down gracefully: stops receiving, waits for running handlers and releases prefetched messages. */
@@ -125,7 +145,10 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
 
   async #retryOrReject(message: Message, error: unknown): Promise<void> {
     const { attempts, retry = {} } = this.#options;
-    if (message.attempt >= attempts) await message.reject(reasonOf(error));
-    else await message.retry({ delayMs: retryDelayMs(retry, message.attempt, this.#host.random) });
+    const { attempt } = message;
+    const [reason, willRetry] = [reasonOf(error), attempt < attempts];
+    if (willRetry) await message.retry({ delayMs: retryDelayMs(retry, attempt, this.#host.random) });
+    else await message.reject(reason);
+    this.#consumer.failures.emit({ id: message.messageId ?? message.offset ?? "", attempt, reason, error, willRetry });
   }
 }

@@ -10,6 +10,7 @@ import { keyPart } from "../../kv/names.ts";
 import { encodeKeyTime, OrderedIds } from "../../kv/ordered-ids.ts";
 import { deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
+import { logFailure } from "../failure-log.ts";
 import { entryOf, type QueueEntry } from "./entry.ts";
 import { decodeLenient, encodeStored } from "./envelope.ts";
 import { type Layout, messageIdOf, sequenceOf } from "./layout.ts";
@@ -60,7 +61,10 @@ export async function promote(
       const value = encodeStored({ ...stored, envelope: { ...envelope, dead } });
       const success = [deleteOp(kv.key), putOp(layout.dead(messageId), value)];
       const compare = [isCreatedAt(kv.key, kv.createRevision)];
-      return (await batcher.add({ request: { compare, success, failure: [] } })).succeeded;
+      const { succeeded } = await batcher.add({ request: { compare, success, failure: [] } });
+      const failure = { id: messageId, attempt: 0, reason: dead.reason };
+      if (succeeded) logFailure(store.clock, `the queue at ${layout.prefix}`, "message", failure);
+      return succeeded;
     }
     const groupKey = envelope.k === undefined ? null : keyPart(envelope.k, "a message's key");
     for (;;) {

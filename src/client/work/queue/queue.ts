@@ -40,6 +40,7 @@ import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount }
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { withAlias } from "../result-aliases.ts";
+import { trackWorker } from "../running-workers.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../workers.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
 import { CONSUMER } from "./consumer-options.ts";
@@ -286,7 +287,16 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       ...pick(options, CONSUMER),
     });
     const traced = tracedHandler(this.#destination, handle);
-    return new Processor(this.#sessions.store, consumer, traced, { ...options, attempts: this.#attempts });
+    const processor = new Processor(this.#sessions.store, consumer, traced, { ...options, attempts: this.#attempts });
+    const [client, source] = [this.#sessions.store, this.#description];
+    return trackWorker(processor, {
+      client,
+      source,
+      definition: this,
+      handler: handle,
+      consumer,
+      replace: options.replace,
+    });
   }
 
   /**

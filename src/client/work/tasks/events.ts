@@ -2,9 +2,12 @@
  * Defines and emits the events of a task worker. The client also runs outside Node, so this does not use
  * `EventEmitter`.
  */
+import type { Clock } from "../../../environment.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../context/error-message.ts";
+import { describeNamed } from "../../kv/names.ts";
+import { logFailure } from "../failure-log.ts";
 
 /** Emitted after a task's result is committed. */
 export interface TaskCompleted<Out = unknown> {
@@ -39,6 +42,11 @@ type Listener<Name extends EventName> = (event: TaskWorkerEvents[Name]) => unkno
 
 export class WorkerEvents {
   readonly #listeners: { [Name in EventName]: Set<Listener<Name>> } = { completed: new Set(), failed: new Set() };
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   on<Name extends EventName>(name: Name, listener: Listener<Name>): void {
     check("worker.on", name, listener);
@@ -50,8 +58,10 @@ export class WorkerEvents {
     this.#listeners[name].delete(listener);
   }
 
-  /** Calls the listeners. A listener's error is reported as a warning, because the task's outcome is already stored. */
+  /** Calls the listeners, or logs a task's final failure if it has none. A listener's error is reported as a warning, because the task's outcome is already stored. */
   emit<Name extends EventName>(name: Name, event: TaskWorkerEvents[Name]): void {
+    if ("willRetry" in event && !event.willRetry && this.#listeners.failed.size === 0)
+      logFailure(this.#clock, describeNamed("task type", event.type), "task", event);
     for (const listener of Array.from(this.#listeners[name])) {
       (async () => await listener(event))().catch((error: unknown) => {
         warnOnce(`a task worker's "${name}" listener threw ${reasonOf(error)}`, "QUORATE_LISTENER_ERROR");

@@ -3,13 +3,14 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { identifier, namePrefix } from "../../kv/names.ts";
+import { describeNamed, identifier, namePrefix } from "../../kv/names.ts";
 import type { Staging } from "../../kv/staging.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { Queue } from "../queue/queue.ts";
 import { type ExtraOps } from "../queue/sender.ts";
+import { trackWorker } from "../running-workers.ts";
 import { type WorkerInfo, workersOf } from "../workers.ts";
 import type { TaskContext } from "./attempt.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
@@ -148,11 +149,13 @@ export class TaskType<In, Out, Parsed = In> {
             return await handler(parsed, context);
           };
     const consumer = this.#queue.consumerFor(concurrency, { prefetch: concurrency });
-    return new TaskWorker(
+    const worker = new TaskWorker(
       { typeContext: this.#typeContext, consumer, limits: { runMs, startMs, heartbeatMs }, perKey, attempts, retry },
       run,
       options,
     );
+    const [client, source] = [this.#typeContext.store, describeNamed("task type", this.name)];
+    return trackWorker(worker, { client, source, definition: this, handler, consumer, replace: options.replace });
   }
 
   /** Stops all workers from claiming tasks of this type until `resume()`. Running tasks and submissions continue. */

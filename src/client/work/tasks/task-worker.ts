@@ -34,9 +34,15 @@ export interface TaskWorkerOptions {
   readonly concurrency?: number;
   /** Older name of `concurrency`. */
   readonly capacity?: number;
+  /** Drains this client's earlier workers of the type, such as one that a hot reload left running; default false. */
+  readonly replace?: boolean;
 }
 
-export const WORKER: Spec<TaskWorkerOptions> = { concurrency: prefetchCount, capacity: olderNameOf("concurrency") };
+export const WORKER: Spec<TaskWorkerOptions> = {
+  concurrency: prefetchCount,
+  capacity: olderNameOf("concurrency"),
+  replace: type.boolean,
+};
 
 export interface TaskWorkerParts {
   readonly typeContext: TaskTypeContext;
@@ -53,13 +59,14 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   readonly ended: Promise<void>;
   readonly #parts: TaskWorkerParts;
   readonly #stop = new AbortController();
-  readonly #events = new WorkerEvents();
+  readonly #events: WorkerEvents;
   readonly #settler: TaskSettler;
   readonly #runner: TaskRunner;
 
   /** @internal Use `TaskType.work()` or `TaskDefinition.start()`. */
   constructor(parts: TaskWorkerParts, handler: Handler, { concurrency = 1 }: TaskWorkerOptions) {
     this.#parts = parts;
+    this.#events = new WorkerEvents(parts.typeContext.store.clock);
     // Prefetch beyond the concurrency only if handlers are very fast. Otherwise prefetched tasks would wait while other
     // workers are idle.
     const setPrefetch = (count: number): void => parts.consumer.aim(count);

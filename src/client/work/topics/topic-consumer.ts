@@ -24,6 +24,7 @@ import type { Session, SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
 import { messagesLost } from "../errors.ts";
+import { MessageFailures } from "../message-failures.ts";
 import { pollInterval, prefetchCount } from "../option-rules.ts";
 import { Claim } from "../queue/claim.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
@@ -78,6 +79,8 @@ const REDELIVERY_DELAY_MS = 1_000;
 
 /** A member of a consumer group. It holds each message until it is settled by `ack`, `retry` or `reject`. */
 export class TopicConsumer<T> implements AsyncDisposable {
+  /** @internal Reports the messages that this consumer or its processor fails. */
+  readonly failures: MessageFailures;
   readonly #parts: TopicConsumerParts<T>;
   readonly #options: Required<Omit<TopicConsumerOptions, "onLost">>;
   readonly #onLost: ((loss: TopicLoss) => void) | null;
@@ -110,6 +113,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   constructor(parts: TopicConsumerParts<T>, options: TopicConsumerOptions = {}) {
     const { prefetch = 64, pollMs = 1_000, onLost } = checkOptions("group.consumer", options, TOPIC_CONSUMER);
     this.#parts = parts;
+    this.failures = new MessageFailures(parts.sessions.store.clock, parts.description);
     this.#options = { prefetch, pollMs };
     this.#onLost = onLost ?? null;
     this.#buffer = new ReceiveBuffer(this.#clock, {
@@ -118,6 +122,11 @@ export class TopicConsumer<T> implements AsyncDisposable {
       },
       onTake: (message) => this.#received.add(message),
     });
+  }
+
+  /** @internal Whether the consumer has stopped fetching. */
+  get closing(): boolean {
+    return this.#buffer.isClosed;
   }
 
   /** The partitions that this consumer currently owns. */
@@ -309,7 +318,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
       const before = entry.attempts;
       entry.attempts += 1;
       if (before >= attempts) {
-        await run.deadLetter(entry, `delivered ${before} times and never acknowledged`, []);
+        await this.#deadLetter(run, entry, before, `delivered ${before} times and never acknowledged`);
         return settled();
       }
       // Store the attempt count first, because the message may crash this consumer too.
@@ -319,7 +328,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
         value = decode(await this.#payload(run, entry));
       } catch (error) {
         if (!run.claim.held || isFatal(error)) throw error;
-        await run.deadLetter(entry, `the message cannot be read: ${reasonOf(error)}`, []);
+        await this.#deadLetter(run, entry, entry.attempts, `the message cannot be read: ${reasonOf(error)}`, error);
         return settled();
       }
       message = new TopicMessage(run, entry, value, settled);
@@ -332,6 +341,17 @@ export class TopicConsumer<T> implements AsyncDisposable {
       this.#wake();
       this.#buffer.fail(error);
     }
+  }
+
+  async #deadLetter(
+    run: PartitionConsumer,
+    entry: Entry,
+    attempts: number,
+    reason: string,
+    error?: unknown,
+  ): Promise<void> {
+    await run.deadLetter(entry, reason, []);
+    this.failures.deadLettered(formatOffset(run.partition, entry.offset), attempts, reason, error);
   }
 
   async #payload(run: PartitionConsumer, { record }: Entry): Promise<ByteString> {

@@ -18,6 +18,7 @@ import type { Destination } from "../../telemetry/attributes.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
 import { PROCESSING, Processor, type ProcessorOptions } from "../queue/processor.ts";
 import type { RelaySource } from "../relay/source.ts";
+import { trackWorker } from "../running-workers.ts";
 import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
 import { BEGINNING, offsetBeforeTime, parseOffset, previousOffset, type TopicFrom } from "./offset.ts";
 import { TOPIC_CONSUMER, TopicConsumer, type TopicConsumerOptions } from "./topic-consumer.ts";
@@ -117,7 +118,19 @@ export class TopicGroup<T> {
       ...pick(options, TOPIC_CONSUMER),
     });
     const traced = tracedHandler(this.#parts.destination, handle);
-    return new Processor(this.#parts.sessions.store, consumer, traced, { ...options, attempts: this.#attempts });
+    const processor = new Processor<T, TopicMessage<T>>(this.#parts.sessions.store, consumer, traced, {
+      ...options,
+      attempts: this.#attempts,
+    });
+    const [client, source] = [this.#parts.sessions.store, this.#parts.description];
+    return trackWorker(processor, {
+      client,
+      source,
+      definition: this,
+      handler: handle,
+      consumer,
+      replace: options.replace,
+    });
   }
 
   /**

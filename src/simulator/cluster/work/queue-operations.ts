@@ -99,6 +99,8 @@ export function consume(name: string): BackgroundJob {
     const held = visibilityMs === null ? {} : { visibilityMs };
     for (;;) {
       const consumer = queueOf(ctx, name).consumer({ prefetch, pollMs: POLL_MS, ...held });
+      // The listener keeps the expected dead letters out of the output.
+      consumer.failures.on("failed", () => undefined);
       const until = clock.now() + ctx.random.between(POLL_MS, consumerLifeMs);
       while (clock.now() < until) {
         for (const delivery of await receive(ctx, consumer)) {

@@ -132,6 +132,8 @@ export const workOnTasks: BackgroundJob = async (ctx) => {
 /** Starts a worker. The simulation fails if the worker ends with an error. */
 export function startWorker<Out, State>(ctx: ClientContext, definition: TaskDefinition<null, Out, State>): TaskWorker {
   const worker = definition.start({ concurrency: workPlanOf(ctx).capacity });
+  // Tasks fail on purpose here, and the checkers read their records. The listener keeps them out of the output.
+  worker.on("failed", () => undefined);
   worker.ended.catch((error: unknown) =>
     ctx.shared.reportUnexpected(ctx.incarnation, `${definition.name} at work`, error),
   );

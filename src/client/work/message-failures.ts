@@ -1,0 +1,62 @@
+/** Reports the failed messages of a consumer to its processor's listeners, or to the failure log if there are none. */
+import type { Clock } from "../../environment.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import { warnOnce } from "../../shared/arguments/warning.ts";
+import { reasonOf } from "../context/error-message.ts";
+import { logFailure } from "./failure-log.ts";
+
+/** Emitted after a failed message has been scheduled for a retry or dead-lettered. An explicit `reject()` emits nothing. */
+export interface MessageFailed {
+  /** The `messageId` of a queue's message or the `offset` of a topic's, as `deadLetters.replay` takes it. */
+  readonly id: string;
+  readonly attempt: number;
+  readonly reason: string;
+  /** The value that the handler or the codec threw. Undefined if the message ran out of attempts without an error. */
+  readonly error: unknown;
+  /** False if the message is now a dead letter. */
+  readonly willRetry: boolean;
+}
+
+type Listener = (event: MessageFailed) => unknown;
+
+export class MessageFailures {
+  readonly #clock: Clock;
+  readonly #source: string;
+  readonly #listeners = new Set<Listener>();
+
+  /** @param source the queue or consumer group, such as `queue "mail"` */
+  constructor(clock: Clock, source: string) {
+    this.#clock = clock;
+    this.#source = source;
+  }
+
+  on(event: "failed", listener: Listener): void {
+    check("processor.on", event, listener);
+    this.#listeners.add(listener);
+  }
+
+  off(event: "failed", listener: Listener): void {
+    check("processor.off", event, listener);
+    this.#listeners.delete(listener);
+  }
+
+  /** Reports a message that the consumer dead-lettered without delivering it. */
+  deadLettered(id: string, attempt: number, reason: string, error?: unknown): void {
+    this.emit({ id, attempt, reason, error, willRetry: false });
+  }
+
+  /** A listener's error is reported as a warning, because the message is already settled. */
+  emit(event: MessageFailed): void {
+    if (this.#listeners.size === 0 && !event.willRetry) logFailure(this.#clock, this.#source, "message", event);
+    for (const listener of Array.from(this.#listeners)) {
+      (async () => await listener(event))().catch((error: unknown) => {
+        warnOnce(`a processor's "failed" listener threw ${reasonOf(error)}`, "QUORATE_LISTENER_ERROR");
+      });
+    }
+  }
+}
+
+function check(call: string, event: unknown, listener: unknown): void {
+  is.oneOf("failed")(event, call, "event");
+  is.callback(listener, call, "listener");
+}

@@ -1,0 +1,56 @@
+/**
+ * Tracks a client's workers and processors, to replace or report one that a hot reload left running. A reload evaluates
+ * a module again but keeps the client, so the old handler would go on taking its share of the work.
+ */
+import { warnOnce } from "../../shared/arguments/warning.ts";
+import { SharedState } from "../session/shared-state.ts";
+
+interface Drainable {
+  drain(): Promise<void>;
+}
+
+/** How a worker or processor was started. */
+export interface WorkerStart {
+  /** The client's store or broker connection. */
+  readonly client: object;
+  /** The task type, queue or consumer group, such as `queue "mail"`. */
+  readonly source: string;
+  /** The object whose `start`, `work` or `process` was called. */
+  readonly definition: object;
+  readonly handler: (...args: never[]) => unknown;
+  readonly consumer: { readonly closing: boolean };
+  readonly replace: boolean | undefined;
+}
+
+type Workers = Map<Drainable, WorkerStart>;
+
+const running = new SharedState<Workers>();
+/** Keeps a shared entry alive for as long as one of its consumers is. */
+const retained = new WeakMap<object, Workers>();
+
+/** Registers and returns a new worker. Drains the earlier ones if `replace` is set, and otherwise warns if they differ. */
+export function trackWorker<T extends Drainable>(worker: T, start: WorkerStart): T {
+  const workers = running.get(start.client, start.source, () => new Map());
+  for (const [earlier, other] of workers) {
+    // An error that stops the earlier worker is reported by its `ended`.
+    if (start.replace === true) earlier.drain().catch(() => undefined);
+    if (start.replace === true || other.consumer.closing) workers.delete(earlier);
+    else if (!hasSameCode(other, start)) {
+      warnOnce(
+        `${start.source} was started with a new handler while this client still runs an earlier one, so both get work; after a hot reload, pass { replace: true } or drain() the old worker first; to run several on purpose, give them the same handler function`,
+        "QUORATE_DUPLICATE_WORKER",
+      );
+    }
+  }
+  workers.set(worker, start);
+  retained.set(start.consumer, workers);
+  return worker;
+}
+
+/**
+ * A loop that starts workers creates a closure for each, with equal source text. After a reload, equal text may call
+ * changed code, so it counts only within one definition.
+ */
+function hasSameCode(a: WorkerStart, b: WorkerStart): boolean {
+  return a.handler === b.handler || (a.definition === b.definition && String(a.handler) === String(b.handler));
+}
