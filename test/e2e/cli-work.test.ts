@@ -252,7 +252,7 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
     );
     await expectSuccess(
       "schedule",
-      ..."add solo --every 1h --task idle --overlap skip --key k --priority 1".split(" "),
+      ..."add solo --every 1h --task idle --overlap skip --limit-key k --priority 1".split(" "),
     );
     assert.match(await expectSuccess("schedule", "list"), /^solo\t.*\tnull\tskip\tk\t1$/m);
     const running = await startWorker("--schedules");

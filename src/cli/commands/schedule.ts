@@ -39,7 +39,7 @@ interface AddFlags {
   readonly input?: string;
   readonly missed?: Missed;
   readonly overlap?: Overlap;
-  readonly key?: string;
+  readonly limitKey?: string;
   readonly priority?: number;
 }
 
@@ -64,14 +64,14 @@ function addAdd(schedule: Command, terminal: Terminal): void {
         ["allow", "skip"],
       ),
     )
-    .option("--key <key>", "key for the task type's per-key limits")
+    .option("--limit-key <key>", "key for the task type's per-key limits")
     .option("--priority <number>", "priority, from 0 (highest) to 9 (default: 5)", wholeNumber(0));
   setHelp(command, "Create or replace a schedule, and print its next run time.", [
     "quorate schedule add report --cron '0 9 * * 1-5' --time-zone Europe/Berlin --task report",
     "quorate schedule add sweep --every 10m --task sweep --missed skip --overlap skip",
   ]);
   addClientOptions(command).action(async (name: string, flags: AddFlags) => {
-    const { task, cron, timeZone, every, input, missed, overlap, key, priority } = flags;
+    const { task, cron, timeZone, every, input, missed, overlap, limitKey: key, priority } = flags;
     if ((cron === undefined) === (every === undefined)) {
       throw usageError("specify exactly one of --cron and --every");
     }
