@@ -240,6 +240,7 @@ export { Queue, type QueueLength, type QueueOptions, type TransactionQueue } fro
 export type { SendOptions, Sent } from "./client/work/queue/sender.ts";
 export { type Relay, type RelayOptions, type RelayTarget, relay } from "./client/work/relay/relay.ts";
 export type { When } from "./client/work/schedules/calendar.ts";
+export type { TypedScheduleOptions } from "./client/work/schedules/schedule-input.ts";
 export {
   type Missed,
   type Overlap,

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import { structured } from "../../src/client/codec/index.ts";
 import { bytes, json } from "../../src/index.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
 import { rejectMessages } from "./work-data.ts";
@@ -64,6 +65,12 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
     await d.q.tasks.type("large").submit("x".repeat(500_000), { id: "1" });
     const { input } = await d.call("getTask", { type: "large", id: "1" });
     assert.deepEqual([input?.text.length, input?.size, input?.truncated], [16_384, 500_002, true]);
+  });
+
+  it("shows an encoded task input as JSON", async () => {
+    await d.q.tasks.type("encoded", { codec: structured() }).submit(new Map([["cents", 5n]]), { id: "1" });
+    const { input } = await d.call("getTask", { type: "encoded", id: "1" });
+    assert.deepEqual(JSON.parse(input.text), [["cents", "5"]]);
   });
 
   it("returns each task of a dependency graph once, including cycles and unknown tasks", async () => {

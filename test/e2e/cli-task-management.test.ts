@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
+import { structured } from "../../src/client/codec/index.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { type CommandOutcome, quorate, RunningCommand } from "./command.ts";
 
@@ -81,4 +82,17 @@ test("queues and task types are paused and resumed", async () => {
       assert.equal(await target.isPaused(), action === "pause");
     }
   }
+});
+
+test("the data of a task type with a codec is printed as JSON", async () => {
+  const type = q.tasks.define("encoded", (input) => new Set([input, 1n]), { codec: structured() });
+  await using _worker = type.start();
+  const input = { at: new Date(0), bytes: Buffer.of(1) };
+  const shown = { at: "1970-01-01T00:00:00.000Z", bytes: "AQ==" };
+  await type.submit(input, { id: "1" });
+  await q.schedules.put("encoded", { cron: "@yearly", task: type, input });
+  assert.deepEqual(JSON.parse(await output("task result encoded 1")), [shown, "1"]);
+  const details = JSON.parse(await output("task status encoded 1 --details -w json"));
+  assert.deepEqual([details.input, details.result], [shown, [shown, "1"]]);
+  assert.deepEqual(JSON.parse(await output("schedule list -w json")).schedules[0].input, shown);
 });

@@ -1,11 +1,11 @@
-// Uses `quorate`, `quorate/core` and `quorate/testing`, including parts that are loaded on first use. Runs under Node,
+// Uses `quorate`, `quorate/core`, `quorate/codec` and `quorate/testing`, including parts that are loaded on first use. Runs under Node,
 // in bundles and in jest. esbuild cannot turn a `require` of a Node module into ES module output, hence
 // `getBuiltinModule`.
 const assert = process.getBuiltinModule("node:assert/strict");
 const { Resolver } = process.getBuiltinModule("node:dns/promises");
 const { mkdtempSync } = process.getBuiltinModule("node:fs");
 
-module.exports = async function useLibrary({ quorate, core, testing }) {
+module.exports = async function useLibrary({ quorate, core, codec, testing }) {
   for (const [name, value] of Object.entries(core)) assert.equal(quorate[name], value, `one copy of ${name}`);
   await useEmbeddedMember(quorate);
   await useStandaloneMember(quorate);
@@ -14,6 +14,10 @@ module.exports = async function useLibrary({ quorate, core, testing }) {
   assert.ok(q instanceof quorate.Quorate);
   await q.kv.put("a", "simulated");
   assert.equal((await q.kv.get("a")).value, "simulated");
+  const echo = q.tasks.define("echo", (input) => input, { codec: codec.structured() });
+  echo.start();
+  const input = { at: new Date(0), bytes: Buffer.of(1), ids: new Set([1n]) };
+  assert.deepEqual(await (await echo.submit(input)).result(), input);
   await cluster.close();
 };
 

@@ -1,8 +1,10 @@
 /** Implements the `quorate schedule` subcommands: `list`, `add`, `remove` and `trigger`. */
+
 import { type Command, Option } from "commander";
 import { DEFAULT_PRIORITY } from "../../client/work/queue/sender.ts";
 import type { Missed, Overlap, Schedule, ScheduleOptions } from "../../client/work/schedules/schedules.ts";
 import { submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
+import { readable } from "../../client/work/tasks/readable.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
@@ -123,6 +125,7 @@ function addList(schedule: Command, terminal: Terminal): void {
         json: () => ({
           schedules: schedules.map((entry) => ({
             ...(entry as object as Readonly<Record<string, Json>>),
+            input: readable(entry.input) as Json,
             next: formatNextRun(entry.next),
           })),
         }),

@@ -1,7 +1,9 @@
 /** Implements the `quorate task` subcommands, which submit, inspect and manage background tasks. */
+
 import { type Command, Option } from "commander";
 import type { TaskDetails, TaskHandle, TaskStatus } from "../../client/work/tasks/handle.ts";
 import type { TaskSummary } from "../../client/work/tasks/list.ts";
+import { readable } from "../../client/work/tasks/readable.ts";
 import type { SubmitOptions } from "../../client/work/tasks/tasks.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
@@ -141,7 +143,7 @@ async function printResult(
   const showProgress = async (): Promise<void> => {
     using line = new ProgressLine(terminal);
     for await (const value of handle.progress({ signal: controller.signal })) {
-      line.show(`${handle.type} ${handle.id}  ${progressText(value)}`);
+      line.show(`${handle.type} ${handle.id}  ${progressText(readable(value))}`);
     }
   };
   const progressShown = showProgress();
@@ -157,7 +159,7 @@ async function printResult(
     plain: () => byteStringOfText(`${jsonText(result)}\n`),
     table: () =>
       table(["TYPE", "ID", "RESULT"], [[escapeText(handle.type), escapeText(handle.id), escapeText(jsonText(result))]]),
-    json: () => ({ type: handle.type, id: handle.id, result: result as Json }),
+    json: () => ({ type: handle.type, id: handle.id, result: readable(result) as Json }),
   });
 }
 
@@ -207,7 +209,7 @@ function statusOutput(type: string, id: string, status: TaskStatus<unknown>): Ou
   return {
     plain: () => tabSeparated([row]),
     table: () => table(["TYPE", "ID", "STATE", "ATTEMPTS", "MORE"], [[escapeText(type), escapeText(id), ...row]]),
-    json: () => ({ type, id, ...(status as unknown as Readonly<Record<string, Json>>) }),
+    json: () => ({ type, id, ...(readable(status) as Readonly<Record<string, Json>>) }),
   };
 }
 
@@ -234,7 +236,7 @@ function detailOf(status: TaskStatus<unknown>): string {
     case "running": {
       const { progress, reason } = status;
       const last = reason === undefined ? [] : [`last attempt: ${reason}`];
-      return [...(progress === null ? [] : [progressText(progress)]), ...last].join("; ");
+      return [...(progress === null ? [] : [progressText(readable(progress))]), ...last].join("; ");
     }
     case "done":
       return jsonText(status.result);

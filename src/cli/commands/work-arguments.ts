@@ -1,5 +1,7 @@
 /** Argument parsers and output helpers shared by the `queue`, `task` and `schedule` subcommands. */
+
 import { InvalidArgumentError } from "commander";
+import { readable } from "../../client/work/tasks/readable.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { plainRows, printable } from "../format/table.ts";
@@ -30,7 +32,7 @@ export function escapeText(text: string): string {
 
 /** Formats an untrusted value as one line of JSON, with control characters escaped. */
 export function jsonText(value: unknown): string {
-  return escapeControls(String(JSON.stringify(value ?? null)));
+  return escapeControls(String(JSON.stringify(readable(value) ?? null)));
 }
 
 /** Formats rows as tab-separated plain output. */

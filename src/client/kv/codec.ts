@@ -119,6 +119,11 @@ export function json<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, Out> {
   return { encode, decode };
 }
 
+/** Whether `json()` returned this codec. */
+export function isJsonCodec(codec: { readonly encode: object }): boolean {
+  return namedEncoders.has(codec.encode);
+}
+
 /** Returns an equivalent codec whose warnings name a queue or topic. */
 export function codecFor<In, Out>(kind: "queue" | "topic", name: string, codec: Codec<In, Out>): Codec<In, Out> {
   const encoderFor = namedEncoders.get((codec as { readonly encode: object }).encode);

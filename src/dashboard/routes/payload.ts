@@ -2,6 +2,7 @@
  * Creates size-limited previews of message bodies and task data. The dashboard does not know the application's codec.
  */
 import { isUtf8 } from "node:buffer";
+import { readable } from "../../client/work/tasks/readable.ts";
 
 const MAX_TEXT = 16_384;
 const MAX_BINARY = 1_024;
@@ -25,8 +26,9 @@ export function previewBytes(value: Uint8Array): Payload {
 }
 
 /** Returns null for undefined. */
-export function previewJson(value: unknown): Payload | null {
-  if (value === undefined) return null;
+export function previewJson(given: unknown): Payload | null {
+  if (given === undefined) return null;
+  const value = readable(given) ?? null;
   const compact = JSON.stringify(value);
   const truncated = compact.length > MAX_TEXT;
   const text = truncated ? compact.slice(0, MAX_TEXT) : JSON.stringify(value, null, 2);

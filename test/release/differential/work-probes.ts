@@ -133,6 +133,8 @@ export const WORK: readonly Probe[] = [
     short,
     (c, windowMs) => task(c, () => 1, { define: { perKey: { rate: { limit: 1, windowMs } } }, submit: { key: "k" } }),
   ],
+  [falsy, (c, codec) => task(c, () => 1, { define: { codec } })],
+  [result, (c, value) => task(c, () => value, { define: { codec: c.api.json() } })],
   [falsy, (c, perKey) => task(c, () => 1, { define: { perKey } })],
   [few, (c, capacity) => task(c, () => 1, { work: { capacity } })],
   [

@@ -1,7 +1,6 @@
 /** Validates the options of `schedules.put`. */
-import { checkOptions, invalidArgument, nullable, required, type Spec } from "../../../shared/arguments/check.ts";
+import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { describe, isPlainObject } from "../../../shared/arguments/describe.ts";
-import { jsonValue } from "../../../shared/arguments/json.ts";
 import { intendedOption } from "../../../shared/arguments/near-miss.ts";
 import { stringifyResult } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -16,7 +15,8 @@ const SCHEDULE: Spec<Record<string, unknown>> = {
   timeZone: is.nonEmptyText,
   everyMs: is.number(1_000, Number.MAX_SAFE_INTEGER),
   task: required(is.nameOf("task")),
-  input: nullable(jsonValue),
+  // Checked with the task type's codec; see `schedule-input.ts`.
+  input: is.anything,
   missed: is.oneOf("skip", "once", "all"),
   overlap: is.oneOf("allow", "skip"),
   key: SUBMIT.key,

@@ -40,6 +40,13 @@ import { checkSchedule } from "./check-schedule.ts";
 import { dueRun, MAX_GRACE_MS } from "./due-run.ts";
 import { unfinishedRun } from "./overlap.ts";
 import {
+  listedInput,
+  splitTaskType,
+  storeInput,
+  storeTypedInput,
+  type TypedScheduleOptions,
+} from "./schedule-input.ts";
+import {
   decodeSchedule,
   keyOf,
   nameOf,
@@ -95,15 +102,27 @@ export class Schedules {
   }
 
   /**
+   * Creates or replaces a schedule for a task type object, whose input type, schema and codec apply to `input`.
+   * @returns the next due time in Unix milliseconds (in the past if a run was missed), or null if there is none
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
+  put<In, Out, Parsed>(
+    name: string,
+    options: TypedScheduleOptions<In, Out, Parsed>,
+    call?: CallOptions,
+  ): Promise<number | null>;
+  /**
    * Creates or replaces a schedule. If the timing is unchanged, the next due time is kept, so calling this at every
    * startup does not discard missed runs.
    * @returns the next due time in Unix milliseconds (in the past if a run was missed), or null if there is none
    * @throws QuorateError `INVALID_ARGUMENT`
    */
-  async put(name: string, options: ScheduleOptions, call?: CallOptions): Promise<number | null> {
+  put(name: string, options: ScheduleOptions, call?: CallOptions): Promise<number | null>;
+  async put(name: string, given: object, call?: CallOptions): Promise<number | null> {
     identifier(name, "schedules.put", "name");
     call = checkOptions("schedules.put", call, is.CALL);
-    options = checkSchedule(options);
+    const { type, options: unchecked } = splitTaskType(given);
+    const checked = checkSchedule(unchecked);
     const key = keyOf(name);
     if (name.length > MAX_NAME_LENGTH) {
       throw invalidArgument(
@@ -111,7 +130,9 @@ export class Schedules {
       );
     }
     // Validate the task name now, so that the error reaches the caller instead of the scheduler.
-    this.#taskType(options.task);
+    const named = this.#taskType(checked.task);
+    const input = type === undefined ? storeInput(named, checked.input) : await storeTypedInput(type, checked.input);
+    const options = { ...checked, input };
     const { store } = this.#sessions;
     const first = nextTime(options, store.clock.wallClock());
     using ctx = clusterContext(store, call);
@@ -138,7 +159,7 @@ export class Schedules {
     return (await this.#sessions.store.deleteRange(deleteRequest(keyOf(name)), call)).deleted > 0;
   }
 
-  /** Returns the schedules in name order, skipping malformed records. */
+  /** Returns the schedules in name order, skipping malformed records. An input is decoded if this client has its codec. */
   async list(call?: CallOptions): Promise<readonly Schedule[]> {
     call = checkOptions("schedules.list", call, is.READ);
     const { key, rangeEnd } = prefixRange(PREFIX);
@@ -147,7 +168,7 @@ export class Schedules {
       const stored = tryDecodeSchedule(kv);
       if (stored === null) return [];
       const { madeUp: _, unfinishedFrom: __, ...schedule } = stored;
-      return [{ ...schedule, name: nameOf(kv.key) }];
+      return [{ ...schedule, ...listedInput(() => this.#taskType(stored.task), stored.input), name: nameOf(kv.key) }];
     });
   }
 

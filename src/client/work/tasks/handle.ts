@@ -91,7 +91,8 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
    * Returns the task's status with its input, timestamps, errors and dependencies.
    * @throws QuorateError `TASK_UNKNOWN`
    */
-  status(options: CallOptions & { readonly details: true }): Promise<TaskDetails<Out, In>>;
+  // The type parameter keeps handles with different input types assignable to each other.
+  status<Input extends In = In>(options: CallOptions & { readonly details: true }): Promise<TaskDetails<Out, Input>>;
   /**
    * Returns the task's current status.
    * @throws QuorateError `TASK_UNKNOWN`

@@ -11,6 +11,7 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { checkJson, type DateWarning } from "../../../shared/arguments/json.ts";
 import { stringifyResult, warnLossy, warnTooLarge } from "../../../shared/arguments/result.ts";
+import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { byteStringOfText, bytesOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { reasonOf } from "../../context/error-message.ts";
@@ -20,6 +21,7 @@ import {
   DATE_REMEDY,
   decodeJson,
   EXTENDS_JSON,
+  isJsonCodec,
   json,
   STRUCTURED_PREFIX,
 } from "../../kv/codec.ts";
@@ -37,8 +39,6 @@ export function isEncoded(stored: unknown): stored is Wrapped {
   return typeof (text ?? bytes) === "string" && Object.keys(stored).length === 1;
 }
 
-const plainJob = json<Job>();
-
 /**
  * The codec of a type's queue. It does not validate, because `storeInput` has already checked the input.
  *
@@ -46,8 +46,8 @@ const plainJob = json<Job>();
  * then fails the task and retains its input, instead of passing the wrapper to the handler.
  */
 export const JOB: Codec<Job> = {
+  ...json<Job>(),
   encode: (job) => JSON.stringify(isEncoded(job.input) ? { ...job, attempts: -Math.abs(job.attempts ?? 0) } : job),
-  decode: plainJob.decode,
 };
 
 /** Returns a job's own attempt limit, or undefined if the type's limit applies. See `JOB`. */
@@ -66,6 +66,8 @@ export function parseCheckpoint(key: ByteString, value: ByteString): unknown {
   return decodeJson(key, value.startsWith(ENCODED_CHECKPOINT) ? value.slice(ENCODED_CHECKPOINT.length) : value);
 }
 
+const UNENCODABLE = Symbol("unencodable");
+
 /** The codecs that a client's task types were given, by type. */
 export type CodecsByType = Map<string, Codec<unknown>>;
 
@@ -79,10 +81,21 @@ export class TaskCodec {
   constructor(type: string, codec: Codec<unknown> | undefined, codecs: CodecsByType) {
     this.#type = type;
     this.#description = `task ${JSON.stringify(type)}`;
+    if (codec !== undefined && isJsonCodec(codec)) {
+      warnOnce(
+        `${this.#description}: the codec json() is ignored, because JSON is the default; use schema to validate inputs`,
+      );
+      codec = undefined;
+    }
     this.#codec = codec;
     this.#codecs = codecs;
     this.#dates = { owner: this.#description, remedy: DATE_REMEDY };
     if (codec !== undefined) codecs.set(type, codec);
+  }
+
+  /** Returns this or, if it has no codec, an equivalent with the codec that the client has set for the same type. */
+  known(): TaskCodec {
+    return this.#codec === undefined ? new TaskCodec(this.#type, this.#codecs.get(this.#type), this.#codecs) : this;
   }
 
   /**
@@ -109,8 +122,9 @@ export class TaskCodec {
   encodeResult(value: unknown, name: string, effectBytes = 0): ByteString {
     checkSize(effectBytes, "the set of a task's effects");
     const maxBytes = MAX_VALUE_BYTES - effectBytes;
-    const stored = this.#storeOutput(value, name);
-    if (!isEncoded(stored)) return this.#stringify(stored, name, maxBytes);
+    const stored = this.#storeOutput(value, name, "it is stored as null");
+    if (stored === UNENCODABLE) return "null";
+    if (!this.#isWrapped(stored)) return this.#stringify(stored, name, maxBytes);
     const encoded = encodeJson(stored);
     if (encoded.length <= maxBytes) return encoded;
     warnTooLarge(`${this.#description}: ${name}`, encoded.length, maxBytes, "it is stored as null");
@@ -118,13 +132,14 @@ export class TaskCodec {
   }
 
   /**
-   * Encodes a checkpoint, or returns null if it is too large. It is never truncated, because the next attempt can resume
+   * Encodes a checkpoint, or returns null if it is too large or the codec refuses it. It is never truncated, because the next attempt can resume
    * from an earlier checkpoint but not from a partial one.
    */
   encodeCheckpoint(state: unknown): ByteString | null {
     const name = "a checkpoint";
-    const stored = this.#storeOutput(state, name);
-    const encoded = isEncoded(stored) ? ENCODED_CHECKPOINT + encodeJson(stored) : this.#stringify(stored, name);
+    const stored = this.#storeOutput(state, name, "the previous checkpoint is kept");
+    if (stored === UNENCODABLE) return null;
+    const encoded = this.#isWrapped(stored) ? ENCODED_CHECKPOINT + encodeJson(stored) : this.#stringify(stored, name);
     if (encoded.length <= MAX_VALUE_BYTES) return encoded;
     warnTooLarge(`${this.#description}: ${name}`, encoded.length, MAX_VALUE_BYTES, "the previous checkpoint is kept");
     return null;
@@ -157,17 +172,25 @@ export class TaskCodec {
     return this.read(stored, "a value").catch(() => stored);
   }
 
-  /** Never throws, because the handler has already done its work. */
-  #storeOutput(value: unknown, name: string): unknown {
+  /** Does not touch a value without a codec, because a proxy can throw on any access. */
+  #isWrapped(stored: unknown): boolean {
+    return this.#codec !== undefined && isEncoded(stored);
+  }
+
+  /**
+   * Never throws, because the handler has already done its work.
+   * @param consequence what happens if the result is `UNENCODABLE`
+   */
+  #storeOutput(value: unknown, name: string, consequence: string): unknown {
     if (this.#codec === undefined || value === undefined || value === null) return value;
     try {
       return wrap(this.#codec, value);
     } catch (error) {
       // Another codec may encrypt, so its values must not fall back to JSON.
       const isJson = EXTENDS_JSON in this.#codec;
-      const problem = `is stored as ${isJson ? "plain JSON" : "null"}, because it cannot be encoded: ${reasonOf(error)}`;
+      const problem = `cannot be encoded, so ${isJson ? "it is stored as plain JSON" : consequence}: ${reasonOf(error)}`;
       warnLossy(`${this.#description}: ${name}`, problem);
-      return isJson ? value : null;
+      return isJson ? value : UNENCODABLE;
     }
   }
 

@@ -126,6 +126,11 @@ export class TaskType<In, Out, Parsed = In> {
     return { submit: (input, options = {}) => staging.run(() => this.#submitter.submit(input, options, staging)) };
   }
 
+  /** @internal */
+  get codec(): TaskCodec {
+    return this.#typeContext.codec;
+  }
+
   /** Returns a handle to a task submitted by any process. */
   handle(id: string): TaskHandle<Out, In> {
     identifier(id, "tasks.handle", "id");

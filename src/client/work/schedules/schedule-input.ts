@@ -1,0 +1,58 @@
+/**
+ * A schedule's input. It is stored in the form that its tasks carry, so a scheduler needs neither the task type's codec nor
+ * its schema.
+ */
+import { isEncoded } from "../tasks/task-codec.ts";
+import type { TaskType } from "../tasks/task-type.ts";
+import type { When } from "./calendar.ts";
+import type { ScheduleOptions } from "./stored-schedule.ts";
+
+/** The definition of a schedule that names its task type by the object, which types and checks the input. */
+export type TypedScheduleOptions<In, Out = unknown, Parsed = In> = When &
+  Omit<ScheduleOptions, "cron" | "task" | "input"> & {
+    readonly task: TaskType<In, Out, Parsed>;
+  } & (null extends In
+    ? { readonly input?: NoInfer<In> }
+    : undefined extends In
+      ? { readonly input?: NoInfer<In> }
+      : { readonly input: NoInfer<In> });
+
+type AnyTaskType = TaskType<unknown, unknown>;
+
+const CALL = "schedules.put";
+
+/** Separates a task type object, if there is one, from options that have only its name. */
+export function splitTaskType(given: object): { readonly type?: AnyTaskType; readonly options: ScheduleOptions } {
+  const type = (given as { readonly task?: AnyTaskType } | null)?.task;
+  // Not `instanceof`, because `quorate worker` and its handlers can load different copies of the package.
+  if (typeof type?.storeInput !== "function") return { options: given as ScheduleOptions };
+  return { type, options: { ...given, task: type.name } as ScheduleOptions };
+}
+
+/**
+ * Checks an input with the given task type, and returns its stored form. A run without an input receives null.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
+export async function storeTypedInput(type: AnyTaskType, input: unknown): Promise<unknown> {
+  if (isEncoded(input)) return input;
+  const stored = await type.storeInput(input ?? null, CALL);
+  return input === undefined ? undefined : stored;
+}
+
+/**
+ * Returns the stored form of an input for a type that was given by name, using the codec that this client has for it.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
+export function storeInput(type: AnyTaskType, input: unknown): unknown {
+  return isEncoded(input) ? input : type.codec.known().storeInput(input, CALL, false);
+}
+
+/** Decodes an input if this client has its codec. `put` accepts the result in either case. */
+export function listedInput(typeOf: () => AnyTaskType, stored: unknown): { readonly input?: unknown } {
+  if (!isEncoded(stored)) return {};
+  try {
+    return { input: typeOf().codec.known().revive(stored, "the input") };
+  } catch {
+    return {};
+  }
+}

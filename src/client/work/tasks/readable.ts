@@ -1,0 +1,54 @@
+/**
+ * Converts task data to JSON for the CLI and the dashboard, which have no codec. It imports `quorate/codec`, so the
+ * library's entry points must not import this file.
+ */
+import { tagOf } from "../../../shared/arguments/json.ts";
+import { byteString } from "../../../shared/wire/byte-string.ts";
+import { structured } from "../../codec/structured.ts";
+import { isEncoded, TaskCodec } from "./task-codec.ts";
+
+/** Limits the copies of repeated references, whose number can be exponential in the stored size. */
+const MAX_REPEATS = 10_000;
+
+const codec = new TaskCodec("", structured(), new Map());
+
+/**
+ * Returns a JSON value for a decoded or stored value, and an equal value for plain JSON. Bigints, dates and `NaN` become
+ * strings, bytes become base64, and sets and maps become arrays. Another codec's output is left as it is stored.
+ */
+export function readable(value: unknown): unknown {
+  const [ancestors, seen] = [new Set<object>(), new Set<object>()];
+  let repeats = 0;
+  const convert = (part: unknown): unknown => {
+    if (typeof part === "bigint" || (typeof part === "number" && !Number.isFinite(part))) return String(part);
+    if (typeof part !== "object" || part === null) return part;
+    if (ancestors.has(part)) return "[Circular]";
+    if (seen.has(part) && ++repeats > MAX_REPEATS) return "[Repeated]";
+    seen.add(part);
+    ancestors.add(part);
+    const converted = convertObject(part, convert);
+    ancestors.delete(part);
+    return converted;
+  };
+  return convert(decoded(value));
+}
+
+function decoded(value: unknown): unknown {
+  try {
+    return isEncoded(value) ? codec.revive(value, "a value") : value;
+  } catch {
+    return value;
+  }
+}
+
+function convertObject(value: object, convert: (part: unknown) => unknown): unknown {
+  // Skips holes, because a sparse array can have a length of billions.
+  if (Array.isArray(value)) return Object.values(value).map(convert);
+  const tag = tagOf(value);
+  if (tag === "Object") return Object.fromEntries(Object.entries(value).map(([key, part]) => [key, convert(part)]));
+  if (tag === "Uint8Array") return btoa(byteString(value as Uint8Array));
+  if (tag === "ArrayBuffer") return btoa(byteString(new Uint8Array(value as ArrayBuffer)));
+  if (tag !== "String" && Symbol.iterator in value) return Array.from(value as Iterable<unknown>, convert);
+  const printable = value as { toJSON?(): unknown; toString(): string };
+  return printable.toJSON === undefined ? printable.toString() : printable.toJSON();
+}

@@ -1,0 +1,251 @@
+/** Tests task types with a codec, alone and beside clients that have none. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { deserialize, serialize } from "node:v8";
+import { z } from "zod";
+import { structured } from "../../src/client/codec/index.ts";
+import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
+import { readable } from "../../src/client/work/tasks/readable.ts";
+import { json, NonRetryableError, saga } from "../../src/core.ts";
+import { captureWarnings } from "../arguments/support.ts";
+import { addClient } from "./program.ts";
+
+const DETAILS = { details: true };
+const RICH = { at: new Date(0), id: 2n ** 64n, bytes: Buffer.from("é"), tags: new Set(["a"]), by: new Map([[1, 2]]) };
+const codec = structured();
+const binary = { encode: serialize, decode: deserialize };
+const echo = (input) => input;
+
+function scenario(name, body) {
+  test(name, async (t) => {
+    const world = new MemoryWorld();
+    const warnings = captureWarnings(t);
+    await world.runUntil(body({ ...addClient(world), other: addClient(world).q, warnings }));
+  });
+}
+
+for (const [name, codec] of Object.entries({ structured: structured(), binary })) {
+  scenario(`a ${name} codec carries the input, checkpoint, progress and result`, async ({ q, sleep, warnings }) => {
+    for (const value of [RICH, { ...RICH, large: Buffer.alloc(2_000, 1) }, new Date(5), 0n, { plain: 1 }]) {
+      const handler = async (input, { attempt, state, checkpoint, progress }) => {
+        if (attempt > 1) return [input, state];
+        await Promise.all([checkpoint(input), progress(input), sleep(500)]);
+        throw new Error("once");
+      };
+      const type = q.tasks.define("t", handler, { codec });
+      await using _worker = type.start();
+      const task = await type.submit(value);
+      assert.deepEqual((await task.progress().next()).value, value);
+      const running = await task.status(DETAILS);
+      assert.deepEqual([running.input, running.progress], [value, value]);
+      assert.deepEqual(await task.result(), [value, value]);
+      const done = await task.status(DETAILS);
+      assert.deepEqual([done.input, done.result], [value, [value, value]]);
+    }
+    assert.deepEqual(warnings, []);
+  });
+
+  scenario(`a client without the ${name} codec lists and retries its tasks`, async ({ q, other }) => {
+    const large = { ...RICH, large: Buffer.alloc(1_500_000, 1) };
+    let isBroken = true;
+    const seen = [];
+    const handler = (input, { attempt }) => {
+      seen.push(attempt);
+      if (isBroken) throw new Error("broken");
+      assert.deepEqual(input, large);
+    };
+    const type = q.tasks.define("t", handler, { codec });
+    const [task] = await type.submitAll([{ input: large, id: "a", attempts: 2, key: "k" }]);
+    assert.deepEqual((await other.tasks.type("t").page({ state: "blocked" })).tasks[0].id, "a");
+    type.start();
+    await assert.rejects(task.result(), { code: "TASK_FAILED" });
+    assert.equal(await other.tasks.type("t").retryFailed(), 1);
+    await assert.rejects(task.result(), { code: "TASK_FAILED" });
+    isBroken = false;
+    await other.tasks.type("t").handle("a").retry();
+    assert.equal(await task.result(), null);
+    assert.deepEqual(seen, [1, 2, 1, 2, 1]);
+  });
+
+  scenario(`a worker with the ${name} codec runs plain JSON`, async ({ q, other }) => {
+    const type = q.tasks.define("t", echo, { codec });
+    type.start();
+    for (const input of [{ n: 1 }, "devalue:-1", [1], null]) {
+      const { id } = await other.tasks.type("t").submit(input);
+      assert.deepEqual(await type.handle(id).result(), input);
+    }
+    const lookalike = { "$quorate.text": "1" };
+    assert.deepEqual(await (await type.submit(lookalike)).result(), lookalike);
+  });
+
+  scenario(`a scheduler without the ${name} codec submits an encoded input`, async ({ q, other, sleep }) => {
+    const inputs = [];
+    const type = q.tasks.define("t", (input) => void inputs.push(input), { codec });
+    type.start();
+    await q.schedules.put("object", { everyMs: 10_000, task: type, input: RICH });
+    await q.schedules.put("name", { everyMs: 10_000, task: "t", input: RICH });
+    assert.deepEqual((await q.schedules.list())[0].input, RICH);
+    for (const { schedules } of [q, other]) {
+      for (const listed of await schedules.list()) await schedules.put(listed.name, listed);
+    }
+    await (await other.schedules.trigger("name")).result();
+    const stop = new AbortController();
+    const scheduler = other.schedules.run({ signal: stop.signal });
+    while (inputs.length < 3) await sleep(1_000);
+    stop.abort();
+    await scheduler;
+    assert.deepEqual(inputs, [RICH, RICH, RICH]);
+  });
+}
+
+scenario("a worker without the codec leaves an encoded task to a worker that has it", async ({ q, other }) => {
+  const type = q.tasks.define("t", echo, { codec });
+  const task = await type.submit(RICH);
+  const plain = other.tasks.define("t", () => assert.fail("the handler ran")).start();
+  const { reason, willRetry } = await new Promise((resolve) => plain.on("failed", resolve));
+  assert.match(reason, /the input was written with a codec.*set the same codec option for the task type "t"/);
+  assert.ok(willRetry);
+  await plain.drain();
+  type.start();
+  assert.deepEqual(await task.result(), RICH);
+  assert.deepEqual(await other.tasks.type("t").handle(task.id).result(), RICH);
+});
+
+scenario("without a custom codec, result() fails and status() shows the stored form", async ({ q, other }) => {
+  const type = q.tasks.define("t", echo, { codec: binary });
+  type.start();
+  const handle = other.tasks.type("t").handle((await type.submit(1n)).id);
+  await assert.rejects(handle.result(), { code: "INVALID_VALUE", message: /this client has none/ });
+  assert.deepEqual((await handle.status()).result, { "$quorate.bytes": serialize(1n).toString("base64") });
+});
+
+scenario("dependencies() decodes each result with its own type's codec", async ({ q, other }) => {
+  const types = [
+    q.tasks.define("a", echo, { codec: binary }),
+    other.tasks.define("b", echo, { codec }),
+    q.tasks.define("c", () => "plain"),
+  ];
+  let results;
+  const join = q.tasks.define("join", async (_, { dependencies }) => {
+    results = (await dependencies()).map(({ result }) => result);
+  });
+  for (const type of [...types, join]) type.start();
+  const after = await Promise.all(types.map((type) => type.submit(type.name === "c" ? null : RICH)));
+  await (await join.submit(null, { after })).result();
+  assert.deepEqual(results, [RICH, RICH, "plain"]);
+});
+
+scenario("a schema validates what the worker will receive, also for a schedule", async ({ q }) => {
+  const schema = z.object({ at: z.date() });
+  const input = { at: new Date(7) };
+  const type = q.tasks.define("t", ({ at }) => at.getTime(), { schema, codec });
+  type.start();
+  assert.equal(await (await type.submit(input)).result(), 7);
+  const invalid = { code: "INVALID_ARGUMENT", message: /input does not match the schema/ };
+  await assert.rejects(q.tasks.type("plain", { schema }).submit(input), invalid);
+  await assert.rejects(type.submit({ at: "today" }), invalid);
+  await assert.rejects(q.schedules.put("s", { everyMs: 1_000, task: type, input: { at: "today" } }), invalid);
+  await assert.rejects(q.schedules.put("s", { everyMs: 1_000, task: type }), invalid);
+  await assert.rejects(type.submit({ at: echo }), { code: "INVALID_ARGUMENT", message: /cannot be encoded.* at \.at/ });
+  assert.deepEqual(await q.schedules.list(), []);
+});
+
+scenario("a result that cannot be encoded or is too large gives a warning, and the task succeeds", async (client) => {
+  const { q, warnings } = client;
+  const run = async (name, codec, handler) => {
+    const type = q.tasks.define(name, handler, { codec });
+    type.start();
+    return await (await type.submit(null)).result();
+  };
+  assert.deepEqual(await run("method", codec, () => ({ id: 1, echo })), { id: 1 });
+  assert.equal(await run("custom", binary, () => ({ id: 1, echo })), null);
+  assert.equal(await run("large", codec, () => Buffer.alloc(1_000_000)), null);
+  const resumed = await run("checkpoint", binary, async (_, { attempt, state, checkpoint }) => {
+    if (attempt > 1) return state;
+    await checkpoint(1n);
+    await checkpoint({ echo });
+    throw new Error("once");
+  });
+  assert.equal(resumed, 1n);
+  assert.equal(warnings.length, 4);
+});
+
+scenario("a failed task with an encoded input shows it in its details", async ({ q, other }) => {
+  const type = q.tasks.define("t", () => Promise.reject(new NonRetryableError("no")), { codec });
+  type.start();
+  const task = await type.submit(RICH);
+  await assert.rejects(task.result(), { code: "TASK_FAILED" });
+  assert.deepEqual(readable((await other.tasks.type("t").handle(task.id).status(DETAILS)).input), {
+    at: "1970-01-01T00:00:00.000Z",
+    id: "18446744073709551616",
+    bytes: "w6k=",
+    tags: ["a"],
+    by: [[1, 2]],
+  });
+});
+
+test("readable() bounds circular and repeated references, and keeps plain JSON", () => {
+  const circular = { n: 1 };
+  circular.self = circular;
+  assert.deepEqual(readable(circular), { n: 1, self: "[Circular]" });
+  const doubling = Array.from({ length: 64 }).reduce((inner) => [inner, inner], []);
+  assert.ok(JSON.stringify(readable(doubling)).length < 1_000_000);
+  const plain = JSON.parse('{"__proto__":{"toJSON":1},"list":[null,"a",1.5]}');
+  assert.deepEqual(readable(plain), plain);
+});
+
+scenario("a Date in plain JSON gives one warning per task type, queue, topic or saga", async ({ q, warnings }) => {
+  const value = { items: [{ at: new Date(0) }] };
+  const result = q.tasks.define("dated result", () => new Date(0));
+  result.start();
+  const plan = q.sagas.define("dated", saga().step("a", { run: () => 1, compensate: () => undefined }));
+  for (let round = 0; round < 2; round++) {
+    await q.tasks.type("dated input").submit(value);
+    await (await result.submit(null)).result();
+    await q.schedules.put("s", { everyMs: 1_000, task: "dated schedule", input: value });
+    await q.queue("dated", { codec: json() }).send(value);
+    await q.queue("dated too", { codec: json() }).sendAll([value]);
+    await q.topic("dated", { codec: json() }).publish(value);
+    await plan.start(value);
+    await q.tasks.type("coerced", { schema: z.coerce.date() }).submit(new Date(0));
+    await q.queue("coerced", { codec: json(z.coerce.date()) }).send(new Date(0));
+    await q.queue("structured", { codec }).send(value);
+  }
+  assert.deepEqual(
+    warnings.map((warning) => warning.split(", which is read back as a string: ")[0]),
+    [
+      'task "dated input": input has a Date at .items[0].at',
+      'task "dated result": the result is a Date',
+      'task "dated schedule": input has a Date at .items[0].at',
+      'queue "dated": value has a Date at .items[0].at',
+      'queue "dated too": value has a Date at .items[0].at',
+      'topic "dated": value has a Date at .items[0].at',
+      'saga "dated": input has a Date at .items[0].at',
+    ],
+  );
+  assert.match(warnings[0], /structured\(\) from "quorate\/codec"/);
+});
+
+scenario("json() as a task's codec is ignored with a warning", async ({ q, other, warnings }) => {
+  other.tasks.define("t", echo).start();
+  assert.equal(await (await q.tasks.type("t", { codec: json() }).submit(1)).result(), 1);
+  assert.match(warnings.join(), /json\(\) is ignored/);
+});
+
+scenario("a task that is submitted in a transaction is encoded", async ({ q }) => {
+  const type = q.tasks.define("t", echo, { codec });
+  type.start();
+  await q.transaction((tx) => tx.on(type).submit(RICH, { id: "a" }));
+  assert.deepEqual(await type.handle("a").result(), RICH);
+});
+
+scenario("the structured codec works for keys, queues and topics", async ({ q }) => {
+  await q.kv.of(codec).put("k", RICH);
+  assert.deepEqual((await q.kv.of(codec).get("k")).value, RICH);
+  const [queue, topic] = [q.queue("q", { codec }), q.topic("t", { codec })];
+  await Promise.all([queue.send(RICH), topic.publish(RICH)]);
+  for (const source of [queue, topic.group("g", { from: "earliest" })]) {
+    await using consumer = source.consumer();
+    assert.deepEqual((await consumer.receive())[0].value, RICH);
+  }
+});
