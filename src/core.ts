@@ -229,6 +229,7 @@ export {
 export { type StoreBarrier, type StoreBarrierOptions, storeBarrier } from "./client/transactions/tcc/store-barrier.ts";
 export { Tcc, TccPlan, type TccService, tcc } from "./client/transactions/tcc/tcc.ts";
 export { type TransactionStats, Transactions } from "./client/transactions/transactions.ts";
+export type { HandlerRetry, RetryFunction } from "./client/work/handler-retry.ts";
 export type * from "./client/work/interfaces.ts";
 export type { MessageFailed } from "./client/work/message-failures.ts";
 export type { MessageOperation } from "./client/work/message-operations.ts";
@@ -248,6 +249,7 @@ export {
   type ScheduleOptions,
   Schedules,
 } from "./client/work/schedules/schedules.ts";
+export { SnoozeError, snooze } from "./client/work/snooze.ts";
 export type { TaskContext, TaskGuard } from "./client/work/tasks/attempt.ts";
 export type { Join, TaskOutcome, TaskReference } from "./client/work/tasks/dependencies.ts";
 export { NonRetryableError } from "./client/work/tasks/errors.ts";

@@ -127,7 +127,7 @@ test("a handoff does not overtake another sender's waiting message", async () =>
 });
 
 for (const [afterMs, expected] of [
-  [0, ["b 1", "a 2"]],
+  [0, ["b 1", "a 1"]],
   [300, ["a 1", "b 1"]],
 ] as const) {
   test(`messages sent ${afterMs} ms after a consumer crashed arrive with these values and attempt numbers: ${expected.join(", ")}`, async () => {

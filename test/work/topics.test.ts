@@ -168,6 +168,8 @@ test("messages acknowledged out of order are not redelivered after a member's se
   const got: TopicMessage<string>[] = [];
   while (got.length < 4) got.push(...(await world.runUntil(first.receive({ max: 4 }))));
   await world.runUntil(Promise.all([got[1]?.ack(), got[3]?.ack([{ type: "put", request: put("effect", "d") }])]));
+  // A prefetched message is counted once it has been running for 50 ms.
+  await world.advance(100);
   one.process.pause();
   const second = topicOf(two).group("g").consumer();
   const rest = await world.runUntil(take(second, 2));

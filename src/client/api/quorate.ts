@@ -57,6 +57,7 @@ import { Transactions } from "../transactions/transactions.ts";
 import { listNames } from "../work/list-names.ts";
 import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
 import { Schedules } from "../work/schedules/schedules.ts";
+import { shutDownConsumers } from "../work/shutdown.ts";
 import { Tasks } from "../work/tasks/tasks.ts";
 import { TOPIC, Topic, type TopicOptions } from "../work/topics/topic.ts";
 import { allWorkers, type WorkerInfo, type WorkerListOptions } from "../work/workers.ts";
@@ -322,10 +323,13 @@ export class Quorate implements AsyncDisposable {
     return this.store.states();
   }
 
-  /** Releases everything held through shared sessions, then closes the store. */
+  /**
+   * Aborts running task and message handlers and hands their work back without using an attempt, releases everything
+   * held through shared sessions, then closes the store.
+   */
   async close(options?: CallOptions): Promise<void> {
     options = checkOptions("q.close", options, is.CALL);
-    await this.transactions.close(options);
+    await Promise.all([shutDownConsumers(this.#session, options), this.transactions.close(options)]);
     await Promise.all([this.#session.close(options), this.#writers.close(options)]);
     await this.store.close();
   }

@@ -1,4 +1,5 @@
 /** Creates producer and consumer spans. The trace context is carried in a message's headers, or in a task's job. */
+
 import type {
   Attributes,
   Context,
@@ -10,6 +11,7 @@ import type {
 } from "@opentelemetry/api";
 import { isError } from "../../errors.ts";
 import { messageOf } from "../context/error-message.ts";
+import { snoozeDelayOf } from "../work/snooze.ts";
 import { type Destination, destinationAttributes, errorType } from "./attributes.ts";
 import { EMPTY_CONTEXT, guarded, registry, runIn, SCOPE, spanOf, withSpan } from "./registry.ts";
 
@@ -149,6 +151,7 @@ async function endAfter<T>(span: Span | undefined, run: () => Promise<T>): Promi
   try {
     return await run();
   } catch (error) {
+    if (snoozeDelayOf(error) !== undefined) throw error;
     guarded(() => {
       const message = messageOf(error);
       span?.setStatus({ code: ERROR, message });

@@ -1,9 +1,9 @@
 /** The queue and topic interfaces that every backend implements. Code written against them runs on any backend. */
 
-import type { RetryPolicy } from "../connection/retry-policy.ts";
 import type { CallOptions } from "../connection/store.ts";
 import type { Codec, Encoded } from "../kv/codec.ts";
 import type { MessageCapabilities } from "./capabilities.ts";
+import type { HandlerRetry } from "./handler-retry.ts";
 import type { MessageFailed } from "./message-failures.ts";
 import type { ReceiveOptions } from "./queue/consumer.ts";
 import type { TopicFrom } from "./topics/offset.ts";
@@ -93,7 +93,8 @@ export interface MessageConsumerOptions {
 export interface MessageProcessorOptions extends MessageConsumerOptions {
   /** Maximum number of concurrent handlers; default 1. */
   readonly concurrency?: number;
-  readonly retry?: RetryPolicy;
+  /** The backoff between attempts: a policy, or a function that returns each delay. */
+  readonly retry?: HandlerRetry;
   /** Drains this client's earlier processors of the queue or group, such as one that a hot reload left running. */
   readonly replace?: boolean;
 }

@@ -55,6 +55,10 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
     return this.#messages.length;
   }
 
+  get waitingReceivers(): number {
+    return this.#receivers.length;
+  }
+
   get hasWaitingReceivers(): boolean {
     return this.#receivers.length > 0;
   }

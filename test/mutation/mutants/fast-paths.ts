@@ -177,11 +177,17 @@ export const fastPaths: readonly Mutant[] = [
     name: "handoff-attempt-not-counted",
     module: "work",
     description:
-      "A handoff does not count its attempt: a message whose consumer loses it is delivered more often than allowed.",
+      "A handoff does not record its claim in the attempt count: a message whose consumer loses it is delivered more often than allowed.",
     source: "Amazon SQS, maxReceiveCount",
     engine: "any",
     profile: "handoffs",
-    patches: [{ file: handoff, text: '      putOp(layout.attempts(messageId), ""),\n', replacement: "" }],
+    patches: [
+      {
+        file: handoff,
+        text: '      putOp(layout.attempts(messageId), countsItself ? PREFETCHED : ""),\n',
+        replacement: "",
+      },
+    ],
   },
   {
     name: "handoff-to-withdrawn-offer",

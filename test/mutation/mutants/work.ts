@@ -6,7 +6,7 @@ const messageGroup = "src/client/work/queue/message-group.ts";
 const claimer = "src/client/work/queue/claimer.ts";
 const sender = "src/client/work/queue/sender.ts";
 const delivery = "src/client/work/queue/delivery.ts";
-const dispatcher = "src/client/work/queue/dispatcher.ts";
+const attemptCount = "src/client/work/queue/attempt-count.ts";
 const schedules = "src/client/work/schedules/schedules.ts";
 const settler = "src/client/work/tasks/task-settler.ts";
 
@@ -119,9 +119,14 @@ export const work: readonly Mutant[] = [
     profile: "queues",
     patches: [
       {
-        file: dispatcher,
-        text: "      if (needsIsolation || hasExplicitCount) await writeAttempts(attempt);",
-        replacement: "      if (needsIsolation || hasExplicitCount) await writeAttempts(priorAttempts);",
+        file: attemptCount,
+        text: "    this.needsStartWrite = alwaysWritesStart || prior !== null;",
+        replacement: "    this.needsStartWrite = alwaysWritesStart;",
+      },
+      {
+        file: attemptCount,
+        text: "    this.isCounted = startsAtOnce && !this.needsStartWrite;",
+        replacement: "    this.isCounted = !this.needsStartWrite && (startsAtOnce || prior !== null);",
       },
     ],
   },
@@ -152,10 +157,10 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: delivery,
-        text: '    await this.#commitSettlement("requeued", [deleteOp(message.key), putDelayed, ...extraOps(location)]);',
+        text: '    await this.#commitSettlement("requeued", [deleteOp(message.key), putDelayed, ...additional]);',
         replacement:
           "    await this.#parts.claim.write({ request: { compare: [], success: [deleteOp(message.key)], failure: [] } });\n" +
-          '    await this.#commitSettlement("requeued", [putDelayed, ...extraOps(location)]);',
+          '    await this.#commitSettlement("requeued", [putDelayed, ...additional]);',
       },
     ],
   },
@@ -184,9 +189,9 @@ export const work: readonly Mutant[] = [
     profile: "tasks",
     patches: [
       {
-        file: settler,
-        text: "delivery.attempt === 1 && attempt?.hasSavedState === true && maxAttempts > 1",
-        replacement: "delivery.attempt < 1",
+        file: attemptCount,
+        text: "if (this.#prior === null && !this.hasWritten && !hasStartDeadline)",
+        replacement: "if (!hasStartDeadline)",
       },
     ],
   },

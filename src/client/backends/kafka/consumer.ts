@@ -204,7 +204,8 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     if (!assignment.isValid) throw sessionExpired(this.#group.description);
     if (how.type === "ack") return this.#finish(taken);
     if (how.type === "reject") return this.#deadLetter(taken, how.reason);
-    if (entry.attempts >= this.#group.attempts)
+    if (how.isUncounted === true) entry.attempts--;
+    else if (entry.attempts >= this.#group.attempts)
       return this.#giveUp(taken, `not acknowledged after ${entry.attempts} attempts`);
     if (how.delayMs <= 0) return window.requeue(entry);
     // Unlike a single timer, an `OperationContext` can wait longer than 24 days.

@@ -56,7 +56,11 @@ export class RabbitMessage<T> extends BrokerMessage<T> implements QueueMessage<T
     if (how.type === "ack") return subscription.ack(raw);
     if (how.type === "reject") return deadLetter(this.#delivered, this.attempt, how.reason);
     const route = context.layout.route("message.retry", how.delayMs);
-    return move(this.#delivered, route, requeuedProperties(raw, this.attempt));
+    return move(
+      this.#delivered,
+      route,
+      requeuedProperties(raw, how.isUncounted === true ? this.attempt - 1 : this.attempt),
+    );
   }
 }
 

@@ -1,6 +1,8 @@
 /** Tracks whether a message received from a broker is still held, and settles it by ack, retry or reject. */
+
 import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
+import { delay } from "../../../shared/arguments/times.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { endsDelivery, fenced } from "../../work/errors.ts";
 import type { ReceivedMessage } from "../../work/interfaces.ts";
@@ -8,7 +10,7 @@ import { REDELIVER } from "../../work/option-rules.ts";
 
 export type Settlement =
   | { readonly type: "ack" }
-  | { readonly type: "retry"; readonly delayMs: number }
+  | { readonly type: "retry"; readonly delayMs: number; readonly isUncounted?: boolean }
   | { readonly type: "reject"; readonly reason: string };
 
 const ACK: Settlement = { type: "ack" };
@@ -60,6 +62,23 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
     await this.#settle({ type: "retry", delayMs });
   }
 
+  /** Releases the message for redelivery after `delayMs`, like `retry`, but without using an attempt. */
+  async snooze(delayMs: number): Promise<void> {
+    await this.#settle({ type: "retry", delayMs: delay(delayMs, "message.snooze", "delayMs"), isUncounted: true });
+  }
+
+  /** @internal Whether the application has read `signal`, and so can notice an abort. */
+  get isAbortable(): boolean {
+    return this.#controller !== undefined;
+  }
+
+  /** @internal Aborts the attempt with `reason`, and releases the message without counting the attempt. */
+  async handBack(reason: QuorateError): Promise<void> {
+    if (this.#state !== "held") return;
+    // The signal is aborted last, so that the handler cannot settle a message that the broker has refused to take back.
+    await this.#settle({ type: "retry", delayMs: 0, isUncounted: true }, undefined, reason).catch(() => undefined);
+  }
+
   reject(reason: string, operations?: readonly never[]): Promise<void> {
     return this.#settle({ type: "reject", reason: typeof reason === "string" ? reason : reasonOf(reason) }, operations);
   }
@@ -80,7 +99,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
     this.#onOver = callback;
   }
 
-  async #settle(how: Settlement, operations?: readonly never[]): Promise<void> {
+  async #settle(how: Settlement, operations?: readonly never[], reason?: QuorateError): Promise<void> {
     if (operations !== undefined && operations?.length !== 0) {
       throw invalidArgument(
         `message.${how.type}: a broker cannot commit operations with a message: write them first, idempotently, then call ${how.type} without them`,
@@ -96,7 +115,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
       else if (this.held) this.#state = "held";
       throw error;
     }
-    const released = this.#finish();
+    const released = this.#finish(reason);
     if (released !== undefined) await released;
   }
 

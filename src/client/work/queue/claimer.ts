@@ -1,9 +1,12 @@
-/** Claims the messages and message groups that a scan has found, and counts delivery attempts. */
-import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
+/** Claims the messages and message groups that a scan has found. */
+
+import type { ByteString, Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import { ORDERED_ID_LENGTH } from "../../kv/ordered-ids.ts";
-import { getOp, isAbsent, isCreatedAt, putOp, putRequest, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { getOp, isAbsent, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
+import type { Starts } from "../starts.ts";
+import { type ClaimedCount, claimCountOp, readPriorCount } from "./attempt-count.ts";
 import { Claim } from "./claim.ts";
 import type { StoredMessage } from "./delivery.ts";
 import { decodeLenient } from "./envelope.ts";
@@ -14,14 +17,7 @@ export interface ClaimedMessage {
   readonly type: "message";
   readonly claim: Claim;
   readonly message: StoredMessage;
-  /** Number of attempts started before this claim. */
-  readonly priorAttempts: number;
-  /**
-   * The attempts key stored the count as its value instead of its version, so the new count must be written explicitly.
-   */
-  readonly hasExplicitCount: boolean;
-  /** The previous holder never settled the message, so the message may have crashed that consumer. */
-  readonly isSuspect: boolean;
+  readonly count: ClaimedCount;
 }
 
 /** A successfully claimed message group. `groupKey` is the group's key, encoded for use in store keys. */
@@ -49,7 +45,7 @@ export type Candidate =
   | { readonly type: "group"; readonly partition: number; readonly groupKey: ByteString };
 
 /**
- * The maximum number of messages in a `Run`. With two puts per message, it stays within the operation limit of one
+ * The maximum number of messages in a `Run`. With two operations per message, it stays within the operation limit of one
  * batched write.
  */
 const MAX_RUN = 24;
@@ -57,16 +53,23 @@ const MAX_RUN = 24;
 /** A sequence of messages that have the same priority and are adjacent in their partition. */
 type Run = [MessageCandidate, ...MessageCandidate[]];
 
-/** Collects the successful claims, by candidate. */
-type Results = Map<Candidate, Claimed>;
+/** The state of one call of `claim`. */
+interface Round {
+  /** The messages that a free handler will start at once. */
+  readonly atOnce: ReadonlySet<Candidate>;
+  /** Collects the successful claims, by candidate. */
+  readonly results: Map<Candidate, Claimed>;
+}
 
 export class Claimer {
   readonly #batcher: TxnBatcher;
   readonly #layout: Layout;
   readonly #consumerId: ByteString;
   readonly #notPaused: Compare;
+  readonly #starts: Starts;
 
-  constructor(batcher: TxnBatcher, layout: Layout, consumerId: ByteString) {
+  constructor(batcher: TxnBatcher, layout: Layout, consumerId: ByteString, starts: Starts) {
+    this.#starts = starts;
     this.#batcher = batcher;
     this.#layout = layout;
     this.#consumerId = consumerId;
@@ -77,14 +80,19 @@ export class Claimer {
    * Returns the successful claims in the order of `candidates`. Throws only if no claim succeeded, so that no claim is
    * leaked.
    */
-  async claim(candidates: readonly Candidate[]): Promise<readonly Claimed[]> {
-    const results: Results = new Map();
+  claim(candidates: readonly Candidate[]): Promise<readonly Claimed[]> {
+    const messages = candidates.filter(({ type }) => type === "message");
+    return this.#starts.fetch(messages.length, (atOnce) =>
+      this.#claimAll(candidates, { atOnce: new Set(messages.slice(0, atOnce)), results: new Map() }),
+    );
+  }
+
+  async #claimAll(candidates: readonly Candidate[], round: Round): Promise<readonly Claimed[]> {
+    const { results } = round;
     try {
       await allFinished([
-        ...candidates
-          .filter((candidate) => candidate.type === "group")
-          .map((group) => this.#claimGroup(group, results)),
-        ...splitIntoRuns(candidates).map((run) => this.#claimRun(run, results)),
+        ...candidates.filter((candidate) => candidate.type === "group").map((group) => this.#claimGroup(group, round)),
+        ...splitIntoRuns(candidates).map((run) => this.#claimRun(run, round)),
       ]);
     } catch (error) {
       if (results.size === 0) throw error;
@@ -93,7 +101,7 @@ export class Claimer {
   }
 
   /** Claims all messages of a run or none, with one range comparison and one range read. */
-  async #claimRun(run: Run, results: Results): Promise<void> {
+  async #claimRun(run: Run, round: Round): Promise<void> {
     const [batcher, layout] = [this.#batcher, this.#layout];
     const { partition, kv: first } = run[0];
     const last = run.length === 1 ? undefined : run.at(-1)?.kv.key;
@@ -108,8 +116,10 @@ export class Claimer {
       const messageId = messageIdOf(candidate.kv.key);
       const claimKey = layout.claim(partition, messageId);
       compare.push(isCreatedAt(candidate.kv.key, candidate.kv.createRevision));
-      success.push(putOp(claimKey, this.#consumerId, batcher.session.id), countAttemptOp(layout.attempts(messageId)));
-      return { candidate, messageId, claimKey };
+      const countKey = layout.attempts(messageId);
+      const startsAtOnce = round.atOnce.has(candidate);
+      success.push(putOp(claimKey, this.#consumerId, batcher.session.id), claimCountOp(countKey, startsAtOnce));
+      return { candidate, messageId, claimKey, countKey, startsAtOnce };
     });
     const failure =
       last === undefined
@@ -121,42 +131,29 @@ export class Claimer {
     } catch (error) {
       if (run.length === 1 || !isRefusal(error)) throw error;
       // The write may have exceeded a low --max-txn-ops on the server, so claim the messages one by one.
-      return await allFinished(run.map((candidate) => this.#claimRun([candidate], results)));
+      return await allFinished(run.map((candidate) => this.#claimRun([candidate], round)));
     }
     const { responses, revision } = result;
     if (!result.succeeded) {
       if (run.length > 1)
-        await allFinished(stillUnclaimed(run, responses).map((candidate) => this.#claimRun([candidate], results)));
+        await allFinished(stillUnclaimed(run, responses).map((candidate) => this.#claimRun([candidate], round)));
       return;
     }
     const values = responses === null ? [] : rangeAt(responses, 0).kvs;
-    for (const [index, { candidate, messageId, claimKey }] of entries.entries()) {
+    for (const [index, { candidate, messageId, claimKey, countKey, startsAtOnce }] of entries.entries()) {
       const { key, createRevision } = candidate.kv;
       const listed = values[index]?.key === key ? values[index] : values.find((kv) => kv.key === key);
       const read = listed ?? (await batcher.read(rangeRequest(key)))[0];
       // The claim expired before its response arrived, and another consumer has finished the message.
       if (read === undefined) continue;
-      const { priorAttempts, hasExplicitCount, countRevision } = await readPriorAttempts(
-        batcher,
-        layout,
-        messageId,
-        result,
-        2 + 2 * index,
-      );
+      const prior = await readPriorCount(batcher, countKey, result, 2 + 2 * index);
       const claim = new Claim(batcher, claimKey, revision, `the message ${messageId}`);
       const message = { key, createRevision, messageId, stored: decodeLenient(key, read.value, partition) };
-      results.set(candidate, {
-        type: "message",
-        claim,
-        message,
-        priorAttempts,
-        hasExplicitCount,
-        isSuspect: countRevision >= createRevision,
-      });
+      round.results.set(candidate, { type: "message", claim, message, count: { prior, startsAtOnce } });
     }
   }
 
-  async #claimGroup(candidate: Extract<Candidate, { type: "group" }>, results: Results): Promise<void> {
+  async #claimGroup(candidate: Extract<Candidate, { type: "group" }>, { results }: Round): Promise<void> {
     const { partition, groupKey } = candidate;
     const batcher = this.#batcher;
     const key = this.#layout.groupClaim(partition, groupKey);
@@ -214,44 +211,4 @@ function stillUnclaimed(run: Run, responses: WriteResult["responses"]): readonly
 /** Like `Promise.all`, but waits for all promises to settle before it rejects. */
 async function allFinished(promises: readonly Promise<void>[]): Promise<void> {
   for (const result of await Promise.allSettled(promises)) if (result.status === "rejected") throw result.reason;
-}
-
-/**
- * Returns an operation that counts a delivery attempt by putting an empty value at the attempts key. The count is the
- * key's version. If an attempt was ever undone, the version is too high, and the count is stored as the key's value
- * instead.
- */
-export function countAttemptOp(key: ByteString): RequestOp {
-  return { type: "put", request: { ...putRequest(key, ""), prevKv: true } };
-}
-
-/** Returns the attempt count that an attempts key stores, or 0 if the key does not exist. */
-export function attemptCountOf(kv: Pick<KeyValue, "version" | "value"> | null | undefined): number {
-  if (kv === null || kv === undefined) return 0;
-  return kv.value === "" ? kv.version : Number(kv.value);
-}
-
-/**
- * Returns a message's attempt count from before the `countAttemptOp` at `opIndex` of a write, and whether that count
- * was stored as the key's value. `countRevision` is the revision at which that count was written, or 0 if there is none
- * or it is unknown.
- */
-export async function readPriorAttempts(
-  batcher: Pick<TxnBatcher, "read">,
-  layout: Layout,
-  messageId: ByteString,
-  { responses, revision }: WriteResult,
-  opIndex: number,
-): Promise<{ readonly priorAttempts: number; readonly hasExplicitCount: boolean; readonly countRevision: number }> {
-  const response = responses?.[opIndex];
-  if (response?.type === "put") {
-    const { prevKv } = response.result;
-    const hasExplicitCount = prevKv !== null && prevKv.value !== "";
-    return { priorAttempts: attemptCountOf(prevKv), hasExplicitCount, countRevision: prevKv?.modRevision ?? 0 };
-  }
-  const [kv] = await batcher.read(rangeRequest(layout.attempts(messageId)));
-  // The response was lost, and the key already includes this attempt. An explicit count has been overwritten, so the
-  // result may be too high, but never too low.
-  const priorAttempts = kv === undefined || kv.createRevision === revision ? 0 : attemptCountOf(kv) - 1;
-  return { priorAttempts, hasExplicitCount: false, countRevision: 0 };
 }

@@ -5,6 +5,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { pollInterval, prefetchCount } from "../option-rules.ts";
+import type { AttemptRules } from "./attempt-count.ts";
 import type { Layout } from "./layout.ts";
 
 /** Options of `Queue.consumer`. */
@@ -46,6 +47,8 @@ export interface ConsumerParts<T> {
   readonly lastAttempt: number;
   /** The number of handlers that the consumer supplies, for the worker registry. Default: the prefetch count. */
   readonly concurrency?: number | undefined;
+  /** Returns the rules of a message, if they can differ between messages. */
+  readonly rulesOf?: ((value: unknown) => AttemptRules) | undefined;
   /** Checks that the queue's stored settings match this client's. */
   readonly checkSettings: (ctx: OperationContext) => Promise<void>;
 }

@@ -3,18 +3,22 @@
  * them on its session's lease until they are settled. Each stage has its own file:
  *
  *     fetcher ─▶ dispatcher ─▶ deliverer ─▶ receive buffer ─▶ receive / for await ─▶ ack, retry, reject
- *     claims     starts        decodes                                                        │
- *        ▲       attempts                                                                     │
+ *     claims     runs          decodes                                                        │
+ *        ▲       groups                                                                       │
  *        └───────────────────────── prefetch window: a slot is free ◀─────────────────────────┘
  *
  * When the session is lost, so is every held message (`Delivery.signal`), and the consumer continues with a new session.
  */
 
+import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { OperationContext } from "../../context/operation-context.ts";
+import { clientClosed } from "../../session/errors.ts";
 import { MessageFailures } from "../message-failures.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
+import { trackConsumer } from "../shutdown.ts";
+import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
 import {
   CONSUMER,
   type ConsumerOptions,
@@ -44,6 +48,11 @@ export class Consumer<T> implements AsyncDisposable {
   readonly #fetcher: Fetcher;
   /** The promise of the running fetch loop. Null until the application first asks for a message. */
   #running: Promise<void> | null = null;
+  /** Called when the last held message is settled, after the fetch loop has ended. */
+  #onIdle: (() => void) | null = null;
+  #interrupt = (reason: QuorateError): void => {
+    for (const delivery of this.#deliverer.unsettled()) void delivery.handBack(reason);
+  };
 
   /**
    * @internal Use `queue.consumer()`.
@@ -58,22 +67,33 @@ export class Consumer<T> implements AsyncDisposable {
     const partitions = new Partitions(queue.layout.partitions, clock.now());
     const wakeFetcher = (): void => this.#fetcher.wake();
     const buffer = new ReceiveBuffer<Delivery<T>>(clock, {
-      start: () => {
-        this.#running = this.#run();
-      },
+      start: () => this.#start(),
       onPoll: () => this.#window.recordDemand(),
-      onTake: (delivery) => delivery.markReceived(),
+      onTake: (delivery) => delivery.extend(),
       onWait: wakeFetcher,
     });
     const onFatalError = (error: unknown): void => {
       wakeFetcher();
       buffer.fail(error);
     };
-    const window = new PrefetchWindow({ clock, buffer, capacity: prefetch, visibilityMs, onCapacity: wakeFetcher });
     this.failures = new MessageFailures(clock, queue.description);
-    const deliverer = new Deliverer({ failures: this.failures, queue, buffer, pause, visibilityMs, onFatalError });
-    const dispatcher = new Dispatcher({ queue, window, deliverer, pause, signal: buffer.signal });
-    this.#fetcher = new Fetcher({ queue, buffer, window, dispatcher, partitions, pause, pollMs });
+    const onCapacity = (): void => {
+      wakeFetcher();
+      if (this.held === 0) this.#onIdle?.();
+    };
+    const starts = new Starts(clock, buffer);
+    const window = new PrefetchWindow({ clock, buffer, capacity: prefetch, visibilityMs, onCapacity });
+    const deliverer = new Deliverer({
+      failures: this.failures,
+      queue,
+      buffer,
+      pause,
+      starts,
+      visibilityMs,
+      onFatalError,
+    });
+    const dispatcher = new Dispatcher({ queue, window, deliverer, pause, starts, signal: buffer.signal });
+    this.#fetcher = new Fetcher({ queue, buffer, window, dispatcher, partitions, pause, starts, pollMs });
     this.#queue = queue;
     this.#partitions = partitions;
     this.#buffer = buffer;
@@ -96,15 +116,25 @@ export class Consumer<T> implements AsyncDisposable {
    * @throws QuorateError `TIMEOUT`, `ABORTED`, or the error that stopped the consumer
    */
   receive(given: ReceiveOptions = {}): Promise<readonly Delivery<T>[]> {
-    return this.#buffer.receive(given);
+    return receiveStarted(this.#buffer, this.#queue.sessions.store.clock, given);
   }
 
   /** Yields messages one at a time until the consumer is closed. */
   [Symbol.asyncIterator](): AsyncGenerator<Delivery<T>, void, undefined> {
-    return this.#buffer[Symbol.asyncIterator]();
+    return iterateStarted(this.#buffer);
   }
 
-  /** @internal Returns a prefetched message, if any, without waiting. */
+  /** @internal Yields messages whose attempts the caller starts, with `Delivery.start`. */
+  unstarted(): AsyncIterable<Delivery<T>> {
+    return this.#buffer;
+  }
+
+  /** @internal Replaces how running attempts end when the client closes. `interrupt` must get them settled. */
+  onClientClose(interrupt: (reason: QuorateError) => void): void {
+    this.#interrupt = interrupt;
+  }
+
+  /** @internal Returns a message as `unstarted` does, if one is prefetched, without waiting. */
   poll(): Delivery<T> | undefined {
     return this.#buffer.poll();
   }
@@ -135,6 +165,25 @@ export class Consumer<T> implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
     await Promise.allSettled(this.#deliverer.unsettled().map((delivery) => delivery.retry()));
+  }
+
+  #start(): void {
+    const running = this.#run();
+    this.#running = running;
+    const idle = new Promise<void>((resolve) => {
+      const onStopped = (): void => {
+        this.#onIdle = resolve;
+        if (this.held === 0) resolve();
+      };
+      running.then(onStopped, onStopped);
+    });
+    const shutDown = (reason: QuorateError): Promise<void> => {
+      if (!this.closing) this.#buffer.fail(clientClosed());
+      this.#buffer.close();
+      this.#interrupt(reason);
+      return idle;
+    };
+    void idle.then(trackConsumer(this.#queue.sessions, { shutDown, holdsMessages: () => this.held > 0 }));
   }
 
   /** Runs the fetch loop in one session after another, until the consumer closes or fails. */

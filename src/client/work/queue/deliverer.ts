@@ -1,25 +1,31 @@
 /**
- * Turns a started attempt into a `Delivery` in the receive buffer: reads the chunks of a large payload and decodes it.
+ * Turns a claimed message into a `Delivery` in the receive buffer: reads the chunks of a large payload and decodes it.
  * A message that has no attempts left or cannot be decoded goes to the dead-letter queue instead.
  */
 
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
+import type { ByteString } from "../../../shared/wire/kv.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { readChunks } from "../chunks.ts";
 import type { MessageFailures } from "../message-failures.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
+import type { Starts } from "../starts.ts";
+import { AttemptCount, type ClaimedCount } from "./attempt-count.ts";
 import { type ConsumerParts, isFatal } from "./consumer-options.ts";
 import { Delivery, type DeliveryParts, type Settlement } from "./delivery.ts";
 import type { PauseState } from "./pause.ts";
 
-/** An attempt that the store has counted, under the claim of the message or of its group. */
-export type StartedAttempt = Pick<DeliveryParts, "claim" | "message" | "fence" | "condition" | "inGroup" | "attempt">;
+/** A message that is held under its own claim or that of its group. */
+export interface HeldMessage extends Pick<DeliveryParts, "claim" | "message" | "fence" | "condition" | "inGroup"> {
+  readonly count: ClaimedCount;
+}
 
 export interface DelivererOptions<T> {
-  readonly queue: Pick<ConsumerParts<T>, "sessions" | "layout" | "decode" | "attempts">;
+  readonly queue: Pick<ConsumerParts<T>, "sessions" | "layout" | "decode" | "attempts" | "lastAttempt" | "rulesOf">;
   readonly buffer: Pick<ReceiveBuffer<Delivery<T>>, "push" | "isClosed">;
   readonly pause: Pick<PauseState, "isPaused">;
   readonly failures: MessageFailures;
+  readonly starts: Starts;
   readonly visibilityMs: number;
   readonly onFatalError: (error: unknown) => void;
 }
@@ -42,10 +48,10 @@ export class Deliverer<T> {
    * Resolves when the message is buffered, dead-lettered or released. Never rejects.
    * @param onSettled called once, when the attempt ends in any way, including the loss of its claim
    */
-  async deliver(started: StartedAttempt, onSettled: (settlement: Settlement) => void): Promise<void> {
-    const { queue, buffer, pause, visibilityMs, onFatalError } = this.#options;
-    const { layout, sessions, decode, attempts: maxAttempts } = queue;
-    const { claim, message, fence, condition, inGroup, attempt } = started;
+  async deliver(held: HeldMessage, onSettled: (settlement: Settlement) => void): Promise<void> {
+    const { queue, buffer, pause, starts, visibilityMs, onFatalError } = this.#options;
+    const { layout, sessions, decode, attempts: maxAttempts, lastAttempt, rulesOf } = queue;
+    const { claim, message, fence, condition, inGroup } = held;
     const id = this.#nextId++;
     let isSettled = false;
     let stopListening = (): void => undefined;
@@ -58,27 +64,32 @@ export class Deliverer<T> {
     };
     stopListening = claim.onEnd(() => onEnd("requeued"));
     const { store } = sessions;
-    const parts = { claim, message, fence, condition, inGroup, store, layout, attempt, visibilityMs, onEnd };
+    const countKey = layout.attempts(message.messageId);
+    const count = new AttemptCount(countKey, held.count, { lastAttempt, hasStartDeadline: false });
+    const parts = { claim, message, fence, condition, inGroup, store, layout, count, starts, visibilityMs, onEnd };
     try {
-      if (attempt > maxAttempts) {
-        await this.#deadLetter(parts, attempt - 1, `delivered ${attempt - 1} times and never acknowledged`);
+      if (count.attempt > maxAttempts) {
+        await this.#deadLetter(parts, count.attempt - 1, `delivered ${count.attempt - 1} times and never acknowledged`);
         return;
       }
+      let payload: ByteString | undefined;
       let value: T;
       try {
-        const { decodeError, envelope, payload } = message.stored;
+        const { decodeError, envelope } = message.stored;
         if (decodeError !== null) throw decodeError;
         const { c: chunks = 0 } = envelope;
-        value = decode(
+        payload =
           chunks === 0
-            ? payload
-            : await readChunks((range) => claim.read(range), layout.chunks(message.messageId), chunks),
-        );
+            ? message.stored.payload
+            : await readChunks((range) => claim.read(range), layout.chunks(message.messageId), chunks);
+        value = decode(payload);
       } catch (error) {
-        if (!claim.held || isFatal(error)) throw error;
-        await this.#deadLetter(parts, attempt, `the message cannot be read: ${reasonOf(error)}`, error);
+        // A codec's error concerns only this message, whatever its code.
+        if (!claim.held || (payload === undefined && isFatal(error))) throw error;
+        await this.#deadLetter(parts, count.attempt, `the message cannot be read: ${reasonOf(error)}`, error);
         return;
       }
+      if (rulesOf !== undefined) parts.count = new AttemptCount(countKey, held.count, rulesOf(value));
       const delivery = new Delivery(parts, value);
       // The consumer may have closed or paused, and emptied its buffer, since this attempt started.
       if (buffer.isClosed || pause.isPaused) return await delivery.unused();

@@ -3,6 +3,7 @@
  *
  *     delivered ──ack──────▶ deleted, atomically with any additional operations
  *        ├───────retry─────▶ ready again, immediately or after a delay
+ *        ├───────snooze────▶ like retry, but the attempt is not counted
  *        ├───────reject────▶ dead letter
  *        └─(session or visibility timeout expires)──▶ redelivered; ack throws FENCED
  *
@@ -17,10 +18,13 @@ import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts"
 import type { Store } from "../../connection/store.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
-import { deleteOp, isCreatedAt, putOp } from "../../kv/requests.ts";
+import { comparison, deleteOp, isCreatedAt, putOp } from "../../kv/requests.ts";
+import type { WriteResult } from "../../session/txn-batcher.ts";
 import { fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
+import type { Starts } from "../starts.ts";
+import type { AttemptCount } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
 import { cleanupOps } from "./entry.ts";
 import { type DecodedMessage, encodeStored } from "./envelope.ts";
@@ -47,8 +51,8 @@ export interface DeliveryParts {
   readonly fence: number;
   /** A comparison that succeeds only while this attempt holds the message. */
   readonly condition: Compare;
-  /** Attempt number, starting at 1. */
-  readonly attempt: number;
+  readonly count: AttemptCount;
+  readonly starts: Starts;
   /** Whether the claim covers the message's whole group, and so outlives this attempt. */
   readonly inGroup: boolean;
   readonly visibilityMs: number;
@@ -66,15 +70,19 @@ export class Delivery<T = unknown> {
   #endReason: (() => QuorateError) | null = null;
   #onLost: ((reason: QuorateError) => void) | null = null;
   #settling = false;
-  /** Whether the application has received the message from the prefetch buffer. */
-  #isReceived = false;
+  #fence: number;
+  #condition: Compare;
+  /** The start write, while it is in flight. */
+  #starting: Promise<void> | null = null;
   #visibilityTimer: { cancel(): void } | null = null;
 
   /** @internal Created by the consumer. */
   constructor(parts: DeliveryParts, value: T) {
     this.#parts = parts;
     this.value = value;
-    this.attempt = parts.attempt;
+    this.attempt = parts.count.attempt;
+    this.#fence = parts.fence;
+    this.#condition = parts.condition;
     this.#unsubscribe = parts.claim.onEnd((reason) => this.#lose(() => reason));
     this.extend();
   }
@@ -108,7 +116,7 @@ export class Delivery<T = unknown> {
   }
   /** Fencing token, greater than that of every previous holder of the message. */
   get fence(): bigint {
-    return BigInt(this.#parts.fence);
+    return BigInt(this.#fence);
   }
   /**
    * Aborted when the message is no longer held. Unless this process is paused, that happens before another consumer can
@@ -124,7 +132,15 @@ export class Delivery<T = unknown> {
   }
   /** A comparison for your own transactions that succeeds only while the message is held. */
   get condition(): Compare {
-    return this.#parts.condition;
+    return this.#condition;
+  }
+  /** @internal Whether a handler has run for this message before, even if that run was not counted. */
+  get hasRunBefore(): boolean {
+    return this.#parts.count.hasRunBefore;
+  }
+  /** @internal Whether the application has read `signal`, and so can notice an abort. */
+  get isAbortable(): boolean {
+    return this.#controller !== null;
   }
 
   /** Restarts the visibility timeout. */
@@ -133,15 +149,28 @@ export class Delivery<T = unknown> {
     this.#visibilityTimer?.cancel();
     if (visibilityMs === Number.POSITIVE_INFINITY || this.#endReason !== null) return;
     this.#visibilityTimer = store.clock.after(visibilityMs, () => {
-      const requeued = this.#isReceived ? this.#expire() : this.unused();
+      const requeued = this.#parts.count.hasStarted ? this.#expire() : this.unused();
       requeued.catch(() => undefined);
     });
   }
 
-  /** @internal Records that the application has received the message, and restarts the visibility timeout. */
-  markReceived(): void {
-    this.#isReceived = true;
-    this.extend();
+  /** @internal See `Startable`. */
+  start(isInBatch = false): Promise<void> | undefined {
+    const { count, starts, inGroup } = this.#parts;
+    if (count.needsStartWrite) {
+      return count.startsAlone && !isInBatch ? starts.oneAtATime(() => this.#writeStart()) : this.#writeStart();
+    }
+    count.hasStarted = true;
+    // In a group, a later write of the count would invalidate `condition`.
+    if (!count.isCounted && !inGroup) starts.countLater(this);
+    return undefined;
+  }
+
+  /** @internal Stores the count of an attempt that started without a write, if it is still running. */
+  countLate(): void {
+    if (this.#settling || this.#parts.count.isCounted || !this.held) return;
+    // The comparison keeps a write that a settlement overtakes from being reported as a lost claim.
+    this.#writeCounted([this.#condition], []).catch(() => undefined);
   }
 
   /**
@@ -160,10 +189,13 @@ export class Delivery<T = unknown> {
   async write(operations: readonly MessageOperation[]): Promise<void> {
     const requests = toRequests(operations, "message.write", "operations");
     if (!this.held) throw this.#reason;
-    const { claim, condition, inGroup } = this.#parts;
-    // A group's claim outlives the attempt, which may end while this write is in flight.
-    const compare = inGroup ? [condition] : [];
-    const { succeeded } = await claim.write({ request: { compare, success: requests, failure: [] } });
+    const { claim, count, inGroup } = this.#parts;
+    count.hasWritten = true;
+    // A group's claim outlives the attempt, which may end while this write is in flight. Any other write also counts
+    // the attempt, so that a checkpoint never exists without a count.
+    const { succeeded } = await (inGroup
+      ? claim.write({ request: { compare: [this.#condition], success: requests, failure: [] } })
+      : this.#writeCounted([], requests));
     if (!succeeded) throw this.#endReason === null ? claim.markLost() : fenced(this.#description);
   }
 
@@ -191,7 +223,18 @@ export class Delivery<T = unknown> {
   async retryWith(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
     delayMs = delay(delayMs, "message.retryWith", "delayMs");
     this.#beginSettlement();
-    await this.#requeue(delayMs, extraOps);
+    await this.#requeue(delayMs, this.#parts.count.countOps(), extraOps);
+  }
+
+  /** Releases the message for redelivery after `delayMs`, like `retry`, but without using an attempt. */
+  async snooze(delayMs: number): Promise<void> {
+    await this.snoozeWith(delay(delayMs, "message.snooze", "delayMs"), () => []);
+  }
+
+  /** @internal Like `snooze`, with additional operations as in `retryWith`. */
+  async snoozeWith(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
+    this.#beginSettlement();
+    await this.#requeue(delayMs, this.#parts.count.uncountOps(), extraOps);
   }
 
   /**
@@ -216,7 +259,18 @@ export class Delivery<T = unknown> {
   async unused(): Promise<void> {
     this.#beginSettlement();
     this.#finish();
-    await this.#commitSettlement("requeued", [this.#uncountOp]);
+    await this.#release();
+  }
+
+  /**
+   * @internal Aborts the attempt with `reason`, and releases the message without counting the attempt. Does nothing if
+   * the message is already being settled. Never rejects.
+   */
+  async handBack(reason: QuorateError): Promise<void> {
+    if (this.#settling || !this.held) return;
+    this.#beginSettlement();
+    this.#lose(() => reason);
+    await this.#release().catch(() => undefined);
   }
 
   /**
@@ -226,7 +280,8 @@ export class Delivery<T = unknown> {
   async moveOut(storeOps: (value: ByteString) => readonly RequestOp[]): Promise<void> {
     this.#beginSettlement();
     const { key, stored } = this.#parts.message;
-    await this.#commitSettlement("removed", [deleteOp(key), this.#uncountOp, ...storeOps(encodeStored(stored))]);
+    const uncount = this.#parts.count.uncountOps();
+    await this.#commitSettlement("removed", [deleteOp(key), ...uncount, ...storeOps(encodeStored(stored))]);
   }
 
   /** @internal Where the message is in the queue. */
@@ -240,9 +295,40 @@ export class Delivery<T = unknown> {
     return this.#parts.message.createRevision;
   }
 
-  get #uncountOp(): RequestOp {
-    const attemptsKey = this.#parts.layout.attempts(this.#parts.message.messageId);
-    return this.attempt === 1 ? deleteOp(attemptsKey) : putOp(attemptsKey, `${this.attempt - 1}`);
+  async #writeCounted(compare: readonly Compare[], operations: readonly RequestOp[]): Promise<WriteResult> {
+    const { claim, count } = this.#parts;
+    const success = [...count.countOps(), ...operations];
+    const result = await claim.write({ request: { compare, success, failure: [] } });
+    if (result.succeeded) count.isCounted = true;
+    return result;
+  }
+
+  /** Counts the attempt before its handler runs. Releases the message if that fails. */
+  async #writeStart(): Promise<void> {
+    if (this.#settling || !this.held) return;
+    const { layout, message, count, inGroup } = this.#parts;
+    count.hasStarted = true;
+    const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : [];
+    this.#starting = this.#writeCounted(compare, []).then(
+      ({ succeeded, revision }) => {
+        if (!succeeded || !inGroup) return;
+        this.#fence = revision;
+        this.#condition = comparison(layout.attempts(message.messageId), { modRevision: revision });
+      },
+      () => undefined,
+    );
+    await this.#starting;
+    this.#starting = null;
+    if (count.isCounted) return this.extend();
+    if (this.#settling) return;
+    this.#finish();
+    await this.#parts.claim.drop([layout.wake(message.stored.envelope.l)]);
+  }
+
+  async #release(): Promise<void> {
+    // A group's claim would still permit a start write that arrives after the release.
+    if (this.#starting !== null) await this.#starting;
+    await this.#commitSettlement("requeued", this.#parts.count.uncountOps());
   }
 
   get #description(): string {
@@ -258,27 +344,32 @@ export class Delivery<T = unknown> {
     return this.#commitSettlement("removed", [deleteOp(message.key), ...success], compare);
   }
 
-  async #requeue(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
+  async #requeue(
+    delayMs: number,
+    countOps: readonly RequestOp[],
+    extraOps: (location: MessageLocation) => readonly RequestOp[],
+  ): Promise<void> {
     const { store, layout, message, inGroup, onEnd } = this.#parts;
     const { stored, messageId } = message;
     if (inGroup) {
       // To preserve order, the whole group waits until this consumer or the group's next holder retries the message.
+      if (countOps.length > 0) return await this.#commitSettlement({ retryInMs: delayMs }, countOps);
       this.#finish();
       return onEnd({ retryInMs: delayMs });
     }
     const { l: partition, p: priority } = stored.envelope;
-    if (delayMs === 0)
-      return await this.#commitSettlement("requeued", extraOps({ lane: partition, priority, token: messageId }));
+    const ready = { lane: partition, priority, token: messageId };
+    if (delayMs === 0) return await this.#commitSettlement("requeued", [...countOps, ...extraOps(ready)]);
     const dueMs = store.clock.wallClock() + delayMs;
     const putDelayed = putOp(layout.delayed(dueMs, messageId), encodeStored(stored));
-    const location = { lane: partition, priority, token: messageId, dueMs };
-    await this.#commitSettlement("requeued", [deleteOp(message.key), putDelayed, ...extraOps(location)]);
+    const additional = [...countOps, ...extraOps({ ...ready, dueMs })];
+    await this.#commitSettlement("requeued", [deleteOp(message.key), putDelayed, ...additional]);
   }
 
   /** Requeues a received message whose visibility timeout has expired. */
   async #expire(): Promise<void> {
     this.#lose();
-    await this.#requeue(0, () => []);
+    await this.#requeue(0, this.#parts.count.countOps(), () => []);
   }
 
   async #commitSettlement(

@@ -1,17 +1,21 @@
 /**
- * Starts delivery attempts for a consumer's claims, and frees each claim's slot in the prefetch window when it ends.
+ * Turns a consumer's claims into deliveries, and frees each claim's slot in the prefetch window when it ends.
  *
  *     message claim ─▶ one attempt ──────────────────────────────────────┬─▶ `deliverer.ts`
  *     group claim ───▶ one attempt after another (`message-group.ts`) ───┘
  *
  * The last attempt at a message that may have crashed a consumer is delayed, as `last-attempts.ts` describes.
  */
+
 import { OperationContext } from "../../context/operation-context.ts";
-import { comparison, putOp } from "../../kv/requests.ts";
+import { comparison } from "../../kv/requests.ts";
+import type { Starts } from "../starts.ts";
+import { attemptCountOf, type ClaimedCount, isSuspect } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
 import type { Claimed, ClaimedGroup, ClaimedMessage } from "./claimer.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
 import type { Deliverer } from "./deliverer.ts";
+import type { StoredMessage } from "./delivery.ts";
 import { acquireLastAttemptSlot } from "./last-attempts.ts";
 import { type GroupReceiver, runGroup } from "./message-group.ts";
 import type { PauseState } from "./pause.ts";
@@ -22,6 +26,7 @@ export interface DispatcherOptions {
   readonly window: PrefetchWindow;
   readonly deliverer: Pick<Deliverer<unknown>, "deliver">;
   readonly pause: Pick<PauseState, "isPaused">;
+  readonly starts: Starts;
   /** Aborted when the consumer closes. */
   readonly signal: AbortSignal;
 }
@@ -40,7 +45,7 @@ export class Dispatcher {
     const starting: Promise<void>[] = [];
     for (const claimed of claims) {
       if (claimed.type === "group") this.#startGroup(claimed);
-      else if (claimed.isSuspect && this.#isLastAttempt(claimed.priorAttempts)) void this.#startMessage(claimed, true);
+      else if (this.#needsIsolation(claimed.message, claimed.count)) void this.#startMessage(claimed, true);
       else starting.push(this.#startMessage(claimed, false));
     }
     // A direct handoff and a claim can both take the last free slot, so release any messages beyond the capacity.
@@ -50,42 +55,32 @@ export class Dispatcher {
 
   async #startMessage(claimed: ClaimedMessage, needsIsolation: boolean): Promise<void> {
     const { queue, window, deliverer } = this.#options;
-    const { claim, message, priorAttempts, hasExplicitCount } = claimed;
-    const attempt = priorAttempts + 1;
+    const { claim, message, count } = claimed;
     let endIsolation = (): void => undefined;
     const onSettled = (): void => {
       endIsolation();
       window.release();
     };
-    const attemptsKey = queue.layout.attempts(message.messageId);
-    const writeAttempts = (count: number): Promise<unknown> =>
-      claim.write({ request: { compare: [], success: [putOp(attemptsKey, `${count}`)], failure: [] } });
     try {
-      if (needsIsolation) {
-        // The claim counted this attempt. Undo that, so that a crash during the delay does not use it up.
-        await writeAttempts(priorAttempts);
-        endIsolation = await this.#isolate(claim);
-      }
-      if (needsIsolation || hasExplicitCount) await writeAttempts(attempt);
+      if (needsIsolation) endIsolation = await this.#isolate(claim);
     } catch {
       // Release the claim, because it would otherwise block the message until the session ends.
       await claim.drop([queue.layout.wake(message.stored.envelope.l)]);
       return onSettled();
     }
     const { fence, condition } = claim;
-    await deliverer.deliver({ claim, message, attempt, fence, condition, inGroup: false }, onSettled);
+    await deliverer.deliver({ claim, message, count, fence, condition, inGroup: false }, onSettled);
   }
 
   #startGroup(group: ClaimedGroup): void {
-    const { queue, window, deliverer, pause, signal } = this.#options;
+    const { queue, window, deliverer, pause, signal, starts } = this.#options;
     const { claim } = group;
     let isParked = false;
     const consumer: GroupReceiver = {
-      deliver: ({ message, priorAttempts, fence }, onSettled) => {
+      deliver: ({ message, count, fence }, onSettled) => {
         // The group's claim outlives an attempt, so the attempt is fenced by the revision of its attempts key.
         const condition = comparison(queue.layout.attempts(message.messageId), { modRevision: fence });
-        const attempt = priorAttempts + 1;
-        return deliverer.deliver({ claim, message, attempt, fence, condition, inGroup: true }, onSettled);
+        return deliverer.deliver({ claim, message, count, fence, condition, inGroup: true }, onSettled);
       },
       isClosing: () => signal.aborted || window.isStalled || pause.isPaused,
       park: () => {
@@ -95,7 +90,8 @@ export class Dispatcher {
         if (isParked) isParked = !window.tryUnpark();
         return !isParked;
       },
-      isolate: async (priorAttempts) => (this.#isLastAttempt(priorAttempts) ? await this.#isolate(claim) : null),
+      isolate: async (message, count) => (this.#needsIsolation(message, count) ? await this.#isolate(claim) : null),
+      fetch: (write) => starts.fetch(1, (atOnce) => write(atOnce > 0)),
     };
     runGroup(queue.sessions.store, queue.layout, group, consumer)
       // The claim is lost or released, so another consumer takes the group. Its deliveries report the loss.
@@ -103,8 +99,8 @@ export class Dispatcher {
       .finally(() => (isParked ? window.removeParked() : window.release()));
   }
 
-  #isLastAttempt(priorAttempts: number): boolean {
-    return priorAttempts === this.#options.queue.lastAttempt - 1;
+  #needsIsolation({ createRevision }: StoredMessage, { prior }: ClaimedCount): boolean {
+    return isSuspect(prior, createRevision) && attemptCountOf(prior) === this.#options.queue.lastAttempt - 1;
   }
 
   /**

@@ -6,11 +6,13 @@
  *
  * While the queue is paused, the loop releases the prefetched messages and claims nothing.
  */
+
 import type { Clock } from "../../../environment.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import type { Session } from "../../session/session.ts";
 import { MAX_BATCH_WRITES, sharedBatcher } from "../../session/txn-batcher.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
+import type { Starts } from "../starts.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
 import type { Delivery } from "./delivery.ts";
 import type { Dispatcher } from "./dispatcher.ts";
@@ -30,6 +32,7 @@ export interface FetcherOptions {
   readonly dispatcher: Dispatcher;
   readonly partitions: Partitions;
   readonly pause: PauseState;
+  readonly starts: Starts;
   readonly pollMs: number;
 }
 
@@ -70,12 +73,12 @@ export class Fetcher {
 
   /** Registers the consumer under `session`, and claims messages until the session ends or the consumer closes. */
   async run(session: Session): Promise<void> {
-    const { queue, buffer, window, dispatcher, partitions, pause } = this.#options;
+    const { queue, buffer, window, dispatcher, partitions, pause, starts } = this.#options;
     const { layout } = queue;
     const { store } = queue.sessions;
     const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
     const batcher = sharedBatcher(store, session, layout.writers);
-    const scanner = new Scanner(batcher, layout, partitions, consumerId, pause);
+    const scanner = new Scanner(batcher, layout, partitions, consumerId, pause, starts);
     using ctx = new OperationContext(this.#clock, { signal: buffer.signal }, session);
     const inbox = new Inbox(batcher, layout, consumerId, (message) => {
       const dispatched = dispatcher.dispatch([message]);

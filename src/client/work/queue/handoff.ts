@@ -2,10 +2,12 @@
  * Direct handoff: a sender claims its message for a waiting consumer, so the handler starts after one commit, not two.
  * This file is the sender's side and `inbox.ts` the consumer's. `docs/internals/work.md` describes the protocol.
  */
+
 import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { comparison, isAbsent, prefixRange, putOp } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
+import { PREFETCHED } from "./attempt-count.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 
 /** How long an offer stays valid. It bounds the time during which a crashed consumer can still be handed a message. */
@@ -21,8 +23,9 @@ export interface IdlePartitions {
   readonly partitions: readonly number[];
 }
 
+/** The leading zero tells senders that this consumer counts the attempt itself. Earlier releases ignore it. */
 export function encodeOffer({ revision, partitions }: IdlePartitions): ByteString {
-  return `${revision} ${partitions.join(" ")}`;
+  return `0${revision} ${partitions.join(" ")}`;
 }
 
 /** Detects a steady flow of single messages. */
@@ -94,9 +97,10 @@ export class Handoff {
     const { consumer, compare, kv } = offer;
     const messageId = messageIdOf(key);
     const name = key.slice(layout.ready(partition).length);
+    const countsItself = /^0\d/.test(kv.value);
     const success = [
       putOp(layout.claim(partition, messageId), consumer, kv.lease),
-      putOp(layout.attempts(messageId), ""),
+      putOp(layout.attempts(messageId), countsItself ? PREFETCHED : ""),
       putOp(layout.inbox(consumer), `${partition} ${name} ${value}`, kv.lease),
     ];
     return { type: "txn", request: { compare, success, failure: [putOp(layout.wake(partition), name)] } };

@@ -129,6 +129,6 @@ export class Inbox {
     );
     this.recordClaims(1);
     const message = { key, createRevision, messageId, stored };
-    this.#accept({ type: "message", claim, message, priorAttempts: 0, hasExplicitCount: false, isSuspect: false });
+    this.#accept({ type: "message", claim, message, count: { prior: null, startsAtOnce: false } });
   }
 }

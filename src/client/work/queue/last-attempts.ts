@@ -1,5 +1,5 @@
 /**
- * Isolates poison messages. When a consumer crashes, each message it held loses an attempt. A process therefore starts
+ * Isolates poison messages. When a consumer crashes, each message it was handling loses an attempt. A process therefore starts
  * the last attempts of such messages one at a time, up to 5 s apart, so that only the message that causes the crash is
  * dead-lettered.
  */

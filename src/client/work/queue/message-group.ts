@@ -2,7 +2,7 @@
  * Delivers the messages of a claimed message group one at a time, in order, until the group is empty,
  * `MAX_MESSAGES_PER_CLAIM` have been processed, the claim is lost, or the consumer stops receiving.
  *
- *     claimed ─▶ read ─▶ count attempt ─▶ deliver ─▶ removed ─▶ next message …
+ *     claimed ─▶ read ─▶ claim message ─▶ deliver ─▶ removed ─▶ next message …
  *                              ▲             │
  *                              └─── retry ───┘
  *
@@ -12,8 +12,9 @@
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
-import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
-import { attemptCountOf, type ClaimedGroup, countAttemptOp, readPriorAttempts } from "./claimer.ts";
+import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, rangeRequest } from "../../kv/requests.ts";
+import { type ClaimedCount, claimCountOp, readPriorCount } from "./attempt-count.ts";
+import type { ClaimedGroup } from "./claimer.ts";
 import type { Settlement, StoredMessage } from "./delivery.ts";
 import { decodeLenient } from "./envelope.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
@@ -22,12 +23,11 @@ const PAGE_SIZE = 16;
 /** The claim is released after this many messages, so that other groups are not starved. */
 const MAX_MESSAGES_PER_CLAIM = 64;
 
-/** A started attempt to deliver the first message of a group. */
+/** An attempt to deliver the first message of a group. */
 export interface GroupAttempt {
   readonly message: StoredMessage;
-  /** Number of attempts started before this one. */
-  readonly priorAttempts: number;
-  /** Fencing token, greater than that of every earlier attempt. */
+  readonly count: ClaimedCount;
+  /** Fencing token, greater than that of every earlier attempt. A start write replaces it. */
   readonly fence: number;
 }
 
@@ -45,7 +45,9 @@ export interface GroupReceiver {
    * Delays a last attempt as `last-attempts.ts` describes, and returns a function that ends its slot. Returns null for
    * other attempts.
    */
-  isolate(priorAttempts: number): Promise<(() => void) | null>;
+  isolate(message: StoredMessage, count: ClaimedCount): Promise<(() => void) | null>;
+  /** Runs the write that precedes a delivery, and tells it whether a handler is free. */
+  fetch<T>(write: (startsAtOnce: boolean) => Promise<T>): Promise<T>;
 }
 
 /** Delivers the group's messages, and finishes when the group's claim is released or lost. */
@@ -97,32 +99,22 @@ export async function runGroup(
     const messageId = messageIdOf(kv.key);
     const stored = decodeLenient(kv.key, kv.value, partition);
     const message = { key: kv.key, createRevision: kv.createRevision, messageId, stored };
-    // Only the first message can have been held by a consumer that crashed. Check it for prior attempts before counting
-    // a new one.
-    for (let isUnchecked = count === 0; claim.held && !receiver.isClosing(); isUnchecked = false) {
-      const noPriorAttempts = isUnchecked ? [isAbsent(layout.attempts(messageId))] : [];
-      const result = await claim.write({
-        request: {
-          compare: [isCreatedAt(kv.key, kv.createRevision), isAbsent(layout.paused), ...noPriorAttempts],
-          success: [countAttemptOp(layout.attempts(messageId))],
-          failure: [],
-        },
+    const countKey = layout.attempts(messageId);
+    // Only the first message can have been held by a consumer that crashed.
+    for (let isInherited = count === 0; claim.held && !receiver.isClosing(); isInherited = false) {
+      const attempt = await receiver.fetch(async (startsAtOnce) => {
+        const compare = [isCreatedAt(kv.key, kv.createRevision), isAbsent(layout.paused)];
+        const success = [claimCountOp(countKey, startsAtOnce)];
+        const result = await claim.write({ request: { compare, success, failure: [] } });
+        if (!result.succeeded) return null;
+        const prior = await readPriorCount(claim, countKey, result, 0);
+        return { message, count: { prior, startsAtOnce }, fence: result.revision };
       });
-      if (!result.succeeded) {
-        // The queue is paused, or the message or the claim is gone. The next holder reads the group again.
-        if (!isUnchecked) return false;
-        const [attemptsKv] = await claim.read(rangeRequest(layout.attempts(messageId)));
-        endIsolation = await receiver.isolate(attemptCountOf(attemptsKv));
-        continue;
-      }
-      const { priorAttempts, hasExplicitCount } = await readPriorAttempts(claim, layout, messageId, result, 0);
-      let fence = result.revision;
-      if (hasExplicitCount) {
-        const putCount = putOp(layout.attempts(messageId), `${priorAttempts + 1}`);
-        fence = (await claim.write({ request: { compare: [], success: [putCount], failure: [] } })).revision;
-      }
+      // The queue is paused, or the message or the claim is gone. The next holder reads the group again.
+      if (attempt === null) return false;
+      if (isInherited) endIsolation = await receiver.isolate(message, attempt.count);
       const { promise, resolve } = Promise.withResolvers<Settlement>();
-      await receiver.deliver({ message, priorAttempts, fence }, resolve);
+      await receiver.deliver(attempt, resolve);
       const settlement = await ctx.race(promise);
       endIsolation?.();
       if (settlement === "removed") return true;

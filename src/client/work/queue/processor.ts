@@ -1,14 +1,18 @@
 /** Runs concurrent handlers on a queue, and acknowledges, retries or dead-letters each message. */
 
+import { QuorateError } from "../../../errors.ts";
 import { checkOptions, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { type RetryPolicy, retryDelayMs, retryPolicy } from "../../connection/retry-policy.ts";
+import { retryDelayMs } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { type BackgroundHost, endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
-import { OperationContext } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { endsDelivery } from "../errors.ts";
+import { type HandlerRetry, handlerRetry, handlerRetryDelayMs, warnBadDelay } from "../handler-retry.ts";
 import type { MessageFailed, MessageFailures } from "../message-failures.ts";
+import { snoozeDelayOf } from "../snooze.ts";
+import { isNonRetryableError } from "../tasks/errors.ts";
 import { AdaptivePrefetch } from "./adaptive-prefetch.ts";
 import type { ConsumerOptions } from "./consumer.ts";
 import type { Delivery } from "./delivery.ts";
@@ -16,14 +20,15 @@ import type { Delivery } from "./delivery.ts";
 export interface ProcessorOptions extends ConsumerOptions {
   /** Maximum number of concurrent handlers; default 1. */
   readonly concurrency?: number;
-  readonly retry?: RetryPolicy;
+  /** The backoff between attempts: a policy, or a function that returns each delay. */
+  readonly retry?: HandlerRetry;
   /** Drains this client's earlier processors of the queue or group, such as one that a hot reload left running. */
   readonly replace?: boolean;
 }
 
 export const PROCESSING: Spec<Omit<ProcessorOptions, keyof ConsumerOptions>> = {
   concurrency: is.integer(1),
-  retry: retryPolicy,
+  retry: handlerRetry,
   replace: is.boolean,
   [MISPLACED]: { attempts: "set attempts in the options of the queue or consumer group" },
 };
@@ -39,11 +44,22 @@ export interface Handled {
   reject(reason: string): Promise<void>;
 }
 
+/** The members that every built-in message has, and that only the processor needs. */
+interface Controlled extends Handled {
+  readonly isAbortable: boolean;
+  /** See `Startable`. A broker counts attempts itself. */
+  start?(): Promise<void> | undefined;
+  snooze(delayMs: number): Promise<void>;
+  handBack(reason: QuorateError): Promise<void> | void;
+}
+
 /** The consumer that supplies a `Processor` with messages. */
 export interface Source<Message> extends AsyncIterable<Message> {
   readonly closing: boolean;
   readonly failures: MessageFailures;
   close(): Promise<void>;
+  /** @internal Replaces iteration, if the processor must start each attempt. */
+  unstarted?(): AsyncIterable<Message>;
   /** Returns a prefetched message, if any, without waiting. */
   poll?(): Message | undefined;
   /** Sets the number of messages to prefetch. */
@@ -53,7 +69,9 @@ export interface Source<Message> extends AsyncIterable<Message> {
 /** Runs a handler for each message of a queue or consumer group until `drain()` is called. */
 export class Processor<T, Message extends Handled = Delivery<T>> implements AsyncDisposable {
   readonly #host: BackgroundHost;
-  readonly #consumer: Source<Message>;
+  readonly #consumer: Source<Message & Controlled>;
+  /** The message that each of the `concurrency` loops is handling. */
+  readonly #running: (Controlled | undefined)[] = [];
   readonly #handle: (message: Message) => Promise<unknown>;
   readonly #options: ProcessorOptions & { readonly attempts: number };
   /** Null if the prefetch count is fixed. */
@@ -70,7 +88,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   ) {
     const { concurrency = 1 } = options;
     this.#host = host;
-    this.#consumer = consumer;
+    this.#consumer = consumer as Source<Message & Controlled>;
     this.#handle = handle;
     this.#options = options;
     const setPrefetch = options.prefetch === undefined ? consumer.aim?.bind(consumer) : undefined;
@@ -78,7 +96,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       setPrefetch === undefined
         ? null
         : new AdaptivePrefetch(host.clock, { concurrency, minPrefetch: 2 * concurrency }, setPrefetch);
-    const runs = Array.from({ length: concurrency }, () => this.#run());
+    const runs = Array.from({ length: concurrency }, (_, slot) => this.#run(slot));
     this.ended = endedPromise(host, Promise.all(runs));
   }
 
@@ -94,11 +112,23 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     return this;
   }
 
-  /** Shuts down gracefully: stops receiving, waits for running handlers and releases prefetched messages. */
+  /**
+   * Shuts down gracefully: stops receiving, waits for running handlers and releases prefetched messages.
+   * @throws QuorateError `TIMEOUT`, `ABORTED`; handlers that use `message.signal` are then aborted, and their messages
+   * are handed back without using an attempt
+   */
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("processor.drain", options, is.CALL);
     using ctx = new OperationContext(this.#host.clock, options);
-    await ctx.race(Promise.all([this.#consumer.close(), this.ended]));
+    try {
+      await ctx.race(Promise.all([this.#consumer.close(), this.ended]));
+    } catch (error) {
+      // A handler that ignores the signal cannot be stopped. It keeps its message, which would otherwise run twice.
+      if (ctx.isDone && error instanceof QuorateError) {
+        for (const message of this.#running) if (message?.isAbortable === true) void message.handBack(error);
+      }
+      throw error;
+    }
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -109,7 +139,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
    * Runs one handler at a time. With a broker backend, the promises created here account for most of the cost of
    * processing a message.
    */
-  async #run(): Promise<void> {
+  async #run(slot: number): Promise<void> {
     const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
     finished.catch(() => undefined);
     // The number of settlements in flight, plus one until this loop ends.
@@ -122,33 +152,57 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       reject(error);
       void this.#consumer.close();
     };
-    for await (const first of this.#consumer) {
-      for (let message: Message | undefined = first; message !== undefined; message = this.#consumer.poll?.()) {
+    const consumer = this.#consumer;
+    for await (const first of consumer.unstarted?.() ?? consumer) {
+      for (let message: typeof first | undefined = first; message !== undefined; message = consumer.poll?.()) {
+        const starting = message.start?.();
+        if (starting !== undefined) await starting;
+        if (!message.held) continue;
         const onHandlerDone = this.#adaptivePrefetch?.startHandler();
-        let failure: { readonly error: unknown } | undefined;
+        this.#running[slot] = message;
+        let outcome: unknown;
+        let hasThrown = false;
         try {
-          await this.#handle(message);
+          outcome = await this.#handle(message);
         } catch (error) {
-          failure = { error };
+          outcome = error;
+          hasThrown = true;
         }
+        this.#running[slot] = undefined;
         onHandlerDone?.();
         if (!message.held) continue;
         // The next handler starts without waiting for this settlement, so settlements are batched. The consumer's
         // prefetch count limits how many are in flight.
         pending++;
-        (failure === undefined ? message.ack() : this.#retryOrReject(message, failure.error)).then(onDone, onError);
+        const isDone = !hasThrown && snoozeDelayOf(outcome) === undefined;
+        (isDone ? message.ack() : this.#retryOrReject(message, outcome)).then(onDone, onError);
       }
     }
     onDone();
     await finished;
   }
 
-  async #retryOrReject(message: Message, error: unknown): Promise<void> {
+  async #retryOrReject(message: Controlled, error: unknown): Promise<void> {
     const { attempts, retry = {} } = this.#options;
+    const snoozeMs = snoozeDelayOf(error);
+    if (snoozeMs !== undefined) return await this.#redeliver(message, snoozeMs, (ms) => message.snooze(ms));
     const { attempt } = message;
-    const [reason, willRetry] = [reasonOf(error), attempt < attempts];
-    if (willRetry) await message.retry({ delayMs: retryDelayMs(retry, attempt, this.#host.random) });
-    else await message.reject(reason);
+    const [reason, willRetry] = [reasonOf(error), attempt < attempts && !isNonRetryableError(error)];
+    if (willRetry) {
+      const backoffMs = handlerRetryDelayMs(retry, attempt, error, this.#host.random);
+      await this.#redeliver(message, backoffMs, (delayMs) => message.retry({ delayMs }));
+    } else await message.reject(reason);
     this.#consumer.failures.emit({ id: message.messageId ?? message.offset ?? "", attempt, reason, error, willRetry });
+  }
+
+  /** Calls `settle` with `delayMs`, or with the default backoff if that exceeds a broker's limit on delays. */
+  async #redeliver(message: Handled, delayMs: number, settle: (delayMs: number) => Promise<void>): Promise<void> {
+    try {
+      await settle(delayMs);
+    } catch (refusal) {
+      if (!hasCode(refusal, "INVALID_ARGUMENT") || !message.held) throw refusal;
+      warnBadDelay(refusal, "a processor");
+      await settle(retryDelayMs({}, message.attempt, this.#host.random));
+    }
   }
 }

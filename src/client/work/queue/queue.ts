@@ -43,7 +43,7 @@ import { withAlias } from "../result-aliases.ts";
 import { trackWorker } from "../running-workers.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../workers.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
-import { CONSUMER } from "./consumer-options.ts";
+import { CONSUMER, type ConsumerParts } from "./consumer-options.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import type { Delivery } from "./delivery.ts";
 import { Layout } from "./layout.ts";
@@ -79,6 +79,7 @@ export interface QueueOwner {
   readonly kind: string;
   /** The attempt after which the owner gives up on a message. */
   readonly lastAttempt: number;
+  readonly rulesOf?: ConsumerParts<unknown>["rulesOf"];
   /**
    * The key prefixes under which the owner keeps messages that it has not enqueued yet. They count towards `maxLength`.
    */
@@ -126,6 +127,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   readonly #sender: Sender;
   readonly #attempts: number;
   readonly #lastAttempt: number;
+  readonly #rulesOf: QueueOwner["rulesOf"];
   readonly #description: string;
   /** Null for a queue with an owner, whose clients cannot choose a different partition count. */
   readonly #partitionCount: PartitionCount | null;
@@ -156,6 +158,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     this.#codec = codecFor("queue", name, codec);
     this.#attempts = attempts;
     this.#lastAttempt = lastAttempt;
+    this.#rulesOf = owner?.rulesOf;
     this.layout = new Layout(namePrefix(kind, name), partitions);
     this.#sender = new Sender(this.layout, senderSessions, this.#description, { maxLength, dedupeMs, backlogPrefixes });
     this.#partitionCount =
@@ -269,6 +272,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       attempts,
       lastAttempt,
       concurrency,
+      rulesOf: this.#rulesOf,
       checkSettings,
     };
     return new Consumer(parts, options);

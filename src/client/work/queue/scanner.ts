@@ -14,6 +14,7 @@ import { decodeKeyTime } from "../../kv/ordered-ids.ts";
 import { getOp, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
 import { MAX_WEIGHT } from "../../placement/placement.ts";
 import type { TxnBatcher } from "../../session/txn-batcher.ts";
+import type { Starts } from "../starts.ts";
 import { encodeRegistration } from "../workers.ts";
 import { type Candidate, type Claimed, Claimer, type MessageCandidate } from "./claimer.ts";
 import { type Layout, LOWEST_PRIORITY, messageIdOf } from "./layout.ts";
@@ -78,14 +79,21 @@ export class Scanner {
    */
   readonly #groupCursors = new Map<number, ByteString>();
 
-  constructor(batcher: TxnBatcher, layout: Layout, partitions: Partitions, consumerId: ByteString, pause: PauseState) {
+  constructor(
+    batcher: TxnBatcher,
+    layout: Layout,
+    partitions: Partitions,
+    consumerId: ByteString,
+    pause: PauseState,
+    starts: Starts,
+  ) {
     this.#store = batcher.session.store;
     this.#batcher = batcher;
     this.#layout = layout;
     this.#partitions = partitions;
     this.#consumerId = consumerId;
     this.#pause = pause;
-    this.#claimer = new Claimer(batcher, layout, consumerId);
+    this.#claimer = new Claimer(batcher, layout, consumerId, starts);
     this.#urgent = new UrgentMessages(layout);
     this.#stealing = new WorkStealing(this.#store.random);
   }

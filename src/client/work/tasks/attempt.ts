@@ -3,6 +3,8 @@
  *
  *     started ──returns───────────▶ done; the result is committed with the acknowledgement
  *        ├──────throws, times out─▶ retried later, or failed
+ *        ├──────snoozes───────────▶ runs again later, not counted
+ *        ├──────is interrupted────▶ handed back, not counted
  *        ├──────is cancelled──────▶ cancelled
  *        └──────(session lost)────▶ another worker resumes from the last checkpoint
  */
@@ -39,7 +41,7 @@ export interface TaskContext<State = unknown> {
   readonly attempt: number;
   /** Fencing token, greater than that of every previous holder of the task. */
   readonly fence: bigint;
-  /** Aborted when the task is cancelled, times out or is lost to another worker. Pass it to the calls you make. */
+  /** Aborted when the task is cancelled, times out, is handed back or is lost. Pass it to the calls you make. */
   readonly signal: AbortSignal;
   /** The latest checkpoint of this or an earlier attempt, or null if there is none. */
   readonly state: State | null;
@@ -107,6 +109,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   #effectBytes = 0;
   #state: State | null;
   #hasSavedState = false;
+  #isInterrupted = false;
   #lastWrite: Promise<void> = Promise.resolve();
   #runTimer: Scheduled | null = null;
   #heartbeatTimer: Scheduled | null = null;
@@ -243,6 +246,22 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     this.#effects.push({ type: "put", request: putRequest(keyBytes, valueBytes) });
     this.#effectBytes += keyBytes.length + valueBytes.length;
   };
+
+  /** Resolves when the checkpoints and progress reports so far are written or have failed. */
+  async flush(): Promise<void> {
+    await this.#lastWrite.catch(() => undefined);
+  }
+
+  /** Whether `interrupt` ended the attempt. */
+  get isInterrupted(): boolean {
+    return this.#isInterrupted;
+  }
+
+  /** Aborts the attempt because its worker is shutting down. */
+  interrupt(reason: QuorateError): void {
+    if (this.#reason === null) this.#isInterrupted = true;
+    this.abort(reason);
+  }
 
   cancel(): void {
     this.abort(taskCancelled(this.id));

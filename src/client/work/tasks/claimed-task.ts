@@ -1,12 +1,16 @@
 /** A task that a worker has claimed: collects its history, and commits its outcome. */
+
 import type { ByteString, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { deleteOp, putOp, rangeRequest } from "../../kv/requests.ts";
+import type { AttemptRules } from "../queue/attempt-count.ts";
 import type { Delivery } from "../queue/delivery.ts";
+import type { MessageLocation } from "../queue/sender.ts";
 import type { FinishedRecord } from "./completion-watcher.ts";
 import type { TaskReference } from "./dependencies.ts";
 import { finishWrites, historyOfJob } from "./history.ts";
+import { releaseOps } from "./location.ts";
 import { encodeLimitKey, encodeOpen, type History, type Job, type OpenRecord } from "./record.ts";
 import { attemptsOf, parseCheckpoint } from "./task-codec.ts";
 import { toTaskError, withFailure } from "./task-error.ts";
@@ -20,10 +24,17 @@ export interface FinishOptions {
   readonly result?: ByteString | null;
 }
 
+/** Returns how a task's attempts are recorded. `job` is null if another program stored that as a message. */
+export function attemptRulesOf(job: Job | null, defaultAttempts: number): AttemptRules {
+  return { lastAttempt: attemptsOf(job ?? {}) ?? defaultAttempts, hasStartDeadline: job?.queueMs !== undefined };
+}
+
 export class ClaimedTask {
   readonly delivery: Delivery<Job>;
   readonly maxAttempts: number;
   readonly #typeContext: TaskTypeContext;
+  /** Why the previous attempt failed. Valid after `load`. */
+  #lastReason: string | undefined;
   #history: { -readonly [Name in keyof History]: History[Name] };
 
   constructor(typeContext: TaskTypeContext, delivery: Delivery<Job>, defaultAttempts: number) {
@@ -39,6 +50,14 @@ export class ClaimedTask {
     return this.#history.after ?? [];
   }
 
+  /**
+   * Whether an earlier run may have left a checkpoint or progress. Workers of earlier releases hand back a task's only
+   * attempt without a trace.
+   */
+  get mayHaveState(): boolean {
+    return this.delivery.hasRunBefore || this.maxAttempts === 1;
+  }
+
   /** Reads dependencies and earlier errors, and returns the last checkpoint. Most first attempts need no request. */
   async load(): Promise<unknown> {
     const { keys } = this.#typeContext;
@@ -46,8 +65,12 @@ export class ClaimedTask {
     if (value.joins === true) {
       this.#history.after = ((await this.#read(keys.after(value.id))) as readonly TaskReference[] | null) ?? [];
     }
-    if (attempt > 1) this.#history.errors = ((await this.#read(keys.record(value.id))) as OpenRecord | null)?.errors;
-    return attempt === 1 && this.maxAttempts > 1 ? null : await this.#read(keys.checkpoint(value.id), parseCheckpoint);
+    if (attempt > 1) {
+      const record = (await this.#read(keys.record(value.id))) as OpenRecord | null;
+      this.#history.errors = record?.errors;
+      this.#lastReason = record?.reason;
+    }
+    return this.mayHaveState ? await this.#read(keys.checkpoint(value.id), parseCheckpoint) : null;
   }
 
   recordStart(): void {
@@ -69,11 +92,29 @@ export class ClaimedTask {
 
   /** Schedules the next attempt, and stores the message's new location in the record so that `cancel()` can find it. */
   async retryIn(delayMs: number, reason: string): Promise<void> {
-    const { id, key } = this.delivery.value;
-    const { errors } = this.#history;
-    await this.delivery.retryWith(delayMs, (location) => [
-      putOp(this.#typeContext.keys.record(id), encodeOpen({ ...location, reason, errors }, key)),
+    await this.delivery.retryWith(delayMs, (location) => [this.#putRecord(location, reason)]);
+  }
+
+  /** Runs the task again after `delayMs` without counting this attempt. A task with a limit key frees its slot. */
+  async snooze(delayMs: number): Promise<void> {
+    const { delivery } = this;
+    const { store, keys } = this.#typeContext;
+    const { id, key } = delivery.value;
+    if (key === undefined) {
+      return await delivery.snoozeWith(delayMs, (location) => [this.#putRecord(location, this.#lastReason)]);
+    }
+    const location = { ...delivery.location, dueMs: store.clock.wallClock() + delayMs };
+    await delivery.moveOut((message) => [
+      deleteOp(keys.slot(encodeLimitKey(key), id)),
+      this.#putRecord(location, this.#lastReason),
+      ...releaseOps(this.#typeContext, { ...location, key }, message),
     ]);
+  }
+
+  #putRecord(location: MessageLocation, reason: string | undefined): RequestOp {
+    const { id, key } = this.delivery.value;
+    const fields = { ...location, ...(reason === undefined ? {} : { reason }), errors: this.#history.errors };
+    return putOp(this.#typeContext.keys.record(id), encodeOpen(fields, key));
   }
 
   /** Writes the final record in the transaction that deletes the message. */

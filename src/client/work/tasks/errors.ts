@@ -16,7 +16,7 @@ export function isPermanentError(error: unknown): boolean {
  */
 const NON_RETRYABLE = Symbol.for("quorate.nonRetryable");
 
-/** Throw this from a task handler to fail the task without using its remaining attempts. */
+/** Throw this from a handler to fail its task, or dead-letter its message, without using the remaining attempts. */
 export class NonRetryableError extends Error {
   static {
     matchAcrossCopies(this, "NonRetryableError");
@@ -30,10 +30,19 @@ export class NonRetryableError extends Error {
   }
 }
 
-/** Whether a value thrown by a handler rules out another attempt. */
+export function isNonRetryableError(thrown: unknown): boolean {
+  try {
+    return NON_RETRYABLE in Object(thrown);
+  } catch {
+    // A revoked proxy throws on any access.
+    return false;
+  }
+}
+
+/** Whether a value thrown by a task handler rules out another attempt. */
 export function isNonRetryable(thrown: unknown): boolean {
   try {
-    return NON_RETRYABLE in Object(thrown) || hasCode(thrown, "INVALID_ARGUMENT");
+    return isNonRetryableError(thrown) || hasCode(thrown, "INVALID_ARGUMENT");
   } catch {
     // A revoked proxy throws on any access.
     return false;

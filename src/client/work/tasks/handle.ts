@@ -9,7 +9,7 @@ import { decodeJson } from "../../kv/codec.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, getOp, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
-import { attemptCountOf } from "../queue/claimer.ts";
+import { attemptCountOf } from "../queue/attempt-count.ts";
 import type { TaskReference } from "./dependencies.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "./errors.ts";
 import { removeTask, retryTask } from "./failed.ts";
@@ -180,7 +180,8 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     if (blocked !== undefined) return { state: "blocked", by: blocked.waitsFor };
     return {
       state: claim === undefined ? "waiting" : "running",
-      attempts: attemptCountOf(attemptCount),
+      // A first attempt can be running before it is counted.
+      attempts: Math.max(attemptCountOf(attemptCount), claim === undefined ? 0 : 1),
       progress: progress === undefined ? null : await codec.inspect(decodeJson(progress.key, progress.value)),
       ...(record.reason === undefined ? {} : { reason: record.reason }),
     };

@@ -2,10 +2,10 @@
 import { ignoringFalsy, MISPLACED, nested, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { delay, period } from "../../../shared/arguments/times.ts";
-import { type RetryPolicy, retryPolicy } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { Codec } from "../../kv/codec.ts";
 import { identifier } from "../../kv/names.ts";
+import { type HandlerRetry, handlerRetry } from "../handler-retry.ts";
 import { SEND } from "../queue/sender.ts";
 import { dependencyList, type Join, type TaskReference } from "./dependencies.ts";
 import { type StandardSchema, standardSchema } from "./schema.ts";
@@ -31,7 +31,8 @@ const KEY_LIMITS: Spec<KeyLimits> = {
 export interface TaskOptions {
   /** Maximum number of attempts, including those in which the worker crashed; default 5. */
   readonly attempts?: number;
-  readonly retry?: RetryPolicy;
+  /** The backoff between attempts: a policy, or a function that returns each delay. */
+  readonly retry?: HandlerRetry;
   /** Timeout of each attempt, in ms; default: none. */
   readonly runMs?: number;
   /** Timeout for an attempt's first heartbeat, checkpoint or progress report, in ms; default: `heartbeatMs`. */
@@ -60,7 +61,7 @@ export interface ValidatedTaskOptions<In = unknown, Parsed = In> extends TaskOpt
 export const TASK: Spec<ValidatedTaskOptions> = {
   schema: standardSchema,
   attempts: is.countLimit,
-  retry: retryPolicy,
+  retry: handlerRetry,
   runMs: is.positiveLimit,
   startMs: is.positiveLimit,
   heartbeatMs: is.positiveLimit,

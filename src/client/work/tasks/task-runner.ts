@@ -1,10 +1,12 @@
 /** Takes a claimed task through one attempt: checks that it may start, and runs its handler. */
+import type { QuorateError } from "../../../errors.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { traceProcess } from "../../telemetry/tracing.ts";
 import { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../queue/delivery.ts";
+import { snoozeDelayOf } from "../snooze.ts";
 import { Attempt, type TaskContext } from "./attempt.ts";
 import { ClaimedTask } from "./claimed-task.ts";
 import { outcomesOf, type TaskOutcome } from "./dependencies.ts";
@@ -45,6 +47,11 @@ export class TaskRunner {
     this.#running.get(id)?.cancel();
   }
 
+  /** Aborts the running attempts, whose tasks are then handed back. */
+  interrupt(reason: QuorateError): void {
+    for (const attempt of this.#running.values()) attempt.interrupt(reason);
+  }
+
   close(): void {
     this.#starts.close();
   }
@@ -52,32 +59,30 @@ export class TaskRunner {
   /** Resolves when the task's outcome is committed. Calls `onHandled` as soon as the next handler may start. */
   async process(delivery: Delivery<Job>, onHandled: () => void): Promise<void> {
     let task: ClaimedTask | null = null;
-    let attempt: Attempt<unknown> | null = null;
-    const onStarted = (started: Attempt<unknown>): void => {
-      attempt = started;
-    };
     try {
       task = new ClaimedTask(this.#parts.typeContext, delivery, this.#parts.attempts);
-      await this.#work(task, onStarted, onHandled);
+      await this.#work(task, onHandled);
     } catch (error) {
       if (task === null) throw error;
-      await this.#settler.handleError(task, attempt, error);
+      await this.#settler.handleError(task, error);
     } finally {
       onHandled();
     }
   }
 
-  async #work(task: ClaimedTask, onStarted: (attempt: Attempt<unknown>) => void, onHandled: () => void): Promise<void> {
+  async #work(task: ClaimedTask, onHandled: () => void): Promise<void> {
     const { delivery, maxAttempts } = task;
     const { id, queueMs } = delivery.value;
     const { typeContext, limits } = this.#parts;
     const { store, keys } = typeContext;
-    const isLate = delivery.attempt === 1 && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
+    const isLate = !delivery.hasRunBefore && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const state = await task.load();
     const willStart = !this.#cancelled.has(id) && !isLate && delivery.attempt <= maxAttempts;
     if (willStart && this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery))) {
       return await this.#settler.applyCancellation(id);
     }
+    const starting = willStart && !this.#parts.consumer.closing ? delivery.start() : undefined;
+    if (starting !== undefined) await starting;
     // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
     if (this.#cancelled.has(id)) return await this.#settler.finish(task, { state: "cancelled" });
     if (isLate) {
@@ -106,7 +111,6 @@ export class TaskRunner {
       dependencies,
     });
     this.#running.set(id, attempt);
-    onStarted(attempt);
     task.recordStart();
     try {
       const outcome = await this.#runHandler(delivery, attempt);
@@ -128,6 +132,7 @@ export class TaskRunner {
       const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
       return await traceProcess<Outcome>(destination, message, async () => {
         const result = await attempt.run(() => handler(attempt.decode(), attempt));
+        if (snoozeDelayOf(result) !== undefined) throw result;
         return { type: "done", result: attempt.encodeResult(result), returned: result };
       });
     } catch (error) {

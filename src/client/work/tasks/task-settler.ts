@@ -1,12 +1,14 @@
 /** Decides what follows an attempt, commits it, and reports it to the worker's counters and listeners. */
+
 import { QuorateError } from "../../../errors.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { retryDelayMs } from "../../connection/retry-policy.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
+import { handlerRetryDelayMs } from "../handler-retry.ts";
+import { snoozeDelayOf } from "../snooze.ts";
 import { Attempt } from "./attempt.ts";
 import { ClaimedTask, type FinishOptions } from "./claimed-task.ts";
 import type { FinishedRecord } from "./completion-watcher.ts";
@@ -47,10 +49,14 @@ export class TaskSettler {
     // Check the abort reason, not the thrown error: a handler that awaits other tasks can throw the same error codes.
     const { reason } = attempt;
     if (hasCode(reason, "TASK_CANCELLED")) return await this.finish(task, { state: "cancelled" });
-    if (this.#parts.consumer.closing && hasCode(reason, "TIMEOUT", "ABORTED")) {
-      return await this.#requeue(task, attempt);
-    }
+    if (attempt.isInterrupted) return await delivery.unused();
     const { thrown } = outcome;
+    const snoozeMs = snoozeDelayOf(thrown);
+    if (snoozeMs !== undefined) {
+      await attempt.flush();
+      await task.snooze(snoozeMs);
+      return await this.applyCancellation(attempt.id);
+    }
     task.recordFailure(thrown);
     if (isNonRetryable(thrown) || delivery.attempt >= maxAttempts) {
       return await this.fail(task, reasonOf(thrown), delivery.attempt, thrown);
@@ -65,7 +71,7 @@ export class TaskSettler {
     const { attempt } = task.delivery;
     const { id } = task.delivery.value;
     const reason = reasonOf(error);
-    await task.retryIn(retryDelayMs(retry, attempt, store.random), reason);
+    await task.retryIn(handlerRetryDelayMs(retry, attempt, error, store.random), reason);
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
     await this.applyCancellation(id);
   }
@@ -80,9 +86,7 @@ export class TaskSettler {
 
   #complete(task: ClaimedTask, result: ByteString, { effects, hasSavedState }: Attempt<unknown>): Promise<void> {
     const { attempt, value } = task.delivery;
-    // If only one attempt is allowed, even attempt 1 may have state to delete: an earlier run may have saved a
-    // checkpoint or progress, and then been requeued without being counted.
-    const isClean = attempt === 1 && task.maxAttempts > 1 && !hasSavedState;
+    const isClean = !task.mayHaveState && !hasSavedState;
     if (result.length <= MAX_INLINE_BYTES) {
       const record = { state: "done", result: decodeJson(value.id, result), attempts: attempt } as const;
       return this.finish(task, record, { effects, isClean });
@@ -107,12 +111,12 @@ export class TaskSettler {
    * attempt, in which case the task fails. Rethrows `CLOSED` and any error that is not a `QuorateError`, which stops
    * the worker.
    */
-  async handleError(task: ClaimedTask, attempt: Attempt<unknown> | null, error: unknown, refusals = 0): Promise<void> {
+  async handleError(task: ClaimedTask, error: unknown, refusals = 0): Promise<void> {
     const { delivery } = task;
     if (!(error instanceof QuorateError) || hasCode(error, "CLOSED")) throw error;
     if (!delivery.held) return;
     if (!isRefusal(error) && !hasCode(error, "MALFORMED")) {
-      return await this.#requeue(task, attempt).catch(() => undefined);
+      return await delivery.unused().catch(() => undefined);
     }
     // Try to record the failure with its history. If the store rejects that, try without the history. If it rejects
     // that too, stop the worker.
@@ -123,17 +127,7 @@ export class TaskSettler {
     try {
       await this.fail(task, reason, delivery.attempt, error);
     } catch (nextError) {
-      await this.handleError(task, attempt, nextError, refusals + 1);
+      await this.handleError(task, nextError, refusals + 1);
     }
-  }
-
-  /**
-   * Returns the task to the queue without counting the attempt. A first attempt that may have stored a checkpoint or
-   * progress is counted, because the next attempt would otherwise be a first attempt too, and would not load the
-   * checkpoint.
-   */
-  #requeue({ delivery, maxAttempts }: ClaimedTask, attempt: Attempt<unknown> | null): Promise<void> {
-    const mayHaveState = delivery.attempt === 1 && attempt?.hasSavedState === true && maxAttempts > 1;
-    return mayHaveState ? delivery.retry() : delivery.unused();
   }
 }

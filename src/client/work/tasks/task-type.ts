@@ -13,6 +13,7 @@ import { type ExtraOps } from "../queue/sender.ts";
 import { trackWorker } from "../running-workers.ts";
 import { type WorkerInfo, workersOf } from "../workers.ts";
 import type { TaskContext } from "./attempt.ts";
+import { attemptRulesOf } from "./claimed-task.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { type FailedTasksOptions, removeFailed, retryFailed } from "./failed.ts";
 import { TaskHandle } from "./handle.ts";
@@ -71,7 +72,8 @@ export class TaskType<In, Out, Parsed = In> {
     // a dead letter.
     const limits = { attempts: Number.POSITIVE_INFINITY, maxLength };
     const backlogPrefixes = [keys.blockedMessages, keys.allKeyed, keys.allDelayedKeyed];
-    const owner = { kind: "task", lastAttempt: attempts, backlogPrefixes };
+    const rulesOf = (job: unknown) => attemptRulesOf(job as Job | null, attempts);
+    const owner = { kind: "task", lastAttempt: attempts, rulesOf, backlogPrefixes };
     this.#queue = new Queue<Job>(sessions, writers, name, JOB, limits, owner);
     const resultLeases = sharedLeases(store, keys.records, keepMs, RETENTION_MARGIN_MS);
     this.#typeContext = {

@@ -7,10 +7,10 @@
 import { QuorateError } from "../../../errors.ts";
 import { checkOptions, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
 import * as type from "../../../shared/arguments/rules.ts";
-import { type RetryPolicy } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { endedPromise } from "../../context/background.ts";
 import { OperationContext } from "../../context/operation-context.ts";
+import type { HandlerRetry } from "../handler-retry.ts";
 import { prefetchCount } from "../option-rules.ts";
 import { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
 import type { Consumer } from "../queue/consumer.ts";
@@ -50,7 +50,7 @@ export interface TaskWorkerParts {
   readonly limits: AttemptLimits;
   readonly perKey: KeyLimits;
   readonly attempts: number;
-  readonly retry: RetryPolicy;
+  readonly retry: HandlerRetry;
 }
 
 /** Runs tasks of one type until `drain()` is called. */
@@ -77,6 +77,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     );
     this.#settler = new TaskSettler(parts, this.#events);
     this.#runner = new TaskRunner(parts, handler, this.#settler, prefetch);
+    parts.consumer.onClientClose((reason) => this.#runner.interrupt(reason));
     const watching = this.#watchControlKeys();
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
@@ -129,7 +130,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     try {
       await ctx.race(Promise.all([consumer.close(), this.ended]));
     } catch (error) {
-      if (error instanceof QuorateError) for (const attempt of this.#runner.running.values()) attempt.abort(error);
+      if (error instanceof QuorateError) this.#runner.interrupt(error);
       throw error;
     }
   }
@@ -151,7 +152,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       reject(error);
       void consumer.close();
     };
-    for await (const first of consumer) {
+    for await (const first of consumer.unstarted()) {
       for (let next: Delivery<Job> | undefined = first; next !== undefined; next = consumer.poll()) {
         const delivery = next;
         pending++;

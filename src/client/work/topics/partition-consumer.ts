@@ -13,6 +13,7 @@ import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { deleteOp, getOp, prefixEnd, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { Claim } from "../queue/claim.ts";
+import type { Starts } from "../starts.ts";
 import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
 import { BEGINNING } from "./offset.ts";
 import { decodeRecord, encodeRecord } from "./record.ts";
@@ -24,6 +25,8 @@ export interface PartitionParts {
   readonly group: GroupLayout;
   readonly partition: number;
   readonly claim: Claim;
+  readonly starts: Starts;
+  readonly maxAttempts: number;
   /** Called when messages may have become deliverable. */
   readonly onChange: () => void;
   /** Called when the claim has been released or lost. */
@@ -56,6 +59,7 @@ export class PartitionConsumer {
   #isFilling = false;
   #isCommitting = false;
   #isReleasing = false;
+  #isReleaseSent = false;
   #pendingAcks: PendingAck[] = [];
   /** The stored attempt counts, by offset, when the partition was claimed. */
   #attemptCounts: ReadonlyMap<ByteString, number> = new Map();
@@ -72,6 +76,23 @@ export class PartitionConsumer {
       parts.store.clock.afterEvent(() => parts.onEnd(this));
     });
     this.#runInBackground(this.#load());
+  }
+
+  /**
+   * Starts the attempt at an in-flight message, as `Startable.start` describes. If the start write fails, the claim is
+   * dropped.
+   */
+  start(entry: Entry, isRunning: () => boolean, isInBatch: boolean): Promise<void> | undefined {
+    const { starts, maxAttempts } = this.#parts;
+    const count = async (): Promise<void> => {
+      if (!isRunning()) return;
+      await this.recordAttempts(entry, entry.attempts).catch(() => this.claim.drop([]));
+    };
+    const startsAlone = maxAttempts === 1 || (entry.isSuspect && entry.attempts === 1);
+    if (startsAlone && !isInBatch) return starts.oneAtATime(count);
+    if (startsAlone || entry.attempts > 1) return count();
+    if (entry.storedAttempts === 0) starts.countLater({ countLate: () => void count() });
+    return undefined;
   }
 
   get releasing(): boolean {
@@ -150,11 +171,12 @@ export class PartitionConsumer {
   }
 
   /**
-   * Stores the attempt count and schedules redelivery after `delayMs`.
+   * Stores `attempts` as the attempt count, and schedules redelivery after `delayMs`.
    * @throws QuorateError `FENCED`
    */
-  async retry(entry: Entry, delayMs: number): Promise<void> {
-    await this.recordAttempts(entry, entry.attempts);
+  async retry(entry: Entry, delayMs: number, attempts: number): Promise<void> {
+    await this.recordAttempts(entry, attempts);
+    entry.attempts = attempts;
     const { clock } = this.#parts.store;
     this.#window?.settle(entry, "waiting", clock.now() + Math.max(delayMs, 1));
     this.#finishRelease();
@@ -162,13 +184,16 @@ export class PartitionConsumer {
   }
 
   /**
-   * Stores a message's attempt count.
+   * Stores a message's attempt count, after any earlier write of it.
    * @throws QuorateError `FENCED`
    */
   async recordAttempts(entry: Entry, attempts: number): Promise<void> {
     const { group, partition } = this.#parts;
     this.#hasAttempts = true;
-    await this.#write([putOp(group.attempts(partition, entry.offset), `${attempts}`)]);
+    entry.storedAttempts = attempts;
+    const write = (): Promise<void> => this.#write([putOp(group.attempts(partition, entry.offset), `${attempts}`)]);
+    entry.countWrite = entry.countWrite?.then(write, write) ?? write();
+    await entry.countWrite;
   }
 
   /** @throws QuorateError `FENCED` */
@@ -185,10 +210,12 @@ export class PartitionConsumer {
   /** Calls `release` and waits until the claim has ended. Returns immediately if messages are still in flight. */
   async releaseAndWait(): Promise<void> {
     this.release();
-    if (!this.claim.held || (this.#window?.inFlight ?? 0) > 0) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.claim.onEnd(() => resolve());
-    await promise;
+    if ((this.#window?.inFlight ?? 0) === 0) await this.ended();
+  }
+
+  /** Resolves when the claim has been released or lost. */
+  ended(): Promise<void> {
+    return new Promise((resolve) => void this.claim.onEnd(() => resolve()));
   }
 
   async #load(): Promise<void> {
@@ -240,13 +267,15 @@ export class PartitionConsumer {
     const { isReplay = false, isSuspect } = known;
     const offset = isReplay ? group.offsetOfReplay(partition, key) : offsetOfMessage(layout, partition, key);
     const isDone = known.markers.has(offset) && !isReplay;
+    const attempts = known.counts.get(offset) ?? 0;
     return {
       offset,
       record: decodeRecord(key, value),
       isReplay,
       isSuspect,
-      // A suspect message without a stored count is assumed to have had one attempt.
-      attempts: known.counts.get(offset) ?? (isSuspect && !isReplay ? 1 : 0),
+      attempts,
+      storedAttempts: attempts,
+      countWrite: null,
       state: isDone ? "done" : "waiting",
       isMarked: isDone,
       notBefore: 0,
@@ -263,12 +292,13 @@ export class PartitionConsumer {
       this.#readPage(window).finally(() => {
         this.#isFilling = false;
         this.#fill();
+        this.#finishRelease();
       }),
     );
   }
 
   async #readPage(window: Window): Promise<void> {
-    const { layout, partition, group } = this.#parts;
+    const { layout, partition } = this.#parts;
     this.#isDirty = false;
     await this.#readReplays();
     const { key, rangeEnd } = layout.after(partition, window.readUpTo);
@@ -278,14 +308,27 @@ export class PartitionConsumer {
     const entries = kvs.map((kv) => this.#entry(kv.key, kv.value, known));
     const last = entries.at(-1)?.offset;
     if (last === undefined) return;
-    if (last > this.#startedUpTo) {
-      await this.#write([putOp(group.startedUpTo(partition), last)]);
-      this.#startedUpTo = last;
-    }
+    if (last > this.#startedUpTo) await this.#recordRead(window, entries[0] as Entry, last);
     window.add(entries);
     // The position may be able to advance past messages that a previous owner acknowledged.
     if (entries.some(({ isMarked }) => isMarked)) this.#commit();
     this.#parts.onChange();
+  }
+
+  /** Records that messages up to `last` may start, and counts the first one's attempt if it will start at once. */
+  async #recordRead(window: Window, first: Entry, last: ByteString): Promise<void> {
+    const { group, partition, starts, maxAttempts } = this.#parts;
+    const isCandidate = maxAttempts > 1 && first.attempts === 0 && window.wouldBeNext(first);
+    await starts.fetch(isCandidate ? 1 : 0, (atOnce) => {
+      const operations = [putOp(group.startedUpTo(partition), last)];
+      if (atOnce > 0) {
+        this.#hasAttempts = true;
+        first.storedAttempts = 1;
+        operations.push(putOp(group.attempts(partition, first.offset), "1"));
+      }
+      return this.#write(operations);
+    });
+    this.#startedUpTo = last;
   }
 
   /** Adds the dead letters that are queued for replay to the window. */
@@ -360,12 +403,22 @@ export class PartitionConsumer {
   }
 
   #finishRelease(): void {
-    if (!this.#isReleasing || this.#isCommitting || !this.claim.held) return;
+    if (!this.#isReleasing || this.#isReleaseSent || this.#isCommitting || !this.claim.held) return;
     if (this.#window !== null && (this.#window.inFlight > 0 || this.#pendingAcks.length > 0)) return;
+    // A page that is being read may count an attempt, which must be undone first.
+    if (this.#isFilling) return;
+    this.#isReleaseSent = true;
+    this.#runInBackground(this.#writeRelease());
+  }
+
+  async #writeRelease(): Promise<void> {
     const { group, partition } = this.#parts;
+    const overcounted = this.#window?.overcounted() ?? [];
+    await Promise.all(overcounted.map((entry) => this.recordAttempts(entry, entry.attempts)));
     // No message is in flight, so delete the started offset. The next owner then treats no message as a suspect.
     const clearStarted = this.#window === null ? [] : [deleteOp(group.startedUpTo(partition))];
-    this.#runInBackground(this.#write([this.claim.releaseOp, ...clearStarted]).then(() => this.claim.end()));
+    await this.#write([this.claim.releaseOp, ...clearStarted]);
+    this.claim.end();
   }
 
   async #write(success: readonly RequestOp[]): Promise<void> {

@@ -10,6 +10,7 @@
  * next session.
  */
 
+import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
@@ -20,6 +21,7 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { type KeyRange, listAndWatch, type RangeState } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, isAbsent, prefixEnd, prefixRange, putOp } from "../../kv/requests.ts";
 import { rendezvous } from "../../placement/rendezvous.ts";
+import { clientClosed } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
 import { readChunks } from "../chunks.ts";
@@ -28,6 +30,8 @@ import { MessageFailures } from "../message-failures.ts";
 import { pollInterval, prefetchCount } from "../option-rules.ts";
 import { Claim } from "../queue/claim.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
+import { trackConsumer } from "../shutdown.ts";
+import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
 import { PartitionConsumer } from "./partition-consumer.ts";
@@ -86,6 +90,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   readonly #onLost: ((loss: TopicLoss) => void) | null;
   readonly #runs = new Map<number, PartitionConsumer>();
   readonly #buffer: ReceiveBuffer<TopicMessage<T>>;
+  readonly #starts: Starts;
   /** Messages that the application has received but not settled. */
   readonly #received = new Set<TopicMessage<T>>();
   /** Wakes the main loop. Null unless the loop is waiting. */
@@ -117,11 +122,10 @@ export class TopicConsumer<T> implements AsyncDisposable {
     this.#options = { prefetch, pollMs };
     this.#onLost = onLost ?? null;
     this.#buffer = new ReceiveBuffer(this.#clock, {
-      start: () => {
-        this.#running = this.#run();
-      },
+      start: () => this.#start(),
       onTake: (message) => this.#received.add(message),
     });
+    this.#starts = new Starts(this.#clock, this.#buffer);
   }
 
   /** @internal Whether the consumer has stopped fetching. */
@@ -139,12 +143,17 @@ export class TopicConsumer<T> implements AsyncDisposable {
    * @throws QuorateError `MESSAGES_LOST` (call again to continue), `TIMEOUT`, `ABORTED`, or the consumer's fatal error
    */
   receive(options: CallOptions & { readonly max?: number } = {}): Promise<readonly TopicMessage<T>[]> {
-    return this.#buffer.receive(options);
+    return receiveStarted(this.#buffer, this.#clock, options);
   }
 
   /** Yields messages one at a time until the consumer is closed. */
   [Symbol.asyncIterator](): AsyncGenerator<TopicMessage<T>, void, undefined> {
-    return this.#buffer[Symbol.asyncIterator]();
+    return iterateStarted(this.#buffer);
+  }
+
+  /** @internal Yields messages whose attempts the caller starts, with `TopicMessage.start`. */
+  unstarted(): AsyncIterable<TopicMessage<T>> {
+    return this.#buffer;
   }
 
   /**
@@ -164,6 +173,21 @@ export class TopicConsumer<T> implements AsyncDisposable {
 
   get #clock() {
     return this.#parts.sessions.store.clock;
+  }
+
+  #start(): void {
+    this.#running = this.#run();
+    const released = this.#running
+      .catch(() => undefined)
+      .then(() => Promise.all([...this.#runs.values()].map((run) => run.ended())));
+    const shutDown = async (reason: QuorateError): Promise<void> => {
+      if (!this.#buffer.isClosed) this.#buffer.fail(clientClosed());
+      this.#buffer.close();
+      for (const message of this.#received) message.handBack(reason);
+      await released;
+    };
+    const holdsMessages = (): boolean => [...this.#runs.values()].some(({ claim }) => claim.held);
+    void released.then(trackConsumer(this.#parts.sessions, { shutDown, holdsMessages }));
   }
 
   /** Consumes until the consumer is closed or fails, rejoining the group with a new session whenever one is lost. */
@@ -272,6 +296,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
       group,
       partition,
       claim,
+      starts: this.#starts,
+      maxAttempts: this.#parts.attempts,
       onChange: () => this.#wake(),
       onEnd: () => {
         if (this.#runs.get(partition) === run) this.#runs.delete(partition);
@@ -290,6 +316,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
 
   /** Delivers messages up to the prefetch limit, visiting the partitions round-robin. */
   #dispatch(): void {
+    if (this.#buffer.isClosed) return;
     const runs = [...this.#runs.values()];
     this.#rotation += 1;
     for (let at = 0; at < runs.length; at++) {
@@ -321,13 +348,14 @@ export class TopicConsumer<T> implements AsyncDisposable {
         await this.#deadLetter(run, entry, before, `delivered ${before} times and never acknowledged`);
         return settled();
       }
-      // Store the attempt count first, because the message may crash this consumer too.
-      if (entry.isSuspect) await run.recordAttempts(entry, entry.attempts);
+      let payload: ByteString | undefined;
       let value: T;
       try {
-        value = decode(await this.#payload(run, entry));
+        payload = await this.#payload(run, entry);
+        value = decode(payload);
       } catch (error) {
-        if (!run.claim.held || isFatal(error)) throw error;
+        // A codec's error concerns only this message, whatever its code.
+        if (!run.claim.held || (payload === undefined && isFatal(error))) throw error;
         await this.#deadLetter(run, entry, entry.attempts, `the message cannot be read: ${reasonOf(error)}`, error);
         return settled();
       }
@@ -335,6 +363,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
       if (this.#buffer.isClosed || run.releasing) return message.unused();
       this.#buffer.push(message);
     } catch (error) {
+      entry.attempts -= 1;
       if (run.claim.held) run.requeue(entry, REDELIVERY_DELAY_MS);
       settled();
       if (!isFatal(error)) return;

@@ -3,6 +3,7 @@
  *
  *     delivered ──ack──────▶ done for the group, atomically with any extra writes
  *        ├───────retry─────▶ redelivered to this consumer, now or later; messages with the same key wait
+ *        ├───────snooze────▶ like retry, but the attempt is not counted
  *        ├───────reject────▶ dead-lettered for the group
  *        └─(session or partition lost)──▶ redelivered to the next owner; ack throws FENCED
  *
@@ -11,6 +12,7 @@
 
 import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
+import { delay } from "../../../shared/arguments/times.ts";
 import type { Compare } from "../../../shared/wire/kv.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
@@ -24,7 +26,7 @@ import type { Entry } from "./window.ts";
 /** A topic message delivered to a consumer group. Settle it with `ack`, `retry` or `reject`. */
 export class TopicMessage<T = unknown> {
   readonly value: T;
-  /** Attempt number, starting at 1. It can overcount deliveries, but never undercounts. */
+  /** Attempt number, starting at 1. A first run that crashes its consumer at once may not be counted. */
   readonly attempt: number;
   readonly #run: PartitionConsumer;
   readonly #entry: Entry;
@@ -110,7 +112,13 @@ export class TopicMessage<T = unknown> {
   /** Schedules redelivery to this consumer. Later messages with the same key wait for it. */
   async retry(options: { readonly delayMs?: number } = {}): Promise<void> {
     const { delayMs = 0 } = checkOptions("message.retry", options, REDELIVER);
-    await this.#settle(() => this.#run.retry(this.#entry, delayMs));
+    await this.#settle(() => this.#run.retry(this.#entry, delayMs, this.attempt));
+  }
+
+  /** Schedules redelivery after `delayMs`, like `retry`, but without using an attempt. */
+  async snooze(delayMs: number): Promise<void> {
+    delayMs = delay(delayMs, "message.snooze", "delayMs");
+    await this.#settle(() => this.#run.retry(this.#entry, delayMs, this.attempt - 1));
   }
 
   /**
@@ -129,12 +137,27 @@ export class TopicMessage<T = unknown> {
     return this.#run === run;
   }
 
+  /** @internal Whether the application has read `signal`, and so can notice an abort. */
+  get isAbortable(): boolean {
+    return this.#controller !== null;
+  }
+
+  /** @internal See `Startable`. */
+  start(isInBatch = false): Promise<void> | undefined {
+    return this.#run.start(this.#entry, () => !this.#settling && this.held, isInBatch);
+  }
+
   /** @internal Requeues an unprocessed message, such as a prefetched one, without counting the attempt. */
   unused(): void {
+    this.handBack();
+  }
+
+  /** @internal Like `unused`, and aborts a running attempt with `reason`. */
+  handBack(reason?: QuorateError): void {
     if (this.#settling || !this.held) return;
     this.#entry.attempts -= 1;
     this.#run.requeue(this.#entry);
-    this.#finish();
+    this.#finish(reason === undefined ? undefined : () => reason);
   }
 
   async #settle(write: () => Promise<void>): Promise<void> {

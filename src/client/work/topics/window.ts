@@ -24,6 +24,10 @@ export interface Entry {
   readonly isSuspect: boolean;
   /** The number of attempts started so far. */
   attempts: number;
+  /** The count that the store has, or will have after `countWrite`. */
+  storedAttempts: number;
+  /** The latest write of the count, if any. */
+  countWrite: Promise<void> | null;
   /** An `inFlight` message has been delivered but not settled. */
   state: "waiting" | "inFlight" | "done";
   /** True if the store records that the message is done. */
@@ -114,6 +118,21 @@ export class Window {
       chosen.push(entry);
     }
     return chosen;
+  }
+
+  /** Whether `entry` would be the next message to be delivered if it were added now. */
+  wouldBeNext({ record, state }: Entry): boolean {
+    const key = record.envelope.k;
+    const isAhead = (other: Entry): boolean =>
+      other.state === "waiting" || (other.state === "inFlight" && key !== undefined && other.record.envelope.k === key);
+    return state === "waiting" && this.#suspectsInFlight === 0 && !this.#entries.some(isAhead);
+  }
+
+  /** Returns the waiting messages whose stored count includes an attempt that was handed back or never started. */
+  overcounted(): readonly Entry[] {
+    return this.#entries.filter(
+      ({ state, attempts, storedAttempts }) => state === "waiting" && storedAttempts > attempts,
+    );
   }
 
   /** Returns when the next retry is due, or null if no retry is waiting. */

@@ -1,25 +1,33 @@
 /**
  * Checks that attempts are counted, so that a message that crashes its consumers is eventually dead-lettered. Each
  * delivery of a message has a distinct fencing token. In token order, the attempt numbers increase and never exceed the
- * limit. Replaying a dead letter resets the count.
+ * limit. Replaying a dead letter resets the count. The one exception is a first claim that only marked the message as
+ * prefetched: its run is not counted if the consumer loses the message before it can record anything.
  */
 
+import { PREFETCHED } from "../../../../client/work/queue/attempt-count.ts";
 import { messageIdOf } from "../../../../client/work/queue/layout.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { WorkChecker } from "../../work/history.ts";
 import { violation } from "../describe.ts";
 import { groupBy } from "../recipes/describe.ts";
 import { deliveryText } from "./describe.ts";
+import { putsUnder } from "./library-writes.ts";
 
 const NAME = "attempts are counted";
+const COUNT = /^queue\/[^/]+\/\/a\//;
 const DEAD = /^queue\/[^/]+\/\/x\//;
 
 export const attempts: WorkChecker = {
   name: NAME,
-  source: "client/work/queue/claimer.ts; Amazon SQS, maxReceiveCount",
+  source: "client/work/queue/attempt-count.ts; Amazon SQS, maxReceiveCount",
   check({ deliveries: given, attempts: maxAttempts }, reference) {
     const deadLetters = groupBy(
       lifetimesUnder(reference, "queue/").filter(({ key }) => DEAD.test(key)),
+      ({ key }) => messageIdOf(key),
+    );
+    const countWrites = groupBy(
+      putsUnder(reference, "queue/").filter(({ key }) => COUNT.test(key)),
       ({ key }) => messageIdOf(key),
     );
     for (const [token, deliveries] of groupBy(given, (delivery) => delivery.token)) {
@@ -33,6 +41,10 @@ export const attempts: WorkChecker = {
           return violation(NAME, `${deliveryText(delivery)} has the same fencing token as ${deliveryText(before)}`);
         }
         if (delivery.attempt > before.attempt) continue;
+        const wasOnlyMarked =
+          countWrites.get(token)?.find(({ revision }) => revision === before.fence)?.value === PREFETCHED;
+        const wasRetried = before.action === "retry" && before.outcome === "acknowledged";
+        if (wasOnlyMarked && !wasRetried) continue;
         const wasDead = deadLetters
           .get(token)
           ?.some(

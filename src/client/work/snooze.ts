@@ -1,0 +1,45 @@
+/** Lets a handler postpone its task or message without using an attempt. */
+import { delay } from "../../shared/arguments/times.ts";
+
+/** A global symbol, because `quorate worker` and its handlers can load different copies of the package. */
+const SNOOZE = Symbol.for("quorate.snooze");
+
+/** Throw or return this from a task or `process` handler to run again after `delayMs` without using an attempt. */
+export class SnoozeError extends Error {
+  override name = "SnoozeError";
+  /** The time until the next run, in ms. */
+  readonly delayMs: number;
+
+  /** @throws QuorateError `INVALID_ARGUMENT` */
+  constructor(delayMs: number) {
+    const checked: number = delay(delayMs, "snooze", "delayMs");
+    super(`snoozed for ${checked} ms: let this error propagate out of the task or message handler`);
+    this.delayMs = checked;
+    Object.defineProperty(this, SNOOZE, { value: checked });
+  }
+}
+
+/**
+ * Ends a task or `process` handler by throwing a `SnoozeError`. The handler runs again after `delayMs`, with the same
+ * attempt number. A `catch` block around the call must rethrow the error.
+ *
+ * @example
+ * ```ts
+ * if (response.status === 429) return snooze(30_000);
+ * ```
+ */
+export function snooze(delayMs: number): never {
+  throw new SnoozeError(delayMs);
+}
+
+/** Returns the delay of a `SnoozeError` that a handler threw or returned, or undefined for any other value. */
+export function snoozeDelayOf(value: unknown): number | undefined {
+  if (typeof value !== "object" || value === null) return undefined;
+  try {
+    const delayMs = (value as { readonly [SNOOZE]?: unknown })[SNOOZE];
+    return typeof delayMs === "number" ? delayMs : undefined;
+  } catch {
+    // A revoked proxy throws on any access.
+    return undefined;
+  }
+}
