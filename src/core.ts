@@ -229,6 +229,7 @@ export {
 export { type StoreBarrier, type StoreBarrierOptions, storeBarrier } from "./client/transactions/tcc/store-barrier.ts";
 export { Tcc, TccPlan, type TccService, tcc } from "./client/transactions/tcc/tcc.ts";
 export { type TransactionStats, Transactions } from "./client/transactions/transactions.ts";
+export type { DebounceOptions } from "./client/work/debounce.ts";
 export type { HandlerRetry, RetryFunction } from "./client/work/handler-retry.ts";
 export type * from "./client/work/interfaces.ts";
 export type { MessageFailed } from "./client/work/message-failures.ts";
@@ -237,6 +238,7 @@ export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/wo
 export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";
 export { Delivery } from "./client/work/queue/delivery.ts";
 export { type Handled, Processor, type ProcessorOptions, type Source } from "./client/work/queue/processor.ts";
+export type { QueuePurgeOptions } from "./client/work/queue/purge.ts";
 export { Queue, type QueueLength, type QueueOptions, type TransactionQueue } from "./client/work/queue/queue.ts";
 export type { SendOptions, Sent } from "./client/work/queue/sender.ts";
 export { type Relay, type RelayOptions, type RelayTarget, relay } from "./client/work/relay/relay.ts";
@@ -251,6 +253,7 @@ export {
 } from "./client/work/schedules/schedules.ts";
 export { SnoozeError, snooze } from "./client/work/snooze.ts";
 export type { TaskContext, TaskGuard } from "./client/work/tasks/attempt.ts";
+export type { CancelAllOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
 export type { Join, TaskOutcome, TaskReference } from "./client/work/tasks/dependencies.ts";
 export { NonRetryableError } from "./client/work/tasks/errors.ts";
 export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/events.ts";
@@ -266,6 +269,7 @@ export type {
 } from "./client/work/tasks/options.ts";
 export type { TaskPage, TaskPageOptions } from "./client/work/tasks/page.ts";
 export type { TaskPageEntry } from "./client/work/tasks/page-details.ts";
+export type { RescheduleOptions } from "./client/work/tasks/reschedule.ts";
 export type { StandardSchema, StandardSchemaResult } from "./client/work/tasks/schema.ts";
 export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
 export type { AttemptFailure, TaskError } from "./client/work/tasks/task-error.ts";

@@ -13,7 +13,10 @@ const LIMIT = { timeoutMs: 300_000 };
  * Types that only flow into or out of the library. Never list an interface that users implement, or a type that such an
  * interface returns.
  */
-const ONE_WAY: OneWayTypes = { inputs: /Options$/, outputs: /^(RunningMember|TransactionStats|QueueLength)$/ };
+const ONE_WAY: OneWayTypes = {
+  inputs: /Options$/,
+  outputs: /^(RunningMember|TransactionStats|QueueLength|KafkaGroup|RabbitMqClient)$/,
+};
 
 /**
  * Internal classes that the releases' declarations mention only as parameters. No entry point exports them and no public

@@ -105,7 +105,7 @@ for (const input of [undefined, "small", "é".repeat(1_000_000)]) {
       await assert.rejects(task.result(), FAILED);
       assert.ok((await task.status(DETAILS)).input === input);
       assert.equal((await Promise.all([task.retry(), task.retry()])).filter(Boolean).length, 1);
-      assert.deepEqual([await task.result(), await task.retry(), await task.remove(), runs], [true, false, false, 2]);
+      assert.deepEqual([await task.result(), await task.retry(), await task.remove(), runs], [true, false, true, 2]);
       for (const kind of ["y/", "b/", "n/"]) assert.equal(await q.kv.count({ prefix: `task/t//${kind}` }), 0, kind);
     },
   );

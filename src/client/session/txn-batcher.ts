@@ -388,7 +388,7 @@ function containsAnyKey(ranges: readonly DeleteRangeRequest[], keys: Iterable<By
   return false;
 }
 
-function footprintOf(request: TxnRequest): WriteFootprint {
+export function footprintOf(request: TxnRequest): WriteFootprint {
   const keys: ByteString[] = [];
   const ranges: DeleteRangeRequest[] = [];
   let bytes = 0;

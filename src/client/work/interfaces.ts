@@ -99,6 +99,12 @@ export interface MessageProcessorOptions extends MessageConsumerOptions {
   readonly replace?: boolean;
 }
 
+/** Options of a call that changes many messages or tasks. Unknown options are rejected. */
+export interface BulkOptions extends CallOptions {
+  /** Maximum number to change; default: all. */
+  readonly limit?: number;
+}
+
 /** Messages that were rejected, could not be decoded, or used up their attempts. */
 export interface DeadLetterQueue<Letter> {
   list(options?: CallOptions): AsyncGenerator<Letter, void, undefined>;
@@ -106,6 +112,17 @@ export interface DeadLetterQueue<Letter> {
   replay(id: string): Promise<boolean>;
   /** Deletes the dead letter with this `messageId` or `offset`. Returns false if not found. */
   drop(id: string): Promise<boolean>;
+}
+
+/**
+ * A dead-letter queue with bulk operations, as every backend provides it. They are not part of `DeadLetterQueue`, so that
+ * an application's own implementations of that interface need not have them.
+ */
+export interface BulkDeadLetterQueue<Letter> extends DeadLetterQueue<Letter> {
+  /** Replays the dead letters that exist when the call begins, and returns their number. Not atomic. */
+  replayAll(options?: BulkOptions): Promise<number>;
+  /** Deletes the dead letters that exist when the call begins, and returns their number. Not atomic. */
+  purge(options?: BulkOptions): Promise<number>;
 }
 
 /** A dead letter of a queue. */

@@ -44,6 +44,26 @@ export function retries(suite: MessageSuite): void {
   });
 
   suite.test(
+    "replayAll() replays each dead letter once although it fails again, and purge() deletes them",
+    async (name) => {
+      const channel = suite.open(name);
+      await channel.sendAll(["a", "b", "c", "d", "e"], LIMIT);
+      let deliveries = 0;
+      await using processor = channel.process((message) => (deliveries++, message.reject("no")));
+      await countsBecome(channel, 0, 5);
+      await assert.rejects(channel.deadLetters.purge({ reason: "no" } as object), INVALID);
+      assert.equal(await channel.deadLetters.replayAll(LIMIT), 5);
+      await becomes("each message is delivered twice", () => deliveries, 10);
+      await countsBecome(channel, 0, 5);
+      await processor.drain(LIMIT);
+      assert.equal(await channel.deadLetters.replayAll({ ...LIMIT, limit: 1 }), 1);
+      assert.equal(await channel.deadLetters.purge({ ...LIMIT, limit: 1 }), 1);
+      assert.equal(await channel.deadLetters.purge(LIMIT), 3);
+      await countsBecome(channel, 1, 0);
+    },
+  );
+
+  suite.test(
     "a message that is waiting out a long retry backoff blocks neither other messages nor drain(), and stays pending",
     async (name) => {
       const channel = suite.open(name);

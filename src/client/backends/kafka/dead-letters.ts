@@ -7,7 +7,8 @@ import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
-import type { DeadLetterQueue } from "../../work/interfaces.ts";
+import { BULK } from "../../work/bulk.ts";
+import type { BulkDeadLetterQueue, BulkOptions } from "../../work/interfaces.ts";
 import type { TopicDeadLetter } from "../../work/topics/topic-dead-letters.ts";
 import { EARLIEST, LATEST, listOffsets, topicId } from "./admin.ts";
 import { noLeader } from "./cluster.ts";
@@ -19,6 +20,8 @@ import { NO_HEADERS, type StoredRecord } from "./records.ts";
 import { fetchRecords } from "./requests.ts";
 
 const SCAN_BYTES = 256 * 1024;
+/** Bounds the letters that `replayAll` and `purge` hold in memory. */
+const BATCH = { letters: 500, bytes: 4 * 2 ** 20 };
 /** An index older than this is rebuilt, because compaction may have removed tombstones that it has not read. */
 const INDEX_MAX_AGE_MS = 3_600_000;
 
@@ -33,7 +36,7 @@ interface Index {
   end: number;
 }
 
-export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
+export class DeadLetters<T> implements BulkDeadLetterQueue<TopicDeadLetter<T>> {
   readonly #group: GroupContext<T>;
   #index: Index | null = null;
   readonly #removing = new Set<string>();
@@ -73,6 +76,60 @@ export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
     return this.#remove("deadLetters.drop", offset);
   }
 
+  replayAll(options?: BulkOptions): Promise<number> {
+    return this.#removeAll("replayAll", options);
+  }
+
+  purge(options?: BulkOptions): Promise<number> {
+    return this.#removeAll("purge", options);
+  }
+
+  /** Reads up to the topic's current end, so a message that fails again is not seen twice. */
+  async #removeAll(action: "replayAll" | "purge", options?: BulkOptions): Promise<number> {
+    const { limit = Infinity, ...call } = checkOptions(`deadLetters.${action}`, options, BULK);
+    const group = this.#group;
+    using ctx = group.cluster.context(`deadLetters.${action}`, call);
+    const { letters, start, end } = await this.#refresh(ctx);
+    const batch = new Map<string, StoredRecord>();
+    let [removed, bytes] = [0, 0];
+    const release = (): void => {
+      for (const offset of batch.keys()) this.#removing.delete(offset);
+      batch.clear();
+      bytes = 0;
+    };
+    const remove = async (record: StoredRecord): Promise<void> => {
+      if (action === "replayAll") await group.producer(group.replayTopic).send({ ...record, timestamp: Date.now() });
+      await this.#sendTombstone(String(record.key));
+    };
+    const flush = async (): Promise<void> => {
+      await ctx.raceWrite(`deadLetters.${action}`, () => Promise.all([...batch.values()].map(remove)));
+      removed += batch.size;
+      // A concurrent call skips these letters only once the index has their tombstones.
+      await this.#refresh(ctx);
+      release();
+    };
+    try {
+      for await (const record of this.#scan(start, end, ctx)) {
+        if (record.offset >= end || removed + batch.size === limit) break;
+        const offset = offsetOfKey(String(record.key));
+        if (letters.get(offset)?.offset !== record.offset || this.#removing.has(offset)) continue;
+        this.#removing.add(offset);
+        batch.set(offset, record);
+        bytes += record.value?.length ?? 0;
+        if (batch.size === BATCH.letters || bytes >= BATCH.bytes) await flush();
+      }
+      if (batch.size > 0) await flush();
+      return removed;
+    } finally {
+      release();
+    }
+  }
+
+  async #sendTombstone(key: string): Promise<void> {
+    const tombstone = { key: Buffer.from(key), value: null, headers: NO_HEADERS, timestamp: Date.now() };
+    await this.#group.producer(this.#group.deadTopic).send(tombstone);
+  }
+
   async #remove(
     call: string,
     offset: string,
@@ -85,8 +142,7 @@ export class DeadLetters<T> implements DeadLetterQueue<TopicDeadLetter<T>> {
       using ctx = this.#group.cluster.context(call);
       const letter = (await this.#refresh(ctx)).letters.get(offset);
       if (letter === undefined || (await copy?.(letter.offset, ctx)) === false) return false;
-      const tombstone = { key: Buffer.from(letter.key), value: null, headers: NO_HEADERS, timestamp: Date.now() };
-      await this.#group.producer(this.#group.deadTopic).send(tombstone);
+      await this.#sendTombstone(letter.key);
       return true;
     } finally {
       this.#removing.delete(offset);

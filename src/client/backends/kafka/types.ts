@@ -3,6 +3,7 @@ import type { TlsOptions } from "../../connection/grpc/options.ts";
 import type { BackendOptions } from "../../drivers/connect.ts";
 import type { Codec, Encoded } from "../../kv/codec.ts";
 import type {
+  BulkDeadLetterQueue,
   ConsumerGroup,
   GroupMessage,
   MessageConsumer,
@@ -14,6 +15,7 @@ import type {
   TopicProvider,
 } from "../../work/interfaces.ts";
 import type { TopicLoss } from "../../work/topics/topic-consumer.ts";
+import type { TopicDeadLetter } from "../../work/topics/topic-dead-letters.ts";
 import type { TopicGroupOptions } from "../../work/topics/topic-group.ts";
 
 /** Options of `connect`. They override the URL. */
@@ -66,6 +68,7 @@ export interface KafkaConsumer<T> extends MessageConsumer<KafkaMessage<T>> {
 
 /** A Kafka consumer group's subscription to one topic. */
 export interface KafkaGroup<T> extends ConsumerGroup<T> {
+  readonly deadLetters: BulkDeadLetterQueue<TopicDeadLetter<T>>;
   consumer(options?: KafkaConsumerOptions): KafkaConsumer<T>;
   process(handle: (message: KafkaMessage<T>) => Promise<unknown>, options?: KafkaProcessorOptions): MessageProcessor;
 }

@@ -15,8 +15,11 @@ const RETURN_POLL_MS = 10;
 /** Limits how often a scan polls for the requeued messages to reappear, because another AMQP consumer may take them. */
 const RETURN_POLLS = 300;
 
-/** What a visitor tells the scan to do. "remove" deletes the visited message. Both "stop" and "remove" end the scan. */
-type ScanAction = "next" | "stop" | "remove";
+/**
+ * What a visitor tells the scan to do. "remove" and "removeAndContinue" delete the visited message. "stop" and "remove" end
+ * the scan.
+ */
+type ScanAction = "next" | "stop" | "remove" | "removeAndContinue";
 type Visitor = (raw: Message) => ScanAction | Promise<ScanAction>;
 
 export class DeadLetterScanner {
@@ -68,17 +71,20 @@ export class DeadLetterScanner {
     const count = async (): Promise<number> => (await ctx.race(channel.checkQueue(dead))).messageCount;
     try {
       const total = await count();
-      let verdict: ScanAction = "next";
-      for (let read = 0; read < total && verdict === "next"; read++) {
+      let left = total;
+      let hasEnded = false;
+      for (let read = 0; read < total && !hasEnded; read++) {
         const raw = await ctx.race(channel.get(dead));
         if (raw === false) break;
-        verdict = await visit(raw);
-        if (verdict === "remove") channel.ack(raw);
+        const action = await visit(raw);
+        hasEnded = action === "stop" || action === "remove";
+        if (action === "next" || action === "stop") continue;
+        channel.ack(raw);
+        left--;
       }
       channel.nackAll(true);
-      const left = verdict === "remove" ? total - 1 : total;
       for (let poll = 0; poll < RETURN_POLLS && (await count()) < left; poll++) await ctx.sleep(RETURN_POLL_MS);
-      return verdict !== "next";
+      return hasEnded;
     } finally {
       await closeChannel(channel);
     }

@@ -4,7 +4,8 @@ import { storeErrors } from "../../connection/errors.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
 import type { Codec } from "../../kv/codec.ts";
-import type { DeadLetterQueue, QueueDeadLetter } from "../../work/interfaces.ts";
+import { BULK } from "../../work/bulk.ts";
+import type { BulkDeadLetterQueue, BulkOptions, QueueDeadLetter } from "../../work/interfaces.ts";
 import { withMessageId } from "../../work/result-aliases.ts";
 import { single } from "./batch.ts";
 import type { QueueContext } from "./context.ts";
@@ -14,7 +15,7 @@ const PAGE_BYTES = 32 * 2 ** 20;
 /** The approximate memory used by a dead letter, excluding its value and reason. */
 const LETTER_BYTES = 256;
 
-export class RabbitDeadLetters<T> implements DeadLetterQueue<QueueDeadLetter<T>> {
+export class RabbitDeadLetters<T> implements BulkDeadLetterQueue<QueueDeadLetter<T>> {
   readonly #context: QueueContext;
   readonly #codec: Codec<never, T>;
 
@@ -44,6 +45,34 @@ export class RabbitDeadLetters<T> implements DeadLetterQueue<QueueDeadLetter<T>>
 
   drop(messageId: string): Promise<boolean> {
     return this.#remove("drop", messageId);
+  }
+
+  replayAll(options?: BulkOptions): Promise<number> {
+    return this.#removeAll("replayAll", options);
+  }
+
+  purge(options?: BulkOptions): Promise<number> {
+    return this.#removeAll("purge", options);
+  }
+
+  /** A scan reads only as many letters as the queue had, so a message that fails again is not seen twice. */
+  async #removeAll(action: "replayAll" | "purge", options?: BulkOptions): Promise<number> {
+    const { limit = Infinity, ...call } = checkOptions(`deadLetters.${action}`, options, BULK);
+    const { broker, scanner, publisher, layout } = this.#context;
+    using ctx = broker.callContext(scanner.description, call);
+    let removed = 0;
+    if (limit === 0) return 0;
+    try {
+      await scanner.scan(ctx, async (raw) => {
+        if (action === "replayAll") {
+          await publisher.publish(single(layout.toMain, raw.content, requeuedProperties(raw, 0)), ctx);
+        }
+        return ++removed === limit ? "remove" : "removeAndContinue";
+      });
+    } catch (error) {
+      throw removed > 0 ? storeErrors.outcomeUnknown(`deadLetters.${action}`, error as Error) : error;
+    }
+    return removed;
   }
 
   async #page(

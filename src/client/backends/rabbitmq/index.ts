@@ -3,8 +3,14 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { connectWithTimeout } from "../../drivers/connect.ts";
 import { BROKER_QUEUE } from "../../drivers/messages/option-rules.ts";
-import { type Codec, plain } from "../../kv/codec.ts";
-import type { MessageQueue, MessageQueueOptions, QueueProvider } from "../../work/interfaces.ts";
+import { type Codec, type Encoded, plain } from "../../kv/codec.ts";
+import type {
+  BulkDeadLetterQueue,
+  MessageQueue,
+  MessageQueueOptions,
+  QueueDeadLetter,
+  QueueProvider,
+} from "../../work/interfaces.ts";
 import { Broker } from "./broker.ts";
 import { type QueueContext, queueContext } from "./context.ts";
 import { Dialer } from "./dialer.ts";
@@ -14,8 +20,19 @@ import { RabbitQueue } from "./queue.ts";
 export * from "../../drivers/messages/public.ts";
 export type { RabbitMqOptions } from "./options.ts";
 
+/** A queue on RabbitMQ. */
+export interface RabbitMqQueue<In, Out = In> extends MessageQueue<In, Out> {
+  readonly deadLetters: BulkDeadLetterQueue<QueueDeadLetter<Out>>;
+  raw(): RabbitMqQueue<Uint8Array>;
+}
+
 /** A Quorate client on RabbitMQ. */
 export interface RabbitMqClient extends QueueProvider, AsyncDisposable {
+  queue<In, Out = In>(
+    name: string,
+    options: MessageQueueOptions & { readonly codec: Codec<In, Out> },
+  ): RabbitMqQueue<In, Out>;
+  queue(name: string, options?: MessageQueueOptions): RabbitMqQueue<Encoded, string>;
   /** Stops consumers, waits up to 5 s for pending sends, and disconnects. Unsettled messages are redelivered. */
   close(): Promise<void>;
 }
@@ -35,7 +52,7 @@ export async function connect(url: string | URL, options?: RabbitMqOptions): Pro
   );
   const contexts = new Map<string, QueueContext>();
   return {
-    queue<In, Out>(name: string, given?: MessageQueueOptions & { codec?: Codec<In, Out> }): MessageQueue<In, Out> {
+    queue<In, Out>(name: string, given?: MessageQueueOptions & { codec?: Codec<In, Out> }): RabbitMqQueue<In, Out> {
       is.nameOf("queue")(name, "queue", "name");
       const { codec = plain as Codec<In, Out>, ...settings } = checkOptions("queue", given, BROKER_QUEUE);
       const context = contexts.get(name) ?? queueContext(broker, name);

@@ -131,7 +131,7 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
     return await broker.request(description, ctx, () => topology.counts());
   }
 
-  raw(): MessageQueue<Uint8Array> {
+  raw(): RabbitQueue<Uint8Array, Uint8Array> {
     return new RabbitQueue(this.#context, bytes, { attempts: this.#attempts, maxLength: this.#maxLength });
   }
 

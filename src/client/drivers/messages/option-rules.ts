@@ -37,6 +37,7 @@ export const BROKER_SEND: Spec<MessageSendOptions> = {
     id: NO_DEDUPLICATION,
     priority: "this backend has no priorities; use one queue per priority, or the built-in queue",
     affinity: BUILT_IN_ONLY,
+    debounce: BUILT_IN_ONLY,
   },
 };
 

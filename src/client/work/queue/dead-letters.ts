@@ -7,6 +7,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, RangeRequest } from "../../../shared/wire/kv.ts";
 import type { ReadOptions } from "../../connection/store.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { bytes } from "../../kv/codec.ts";
 import { keyPart } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
@@ -15,12 +16,16 @@ import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../k
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
+import { BULK, changeKeys, commitAll } from "../bulk.ts";
 import { readChunks } from "../chunks.ts";
+import type { BulkOptions } from "../interfaces.ts";
 import { withMessageId } from "../result-aliases.ts";
 import { cleanupOps, entryOf } from "./entry.ts";
 import { decodeStored, encodeStored } from "./envelope.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 import { advancePastConflict, conflictReads } from "./promotion.ts";
+import { deletion } from "./purge.ts";
+import { replayLetters } from "./replay.ts";
 
 const letterId: Rule = is.matching(/^[ -~]*$/, "the messageId of a dead letter from list()");
 
@@ -129,6 +134,37 @@ export class DeadLetters<T> {
       ctx,
     );
     return succeeded;
+  }
+
+  /**
+   * Replays all dead letters as `replay` does, and returns their number. A message that fails again during the call is not
+   * replayed twice. Not atomic.
+   */
+  async replayAll(options?: BulkOptions): Promise<number> {
+    const { limit = Number.POSITIVE_INFINITY, ...call } = checkOptions("deadLetters.replayAll", options, BULK);
+    const { store } = this.#sessions;
+    using ctx = new OperationContext(store.clock, call);
+    const queue = { store, layout: this.#layout, orderedIds: new OrderedIds(store) };
+    return await changeKeys(
+      store,
+      { prefix: this.#layout.allDead, limit },
+      (kvs) => replayLetters(queue, kvs, ctx),
+      ctx,
+    );
+  }
+
+  /** Deletes all dead letters, and returns their number. Not atomic. */
+  async purge(options?: BulkOptions): Promise<number> {
+    const { limit = Number.POSITIVE_INFINITY, ...call } = checkOptions("deadLetters.purge", options, BULK);
+    const { store } = this.#sessions;
+    using ctx = new OperationContext(store.clock, call);
+    const drop = (kvs: readonly KeyValue[]): Promise<number> =>
+      commitAll(
+        store,
+        kvs.map((kv) => deletion(this.#layout, kv)),
+        ctx,
+      );
+    return await changeKeys(store, { prefix: this.#layout.allDead, limit }, drop, ctx);
   }
 
   readonly #read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>

@@ -80,6 +80,10 @@ export class Layout {
   dedupeKey(encodedId: ByteString): ByteString {
     return `${this.prefix}i/${encodedId}`;
   }
+  /** The key that names the pending submission of a debounce key. */
+  debounceMarker(encodedKey: ByteString): ByteString {
+    return `${this.prefix}debounce/${encodedKey}`;
+  }
   chunk(messageId: ByteString, index: number): ByteString {
     return `${this.chunks(messageId)}${hex(index, 4)}`;
   }

@@ -34,6 +34,7 @@ import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing.ts";
 import { type MessageCapabilities, STORE_QUEUE } from "../capabilities.ts";
+import { checkDebounce } from "../debounce.ts";
 import { mismatch } from "../errors.ts";
 import type { MessageQueue } from "../interfaces.ts";
 import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount } from "../partition-count.ts";
@@ -45,10 +46,12 @@ import { countWorkers, type WorkerInfo, workersOf } from "../workers.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
 import { CONSUMER, type ConsumerParts } from "./consumer-options.ts";
 import { DeadLetters } from "./dead-letters.ts";
+import { sendDebounced } from "./debounced-send.ts";
 import type { Delivery } from "./delivery.ts";
 import { Layout } from "./layout.ts";
 import type { StagedExtras } from "./new-message.ts";
 import { PROCESSING, Processor, type ProcessorOptions } from "./processor.ts";
+import { purgeQueue, type QueuePurgeOptions } from "./purge.ts";
 import { type ExtraOps, type MessageLocation, SEND, Sender, type SendOptions, type Sent } from "./sender.ts";
 
 /** Queue settings. Use the same values in every client of the queue. */
@@ -185,10 +188,14 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.send(value, traced));
     }
+    checkDebounce("queue.send", options);
     const payload = encodeWith(this.#codec, value);
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
     if (this.#partitionCount?.isVerified === false) await this.#partitionCount.verify(ctx);
-    return await this.#sender.send(payload, options, ctx);
+    const { debounce } = options;
+    if (debounce === undefined) return await this.#sender.send(payload, options, ctx);
+    const queue = { store: this.#sessions.store, layout: this.layout, sender: this.#sender };
+    return await sendDebounced(queue, payload, { ...options, debounce }, ctx);
   }
 
   /**
@@ -209,7 +216,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
         "all messages but one would be dropped as duplicates; send() each with its own id",
       );
     }
-    if (options.key === undefined || values.length < 2) {
+    if (options.key === undefined || options.debounce !== undefined || values.length < 2) {
       return await Promise.all(values.map((value) => this.send(value, options)));
     }
     const payloads = values.map((value) => encodeWith(this.#codec, value));
@@ -226,6 +233,17 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   ): Promise<Required<Sent>> {
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
     return await this.#sender.send(encodeWith(this.#codec, value), options, ctx, extraOps);
+  }
+
+  /** @internal Like `sendWith`, within the caller's context. A replacement of another message needs no capacity. */
+  sendWithin(
+    ctx: OperationContext,
+    value: In,
+    options: SendOptions,
+    extraOps: (location: MessageLocation) => ExtraOps,
+    isReplacement: boolean,
+  ): Promise<Required<Sent>> {
+    return this.#sender.send(encodeWith(this.#codec, value), options, ctx, extraOps, isReplacement);
   }
 
   /** Called by `tx.on(queue)`. Applications do not call it. */
@@ -332,6 +350,14 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   /** Counts the consumers that are receiving from this queue, in one request. */
   async workerCount(options?: CallOptions): Promise<number> {
     return await countWorkers(this.#sessions.store, this.layout, checkOptions("queue.workerCount", options, is.CALL));
+  }
+
+  /**
+   * Deletes the ready and delayed messages, and returns their number. Messages that a consumer holds, and dead letters,
+   * are kept. Not atomic.
+   */
+  purge(options?: QueuePurgeOptions): Promise<number> {
+    return purgeQueue(this.#sessions.store, this.layout, options);
   }
 
   /** Returns the same queue, with the same settings, without its codec. */

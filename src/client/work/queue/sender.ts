@@ -26,6 +26,7 @@ import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases, type TtlLeases } from "../../session/ttl-leases.ts";
 import { MAX_OPS_PER_WRITE, TxnBatcher, type WriteResult } from "../../session/txn-batcher.ts";
 import { type Chunks, isChunked, putChunks, splitPayload } from "../chunks.ts";
+import { type DebounceOptions, debounceOptions, rejectDebounceInTransaction } from "../debounce.ts";
 import { messageHeaders } from "../option-rules.ts";
 import { withMessageId } from "../result-aliases.ts";
 import { Capacity } from "./capacity.ts";
@@ -51,6 +52,8 @@ export interface SendOptions extends CallOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** Messages with the same affinity go to the same consumer, as long as it keeps up. */
   readonly affinity?: string;
+  /** Delays the message, and replaces an earlier one with the same debounce key that is not due yet. Not with `id`. */
+  readonly debounce?: DebounceOptions;
 }
 
 export const SEND: Spec<SendOptions> = {
@@ -61,6 +64,7 @@ export const SEND: Spec<SendOptions> = {
   id: identifier,
   headers: messageHeaders,
   affinity: is.orNumber(is.string),
+  debounce: debounceOptions,
   [MISPLACED]: {
     ttl: "queue messages do not expire; submit a task with queueMs instead",
     attempts: "set attempts in q.queue()",
@@ -166,6 +170,7 @@ export class Sender {
 
   /**
    * @param extraOps returns operations to commit in the same transaction
+   * @param isReplacement whether `extraOps` deletes another message, so that this one needs no capacity
    * @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`
    */
   async send(
@@ -173,9 +178,10 @@ export class Sender {
     options: SendOptions,
     ctx: OperationContext,
     extraOps: (location: MessageLocation) => ExtraOps = noExtraOps,
+    isReplacement = false,
   ): Promise<Required<Sent>> {
     const { priority, dedupeKey, groupKey } = this.#check(options);
-    await this.#capacity.reserve(ctx, waitsForCapacity(options));
+    if (!isReplacement) await this.#capacity.reserve(ctx, waitsForCapacity(options));
     this.#writer.sending += 1;
     try {
       // Get the session only now, because it may expire while the sender waits for capacity.
@@ -193,7 +199,7 @@ export class Sender {
       });
     } finally {
       this.#writer.sending -= 1;
-      this.#capacity.finishSend();
+      if (!isReplacement) this.#capacity.finishSend();
     }
   }
 
@@ -254,6 +260,7 @@ export class Sender {
     extraOps: (location: MessageLocation) => ExtraOps = noExtraOps,
     extras?: StagedExtras,
   ): Promise<Required<Sent>> {
+    rejectDebounceInTransaction(options);
     const { priority, dedupeKey, groupKey } = this.#check(options);
     const token = this.#orderedIds.next();
     const lane = this.#choosePartition(groupKey ?? options.affinity ?? null);

@@ -15,6 +15,7 @@ import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import { byteStringOf, type Encoded } from "../../kv/codec.ts";
 import { deleteOp, putOp, putRequest } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
+import { cancels } from "./cancel.ts";
 import type { TaskOutcome } from "./dependencies.ts";
 import { taskCancelled, taskTimeout } from "./errors.ts";
 import type { Job, TaskKeys } from "./record.ts";
@@ -263,8 +264,9 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     this.abort(reason);
   }
 
-  cancel(): void {
-    this.abort(taskCancelled(this.id));
+  /** Aborts the attempt, unless the cancellation request is for an earlier task with the same ID. */
+  cancel(request: string): void {
+    if (cancels(request, this.#delivery.messageId)) this.abort(taskCancelled(this.id));
   }
 
   abort(reason: QuorateError): void {

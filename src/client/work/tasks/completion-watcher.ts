@@ -149,11 +149,9 @@ export class CompletionWatcher {
       const record = kv === undefined ? null : decodeRecord(key, kv.value);
       if (record?.state === "open") return;
       for (const waiter of waiters) {
-        // A failed task can be retried, or removed and resubmitted, so an event from before the wait must not end it.
-        if (record === null || record.state === "failed") {
-          if (waiter.readAt === null) this.#unread.add(waiter);
-          if (waiter.readAt === null || revision < waiter.readAt) continue;
-        }
+        // A task can be retried, or removed and resubmitted, so an event from before the wait must not end it.
+        if (waiter.readAt === null) this.#unread.add(waiter);
+        if (waiter.readAt === null || revision < waiter.readAt) continue;
         if (record === null) waiter.reject(taskUnknown(waiter.id));
         else waiter.resolve(record);
       }

@@ -11,10 +11,10 @@ export interface SignalHandlers {
   readonly limiter: KeyLimiter;
   readonly promoter: KeyedPromoter;
   /**
-   * Called with true when a task's cancellation is requested, and with false when the request is deleted because the
-   * task has finished.
+   * Called with the request's value when a task's cancellation is requested, and with null when the request is deleted
+   * because the task has finished.
    */
-  readonly onCancellation: (id: string, isRequested: boolean) => void;
+  readonly onCancellation: (id: string, request: string | null) => void;
 }
 
 /**
@@ -29,7 +29,7 @@ export async function watchControlKeys(
   const cancelled = new Set<string>();
   const onReset = (): void => {
     resolver.reset();
-    for (const id of cancelled) onCancellation(id, false);
+    for (const id of cancelled) onCancellation(id, null);
     cancelled.clear();
   };
   const onEvent: RangeReader["onEvent"] = ({ type, kv }) => {
@@ -38,7 +38,7 @@ export async function watchControlKeys(
       case "cancellation":
         if (type === "put") cancelled.add(control.id);
         else cancelled.delete(control.id);
-        onCancellation(control.id, type === "put");
+        onCancellation(control.id, type === "put" ? kv.value : null);
         break;
       case "blocked":
         if (type === "put") resolver.onBlocked(control.id, kv);

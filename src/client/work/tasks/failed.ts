@@ -1,14 +1,15 @@
 /** Retries and removes failed tasks. Each write compares the record, so only one of several concurrent callers succeeds. */
-import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../shared/arguments/check.ts";
+import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, getOp, prefixEnd, rangeAt } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
+import { BULK } from "../bulk.ts";
+import { purgeTasks } from "./bulk-changes.ts";
 import { taskUnknown } from "./errors.ts";
 import { decodeHistory, readInput } from "./history.ts";
-import { listTasks } from "./list.ts";
 import { pageOfTasks } from "./page.ts";
 import { decodeRecord, type History, type Job } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
@@ -21,13 +22,7 @@ export interface FailedTasksOptions extends CallOptions {
   readonly limit?: number;
 }
 
-// Unknown options are rejected, because ignoring a misspelled filter would select every failed task.
-const FAILED: Spec<FailedTasksOptions> = {
-  ...is.CALL,
-  prefix: is.text,
-  limit: is.orInfinity(is.integer(0)),
-  [STRICT]: true,
-};
+const FAILED: Spec<FailedTasksOptions> = { ...BULK, prefix: is.text };
 const BATCH = 64;
 
 interface FailedTask {
@@ -46,14 +41,6 @@ export async function retryTask(typeContext: TaskTypeContext, id: string, call: 
     throw invalidArgument(`the input of task ${id} was not retained: remove() the task and submit it again`);
   }
   return await resubmit(typeContext, task, call, ctx);
-}
-
-export async function removeTask(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<boolean> {
-  const task = await readFailed(typeContext, id, ctx);
-  if (typeof task === "string") return false;
-  const success = [deleteOp(typeContext.keys.record(id)), ...task.deleteHistory];
-  const request = { compare: [task.unchanged], success, failure: [] };
-  return (await ctx.raceWrite("removing a task", () => typeContext.store.txn(request, ctx.callOptions()))).succeeded;
 }
 
 /**
@@ -95,20 +82,9 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
   return retried;
 }
 
-/**
- * Deletes the selected failed tasks and returns their number. Scans the records, because the index of failed tasks
- * lacks the failures that workers of older versions recorded.
- */
+/** Deletes the selected failed tasks and returns their number. */
 export async function removeFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
-  options = checkOptions("tasks.removeFailed", options, FAILED);
-  using ctx = new OperationContext(typeContext.store.clock, options);
-  const ids: string[] = [];
-  for await (const { id } of listTasks(typeContext, { ...options, state: "failed" })) ids.push(id);
-  let removed = 0;
-  for (let at = 0; at < ids.length; at += BATCH) {
-    removed += await countTrue(ids.slice(at, at + BATCH).map((id) => removeTask(typeContext, id, ctx)));
-  }
-  return removed;
+  return await purgeTasks(typeContext, { ...checkOptions("tasks.removeFailed", options, FAILED), state: "failed" });
 }
 
 async function countTrue(calls: readonly Promise<boolean>[]): Promise<number> {

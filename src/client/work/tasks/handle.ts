@@ -2,21 +2,24 @@
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import type { Compare, KeyValue, RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
+import type { KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
+import { OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
-import { comparison, deleteOp, getOp, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { comparison, getOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { attemptCountOf } from "../queue/attempt-count.ts";
+import { cancelTask } from "./cancel.ts";
 import type { TaskReference } from "./dependencies.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "./errors.ts";
-import { removeTask, retryTask } from "./failed.ts";
-import { decodeHistory, finishWrites, readInput, readOpenHistory } from "./history.ts";
-import { blockingKeys, possibleKeys } from "./location.ts";
+import { retryTask } from "./failed.ts";
+import { decodeHistory, readInput, readOpenHistory } from "./history.ts";
+import { blockingKeys } from "./location.ts";
 import { readResult } from "./outcome.ts";
-import { decodeRecord, encodeLimitKey, type History, type OpenRecord, type TaskRecord } from "./record.ts";
+import { decodeRecord, type History, type TaskRecord } from "./record.ts";
+import { removeTask } from "./remove.ts";
+import { type RescheduleOptions, rescheduleTask } from "./reschedule.ts";
 import type { AttemptFailure } from "./task-error.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -54,7 +57,7 @@ const STATUS = { ...is.READ, details: is.boolean };
 export class TaskHandle<Out, In = unknown> implements TaskReference {
   readonly type: string;
   readonly id: string;
-  /** True if a task with this ID already existed. */
+  /** True if a task with this ID already existed, or the submission replaced a debounced task. */
   readonly duplicate: boolean;
   readonly #typeContext: TaskTypeContext;
 
@@ -120,8 +123,9 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   }
 
   /**
-   * Deletes a failed task, which frees its ID.
-   * @returns false if there is no failed task with this ID
+   * Deletes a done, failed or cancelled task with its result, which frees its ID. To remove an unfinished task, cancel it
+   * first.
+   * @returns false if there is no finished task with this ID
    */
   async remove(options?: CallOptions): Promise<boolean> {
     using ctx = clusterContext(this.#typeContext.store, checkOptions("task.remove", options, is.CALL));
@@ -219,58 +223,18 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
    * @returns false if the task had already finished
    */
   async cancel(options?: CallOptions): Promise<boolean> {
-    options = checkOptions("task.cancel", options, is.CALL);
-    const { store, keys, resultLeases, layout } = this.#typeContext;
-    using ctx = clusterContext(store, options);
-    for (;;) {
-      const { record, kv } = await this.#read(ctx.callOptions());
-      if (record.state !== "open") return false;
-      const lease = await resultLeases.lease(ctx);
-      const { token } = record;
-      const open = await readOpenHistory(this.#typeContext, this.id, record, ctx, { skipLargeInput: true });
-      const history = { ...open, finishedAt: store.clock.wallClock() };
-      const { commit } = finishWrites(keys, { id: this.id, token }, { state: "cancelled" }, history, lease);
-      const chunks = layout.chunks(token);
-      const finish = [
-        deleteOp(chunks, prefixEnd(chunks)),
-        deleteOp(layout.attempts(token)),
-        deleteOp(keys.queueTimeout(this.id)),
-        deleteOp(keys.cancellation(this.id)),
-        deleteOp(keys.blocked(this.id)),
-        ...this.#deleteStateOps(record),
-        ...commit,
-      ];
-      const branches = [
-        ...possibleKeys(this.#typeContext, this.id, record).map(({ key, isUnclaimedHere }) =>
-          when(isUnclaimedHere, [deleteOp(key), ...finish]),
-        ),
-        // Otherwise a worker holds the task, so write a cancellation request for that worker.
-        when([comparison(kv.key, { modRevision: kv.modRevision })], [putOp(keys.cancellation(this.id), "")]),
-      ];
-      const unchanged = comparison(kv.key, { modRevision: kv.modRevision });
-      try {
-        const { succeeded } = await store.txn(
-          { compare: [unchanged], success: [chain(branches)], failure: [] },
-          ctx.callOptions(),
-        );
-        if (succeeded) return true;
-      } catch (error) {
-        if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
-        resultLeases.retire();
-      }
-    }
+    using ctx = clusterContext(this.#typeContext.store, checkOptions("task.cancel", options, is.CALL));
+    return await cancelTask(this.#typeContext, this.id, ctx);
   }
 
   /**
-   * Returns the deletions of the keys that a released task can have: checkpoint, progress, dependencies and concurrency
-   * slot.
+   * Changes the delay or priority of a task that is blocked or waiting, even for a retry. Its dependencies and per-key
+   * limits still apply.
+   * @returns false if the task is running, is being cancelled or has finished
+   * @throws QuorateError `TASK_UNKNOWN`
    */
-  #deleteStateOps({ key }: OpenRecord): readonly RequestOp[] {
-    const { keys } = this.#typeContext;
-    const stateKeys = [keys.checkpoint(this.id), keys.progress(this.id), keys.after(this.id)];
-    return [...stateKeys, ...(key === undefined ? [] : [keys.slot(encodeLimitKey(key), this.id)])].map((at) =>
-      deleteOp(at),
-    );
+  async reschedule(options: RescheduleOptions): Promise<boolean> {
+    return await rescheduleTask(this.#typeContext, this.id, options);
   }
 
   async #read(options: CallOptions | undefined): Promise<{ readonly record: TaskRecord; readonly kv: KeyValue }> {
@@ -281,14 +245,4 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     if (kv === undefined) throw taskUnknown(this.id);
     return { record: decodeRecord(key, kv.value), kv };
   }
-}
-
-function when(compare: readonly Compare[], success: readonly RequestOp[]): TxnRequest {
-  return { compare, success, failure: [] };
-}
-
-/** Nests the transactions so that only the first one whose comparisons hold is applied. */
-function chain([first, ...others]: readonly TxnRequest[]): RequestOp {
-  const request = first as TxnRequest;
-  return { type: "txn", request: others.length === 0 ? request : { ...request, failure: [chain(others)] } };
 }

@@ -5,6 +5,7 @@ import { delay, period } from "../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { Codec } from "../../kv/codec.ts";
 import { identifier } from "../../kv/names.ts";
+import type { DebounceOptions } from "../debounce.ts";
 import { type HandlerRetry, handlerRetry } from "../handler-retry.ts";
 import { SEND } from "../queue/sender.ts";
 import { dependencyList, type Join, type TaskReference } from "./dependencies.ts";
@@ -95,6 +96,11 @@ export interface SubmitOptions extends CallOptions {
   readonly after?: readonly TaskReference[];
   /** `all` (default): fail as soon as a task in `after` does not succeed. `settled`: start when all have finished. */
   readonly join?: Join;
+  /**
+   * Delays the task. A later submission with the same debounce key, before the delay ends, replaces its input and options
+   * and restarts the delay. Both get handles to the same task. Not with `id`.
+   */
+  readonly debounce?: DebounceOptions;
 }
 
 export const SUBMIT: Spec<SubmitOptions> = {
@@ -108,6 +114,7 @@ export const SUBMIT: Spec<SubmitOptions> = {
   key: identifier,
   after: dependencyList,
   join: is.oneOf("all", "settled"),
+  debounce: SEND.debounce,
   [MISPLACED]: {
     backoff: "set retry in tasks.define()",
     removeoncomplete: "set keepMs in tasks.define()",

@@ -6,14 +6,17 @@
  */
 
 import { period } from "../../../shared/arguments/times.ts";
+import type { RequestOp } from "../../../shared/wire/kv.ts";
 import { isResponseLost, noSpaceOf } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { hasCode } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { isAbsent, putOp } from "../../kv/requests.ts";
 import type { StagedPut } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
+import { SharedState } from "../../session/shared-state.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
 import { encodeJson, type TaskKeys } from "./record.ts";
+import type { TaskTypeContext } from "./type-context.ts";
 
 /** Maximum number of distinct timeouts that get shared leases. Applications typically use only a few. */
 const MAX_SHARED_TIMEOUTS = 64;
@@ -31,10 +34,10 @@ export class QueueTimeouts {
   }
 
   /**
-   * Starts a task's queue timeout. Must be called before the task is submitted. Has no effect if the task already
-   * exists.
+   * Starts a task's queue timeout. Must be called before the task is submitted. Returns false, without any effect, if
+   * the task already exists.
    */
-  async start(id: string, ms: number, options: CallOptions): Promise<void> {
+  async start(id: string, ms: number, options: CallOptions): Promise<boolean> {
     period(ms, "tasks.submit", "queueMs plus delayMs");
     const store = this.#store;
     using ctx = clusterContext(store, options);
@@ -49,8 +52,7 @@ export class QueueTimeouts {
         failure: [],
       };
       try {
-        await ctx.race(store.txn(request, ctx.callOptions()));
-        return;
+        return (await ctx.race(store.txn(request, ctx.callOptions()))).succeeded;
       } catch (error) {
         // Retry with a new lease if this one has expired or the response was lost. Repeating the write only replaces
         // the key.
@@ -67,9 +69,26 @@ export class QueueTimeouts {
     return { key: this.#keys.queueTimeout(id), value: encodeJson(ms), keepMs: ms };
   }
 
+  /** Returns the operation that starts or restarts a task's queue timeout, for a write that changes the task. */
+  async startOp(id: string, ms: number, ctx: OperationContext): Promise<RequestOp> {
+    return putOp(this.#keys.queueTimeout(id), encodeJson(ms), await this.#leasesFor(ms).lease(ctx));
+  }
+
+  /** Drops the current leases. Call it if the lease of a `startOp` no longer exists. */
+  retire(): void {
+    this.#leasesByTimeout.clear();
+  }
+
   #leasesFor(ms: number): TtlLeases {
     const leases = this.#leasesByTimeout.get(ms) ?? new TtlLeases(this.#store, ms, MARGIN_MS);
     if (this.#leasesByTimeout.size < MAX_SHARED_TIMEOUTS) this.#leasesByTimeout.set(ms, leases);
     return leases;
   }
+}
+
+const shared = new SharedState<QueueTimeouts>();
+
+/** Returns the queue timeouts that all of a client's handles of a task type share. */
+export function queueTimeoutsOf({ store, type, keys }: TaskTypeContext): QueueTimeouts {
+  return shared.get(store, type, () => new QueueTimeouts(store, keys));
 }

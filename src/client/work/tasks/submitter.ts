@@ -7,17 +7,20 @@ import { tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { isAbsent, putOp } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
+import { checkDebounce, type DebouncedOptions, rejectDebounceInTransaction } from "../debounce.ts";
 import { Queue } from "../queue/queue.ts";
 import { type ExtraOps, type MessageLocation, type SendOptions } from "../queue/sender.ts";
+import { type Enqueue, submitDebounced } from "./debounced-submit.ts";
 import { encodeBlocked } from "./dependencies.ts";
 import { TaskHandle } from "./handle.ts";
 import { TASK_HEADER } from "./key-limiter.ts";
 import { releaseTarget } from "./location.ts";
 import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./options.ts";
-import { QueueTimeouts } from "./queue-timeouts.ts";
+import { type QueueTimeouts, queueTimeoutsOf } from "./queue-timeouts.ts";
 import { encodeOpen, type Job } from "./record.ts";
 import { parseInput } from "./schema.ts";
 import { attemptsOf } from "./task-codec.ts";
@@ -27,7 +30,6 @@ import type { TaskTypeContext } from "./type-context.ts";
 const SUBMIT_BATCH = 1_024;
 
 const sharedOrderedIds = new SharedState<OrderedIds>();
-const sharedQueueTimeouts = new SharedState<QueueTimeouts>();
 
 /** Submits tasks in a transaction. Returned by `tx.on(taskType)`. */
 export interface TransactionTasks<In, Out> {
@@ -50,17 +52,18 @@ export class Submitter<In, Out> {
   readonly #queueTimeouts: QueueTimeouts;
 
   constructor(typeContext: TaskTypeContext, queue: Queue<Job>, options: Partial<ValidatedTaskOptions>) {
-    const { store, keys, type } = typeContext;
+    const { store, type } = typeContext;
     this.#typeContext = typeContext;
     this.#queue = queue;
     this.#options = options;
     this.#destination = { system: "quorate", kind: "task", name: type };
     this.#orderedIds = sharedOrderedIds.get(store, type, () => new OrderedIds(store));
-    this.#queueTimeouts = sharedQueueTimeouts.get(store, type, () => new QueueTimeouts(store, keys));
+    this.#queueTimeouts = queueTimeoutsOf(typeContext);
   }
 
   async submit(input: In, options: SubmitOptions, extraOps: CommitWith): Promise<TaskHandle<Out, In>> {
     options = checkOptions("tasks.submit", options, SUBMIT);
+    checkDebounce("tasks.submit", options);
     const stored = this.#store("tasks.submit", input);
     if (this.#options.schema !== undefined) await this.#validate("tasks.submit", stored);
     return await this.#submit(stored, options, extraOps);
@@ -73,6 +76,7 @@ export class Submitter<In, Out> {
     for (const [at, { input, ...own }] of tasks.entries()) {
       const call = `tasks.submitAll: tasks[${at}]`;
       const task = { own: checkOptions(call, own, SUBMIT), input: this.#store(call, input) };
+      checkDebounce(call, task.own);
       if (this.#options.schema !== undefined) await this.#validate(call, task.input);
       checked.push(task);
     }
@@ -122,7 +126,14 @@ export class Submitter<In, Out> {
     const job: Job = { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined };
     if (!("success" in extraOps))
       return new TaskHandle(this.#typeContext, id, await this.#stage(job, options, extraOps));
-    if (queueMs !== undefined) await this.#queueTimeouts.start(id, delayMs + queueMs, tryOnceIfZeroTimeout(options));
+    const { debounce } = options;
+    if (debounce !== undefined) return await this.#debounce(job, { ...options, debounce });
+    // If the ID was in use, the task may be removed before the write below, which would then lack its timeout.
+    if (
+      queueMs !== undefined &&
+      !(await this.#queueTimeouts.start(id, delayMs + queueMs, tryOnceIfZeroTimeout(options)))
+    )
+      return new TaskHandle(this.#typeContext, id, true);
     const record = this.#typeContext.keys.record(id);
     const isNew = await this.enqueue(job, options, {
       compare: [isAbsent(record), ...(extraOps.compare ?? [])],
@@ -131,8 +142,20 @@ export class Submitter<In, Out> {
     return new TaskHandle(this.#typeContext, id, !isNew);
   }
 
+  async #debounce(submitted: Job, given: SubmitOptions & DebouncedOptions): Promise<TaskHandle<Out, In>> {
+    const typeContext = this.#typeContext;
+    using ctx = clusterContext(typeContext.store, tryOnceIfZeroTimeout(given));
+    const enqueue: Enqueue = async (job, options, extraOps, isReplacement) => {
+      const writes = (location: MessageLocation): ExtraOps => taskWrites(typeContext, job, options, location, extraOps);
+      return !(await this.#queue.sendWithin(ctx, job, sendOptions(job, options), writes, isReplacement)).duplicate;
+    };
+    const { id, isCollapsed } = await submitDebounced(typeContext, submitted, given, enqueue, ctx);
+    return new TaskHandle(typeContext, id, isCollapsed);
+  }
+
   /** Adds a task's writes to a transaction. Returns true if its ID is in use. */
   async #stage(job: Job, options: SubmitOptions, staging: Staging): Promise<boolean> {
+    rejectDebounceInTransaction(options);
     const { queueMs, delayMs = 0 } = options;
     const { duplicate } = await this.#queue.stage(
       staging,

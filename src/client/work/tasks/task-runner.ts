@@ -8,6 +8,7 @@ import { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../queue/delivery.ts";
 import { snoozeDelayOf } from "../snooze.ts";
 import { Attempt, type TaskContext } from "./attempt.ts";
+import { cancels } from "./cancel.ts";
 import { ClaimedTask } from "./claimed-task.ts";
 import { outcomesOf, type TaskOutcome } from "./dependencies.ts";
 import { taskFailed, taskTimeout } from "./errors.ts";
@@ -25,7 +26,8 @@ export class TaskRunner {
   readonly #prefetch: AdaptivePrefetch;
   readonly #starts: StartLimiter;
   readonly #running = new PendingMap<Attempt<unknown>, string>();
-  readonly #cancelled = new Set<string>();
+  /** The values of the cancellation requests, by task ID. */
+  readonly #cancellations = new Map<string, string>();
 
   constructor(parts: TaskWorkerParts, handler: Handler, settler: TaskSettler, prefetch: AdaptivePrefetch) {
     this.#parts = parts;
@@ -41,10 +43,14 @@ export class TaskRunner {
   }
 
   /** Records that a task's cancellation was requested, or that the request is gone. */
-  onCancellation(id: string, isRequested: boolean): void {
-    if (!isRequested) return void this.#cancelled.delete(id);
-    this.#cancelled.add(id);
-    this.#running.get(id)?.cancel();
+  onCancellation(id: string, request: string | null): void {
+    if (request === null) return void this.#cancellations.delete(id);
+    this.#cancellations.set(id, request);
+    this.#running.get(id)?.cancel(request);
+  }
+
+  #isCancelled({ value, messageId }: Delivery<Job>): boolean {
+    return cancels(this.#cancellations.get(value.id), messageId);
   }
 
   /** Aborts the running attempts, whose tasks are then handed back. */
@@ -77,14 +83,14 @@ export class TaskRunner {
     const { store, keys } = typeContext;
     const isLate = !delivery.hasRunBefore && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const state = await task.load();
-    const willStart = !this.#cancelled.has(id) && !isLate && delivery.attempt <= maxAttempts;
+    const willStart = !this.#isCancelled(delivery) && !isLate && delivery.attempt <= maxAttempts;
     if (willStart && this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery))) {
       return await this.#settler.applyCancellation(id);
     }
     const starting = willStart && !this.#parts.consumer.closing ? delivery.start() : undefined;
     if (starting !== undefined) await starting;
     // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
-    if (this.#cancelled.has(id)) return await this.#settler.finish(task, { state: "cancelled" });
+    if (this.#isCancelled(delivery)) return await this.#settler.finish(task, { state: "cancelled" });
     if (isLate) {
       const reason = taskTimeout("queue", queueMs).message;
       return await this.#settler.fail(task, reason, 0, taskFailed(id, reason));

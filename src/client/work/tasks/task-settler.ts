@@ -6,15 +6,16 @@ import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { rangeRequest } from "../../kv/requests.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { handlerRetryDelayMs } from "../handler-retry.ts";
 import { snoozeDelayOf } from "../snooze.ts";
 import { Attempt } from "./attempt.ts";
+import { cancelTasks } from "./cancel.ts";
 import { ClaimedTask, type FinishOptions } from "./claimed-task.ts";
 import type { FinishedRecord } from "./completion-watcher.ts";
 import { isNonRetryable } from "./errors.ts";
 import { WorkerEvents } from "./events.ts";
-import { TaskHandle } from "./handle.ts";
 import { MAX_INLINE_BYTES } from "./record.ts";
 import type { TaskWorkerParts } from "./task-worker.ts";
 
@@ -81,7 +82,10 @@ export class TaskSettler {
     const { typeContext } = this.#parts;
     const { store, keys } = typeContext;
     const { count } = await store.range(rangeRequest(keys.cancellation(id), { countOnly: true }));
-    if (count > 0) await new TaskHandle(typeContext, id, true).cancel();
+    if (count === 0) return;
+    using ctx = clusterContext(store);
+    // The request is checked again, because the ID may belong to a new task by now.
+    await cancelTasks(typeContext, [id], ({ cancellation }) => cancellation !== undefined, ctx);
   }
 
   #complete(task: ClaimedTask, result: ByteString, { effects, hasSavedState }: Attempt<unknown>): Promise<void> {

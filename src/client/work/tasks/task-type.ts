@@ -13,6 +13,7 @@ import { type ExtraOps } from "../queue/sender.ts";
 import { trackWorker } from "../running-workers.ts";
 import { type WorkerInfo, workersOf } from "../workers.ts";
 import type { TaskContext } from "./attempt.ts";
+import { type CancelAllOptions, cancelAll, purgeTasks, type TaskPurgeOptions } from "./bulk-changes.ts";
 import { attemptRulesOf } from "./claimed-task.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { type FailedTasksOptions, removeFailed, retryFailed } from "./failed.ts";
@@ -223,6 +224,19 @@ export class TaskType<In, Out, Parsed = In> {
   /** Deletes failed tasks and returns their number. Not atomic. */
   removeFailed(options?: FailedTasksOptions): Promise<number> {
     return removeFailed(this.#typeContext, options);
+  }
+
+  /** Cancels tasks as `TaskHandle.cancel` does, by default all that are not running. Returns their number. Not atomic. */
+  cancelAll(options?: CancelAllOptions): Promise<number> {
+    return cancelAll(this.#typeContext, options);
+  }
+
+  /**
+   * Deletes the tasks in the given states, and returns their number. Running tasks are never deleted. Not atomic. Waiting
+   * for a deleted task fails with `TASK_UNKNOWN`.
+   */
+  purge(options: TaskPurgeOptions): Promise<number> {
+    return purgeTasks(this.#typeContext, options);
   }
 }
 

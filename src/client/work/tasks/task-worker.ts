@@ -174,7 +174,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const resolver = new DependencyResolver(typeContext, (id) => consumer.rankFor(id), dependencyFailed);
     const limiter = new KeyLimiter(typeContext, perKey);
     const promoter = new KeyedPromoter(typeContext);
-    const onCancellation = (id: string, isRequested: boolean): void => this.#runner.onCancellation(id, isRequested);
+    const onCancellation = (id: string, request: string | null): void => this.#runner.onCancellation(id, request);
     try {
       await watchControlKeys(typeContext, { resolver, limiter, promoter, onCancellation }, this.#stop.signal);
     } finally {

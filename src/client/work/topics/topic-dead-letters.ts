@@ -7,16 +7,22 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, RangeRequest } from "../../../shared/wire/kv.ts";
 import type { ReadOptions } from "../../connection/store.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { bytes } from "../../kv/codec.ts";
 import { entries } from "../../kv/pages.ts";
 import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
+import { BULK, batchesOf, type ConditionalWrite, changeKeys, commitAll, readValues } from "../bulk.ts";
 import { readChunks } from "../chunks.ts";
+import type { BulkOptions } from "../interfaces.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 import { parseOffset } from "./offset.ts";
 import { decodeRecord, encodeRecord } from "./record.ts";
+
+/** Keeps a response of the largest inline messages under 4 MiB. */
+const LETTERS_PER_READ = 48;
 
 /** A message that a consumer group rejected or failed to process. */
 export interface TopicDeadLetter<T> {
@@ -72,43 +78,68 @@ export class TopicDeadLetters<T> {
 
   /** Redelivers a dead letter to the group, ahead of undelivered messages. Returns false if it was not found. */
   async replay(offset: string): Promise<boolean> {
-    const { partition, partitionOffset } = parseOffset(offset, this.#layout.partitions);
-    return await this.#remove(offset, (kv) => {
-      const { envelope, payload } = decodeRecord(kv.key, kv.value);
-      const { dead: _, ...original } = envelope;
-      return {
-        success: [
-          putOp(this.#group.replay(partition, partitionOffset), encodeRecord(original, payload)),
-          deleteOp(this.#group.attempts(partition, partitionOffset)),
-        ],
-        wakeKeys: [this.#layout.wake(partition)],
-      };
-    });
+    return await this.#remove(offset, (kv) => this.#replaying(kv));
   }
 
   /** Deletes a dead letter. Returns false if it was not found. */
   async drop(offset: string): Promise<boolean> {
-    return await this.#remove(offset, () => ({ success: [], wakeKeys: [] }));
+    return await this.#remove(offset, dropping);
   }
 
-  async #remove(
-    offset: string,
-    extraWrites: (kv: KeyValue) => {
-      readonly success: readonly ReturnType<typeof putOp>[];
-      readonly wakeKeys: readonly ByteString[];
-    },
-  ): Promise<boolean> {
+  /**
+   * Replays all dead letters as `replay` does, and returns their number. A message that fails again during the call is not
+   * replayed twice. Not atomic.
+   */
+  async replayAll(options?: BulkOptions): Promise<number> {
+    const { limit = Number.POSITIVE_INFINITY, ...call } = checkOptions("deadLetters.replayAll", options, BULK);
+    const { store } = this.#sessions;
+    using ctx = new OperationContext(store.clock, call);
+    const replay = async (listed: readonly KeyValue[]): Promise<number> => {
+      let replayed = 0;
+      for (const batch of batchesOf(listed, LETTERS_PER_READ)) {
+        const letters = await readValues(store, batch, ctx);
+        replayed += await commitAll(
+          store,
+          letters.map((kv) => this.#replaying(kv)),
+          ctx,
+        );
+      }
+      return replayed;
+    };
+    return await changeKeys(store, { prefix: this.#group.allDead, limit }, replay, ctx);
+  }
+
+  /** Deletes all dead letters, and returns their number. Not atomic. */
+  async purge(options?: BulkOptions): Promise<number> {
+    const { limit = Number.POSITIVE_INFINITY, ...call } = checkOptions("deadLetters.purge", options, BULK);
+    const { store } = this.#sessions;
+    using ctx = new OperationContext(store.clock, call);
+    const drop = (kvs: readonly KeyValue[]): Promise<number> => commitAll(store, kvs.map(dropping), ctx);
+    return await changeKeys(store, { prefix: this.#group.allDead, limit }, drop, ctx);
+  }
+
+  #replaying(kv: KeyValue): ConditionalWrite {
+    const offset = kv.key.slice(this.#group.allDead.length);
+    const { partition, partitionOffset } = parseOffset(offset, this.#layout.partitions);
+    const { envelope, payload } = decodeRecord(kv.key, kv.value);
+    const { dead: _, ...original } = envelope;
+    const { request } = dropping(kv);
+    const success = [
+      ...request.success,
+      putOp(this.#group.replay(partition, partitionOffset), encodeRecord(original, payload)),
+      deleteOp(this.#group.attempts(partition, partitionOffset)),
+    ];
+    return { request: { ...request, success }, wakeKeys: [this.#layout.wake(partition)] };
+  }
+
+  async #remove(offset: string, writeOf: (kv: KeyValue) => ConditionalWrite): Promise<boolean> {
     const { store } = this.#sessions;
     const { partition, partitionOffset } = parseOffset(offset, this.#layout.partitions);
-    const key = this.#group.dead(partition, partitionOffset);
-    const kv = (await store.range(rangeRequest(key))).kvs[0];
+    const kv = (await store.range(rangeRequest(this.#group.dead(partition, partitionOffset)))).kvs[0];
     if (kv === undefined) return false;
     using ctx = clusterContext(store);
     const batcher = new TxnBatcher(store, await this.#sessions.current(ctx.callOptions()), this.#group.writers, 1);
-    const { success, wakeKeys } = extraWrites(kv);
-    const compare = [isCreatedAt(key, kv.createRevision)];
-    const request = { compare, success: [deleteOp(key), ...success], failure: [] };
-    return (await batcher.add({ request, wakeKeys }, ctx)).succeeded;
+    return (await batcher.add(writeOf(kv), ctx)).succeeded;
   }
 
   readonly #read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>
@@ -128,4 +159,8 @@ export class TopicDeadLetters<T> {
     }
     return { offset, value, key, reason: dead.reason, at: dead.at, attempts: dead.attempts };
   }
+}
+
+function dropping({ key, createRevision }: KeyValue): ConditionalWrite {
+  return { request: { compare: [isCreatedAt(key, createRevision)], success: [deleteOp(key)], failure: [] } };
 }

@@ -1,0 +1,119 @@
+/** Reads and writes for operations on a whole backlog. Each request is bounded, however large the backlog is. */
+import { badValue, type Rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import type { ByteString, KeyValue, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
+import type { Store } from "../connection/store.ts";
+import type { OperationContext } from "../context/operation-context.ts";
+import { getOp, prefixEnd, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { footprintOf } from "../session/txn-batcher.ts";
+import type { BulkOptions } from "./interfaces.ts";
+
+/** Unknown options are rejected, because ignoring a misspelled filter would select everything. */
+export const BULK: Spec<BulkOptions> = { ...is.CALL, limit: is.orInfinity(is.integer(0)), [STRICT]: true };
+
+/** Accepts one of `values`, or a list of them. */
+export function oneOrMore(...values: readonly string[]): Rule {
+  const one = is.oneOf(...values);
+  return (value, call, name) => {
+    if (!Array.isArray(value)) return one(value, call, name);
+    if (value.length === 0) throw badValue(value, call, name, `give at least one of ${values.join(", ")}`);
+    return is.arrayOf(one)(value, call, name);
+  };
+}
+
+const KEYS_PER_PAGE = 512;
+/** With up to 32 wake-up keys and 32 operations in a write, a transaction stays within etcd's 128 operations. */
+const WRITES_PER_TXN = 64;
+export const BYTES_PER_TXN = 1_000_000;
+
+export interface ConditionalWrite {
+  readonly request: TxnRequest;
+  /** Keys that several writes may put. Each is put once per transaction, even if the conditions fail. */
+  readonly wakeKeys?: readonly ByteString[];
+}
+
+/**
+ * Applies `change` to the keys under `prefix`, a page at a time, until it has changed `limit` of them. Keys written after
+ * the first read are left out, so that a message that returns is not changed twice.
+ * @param change receives keys without values, and returns how many it changed
+ */
+export async function changeKeys(
+  store: Store,
+  { prefix, limit }: { readonly prefix: ByteString; readonly limit: number },
+  change: (kvs: readonly KeyValue[]) => Promise<number>,
+  ctx: OperationContext,
+): Promise<number> {
+  const rangeEnd = prefixEnd(prefix);
+  let changed = 0;
+  let startRevision: number | undefined;
+  for (let from = prefix, isLast = false; !isLast && changed < limit; ) {
+    const request = rangeRequest(from, { rangeEnd, limit: KEYS_PER_PAGE, keysOnly: true });
+    const { kvs, more, header } = await ctx.race(store.range(request, ctx.callOptions()));
+    const revision = (startRevision ??= header.revision);
+    const existing = kvs.filter(({ modRevision }) => modRevision <= revision);
+    while (existing.length > 0 && changed < limit) changed += await change(existing.splice(0, limit - changed));
+    from = `${kvs.at(-1)?.key}\0`;
+    isLast = !more;
+  }
+  return changed;
+}
+
+/** Reads the values of listed keys, leaving out those that have changed since. Pass few keys: values can be large. */
+export async function readValues(
+  store: Store,
+  listed: readonly KeyValue[],
+  ctx: OperationContext,
+): Promise<KeyValue[]> {
+  const success = listed.map(({ key }) => getOp(key));
+  const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
+  return listed.flatMap(({ modRevision }, at) =>
+    rangeAt(responses, at).kvs.filter((kv) => kv.modRevision === modRevision),
+  );
+}
+
+/**
+ * Commits independent writes in few transactions, and yields each with whether its conditions held. It uses no session,
+ * whose marker key would be refused while the store is full: deletions are how space is freed.
+ * @throws QuorateError `OUTCOME_UNKNOWN`
+ */
+export async function* commitEach<Write extends ConditionalWrite>(
+  store: Store,
+  writes: readonly Write[],
+  ctx: OperationContext,
+): AsyncGenerator<readonly [Write, boolean], void, undefined> {
+  for (let from = 0; from < writes.length; ) {
+    let bytes = 0;
+    const batch = writes.slice(from, from + WRITES_PER_TXN).filter(({ request }, at) => {
+      bytes += footprintOf(request).bytes;
+      return at === 0 || bytes <= BYTES_PER_TXN;
+    });
+    from += batch.length;
+    const success = [
+      ...batch.map(({ request }): RequestOp => ({ type: "txn", request })),
+      ...[...new Set(batch.flatMap(({ wakeKeys = [] }) => wakeKeys))].map((key) => putOp(key, "")),
+    ];
+    const { responses } = await ctx.raceWrite("the change", () =>
+      store.txn({ compare: [], success, failure: [] }, ctx.callOptions()),
+    );
+    for (const [at, write] of batch.entries()) {
+      const response = responses[at];
+      yield [write, response?.type === "txn" && response.result.succeeded];
+    }
+  }
+}
+
+/** Like `commitEach`, but returns the number of writes whose conditions held. */
+export async function commitAll(
+  store: Store,
+  writes: readonly ConditionalWrite[],
+  ctx: OperationContext,
+): Promise<number> {
+  let applied = 0;
+  for await (const [, succeeded] of commitEach(store, writes, ctx)) if (succeeded) applied++;
+  return applied;
+}
+
+/** Splits `items` into consecutive batches of at most `size`. */
+export function batchesOf<T>(items: readonly T[], size: number): (readonly T[])[] {
+  return Array.from({ length: Math.ceil(items.length / size) }, (_, at) => items.slice(at * size, (at + 1) * size));
+}

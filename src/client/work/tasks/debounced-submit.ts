@@ -1,0 +1,114 @@
+/**
+ * Submits a task that replaces the pending one with the same debounce key. The marker holds that task's ID. The task keeps
+ * its ID, so the handles of all submissions resolve, and gets a new message.
+ */
+
+import { period } from "../../../shared/arguments/times.ts";
+import type { KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
+import { decodeJson } from "../../kv/codec.ts";
+import { namePrefix } from "../../kv/names.ts";
+import { getOp, isAbsent, rangeAt } from "../../kv/requests.ts";
+import { batchesOf } from "../bulk.ts";
+import { type DebounceAttempt, type Debounced, type DebouncedOptions, debounced, delayOf } from "../debounce.ts";
+import type { ExtraOps } from "../queue/sender.ts";
+import { decodeBlocked, type TaskReference } from "./dependencies.ts";
+import type { SubmitOptions } from "./options.ts";
+import { queueTimeoutsOf } from "./queue-timeouts.ts";
+import { encodeJson, type Job, TaskKeys } from "./record.ts";
+import { clearOps } from "./remove.ts";
+import { readTasks, type StoredTask } from "./stored-task.ts";
+import type { TaskTypeContext } from "./type-context.ts";
+
+const DEPENDENCIES_PER_READ = 16;
+
+/** Writes a task's message and record. Returns false if a comparison failed. */
+export type Enqueue = (
+  job: Job,
+  options: SubmitOptions,
+  extraOps: ExtraOps,
+  isReplacement: boolean,
+) => Promise<boolean>;
+
+export function submitDebounced(
+  typeContext: TaskTypeContext,
+  submitted: Job,
+  options: SubmitOptions & DebouncedOptions,
+  enqueue: Enqueue,
+  ctx: OperationContext,
+): Promise<Debounced> {
+  const { keys } = typeContext;
+  const { after = [] } = options;
+  if (options.queueMs !== undefined)
+    period(delayOf(options) + options.queueMs, "tasks.submit", "queueMs plus the delay");
+  const timeouts = queueTimeoutsOf(typeContext);
+  // Copy the input, which the caller may modify while the submission waits.
+  const job = JSON.parse(JSON.stringify(submitted)) as Job;
+  const write = async ({
+    delayMs,
+    marker,
+    isMarkerUnchanged,
+    putMarker,
+  }: DebounceAttempt): Promise<Debounced | null> => {
+    const pending = marker === undefined ? null : await readPending(typeContext, marker, after, ctx);
+    const id = pending?.id ?? job.id;
+    const success = [putMarker(encodeJson(id))];
+    if (job.queueMs !== undefined) success.push(await timeouts.startOp(id, delayMs + job.queueMs, ctx));
+    // A transaction cannot both delete and put a key.
+    const rewritten = [
+      ...(job.queueMs === undefined ? [] : [keys.queueTimeout(id)]),
+      ...(after.length === 0 ? [] : [keys.blocked(id), keys.blockedMessage(id)]),
+    ];
+    const isObsolete = (op: RequestOp): boolean => op.type === "deleteRange" && !rewritten.includes(op.request.key);
+    if (pending !== null) success.push(...clearOps(typeContext, pending).filter(isObsolete));
+    const compare = [isMarkerUnchanged, ...(pending?.unchanged ?? [isAbsent(keys.record(id))])];
+    try {
+      const isWritten = await enqueue({ ...job, id }, { ...options, delayMs }, { compare, success }, pending !== null);
+      return isWritten ? { id, isCollapsed: pending !== null } : null;
+    } catch (error) {
+      if (hasCode(error, "LEASE_NOT_FOUND")) timeouts.retire();
+      throw error;
+    }
+  };
+  return debounced(typeContext, options, write, ctx);
+}
+
+/** Returns the task that the marker names, if a submission with the dependencies `after` may still replace it. */
+async function readPending(
+  typeContext: TaskTypeContext,
+  marker: KeyValue,
+  after: readonly TaskReference[],
+  ctx: OperationContext,
+): Promise<StoredTask | null> {
+  const id = String(decodeJson(marker.key, marker.value));
+  const [task] = await readTasks(typeContext, [id], false, ctx);
+  // The marker and the record are written together. A retry, reschedule or outcome has rewritten the record.
+  if (task?.record.state !== "open" || task.recordKv.modRevision !== marker.modRevision) return null;
+  const isDelayed = task.message?.waitsFor === "delay" || task.message?.waitsFor === "dependencies";
+  if (!isDelayed || (task.record.dueMs ?? 0) <= typeContext.store.clock.wallClock()) return null;
+  return (await dependsOn(typeContext, after, id, ctx)) ? null : task;
+}
+
+/** Whether `after` includes the task `id`, directly or through blocked tasks. The task would then wait for itself. */
+async function dependsOn(
+  { store, keys }: TaskTypeContext,
+  after: readonly TaskReference[],
+  id: string,
+  ctx: OperationContext,
+): Promise<boolean> {
+  const seen = new Set<string>();
+  for (let next = after; next.length > 0; ) {
+    const found = next.map((task) => new TaskKeys(namePrefix("task", task.type)).blocked(task.id));
+    if (found.includes(keys.blocked(id))) return true;
+    const unseen = found.filter((key) => !seen.has(key) && seen.add(key));
+    const further: TaskReference[] = [];
+    for (const batch of batchesOf(unseen, DEPENDENCIES_PER_READ)) {
+      const success = batch.map((key) => getOp(key));
+      const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
+      for (const at of batch.keys())
+        for (const { key, value } of rangeAt(responses, at).kvs) further.push(...decodeBlocked(key, value).after);
+    }
+    next = further;
+  }
+  return false;
+}

@@ -1,0 +1,45 @@
+/** Deletes the keys of a task. */
+import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
+import { deleteOp, prefixEnd } from "../../kv/requests.ts";
+import { decodeHistory } from "./history.ts";
+import { changeTasks, type StoredTask, type TaskChange } from "./stored-task.ts";
+import type { TaskTypeContext } from "./type-context.ts";
+
+/** Deletes a finished task. Returns false if there is none with this ID. */
+export async function removeTask(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<boolean> {
+  const change: TaskChange = (task) => (task.record.state === "open" ? null : removeOps(typeContext, task));
+  return (await changeTasks(typeContext, [id], change, ctx)).changed > 0;
+}
+
+/** Returns the deletions of all keys of a task that no worker holds. */
+export function removeOps(typeContext: TaskTypeContext, task: StoredTask): readonly RequestOp[] {
+  const { keys } = typeContext;
+  const { id, record } = task;
+  const ops = [deleteOp(keys.record(id)), ...clearOps(typeContext, task)];
+  if (record.state === "open") return ops;
+  const { chunks } = decodeHistory(task.history);
+  return [
+    ...ops,
+    deleteOp(keys.result(id)),
+    deleteOp(keys.history(record.state, id)),
+    ...(chunks === undefined ? [] : [deletePrefix(keys.inputChunks(chunks.token))]),
+  ];
+}
+
+/**
+ * Returns the deletions of the keys that a task has only while it is unfinished. A finished task can still have some,
+ * such as the queue timeout of a task whose dependency failed.
+ */
+export function clearOps({ keys, layout }: TaskTypeContext, task: StoredTask): readonly RequestOp[] {
+  const { id, record, message, blocked, slot, cancellation } = task;
+  const found = [message, blocked, slot, cancellation].flatMap((kv) => (kv === undefined ? [] : [kv.key]));
+  const single = [...found, keys.queueTimeout(id), keys.checkpoint(id), keys.progress(id), keys.after(id)];
+  const ops = single.map((key) => deleteOp(key));
+  if (record.state !== "open") return ops;
+  return [...ops, deleteOp(layout.attempts(record.token)), deletePrefix(layout.chunks(record.token))];
+}
+
+function deletePrefix(prefix: ByteString): RequestOp {
+  return deleteOp(prefix, prefixEnd(prefix));
+}
