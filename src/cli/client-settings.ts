@@ -16,7 +16,8 @@ import { type Endpoint, parseEndpoints } from "./client/endpoints.ts";
 import { oneLine, usageError } from "./failure.ts";
 import { type Terminal, warn } from "./terminal.ts";
 
-export type OutputFormat = "plain" | "json" | "table";
+export const OUTPUT_FORMATS = ["plain", "json", "table"] as const;
+export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
 
 interface ClientOption {
   readonly key: string;

@@ -128,6 +128,11 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       "transfer leadership to another member",
       async () => (await import("./commands/move-leader.ts")).addMoveLeader,
     ],
+    [
+      "completion",
+      "print a completion script for bash, zsh or fish",
+      async () => (await import("./completion/command.ts")).addCompletion,
+    ],
     ["version", "print the CLI and server versions", async () => (await import("./commands/version.ts")).addVersion],
   ],
 };
