@@ -4,6 +4,7 @@
  * embedded member cannot be killed separately, so its clients are paused instead.
  */
 import assert from "node:assert/strict";
+import { hostname } from "node:os";
 import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { QuorateError } from "../../src/errors.ts";
@@ -139,6 +140,24 @@ describe("recipes on a cluster", { skip }, () => {
       .run(async () => {});
     await assert.rejects(client(0).guard(lock).put("under-guard", "too late"), QuorateError);
     assert.equal((await client(1).kv.get("under-guard"))?.value, "mine");
+  });
+
+  test("holders are labelled with host and process, unless they give a label", async () => {
+    const q = client(0);
+    const labels = async (name, options) => {
+      await using _lock = await q.lock(name, options).acquire();
+      await using _both = await q.multiLock([`${name}-both`], options).acquire();
+      await using _read = await q.readWriteLock(name, options).read.acquire();
+      await using _permit = await q.semaphore(name, { permits: 2, ...options }).acquire();
+      return [
+        (await q.lock(name).status()).holder,
+        (await q.lock(`${name}-both`).status()).holder,
+        ...(await q.readWriteLock(name).status()),
+        ...(await q.semaphore(name, { permits: 2 }).status()),
+      ].map(({ label }) => label);
+    };
+    assert.deepEqual(await labels("unlabelled", {}), Array(4).fill(`${hostname()}:${process.pid}`));
+    for (const label of ["mine", ""]) assert.deepEqual(await labels(`is-${label}`, { label }), Array(4).fill(label));
   });
 
   test("a semaphore never has more holders than permits", async () => {

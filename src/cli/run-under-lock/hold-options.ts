@@ -1,5 +1,6 @@
-import { hostname } from "node:os";
 import type { Command } from "commander";
+import { nodeIdentity } from "../../client/connection/node-identity.ts";
+import { processLabel } from "../../client/connection/process-identity.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { backendsHelp, type Feature } from "../backends/table.ts";
 import { setHelp } from "../commands/help.ts";
@@ -40,7 +41,7 @@ export function addHoldOptions(
       "time between SIGTERM and SIGKILL, at most half of --ttl (default: a third of --ttl)",
       duration(0),
     )
-    .option("--label <text>", "label for this client in --list output", `${hostname()}:${process.pid}`);
+    .option("--label <text>", "label for this client in --list output", processLabel(nodeIdentity()));
   return setHelp(command, description, examples)
     .addHelpText("after", backendsHelp(feature))
     .addHelpText("after", holdHelp);

@@ -120,7 +120,7 @@ export interface DistributedRateLimiter {
 export interface DistributedLockOptions {
   /** Lets this object acquire the lock again while holding it. Its callers count as one owner. Default false. */
   readonly reentrant?: boolean;
-  /** Identifies the holder to other clients. Default: none. */
+  /** Identifies the holder to other clients. Default: `host:pid`. */
   readonly label?: string;
 }
 

@@ -15,6 +15,7 @@
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { processIdentity, processLabel } from "../connection/process-identity.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { type OperationContext } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
@@ -30,7 +31,7 @@ import { withSession } from "./with-session.ts";
 export interface MultiLockOptions {
   /** The session to use. Default: the client's shared session. */
   readonly session?: Session;
-  /** Identifies this holder or waiter to other clients. Default: none. */
+  /** Identifies this holder or waiter to other clients. Default: `host:pid`. */
   readonly label?: string;
 }
 
@@ -88,7 +89,11 @@ export class MultiLock {
   /** @throws QuorateError `INVALID_ARGUMENT` if `names` is empty or contains an invalid name */
   constructor(source: SessionSource, names: readonly string[], options: MultiLockOptions = {}) {
     names = is.listOf(is.nameOf("lock"), 1)(names, "multiLock", "names");
-    const { session, label = "" } = checkOptions("multiLock", options, MULTI_LOCK);
+    const { session, label = processLabel(processIdentity(source.store)) } = checkOptions(
+      "multiLock",
+      options,
+      MULTI_LOCK,
+    );
     this.#source = session ?? source;
     // Sort by the bytes of the key prefix, so that all clients use the same order regardless of their locale.
     const prefixes = new Map(names.map((name) => [namePrefix("lock", name), name]));

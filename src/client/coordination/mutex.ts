@@ -24,6 +24,7 @@
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { processIdentity, processLabel } from "../connection/process-identity.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { describeNamed, prefixOf } from "../kv/names.ts";
@@ -44,7 +45,7 @@ export interface MutexOptions {
    * callers that share the object count as one owner, because JavaScript has no thread identity. Default false.
    */
   readonly reentrant?: boolean;
-  /** Identifies this holder or waiter to other clients. Default: none. */
+  /** Identifies this holder or waiter to other clients. Default: `host:pid`. */
   readonly label?: string;
   /** The key prefix. Default `lock/<name>//`. Use `jobs/` to share the lock with `etcdctl lock jobs`. */
   readonly prefix?: string;
@@ -87,7 +88,7 @@ export class Mutex {
       waitQueue,
       prefix,
       blockingPrefix: prefix,
-      label: options.label ?? "",
+      label: options.label ?? processLabel(processIdentity(source.store)),
     });
     if (options.reentrant === true) {
       this.#reentry = new Reentry(

@@ -20,6 +20,7 @@
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type ByteString, SortOrder, SortTarget } from "../../shared/wire/kv.ts";
+import { processIdentity, processLabel } from "../connection/process-identity.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import { prefixRange, rangeRequest } from "../kv/requests.ts";
@@ -34,7 +35,7 @@ import { type Contender, contender, WaitQueue } from "./wait-queue.ts";
 export interface ReadWriteLockOptions {
   /** The session to use. Default: the client's shared session. */
   readonly session?: Session;
-  /** Identifies this holder or waiter to other clients. Default: none. */
+  /** Identifies this holder or waiter to other clients. Default: `host:pid`. */
   readonly label?: string;
 }
 
@@ -102,7 +103,11 @@ export class ReadWriteLock {
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
   constructor(source: SessionSource, name: string, options: ReadWriteLockOptions = {}) {
-    const { session, label = "" } = checkOptions("readWriteLock", options, READ_WRITE_LOCK);
+    const { session, label = processLabel(processIdentity(source.store)) } = checkOptions(
+      "readWriteLock",
+      options,
+      READ_WRITE_LOCK,
+    );
     const lockPrefix = namePrefix("rw", name);
     const description = describeNamed("read-write lock", name);
     const sessionSource = session ?? source;

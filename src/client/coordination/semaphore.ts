@@ -27,6 +27,7 @@ import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import { type ByteString, type RequestOp, SortOrder, SortTarget } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
+import { processIdentity, processLabel } from "../connection/process-identity.ts";
 import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
 import { hasCode, isRetryable, type OperationContext } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
@@ -52,7 +53,7 @@ export interface SemaphoreOptions {
   readonly permits: number;
   /** The session to use. Default: the client's shared session. */
   readonly session?: Session;
-  /** Identifies this holder or waiter to other clients. Default: none. */
+  /** Identifies this holder or waiter to other clients. Default: `host:pid`. */
   readonly label?: string;
 }
 
@@ -89,7 +90,11 @@ export class Semaphore {
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or `permits` is invalid */
   constructor(source: SessionSource, name: string, options: SemaphoreOptions) {
-    const { permits, session, label = "" } = checkOptions("semaphore", options, SEMAPHORE);
+    const {
+      permits,
+      session,
+      label = processLabel(processIdentity(source.store)),
+    } = checkOptions("semaphore", options, SEMAPHORE);
     const prefix = namePrefix("semaphore", name);
     this.name = name;
     this.permits = permits;

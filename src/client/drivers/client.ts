@@ -3,6 +3,8 @@ import { checkOptions, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
+import { nodeIdentity } from "../connection/node-identity.ts";
+import { processLabel } from "../connection/process-identity.ts";
 import type {
   CoordinationClient,
   CounterProvider,
@@ -37,7 +39,7 @@ export function createClient<B extends Backend>(
       return backend.capabilities;
     },
     lock(name, options) {
-      const { label = "", reentrant = false } = checkOptions("lock", options, LOCK);
+      const { label = processLabel(nodeIdentity()), reentrant = false } = checkOptions("lock", options, LOCK);
       const driver = backend.lock(validName("lock", name));
       return new BackendLock(runtime, driver, {
         kind: "lock",
@@ -64,7 +66,7 @@ function providers(runtime: Runtime): Providers {
   const backend = runtime.backend as Required<Backend>;
   return {
     readWriteLock(name, options) {
-      const { label = "" } = checkOptions("readWriteLock", options, LABELLED);
+      const { label = processLabel(nodeIdentity()) } = checkOptions("readWriteLock", options, LABELLED);
       const drivers = backend.readWriteLock(validName("read-write lock", name));
       const side = (mode: "read" | "write"): BackendLock => {
         const description = `${describeNamed("read-write lock", name)} to ${mode}`;
@@ -79,7 +81,7 @@ function providers(runtime: Runtime): Providers {
       return { name, read: side("read"), write: side("write") };
     },
     semaphore(name, options) {
-      const { permits, label = "" } = checkOptions("semaphore", options, SEMAPHORE);
+      const { permits, label = processLabel(nodeIdentity()) } = checkOptions("semaphore", options, SEMAPHORE);
       const driver = backend.semaphore(validName("semaphore", name), permits);
       const description = describeNamed("semaphore", name);
       const spec = backend.capabilities.weightedPermits

@@ -1,5 +1,6 @@
 /** Tests guarantees of the Redis drivers that the conformance suite does not cover. */
 import assert from "node:assert/strict";
+import { hostname } from "node:os";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
@@ -65,6 +66,12 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
     await held.release(SLOW);
     await Promise.all(runs);
     assert.deepEqual(order, ["a1", "a2", "a3", "b", "a4"]);
+  });
+
+  test("a holder is labelled with host and process by default", async () => {
+    await using q = await client();
+    await using _lock = await q.lock("labelled").acquire();
+    assert.ok((await redis.get("labelled")).endsWith(`:${hostname()}:${process.pid}`));
   });
 
   test("with 400 contenders in two clients, some of which abort, the lock stays exclusive, fencing tokens increase and no waiter remains", async () => {

@@ -1,8 +1,10 @@
 /** One contender for a Lease. Every write is conditional on the version read, so its calls may overlap and be repeated. */
-import { hostname } from "node:os";
+
 import { InvariantViolation } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { nodeIdentity } from "../../connection/node-identity.ts";
+import { processLabel } from "../../connection/process-identity.ts";
 import { isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import type { ClaimRequest, Grant, LeaderClaim } from "../../drivers/driver.ts";
 import {
@@ -39,7 +41,9 @@ export class LeaseClaim implements LeaderClaim {
     this.#resource = resource;
     this.#request = request;
     this.#durationSeconds = durationSeconds;
-    this.#identity = `${/^[!-~]{1,80}$/.test(request.value) ? request.value : hostname()}_${request.id}`;
+    // With the default label, the prefix is the host name alone: tools read it as the pod's name, as with client-go.
+    const isPrefix = /^[!-~]{1,80}$/.test(request.value) && request.value !== processLabel(nodeIdentity());
+    this.#identity = `${isPrefix ? request.value : nodeIdentity().host}_${request.id}`;
   }
 
   async acquire(ctx: OperationContext): Promise<Grant | null> {
