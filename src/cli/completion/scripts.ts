@@ -50,4 +50,4 @@ complete -c quorate -e
 complete -c quorate -n __quorate_complete -f -a '$__quorate_candidates'
 `;
 
-export const SCRIPTS = { bash: BASH, zsh: ZSH, fish: FISH } as const;
+export const SCRIPTS: Readonly<Record<"bash" | "zsh" | "fish", string>> = { bash: BASH, zsh: ZSH, fish: FISH };
