@@ -12,7 +12,9 @@ for (const moment of ["before the import", "after start()"]) {
   test(`calls and timeouts work with fake timers that are installed ${moment}`, async (t) => {
     const dataDir = mkdtempSync(join(tmpdir(), "quorate-fake-timers-"));
     t.after(() => rmSync(dataDir, { recursive: true, force: true }));
-    const fakeIf = (when) => (when === moment ? "mock.timers.enable({ now: Date.now() });" : "");
+    // Vitest and Jest also stop `performance.now`.
+    const fakes = "mock.timers.enable({ now: Date.now() }); performance.now = () => 0;";
+    const fakeIf = (when) => (when === moment ? fakes : "");
     const program = `
       import { mock } from "node:test";
       ${fakeIf("before the import")}

@@ -1,14 +1,10 @@
-import type * as PerfHooks from "node:perf_hooks";
 import type { Clock, Scheduled } from "../../environment.ts";
 import { MAX_TIMER_MS } from "../arguments/times.ts";
-import { dateNow, realImmediate, realMicrotask, realTimeout } from "./real-timers.ts";
-
-/** The `node:perf_hooks` module. It is loaded on first use, to keep importing the package cheap. */
-let perfHooks: typeof PerfHooks | undefined;
+import { dateNow, realImmediate, realMicrotask, realNow, realTimeout } from "./real-timers.ts";
 
 /** The system clock. A timer keeps the process alive only if `held` is true. */
 export const nodeClock: Clock = {
-  now: () => (perfHooks ??= process.getBuiltinModule("node:perf_hooks")).performance.now(),
+  now: realNow,
   wallClock: dateNow,
   after: (delayMs: number, run: () => void, held = false): Scheduled =>
     delayMs > MAX_TIMER_MS ? afterLong(delayMs, run, held) : realTimeout(delayMs, run, held),

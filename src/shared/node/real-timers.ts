@@ -32,6 +32,19 @@ export const realMicrotask: (run: () => void) => void = isFake(queueMicrotask)
   ? (run) => void Promise.resolve().then(run)
   : queueMicrotask;
 
+let monotonicNow: (() => number) | undefined;
+
+/** Returns `performance.now()`. The module is loaded on first use, to keep importing the package cheap. */
+export function realNow(): number {
+  if (monotonicNow === undefined) {
+    const { performance } = process.getBuiltinModule("node:perf_hooks");
+    // `@sinonjs/fake-timers` replaces `now` on the instance.
+    const { now = performance.now } = Object.getPrototypeOf(performance) as Partial<typeof performance>;
+    monotonicNow = now.bind(performance);
+  }
+  return monotonicNow();
+}
+
 function schedulerTimeout(delayMs: number, run: () => void, held: boolean): Scheduled {
   const { scheduler } = process.getBuiltinModule("node:timers/promises");
   // `node:test` mocks `wait` on the instance.
