@@ -58,8 +58,15 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  */
 const textDecoders = new WeakMap<object, (value: string) => unknown>();
 
-/** Maps a JSON codec's `encode` function to a factory for one that names its queue or topic in warnings. */
-const namedEncoders = new WeakMap<object, (owner: string) => (value: unknown) => string>();
+/**
+ * On a JSON codec's `encode` function, holds a factory for one that names its queue or topic in warnings. It is a global
+ * symbol, because the codec can come from another copy of the package.
+ */
+const NAMED_ENCODER = Symbol.for("quorate.namedEncoder");
+
+function namedEncoderOf(encode: object): ((owner: string) => (value: unknown) => string) | undefined {
+  return (encode as { readonly [NAMED_ENCODER]?: ReturnType<typeof namedEncoderOf> } | undefined)?.[NAMED_ENCODER];
+}
 
 /** Starts the output of `structured()` for a value that is not plain JSON. */
 export const STRUCTURED_PREFIX = "devalue:";
@@ -115,18 +122,18 @@ export function json<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, Out> {
     };
   };
   const encode = encoderFor("json codec");
-  namedEncoders.set(encode, encoderFor);
+  Object.defineProperty(encode, NAMED_ENCODER, { value: encoderFor });
   return { encode, decode };
 }
 
 /** Whether `json()` returned this codec. */
 export function isJsonCodec(codec: { readonly encode: object }): boolean {
-  return namedEncoders.has(codec.encode);
+  return namedEncoderOf(codec.encode) !== undefined;
 }
 
 /** Returns an equivalent codec whose warnings name a queue or topic. */
 export function codecFor<In, Out>(kind: "queue" | "topic", name: string, codec: Codec<In, Out>): Codec<In, Out> {
-  const encoderFor = namedEncoders.get((codec as { readonly encode: object }).encode);
+  const encoderFor = namedEncoderOf((codec as { readonly encode: object }).encode);
   return encoderFor === undefined ? codec : { ...codec, encode: encoderFor(`${kind} ${JSON.stringify(name)}`) };
 }
 

@@ -1,4 +1,5 @@
 /** Lets a handler postpone its task or message without using an attempt. */
+import { matchAcrossCopies } from "../../errors.ts";
 import { delay } from "../../shared/arguments/times.ts";
 
 /** A global symbol, because `quorate worker` and its handlers can load different copies of the package. */
@@ -6,6 +7,10 @@ const SNOOZE = Symbol.for("quorate.snooze");
 
 /** Throw or return this from a task or `process` handler to run again after `delayMs` without using an attempt. */
 export class SnoozeError extends Error {
+  static {
+    matchAcrossCopies(this, "SnoozeError");
+  }
+
   override name = "SnoozeError";
   /** The time until the next run, in ms. */
   readonly delayMs: number;

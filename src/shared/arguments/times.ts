@@ -23,3 +23,6 @@ export const delay: Rule = is.numeric(
   `a number of milliseconds from 0 to ${MAX_PERIOD_MS} (100 years)`,
   (ms) => ms >= 0 && ms <= MAX_PERIOD_MS,
 );
+
+/** How long a simulated clock may postpone a periodic check that also depends on the time or on an outside system. */
+export const MAX_DEFERRAL_MS = 120_000;

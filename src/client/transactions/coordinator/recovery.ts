@@ -20,6 +20,7 @@
  */
 
 import type { Scheduled } from "../../../environment.ts";
+import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../../connection/no-space.ts";
@@ -149,15 +150,16 @@ export class Recovery {
     }
   }
 
-  #schedulePass(delayMs: number): void {
+  #schedulePass(delayMs: number, isIdle = false): void {
     this.#timer?.cancel();
     if (this.#stop.signal.aborted) return;
     const { clock } = this.#context.store;
     this.#timer = clock.after(delayMs, () => {
       void this.pass()
         .catch(() => undefined)
-        .finally(() => this.#schedulePass(this.#jitter(this.#sweepMs)));
+        .then((found) => this.#schedulePass(this.#jitter(this.#sweepMs), found?.errors.length === 0));
     });
+    if (isIdle) this.#timer.deferrable?.({ unchangedMs: 0, withinMs: MAX_DEFERRAL_MS });
   }
 
   /** Randomizes a delay by ±50%, so that processes do not all run recovery at once. */

@@ -1,6 +1,7 @@
 /** Finds the three-phase transactions that need recovery, once or at intervals. */
 
 import type { Scheduled } from "../../../environment.ts";
+import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
 import { type EndSignal, OperationContext } from "../../context/operation-context.ts";
 import { forEachConcurrently, type Recovered } from "../coordinator/recovery.ts";
 import type { TransactionName } from "../participant.ts";
@@ -78,6 +79,9 @@ export class Sweeper {
     if (ctx.isDone) return;
     this.#firstSeen = seen;
     this.#schedulePass(Math.min(schedule.sweepMs, Math.max(1, nextDueAt - clock.now())), schedule);
+    if (seen.size + errors.length + listErrors.length === 0) {
+      this.#timer?.deferrable?.({ unchangedMs: 0, withinMs: MAX_DEFERRAL_MS });
+    }
     for (const error of [...listErrors, ...errors]) {
       // A failing listener must not end the process that others rely on for recovery.
       (async () => schedule.onError?.(error))().catch(() => undefined);

@@ -13,6 +13,7 @@
 import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -432,7 +433,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const { random } = this.#parts.sessions.store;
     const poll = this.#options.pollMs * (0.75 + random.uint32() / 2 ** 33);
     const dues = [...this.#runs.values()].map((run) => run.nextDue()).filter((due) => due !== null);
-    const ms = Math.max(1, Math.min(poll, ...dues.filter((due) => due > now).map((due) => due - now + 1)));
+    const retryMs = Math.min(...dues.filter((due) => due > now).map((due) => due - now + 1));
+    const ms = Math.max(1, Math.min(poll, retryMs));
     const timer = this.#clock.after(ms, () => {
       if (ms >= poll) {
         this.#isStale = true;
@@ -440,6 +442,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
       }
       this.#wake();
     });
+    // The loop also trims old messages, which depends on the time alone.
+    timer.deferrable?.({ unchangedMs: 0, withinMs: Math.min(retryMs, MAX_DEFERRAL_MS) });
     try {
       await this.#waitForWakeup(ctx);
     } finally {
