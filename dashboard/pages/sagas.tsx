@@ -62,7 +62,8 @@ function StuckSagas({ kind }: Pick<SagaName, "kind">): ReactNode {
               empty={
                 next === null && pager.cursor === undefined ? (
                   <Empty title="Nothing is stuck">
-                    A saga is stuck when a compensation, or a step after the pivot, has used all its attempts.
+                    A saga is stuck when a compensation, or a step after the pivot, has used all its attempts, or when
+                    no running definition has its steps.
                   </Empty>
                 ) : (
                   <Empty title="Nothing is stuck on this page">Each page searches only part of the saga records.</Empty>
@@ -73,7 +74,7 @@ function StuckSagas({ kind }: Pick<SagaName, "kind">): ReactNode {
                 { header: "Type", cell: ({ type }) => type },
                 { header: "Reason", cell: ({ reason }) => reason },
                 { header: "Started", cell: ({ startedAt }) => <Time ms={startedAt} /> },
-                { header: "Actions", cell: retryButton },
+                { header: "Actions", cell: (saga) => actionButton(saga, saga.unmatched) },
               ]}
             />
             <Pager pager={pager} next={next} />
@@ -90,7 +91,7 @@ function SagaDetail(name: SagaName): ReactNode {
     <Page
       title={name.id}
       crumbs={[{ label: "Stuck sagas", href: href("sagas", { kind: name.kind }) }]}
-      actions={live.data?.state === "stuck" && retryButton(name)}
+      actions={live.data?.state === "stuck" && actionButton(name, live.data.unmatched === true)}
     >
       <Loaded live={live}>
         {(saga) =>
@@ -138,7 +139,17 @@ function stateBadge(state: string): ReactNode {
   return <Badge tone={TONES[state]}>{state}</Badge>;
 }
 
-function retryButton({ kind, type, id }: SagaName): ReactNode {
+function actionButton({ kind, type, id }: SagaName, unmatched: boolean): ReactNode {
+  if (unmatched) {
+    return (
+      <Action
+        label="Cancel saga"
+        confirm={`Cancel "${id}" and compensate its steps?`}
+        done="Cancellation requested"
+        run={() => post("cancelSaga", { kind, type, id })}
+      />
+    );
+  }
   return (
     <Action
       label="Retry"

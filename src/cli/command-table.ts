@@ -70,6 +70,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       "list running task workers and queue consumers",
       async () => (await import("./commands/workers.ts")).addWorkers,
     ],
+    ["saga", "inspect sagas, and resolve stuck ones", async () => (await import("./commands/saga.ts")).addSaga],
   ],
   "Files:": [
     [

@@ -44,6 +44,25 @@ describe("transactions on a cluster", { skip }, () => {
     assert.fail("a transaction is still in doubt, or a key is still locked, after a minute");
   }
 
+  test("tasks and messages commit with a transaction at the limits, alone and with another participant", async () => {
+    const q = client(0);
+    const ledger = new MemoryParticipant(new MemoryDatabase("submissions"), q.store.clock);
+    for (const name of ["alone", "2pc", "3pc"] as const) {
+      const [tasks, queue] = [q.tasks.type(`txn/${name}`), q.queue(`txn/${name}`)];
+      const work = async (tx) => {
+        if (name !== "alone") await tx.on(ledger).set(name, "placed");
+        await tx.on(tasks).submit("x".repeat(900_000));
+        for (let n = 1; n < 75; n++) {
+          await tx.on(tasks).submit(n, { key: `${n}`, queueMs: 600_000, ...(n <= 25 ? { id: `${n}` } : {}) });
+        }
+        for (let n = 0; n < 25; n++) await tx.on(queue).send("", { key: `${n}` });
+      };
+      await q.transaction(work, { protocol: name === "3pc" ? name : "2pc", timeoutMs: 120_000 });
+      assert.deepEqual(await tasks.length(), { blocked: 74, waiting: 1, running: 0 });
+      assert.equal((await queue.length()).grouped, 25);
+    }
+  });
+
   test("transfers between the store and another participant are atomic and preserve the total while the leader is killed", async () => {
     const accounts = [0, 1, 2, 3];
     const codec = json<number>();

@@ -1,7 +1,9 @@
 /** Tests tasks and messages that are submitted in a transaction. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
+import { structured } from "../../src/client/codec/index.ts";
 import { MemoryServer } from "../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../src/client/connection/testing/memory-store.ts";
 import { conflict } from "../../src/client/transactions/errors.ts";
@@ -205,6 +207,13 @@ test("maxLength counts the transaction's own messages, and a timeout waits for c
   await world.advance(1_000);
   queue.process(async () => undefined);
   await world.runUntil(waiting);
+});
+
+test("a task type's codec applies", async () => {
+  const { world, mail, ran, run } = await setUp("2pc", { codec: structured() });
+  const input = new Map([[1n, new Date(0)]]);
+  await world.runUntil((await run((tx) => tx.on(mail).submit(input))).result());
+  assert.deepEqual(ran, [input]);
 });
 
 test("a no vote discards the submissions", async () => {

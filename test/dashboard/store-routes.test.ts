@@ -157,6 +157,22 @@ test("a stuck saga is found and retried", async () => {
   assert.deepEqual(await stuck(), []);
 });
 
+test("a saga without a definition is found and cancelled", async () => {
+  const name = { kind: "tcc", type: "undefined", id: "1" } as const;
+  await d.q.tcc.type(name.type).start(null, { id: name.id });
+  await eventually(
+    "the saga is listed",
+    async () => {
+      const [row] = (await d.call("listStuckSagas", { kind: "tcc" })).rows;
+      assert.deepEqual([row?.id, row?.unmatched], ["1", true]);
+      assert.match(row.reason, /no running process defines "undefined"/);
+    },
+    WAIT,
+  );
+  await d.call("cancelSaga", name);
+  assert.equal((await d.call("getSaga", name))?.state, "compensated");
+});
+
 test("a semaphore shows its holders after the session that created it has ended", async () => {
   const session = await d.q.session({ ttlMs: 120_000 });
   await d.q.semaphore("pool", { permits: 3, session }).acquire();

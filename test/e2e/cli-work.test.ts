@@ -1,4 +1,5 @@
-/** Runs `queue`, `task`, `schedule` and `worker` as real processes against a real member. */
+/** Runs `queue`, `task`, `schedule`, `saga` and `worker` as real processes against a real member. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,6 +7,7 @@ import { join } from "node:path";
 import { after, afterEach, before, describe, test } from "node:test";
 import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
+import { saga } from "../../src/client/transactions/saga/plan.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { type CommandOutcome, quorate, RunningCommand } from "./command.ts";
@@ -300,4 +302,28 @@ describe("task, schedule and worker", { timeout: 900_000 }, () => {
 test("task list with -w json prints no library warning about unknown options", async () => {
   const { code, stderr } = await cli("task", "list", "unused", "-w", "json");
   assert.deepEqual([code, stderr], [0, ""]);
+});
+
+describe("saga", { timeout: 600_000 }, () => {
+  test("a saga without a definition is listed as stuck, cancelled, and ended by skipping its step", async () => {
+    const started = Promise.withResolvers<void>();
+    const finish = Promise.withResolvers<void>();
+    const run = (): Promise<void> => {
+      started.resolve();
+      return finish.promise;
+    };
+    const orders = q.sagas.define("order", saga().step("charge", { run, compensate: run }).step("ship", { run }));
+    await orders.start(null, { id: "42" });
+    await started.promise;
+    const closed = orders.close();
+    finish.resolve();
+    await closed;
+    const isStuck = async () => assert.equal((await orders.handle("42").status()).state, "stuck");
+    await eventually("the saga is stuck", isStuck, { withinMs: 60_000, everyMs: 500 });
+    assert.match(await expectSuccess("saga", "list", "--state", "stuck"), /^order\t42\tstuck\t.*no running process/);
+    assert.match(await expectSuccess("saga", "cancel", "order", "42"), /skip\(\) each: charge\n$/);
+    const { state, audit } = JSON.parse(await expectSuccess("saga", "skip", "order", "42", "charge", "-w", "json"));
+    assert.deepEqual([state, audit[0].by], ["compensated", "command line"]);
+    assert.match((await cli("saga", "retry", "order", "42")).stderr, /is compensated, not stuck/);
+  });
 });

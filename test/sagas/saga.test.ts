@@ -408,7 +408,7 @@ test("a process does not take over a saga whose steps differ from its own defini
   const orders = q.sagas.type("order");
   assert.deepEqual(await world.runUntil(orders.handle("any").result()), { b: "fresh" });
   const status = await world.runUntil(orders.handle("old").status());
-  assert.deepEqual([status.state, status.owned], ["running", false]);
+  assert.deepEqual([status.state, status.owned], ["stuck", false]);
   assert.deepEqual([order.id, newer.id], ["old", "any"]);
 });
 

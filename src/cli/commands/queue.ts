@@ -105,7 +105,7 @@ function addList(queue: Command, terminal: Terminal): void {
       );
     }
     return withQuorate(terminal, command, {}, async ({ q, print }) => {
-      const { listNames } = await import("../../client/work/list-names.ts");
+      const { listNames } = await import("../../client/kv/list-names.ts");
       const names = await toArray(listNames(q.store, "queue"));
       print({
         plain: () => tabSeparated(names.map((name) => [escapeText(name)])),

@@ -45,6 +45,7 @@ import { Files } from "../files/files.ts";
 import type { FilesOptions } from "../files/types.ts";
 import { type Codec, type Encoded, plain } from "../kv/codec.ts";
 import { Kv } from "../kv/kv.ts";
+import { listNames } from "../kv/list-names.ts";
 import { setDefaultTimeout } from "../session/cluster-context.ts";
 import { DEFAULT_TTL_MS, Session, type SessionOptions } from "../session/session.ts";
 import { SharedSession } from "../session/shared-session.ts";
@@ -54,7 +55,6 @@ import { type GlobalTransactionOptions, TRANSACTIONS, type TransactionsOptions }
 import { Sagas } from "../transactions/saga/sagas.ts";
 import { Tcc } from "../transactions/tcc/tcc.ts";
 import { Transactions } from "../transactions/transactions.ts";
-import { listNames } from "../work/list-names.ts";
 import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
 import { Schedules } from "../work/schedules/schedules.ts";
 import { shutDownConsumers } from "../work/shutdown.ts";

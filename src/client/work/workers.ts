@@ -12,9 +12,9 @@ import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
 import { processIdentity } from "../connection/process-identity.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
+import { listNames } from "../kv/list-names.ts";
 import { namePrefix } from "../kv/names.ts";
 import { getOp, prefixEnd, rangeAt, rangeRequest } from "../kv/requests.ts";
-import { listNames } from "./list-names.ts";
 import { Layout } from "./queue/layout.ts";
 
 /** A running worker of a task type, or a consumer of a queue. */

@@ -1,6 +1,6 @@
-/** Defines the routes that list unfinished distributed transactions, and list, show and retry stuck sagas. */
+/** Defines the routes that list unfinished distributed transactions, and list, show, retry and cancel stuck sagas. */
 import type { Entry, Quorate, SagaStatus, SagaType, TransactionView } from "../../index.ts";
-import { required, type Spec } from "../../shared/arguments/check.ts";
+import { invalidArgument, required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Action, action, type NoInput, type Query, query } from "../route.ts";
 import { escapeBytes, unescapeBytes } from "./escaped-bytes.ts";
@@ -15,6 +15,7 @@ export interface SagaName {
 interface StuckSaga extends SagaName {
   readonly reason: string | null;
   readonly startedAt: number;
+  readonly unmatched: boolean;
 }
 
 const KIND = required(is.oneOf("saga", "tcc"));
@@ -22,6 +23,8 @@ const SAGA: Spec<SagaName> = { kind: KIND, type: required(is.text), id: required
 const MAX_ROWS = 100;
 /** Sagas have no index by state, so a page examines a limited number of keys. */
 const MAX_SCANNED = 5_000;
+/** Whether a definition matches is the same for all sagas of a shape, so this many that are not stuck clear the rest. */
+const MAX_PROBES = 3;
 
 export const listTransactions: Query<NoInput, { rows: TransactionView[]; total: number }> = query(
   {},
@@ -34,16 +37,31 @@ export const listTransactions: Query<NoInput, { rows: TransactionView[]; total: 
 export const listStuckSagas: Query<{ kind: SagaName["kind"]; cursor?: string }, Paged<StuckSaga>> = query(
   { kind: KIND, cursor: is.text },
   async ({ kind, cursor = "" }, { q, call }) => {
-    const rows: StuckSaga[] = [];
-    let scanned = 0;
+    const lookUp = async (name: SagaName): Promise<StuckSaga[]> => {
+      const { state, reason, startedAt, unmatched = false } = await typeOf(q, name).handle(name.id).status(call);
+      return state === "stuck" ? [{ ...name, reason, startedAt, unmatched }] : [];
+    };
+    const stuck: SagaName[] = [];
+    const owned = new Set<string>();
+    const probes = new Map<string, number | "stuck">();
+    let [scanned, next] = [0, null as string | null];
     for await (const entry of q.kv.namespace(`${kind}/`).range({ from: unescapeBytes(cursor) }, call)) {
-      if (rows.length === MAX_ROWS || scanned++ === MAX_SCANNED) return { rows, next: escapeBytes(entry.keyBytes) };
-      const name = nameIfStuck(kind, entry);
-      if (name === null) continue;
-      const status = await typeOf(q, name).handle(name.id).status(call);
-      if (status?.state === "stuck") rows.push({ ...name, reason: status.reason, startedAt: status.startedAt });
+      if (stuck.length === MAX_ROWS || scanned++ === MAX_SCANNED) {
+        next = escapeBytes(entry.keyBytes);
+        break;
+      }
+      // A type's owner keys sort before its records.
+      if (entry.key.endsWith("/o")) owned.add(entry.key.slice(0, -2).replace("//l/", "//r/"));
+      const saga = owned.has(entry.key) ? null : unfinishedSaga(kind, entry);
+      if (saga === null) continue;
+      const group = `${saga.name.type}//${saga.shape}`;
+      const probed = probes.get(group) ?? 0;
+      if (!saga.isStuck && probed !== "stuck" && probed < MAX_PROBES) {
+        probes.set(group, (await lookUp(saga.name)).length > 0 ? "stuck" : probed + 1);
+      }
+      if (saga.isStuck || probes.get(group) === "stuck") stuck.push(saga.name);
     }
-    return { rows, next: null };
+    return { rows: (await Promise.all(stuck.map(lookUp))).flat(), next };
   },
 );
 
@@ -57,15 +75,30 @@ export const retrySaga: Action<SagaName, null> = action(SAGA, async (name, { q, 
   return null;
 });
 
+export const cancelSaga: Action<SagaName, null> = action(SAGA, async (name, { q, call }) => {
+  if (
+    await typeOf(q, name)
+      .handle(name.id)
+      .cancel({ ...call, reason: "cancelled in the dashboard" })
+  )
+    return null;
+  throw invalidArgument(`the saga ${name.id} is past its pivot or finished, so it cannot be cancelled: see its reason`);
+});
+
 function typeOf(q: Quorate, { kind, type }: SagaName): SagaType<unknown, unknown> {
   return (kind === "tcc" ? q.tcc : q.sagas).type(type);
 }
 
-function nameIfStuck(kind: SagaName["kind"], entry: Entry): SagaName | null {
+function unfinishedSaga(
+  kind: SagaName["kind"],
+  entry: Entry,
+): { name: SagaName; shape: string; isStuck: boolean } | null {
   const [, type, id] = /^(.+?)\/\/r\/(.+)$/s.exec(entry.key) ?? [];
   if (type === undefined || id === undefined) return null;
   try {
-    return entry.json<{ state: unknown }>().state === "stuck" ? { kind, type, id: decodeURIComponent(id) } : null;
+    const { state, shape } = entry.json<{ state: string; shape: string }>();
+    if (!["stuck", "running", "compensating"].includes(state) || typeof shape !== "string") return null;
+    return { name: { kind, type, id: decodeURIComponent(id) }, shape, isStuck: state === "stuck" };
   } catch {
     // The value is not a saga record, but application data under a similar key.
     return null;

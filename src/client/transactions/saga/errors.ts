@@ -21,6 +21,10 @@ export function sagaStuck(id: string, reason: string): QuorateError {
   );
 }
 
+export function sagaUnmatched(id: string, reason: string): QuorateError {
+  return new QuorateError("SAGA_STUCK", GrpcStatus.failedPrecondition, `the saga ${id} cannot be retried: ${reason}`);
+}
+
 export function sagaUnknown(id: string): QuorateError {
   return new QuorateError(
     "SAGA_UNKNOWN",

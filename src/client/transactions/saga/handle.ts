@@ -3,7 +3,7 @@
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
-import type { TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
+import type { ByteString, TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { isResponseLost } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
@@ -12,17 +12,18 @@ import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, getOp, isAbsent, putOp, rangeAt } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { sagaCompensated, sagaStuck, sagaUnknown } from "./errors.ts";
+import { stepsToUndo } from "./mismatch.ts";
 import {
   decodeRecord,
   type SagaAudit,
   type SagaEvent,
   type SagaKeySet,
   type SagaKeys,
-  type SagaRecord,
   type SagaState,
   type StepRecord,
 } from "./record.ts";
 import { outputsOf } from "./transitions.ts";
+import { checkPeriodically, type InspectedSaga, UnmatchedSagas } from "./unmatched.ts";
 
 /** The current status of a saga. */
 export interface SagaStatus<Outputs> {
@@ -30,6 +31,8 @@ export interface SagaStatus<Outputs> {
   readonly state: SagaState;
   /** Why the saga is compensating, compensated or stuck; otherwise null. */
   readonly reason: string | null;
+  /** Set if the saga is stuck only because no running definition has its steps. It resumes when one starts. */
+  readonly unmatched?: true;
   /** Whether a process currently owns the saga. */
   readonly owned: boolean;
   /** Start time in Unix milliseconds. */
@@ -58,6 +61,7 @@ export class SagaHandle<Outputs> {
   readonly duplicate: boolean;
   readonly #store: Store;
   readonly #keySet: SagaKeySet;
+  readonly #sagas: UnmatchedSagas;
 
   /** @internal Created by `SagaType`. */
   constructor(store: Store, keys: SagaKeys, id: string, duplicate: boolean) {
@@ -65,16 +69,21 @@ export class SagaHandle<Outputs> {
     this.duplicate = duplicate;
     this.#store = store;
     this.#keySet = keys.of(id);
+    this.#sagas = new UnmatchedSagas(store, keys);
   }
 
   /**
-   * Waits for the saga to finish and returns its outputs by step name, decoded from JSON.
+   * Waits for the saga to finish and returns its outputs by step name, decoded from JSON. While no running definition
+   * matches the saga, it warns and keeps waiting.
    * @throws QuorateError `SAGA_COMPENSATED`, `SAGA_STUCK`, `SAGA_UNKNOWN`
    */
   async result(options?: CallOptions): Promise<Outputs> {
     options = checkOptions("saga.result", options, is.CALL);
     using ctx = new OperationContext(this.#store.clock, tryOnceIfZeroTimeout(options));
     const { record: key } = this.#keySet;
+    const waiting = new AbortController();
+    using _checks = { [Symbol.dispose]: () => waiting.abort() };
+    checkPeriodically(this.#store, waiting.signal, () => this.#sagas.inspect(this.id, { signal: waiting.signal }));
     for await (const { kvs } of listAndWatch(this.#store, { key, rangeEnd: "" }, { signal: ctx.signal })) {
       const kv = kvs.get(key);
       if (kv === undefined) throw sagaUnknown(this.id);
@@ -94,8 +103,7 @@ export class SagaHandle<Outputs> {
    */
   async status(options?: CallOptions): Promise<SagaStatus<Outputs>> {
     options = checkOptions("saga.status", options, is.READ);
-    const { record, owned } = await this.#read(options);
-    return statusOf(this.id, record, owned);
+    return statusOf(this.id, await this.#sagas.inspect(this.id, options));
   }
 
   /**
@@ -104,45 +112,58 @@ export class SagaHandle<Outputs> {
    */
   async history(options?: CallOptions): Promise<readonly SagaEvent[]> {
     options = checkOptions("saga.history", options, is.READ);
-    return (await this.#read(options)).record.events;
+    return (await this.#sagas.read(this.id, options)).record.events;
   }
 
   /**
    * Requests cancellation: the running step's signal is aborted, and the saga is compensated. `result()` settles when
-   * compensation has finished. Safe to call repeatedly.
-   * @returns false if the saga is past its pivot, stuck or finished, or was resumed by an operator's `retry` or `skip`
+   * compensation has finished. Safe to call repeatedly. A saga that no running definition matches is compensated by
+   * step name, and becomes stuck at a compensation that is missing.
+   * @returns false if the saga is past its pivot, stuck at a failed step, finished, or was resumed by an operator's `retry` or `skip`
    * @throws QuorateError `SAGA_UNKNOWN`
    */
   async cancel(given: CancelSagaOptions = {}): Promise<boolean> {
     const { reason = "it was cancelled", ...options } = checkOptions("saga.cancel", given, CANCEL);
-    const { active, cancel, record } = this.#keySet;
-    const isActive = comparison(active, { createRevision: 0 }, "!=");
+    const { active, forward, cancel, record } = this.#keySet;
     const put = putOp(cancel, byteStringOfText(reason));
     // If the saga is cancelled more than once, keep the first reason.
     const inner: TxnRequest = { compare: [isAbsent(cancel)], success: [put], failure: [] };
-    const { succeeded, responses } = await txnWithRetries(this.#store, options, {
-      compare: [isActive],
-      success: [{ type: "txn", request: inner }],
-      failure: [getOp(record, { keysOnly: true })],
-    });
-    if (!succeeded && rangeAt(responses, 0).kvs.length === 0) throw sagaUnknown(this.id);
-    return succeeded;
+    const cancelIfExists = (key: ByteString): Promise<TxnResult> =>
+      txnWithRetries(this.#store, options, {
+        compare: [comparison(key, { createRevision: 0 }, "!=")],
+        success: [{ type: "txn", request: inner }],
+        failure: [getOp(record, { keysOnly: true })],
+      });
+    const { succeeded, responses } = await cancelIfExists(active);
+    if (!succeeded) {
+      if (rangeAt(responses, 0).kvs.length === 0) throw sagaUnknown(this.id);
+      // A compensation that an operator has resumed also needs a cancellation before another definition continues it.
+      const saga = await this.#sagas.inspect(this.id, options);
+      if (saga.unmatched === null || !saga.record.undoing || !(await cancelIfExists(forward)).succeeded) return false;
+    }
+    // The cancellation is stored. If this fails, the saga's status asks for another call.
+    await this.#endIfNothingToUndo(options).catch(() => undefined);
+    return true;
   }
 
-  async #read(options: CallOptions | undefined): Promise<{ readonly record: SagaRecord; readonly owned: boolean }> {
-    const { record: key, owner } = this.#keySet;
-    const success = [getOp(key), getOp(owner, { keysOnly: true })];
-    const { responses } = await this.#store.txn({ compare: [], success, failure: [] }, options);
-    const [kv] = rangeAt(responses, 0).kvs;
-    if (kv === undefined) throw sagaUnknown(this.id);
-    return { record: decodeRecord(key, kv.value), owned: rangeAt(responses, 1).kvs.length > 0 };
+  async #endIfNothingToUndo(options: CallOptions): Promise<void> {
+    const { owned, record } = await this.#sagas.read(this.id, options);
+    if (owned || stepsToUndo(record).length > 0) return;
+    const saga = await this.#sagas.inspect(this.id, options, 0);
+    if (saga.unmatched === null) return;
+    const write = await this.#sagas.update(this.id, saga, saga.record, options);
+    await txnWithRetries(this.#store, options, { ...write, failure: [] });
   }
 }
 
-export function statusOf<Outputs>(id: string, record: SagaRecord, owned: boolean): SagaStatus<Outputs> {
+export function statusOf<Outputs>(
+  id: string,
+  { record, owned, unmatched }: Pick<InspectedSaga, "record" | "owned" | "unmatched">,
+): SagaStatus<Outputs> {
   const { state, reason, startedAt, endedAt, steps, audit } = record;
   const outputs = outputsOf(record) as Partial<Outputs>;
-  return { id, state, reason, owned, startedAt, endedAt, steps, outputs, audit };
+  const status = { id, state, reason, owned, startedAt, endedAt, steps, outputs, audit };
+  return unmatched === null ? status : { ...status, state: "stuck", reason: unmatched, unmatched: true };
 }
 
 /** Executes an idempotent transaction, retrying after transient errors and lost responses. */

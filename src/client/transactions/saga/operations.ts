@@ -7,14 +7,16 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { jsonValue } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { byteString } from "../../../shared/wire/byte-string.ts";
+import { byteString, byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { plain } from "../../kv/codec.ts";
 import { entries } from "../../kv/pages.ts";
-import { comparison, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
+import { comparison, prefixRange, putOp } from "../../kv/requests.ts";
 import type { SessionWriter } from "../ownership.ts";
-import { sagaUnknown } from "./errors.ts";
+import { RunningDefinitions } from "./definitions.ts";
+import { sagaUnmatched } from "./errors.ts";
 import { type SagaStatus, statusOf } from "./handle.ts";
+import { stepsToRun, stepsToUndo } from "./mismatch.ts";
 import {
   decodeRecord,
   encodeRecord,
@@ -24,6 +26,7 @@ import {
   type SagaState,
   withEvent,
 } from "./record.ts";
+import { type InspectedSaga, isUndoing, UnmatchedSagas } from "./unmatched.ts";
 
 /** Options of `SagaOperations.list`. */
 export interface SagaFilter extends CallOptions {
@@ -53,11 +56,13 @@ const PAGE_SIZE = 50;
 export class SagaOperations<Outputs> {
   readonly #writer: SessionWriter;
   readonly #keys: SagaKeys;
+  readonly #sagas: UnmatchedSagas;
 
   /** @internal Created by `SagaType`. */
   constructor(writer: SessionWriter, keys: SagaKeys) {
     this.#writer = writer;
     this.#keys = keys;
+    this.#sagas = new UnmatchedSagas(writer.store, keys);
   }
 
   /** Yields the retained sagas that match the filter, in ID order. */
@@ -75,6 +80,7 @@ export class SagaOperations<Outputs> {
       const { id, letter } = this.#keys.parsed(byteString(keyBytes));
       if (letter === "o") owners.add(id);
     }
+    const definitions = new RunningDefinitions(store, this.#keys, options);
     const range = prefixRange(this.#keys.records);
     for await (const entry of entries(
       store,
@@ -85,17 +91,20 @@ export class SagaOperations<Outputs> {
       const key = byteString(entry.keyBytes);
       const record = decodeRecord(key, byteString(entry.bytes()));
       const id = this.#keys.idOf(key);
-      if (states === undefined || states.includes(record.state)) yield statusOf(id, record, owners.has(id));
+      const saga = { record, owned: owners.has(id), unmatched: null };
+      const status = statusOf<Outputs>(id, (await this.#sagas.check(id, saga, definitions, options)) ?? saga);
+      if (states === undefined || states.includes(status.state)) yield status;
     }
   }
 
   /**
    * Retries the failed steps or compensations of a stuck saga, with their attempts reset. Fix the cause first.
-   * @throws QuorateError `SAGA_UNKNOWN`, `NOT_STUCK`
+   * @throws QuorateError `SAGA_UNKNOWN`, `NOT_STUCK`; `SAGA_STUCK` if no running definition matches the saga
    */
   async retry(id: string, audit: SagaAuditInfo): Promise<void> {
     audit = checkOptions("operations.retry", audit, AUDIT);
-    return await this.#repair(id, audit, (record) => {
+    return await this.#repair(id, audit, ({ record, unmatched }) => {
+      if (unmatched !== null) throw sagaUnmatched(id, unmatched);
       const failed = Object.entries(record.steps).filter(([, step]) => hasFailed(record, step));
       const steps = failed.map(([name, { undo: _u, undoAttempts: _a, ...step }]) => [
         name,
@@ -110,13 +119,16 @@ export class SagaOperations<Outputs> {
 
   /**
    * Resumes a stuck saga as if the failed step or compensation had succeeded. Use it after doing that work manually.
+   * If no running definition matches the saga, its `reason` lists the steps to skip, and skipping the last one ends it.
    * @param options audit information and, for a step after the pivot, the `output` that later steps receive
    * @throws QuorateError `SAGA_UNKNOWN`, `NOT_STUCK`, `INVALID_ARGUMENT` if that step did not fail
    */
   async skip(id: string, step: string, options: SagaAuditInfo & { readonly output?: unknown }): Promise<void> {
     is.text(step, "operations.skip", "step");
     const { output = null, ...audit } = checkOptions("operations.skip", options, { ...AUDIT, output: jsonValue });
-    return await this.#repair(id, audit, (record) => {
+    return await this.#repair(id, audit, (saga) => {
+      const { record, unmatched } = saga;
+      if (unmatched !== null) return { record: skipUnmatched(id, saga, step, output), audit: { did: "skip", step } };
       const found = record.steps[step];
       if (found === undefined || !hasFailed(record, found)) {
         const failed = Object.keys(record.steps).filter((name) => hasFailed(record, record.steps[name]));
@@ -135,16 +147,14 @@ export class SagaOperations<Outputs> {
   async #repair(
     id: string,
     { by, reason, ...options }: SagaAuditInfo,
-    change: (record: SagaRecord) => { record: SagaRecord; audit: Pick<SagaAudit, "did" | "step"> },
+    change: (saga: InspectedSaga) => { record: SagaRecord; audit: Pick<SagaAudit, "did" | "step"> },
   ): Promise<void> {
     const { store } = this.#writer;
     const keySet = this.#keys.of(id);
     for (;;) {
-      const [kv] = (await store.range(rangeRequest(keySet.record), options)).kvs;
-      if (kv === undefined) throw sagaUnknown(id);
-      const found = decodeRecord(keySet.record, kv.value);
-      if (found.state !== "stuck") throw notStuck(id, found.state);
-      const { record, audit } = change(found);
+      const saga = await this.#sagas.inspect(id, options);
+      if (saga.record.state !== "stuck" && saga.unmatched === null) throw notStuck(id, saga.record.state);
+      const { record, audit } = change(saga);
       const at = store.clock.wallClock();
       const note = `${by}: ${reason}`;
       const eventType = audit.did === "retry" ? ("retried" as const) : ("skipped" as const);
@@ -156,15 +166,38 @@ export class SagaOperations<Outputs> {
         },
         { at, what: eventType, note, ...(audit.step === undefined ? {} : { step: audit.step }) },
       );
-      const unchanged = comparison(keySet.record, { modRevision: kv.modRevision });
+      const unchanged = comparison(keySet.record, { modRevision: saga.modRevision });
       // Write the `forward` key instead of `active`, because a repaired saga cannot be cancelled, whether it runs or
       // compensates.
       const success = [putOp(keySet.record, encodeRecord(repaired)), putOp(keySet.forward, repaired.shape)];
-      const writing = this.#writer.write({ compare: [unchanged], success });
+      // The cancellation lets a definition with other steps continue the compensation, if none matches.
+      if (record.undoing) success.push(putOp(keySet.cancel, byteStringOfText(record.reason ?? "")));
+      const writing = this.#writer.write(
+        saga.unmatched === null
+          ? { compare: [unchanged], success }
+          : await this.#sagas.update(id, saga, repaired, options),
+      );
       const { succeeded } = await this.#writer.orUnknown(`the saga ${id}`, writing, options);
       if (succeeded) return;
     }
   }
+}
+
+/** Records that an operator has performed or compensated a step of a saga that no running definition matches. */
+function skipUnmatched(id: string, saga: InspectedSaga, name: string, output: unknown): SagaRecord {
+  const { record } = saga;
+  if (saga.isCancellable && !isUndoing(saga)) {
+    throw invalidArgument(`the saga ${id} has not been cancelled, so it has no step to skip: cancel() it first`);
+  }
+  const remaining = isUndoing(saga) ? stepsToUndo(record) : stepsToRun(record);
+  if (!remaining.includes(name)) {
+    throw invalidArgument(
+      `the saga ${id} is not stuck at step ${JSON.stringify(name)}: specify ${remaining.join(" or ")}`,
+    );
+  }
+  const step = record.steps[name] ?? { run: "done", attempts: 0 };
+  const skipped = isUndoing(saga) ? { ...step, undo: "skipped" as const } : { ...step, run: "done" as const, output };
+  return { ...record, steps: { ...record.steps, [name]: skipped } };
 }
 
 function hasFailed({ undoing }: SagaRecord, step: SagaRecord["steps"][string] | undefined): boolean {

@@ -211,6 +211,12 @@ export class SagaPlan<Input, Outputs> {
   }
 }
 
+/** Parses `SagaPlan.shape`. */
+export function stagesOfShape(shape: string): readonly { readonly names: string[]; readonly forward: boolean }[] {
+  const stages = shape === "" ? [] : shape.split(",");
+  return stages.map((stage) => ({ names: stage.replace("!", "").split("+"), forward: stage.startsWith("!") }));
+}
+
 /**
  * Creates an empty saga plan: `saga<Order>().step(…).step(…)`.
  *

@@ -6,6 +6,7 @@
  *     saga/<type>//l/<id>/f     the saga is in progress and cannot be cancelled (past its pivot, or repaired)
  *     saga/<type>//l/<id>/o     the owner key, attached to the owner's lease
  *     saga/<type>//l/<id>/c     cancellation was requested; the value is the reason
+ *     saga/<type>//d/<process>  a running definition, attached to its process's lease; the value is its plan's shape
  *
  * Processes watch the keys under `l/` to find sagas to take over. These keys are deleted when a saga finishes or
  * becomes stuck. Only the owner updates the record, or an operator while there is no owner.
@@ -20,7 +21,8 @@ import { keyPart, namePrefix, textOfPart } from "../../kv/names.ts";
  * The state of a saga:
  *
  * - `running`, `compensating`: in progress
- * - `stuck`: a compensation, or a step after the pivot, failed permanently; an operator must retry or skip it
+ * - `stuck`: a compensation, or a step after the pivot, failed permanently; an operator must retry or skip it. A
+ *   status also has this state while no running definition matches the saga.
  * - `done`, `compensated`: finished
  */
 export type SagaState = "running" | "compensating" | "stuck" | "done" | "compensated";
@@ -79,6 +81,8 @@ export interface SagaAudit {
 export interface SagaRecord {
   readonly state: SagaState;
   readonly shape: string;
+  /** The steps that have a compensation. Absent if the saga has only had owners of earlier releases. */
+  readonly compensations?: readonly string[];
   readonly input: unknown;
   /** Why the saga is compensating, compensated or stuck; otherwise null. */
   readonly reason: string | null;
@@ -90,6 +94,10 @@ export interface SagaRecord {
   readonly events: readonly SagaEvent[];
   readonly audit: readonly SagaAudit[];
 }
+
+export const DEFAULT_KEEP_MS = 86_400_000;
+/** Extra lease lifetime, so that a lease does not expire while a write that uses it is in flight. */
+export const LEASE_MARGIN_MS = 60_000;
 
 /** The history retains only this many of the most recent events. */
 const MAX_EVENTS = 200;
@@ -128,6 +136,9 @@ export class SagaKeys {
 
   get records(): ByteString {
     return `${this.#prefix}r/`;
+  }
+  get definitions(): ByteString {
+    return `${this.#prefix}d/`;
   }
   get live(): ByteString {
     return `${this.#prefix}l/`;

@@ -6,8 +6,10 @@
  *                                         └──(the owner's lease expires, or it releases)──────┘
  *
  * Every process that defines the type sees the same sagas, and only one claim succeeds. A saga with a different shape
- * (from an older or newer version of the application) is left to the processes whose plan matches.
+ * (from an older or newer version of the application) is left to the processes whose plan matches. If there are none,
+ * this process warns, and compensates the saga if it is cancelled (`unmatched.ts`).
  */
+import type { Scheduled } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, WatchEvent } from "../../../shared/wire/kv.ts";
@@ -18,10 +20,13 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, isAbsent, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { Ownership, type SessionWriter } from "../ownership.ts";
+import { RunningDefinitions, register } from "./definitions.ts";
 import { closedDefinition } from "./errors.ts";
+import { compensationPlan, compensationsOf } from "./mismatch.ts";
 import { decodeRecord, encodeRecord, isInProgress, type SagaKeys, type SagaRecord } from "./record.ts";
 import { type ClaimedSaga, Run, type RunOptions } from "./run.ts";
 import { transition } from "./transitions.ts";
+import { GRACE_MS, UnmatchedSagas } from "./unmatched.ts";
 
 /** Maximum random delay before a claim, so that processes do not all claim at the same moment. */
 const JITTER_MS = 50;
@@ -51,6 +56,11 @@ export class SagaRunner {
   readonly #waiting = new Set<string>();
   /** IDs of the sagas that this process cannot run, because the record has a different shape or is malformed. */
   readonly #incompatible = new Set<string>();
+  /** The unowned sagas of another shape that await a check for a matching definition, with the time of that check. */
+  readonly #toCheck = new Map<string, number>();
+  /** The sagas for which a check found no matching definition, and whose status keys have not changed since. */
+  readonly #unmatched = new Set<string>();
+  #checkTimer: { readonly at: number; readonly timer: Scheduled } | null = null;
   readonly #stop = new AbortController();
   readonly #backoff: Backoff;
   #closing = false;
@@ -59,6 +69,7 @@ export class SagaRunner {
     this.#options = options;
     this.#backoff = new Backoff(options.store.random, 100, 5_000);
     this.ended = endedPromise(options.store, this.#watch());
+    void register(options.writer, options.keys, options.plan.shape, this.#stop.signal);
   }
 
   /** IDs of the sagas that this process is running. */
@@ -69,6 +80,7 @@ export class SagaRunner {
   /** Creates a saga, and runs it if there is free capacity. Returns false if the ID already exists. */
   async create(id: string, initial: SagaRecord): Promise<boolean> {
     if (this.#closing) throw closedDefinition(this.#options.keys.type);
+    initial = { ...initial, compensations: compensationsOf(this.#options.plan) };
     if (this.#isFull || this.#claiming.has(id)) return await createUnowned(this.#options, id, initial);
     const { writer, keys, plan, store } = this.#options;
     const keySet = keys.of(id);
@@ -105,6 +117,7 @@ export class SagaRunner {
       throw error;
     } finally {
       this.#stop.abort();
+      this.#checkTimer?.timer.cancel();
     }
   }
 
@@ -118,6 +131,8 @@ export class SagaRunner {
       const touched = new Set(events.map((event) => this.#applyEvent(event)));
       for (const id of touched) {
         this.#incompatible.delete(id);
+        this.#unmatched.delete(id);
+        this.#checkIfForeign(id, this.#liveKeys.get(id)?.has("c") === true ? 0 : GRACE_MS);
         this.#reconcile(id);
       }
     }
@@ -145,11 +160,58 @@ export class SagaRunner {
     this.#claimWaiting();
   }
 
-  #isClaimable(id: string): boolean {
+  /** Returns the shape of a saga that is in progress and has no owner; otherwise null. */
+  #unownedShape(id: string): string | null {
     const liveKeys = this.#liveKeys.get(id);
-    const shape = liveKeys?.get("a") ?? liveKeys?.get("f");
-    if (liveKeys === undefined || shape === undefined || liveKeys.has("o") || this.#incompatible.has(id)) return false;
+    return liveKeys === undefined || liveKeys.has("o") ? null : (liveKeys.get("a") ?? liveKeys.get("f") ?? null);
+  }
+
+  #matches(shape: string): boolean {
     return shape === "" || shape === this.#options.plan.shape;
+  }
+
+  #isClaimable(id: string): boolean {
+    const shape = this.#unownedShape(id);
+    if (shape === null || this.#incompatible.has(id)) return false;
+    return this.#matches(shape) || (this.#unmatched.has(id) && this.#liveKeys.get(id)?.has("c") === true);
+  }
+
+  /** Schedules a check for a matching definition, if the saga has another shape and no owner. */
+  #checkIfForeign(id: string, afterMs: number): void {
+    const { clock } = this.#options.store;
+    this.#toCheck.delete(id);
+    if (this.#closing || this.#matches(this.#unownedShape(id) ?? "")) return;
+    const at = clock.now() + afterMs;
+    this.#toCheck.set(id, at);
+    if (this.#checkTimer !== null && this.#checkTimer.at <= at) return;
+    this.#checkTimer?.timer.cancel();
+    this.#checkTimer = { at, timer: clock.after(afterMs, () => void this.#check(at)) };
+  }
+
+  /** Checks the sagas that are due by `time`. `#checkTimer` stays set meanwhile, so that checks do not overlap. */
+  async #check(time: number): Promise<void> {
+    const { store, keys } = this.#options;
+    const definitions = new RunningDefinitions(store, keys, { signal: this.#stop.signal });
+    const due = [...this.#toCheck].filter(([, at]) => at <= Math.max(time, store.clock.now()));
+    try {
+      for (const [id, at] of due) {
+        const shape = this.#unownedShape(id);
+        const running = shape === null ? null : await definitions.insteadOf(shape);
+        if (shape === null || running === null || this.#toCheck.get(id) !== at) continue;
+        this.#toCheck.delete(id);
+        this.#unmatched.add(id);
+        if (this.#isClaimable(id)) this.#reconcile(id);
+        else new UnmatchedSagas(store, keys).warn(shape, running);
+      }
+    } catch {
+      // The remaining sagas are checked again. A lasting failure also ends the watch, which reports it.
+      if (store.state.is === "closed") return;
+    }
+    this.#checkTimer = null;
+    const checked = new Map(due);
+    for (const [id, at] of [...this.#toCheck]) {
+      this.#checkIfForeign(id, checked.get(id) === at ? GRACE_MS : Math.max(0, at - store.clock.now()));
+    }
   }
 
   #claimWaiting(): void {
@@ -175,7 +237,8 @@ export class SagaRunner {
       if (kv === undefined) return;
       const record = decodeRecord(keySet.record, kv.value);
       if (!isInProgress(record)) return;
-      if (record.shape !== "" && record.shape !== plan.shape) {
+      const cancelReason = this.#unmatched.has(id) ? this.#liveKeys.get(id)?.get("c") : undefined;
+      if (!this.#matches(record.shape) && cancelReason === undefined) {
         this.#incompatible.add(id);
         return;
       }
@@ -184,7 +247,18 @@ export class SagaRunner {
       const ownership = await Ownership.claim(writer, keySet.owner, ifUnchanged);
       if (ownership === null) return;
       this.#backoff.reset();
-      this.#run({ id, keySet, record: { ...record, shape: plan.shape }, modRevision, ownership, begin: null });
+      const claimed = { id, keySet, modRevision, ownership, begin: null };
+      if (cancelReason === undefined) {
+        return this.#run({
+          ...claimed,
+          record: { ...record, shape: plan.shape, compensations: compensationsOf(plan) },
+        });
+      }
+      // Apply the cancellation before the run starts, so that it resumes no step.
+      const byName = compensationPlan(record, plan);
+      const context = { at: store.clock.wallClock(), busy: 0, leaving: true };
+      const cancelled = transition(byName, record, { type: "cancelled", reason: textOf(cancelReason) }, context);
+      this.#run({ ...claimed, record: cancelled.record }, byName);
     } catch (error) {
       if (hasCode(error, "CLOSED")) this.#closing = true;
       if (hasCode(error, "MALFORMED")) this.#incompatible.add(id);
@@ -192,9 +266,9 @@ export class SagaRunner {
     }
   }
 
-  #run(claimed: ClaimedSaga): void {
+  #run(claimed: ClaimedSaga, plan = this.#options.plan): void {
     const { id } = claimed;
-    const run = new Run(this.#options, claimed);
+    const run = new Run({ ...this.#options, plan }, claimed);
     this.#running.set(id, run);
     if (this.#closing) run.leave();
     void run.ended.then(() => {

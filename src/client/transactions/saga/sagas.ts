@@ -7,8 +7,7 @@
  *                              └──▶ stuck ──(operator: retry, skip)──▶ …
  *
  * Guarantees:
- * - A saga whose start was acknowledged finishes or is reported as stuck, provided that a process that defines its type
- *   is running.
+ * - A saga whose start was acknowledged finishes or is reported as stuck.
  * - The start of each step is durable in the store before the step is called, and its result before the next step is
  *   called. If the owner crashes, another process resumes from that point.
  * - A saga has one owner at a time. A former owner's writes are rejected, its steps' signals are aborted, and each new
@@ -25,6 +24,7 @@
  *     plan.ts, transitions.ts, record.ts    the plan, the pure state machine and the stored record
  *     saga-runner.ts, run.ts, attempt.ts    claiming sagas, executing one saga and calling one step
  *     handle.ts, operations.ts              access from other processes, and operator actions
+ *     definitions.ts, mismatch.ts, unmatched.ts    sagas that no running definition matches
  */
 
 import { checkOptions, invalidArgument, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
@@ -33,6 +33,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { period, timerDuration } from "../../../shared/arguments/times.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
+import { listNames } from "../../kv/list-names.ts";
 import { identifier } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import type { SessionSource } from "../../session/session.ts";
@@ -41,9 +42,10 @@ import { SessionWriter } from "../ownership.ts";
 import { SagaHandle } from "./handle.ts";
 import { SagaOperations } from "./operations.ts";
 import type { SagaPlan } from "./plan.ts";
-import { SagaKeys, type SagaRecord } from "./record.ts";
+import { DEFAULT_KEEP_MS, LEASE_MARGIN_MS, SagaKeys, type SagaRecord } from "./record.ts";
 import { MAX_RECORD_BYTES } from "./run.ts";
 import { createUnowned, SagaRunner } from "./saga-runner.ts";
+import { checkOtherTypes, checkPeriodically } from "./unmatched.ts";
 
 /** Timeout, retention and concurrency settings of a saga type. */
 export interface SagaOptions {
@@ -74,9 +76,6 @@ export interface StartSagaOptions extends CallOptions {
 
 const START: Spec<StartSagaOptions> = { ...is.CALL, id: identifier };
 
-/** Extra lease lifetime, so that a lease does not expire while a write that uses it is in flight. */
-const LEASE_MARGIN_MS = 60_000;
-const DAY_MS = 86_400_000;
 const DEFAULT_CONCURRENCY = 100;
 /** Maximum size of a saga's input as JSON. */
 const MAX_INPUT_BYTES = MAX_RECORD_BYTES / 2;
@@ -179,6 +178,7 @@ function asJson(input: unknown, type: string): unknown {
 /** Runs sagas of one type in this process, and resumes those of crashed processes. */
 export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> implements AsyncDisposable {
   readonly #plan: SagaPlan<Input, Outputs>;
+  readonly #onClose: () => void;
   readonly #runner: SagaRunner;
 
   /**
@@ -190,11 +190,13 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
     name: string,
     kind: string,
     plan: SagaPlan<Input, Outputs>,
-    { timeoutMs = Number.POSITIVE_INFINITY, keepMs = DAY_MS, concurrency = DEFAULT_CONCURRENCY }: SagaOptions,
+    { timeoutMs = Number.POSITIVE_INFINITY, keepMs = DEFAULT_KEEP_MS, concurrency = DEFAULT_CONCURRENCY }: SagaOptions,
+    onClose: () => void,
   ) {
     super(parts, name, kind);
     if (plan.stages.length === 0) throw invalidArgument(`the saga ${name} has no steps: add at least one`);
     this.#plan = plan;
+    this.#onClose = onClose;
     this.#runner = new SagaRunner({
       ...parts,
       keys: this.keys,
@@ -225,6 +227,7 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
    */
   async close(options?: CallOptions): Promise<void> {
     options = checkOptions("saga.close", options, is.CALL);
+    this.#onClose();
     return await this.#runner.close(options);
   }
 
@@ -260,6 +263,9 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
 export class Sagas {
   readonly #parts: SagaParts;
   readonly #kind: string;
+  /** The open definitions. While there are any, this process also checks for types that have none. */
+  readonly #definitions = new Set<{ readonly name: string }>();
+  #checks = new AbortController();
 
   /** @internal Use `q.sagas`. `q.tcc` creates its own instance with a different `kind`. */
   constructor(sessions: SessionSource, kind = "saga") {
@@ -280,11 +286,29 @@ export class Sagas {
   ): SagaDefinition<Input, Outputs> {
     is.objectWith("a plan from saga().step()", "stages")(plan, "sagas.define", "plan");
     options = checkOptions("sagas.define", options, SAGA);
-    return new SagaDefinition(this.#parts, name, this.#kind, plan, options);
+    const onClose = (): void => {
+      if (this.#definitions.delete(definition) && this.#definitions.size === 0) this.#checks.abort();
+    };
+    const definition = new SagaDefinition(this.#parts, name, this.#kind, plan, options, onClose);
+    if (this.#definitions.add(definition).size === 1) this.#startChecks();
+    return definition;
+  }
+
+  /** Yields the names of the saga types that have keys in the store, in sorted order. */
+  async *types(options?: CallOptions): AsyncGenerator<string, void, undefined> {
+    yield* listNames(this.#parts.store, this.#kind, checkOptions("sagas.types", options, is.CALL));
   }
 
   /** Returns a saga type without its steps, for starting sagas, awaiting results and operator actions. */
   type<Input, Outputs>(name: string): SagaType<Input, Outputs> {
     return new SagaType(this.#parts, name, this.#kind);
+  }
+
+  #startChecks(): void {
+    const { store } = this.#parts;
+    this.#checks = new AbortController();
+    checkPeriodically(store, this.#checks.signal, () =>
+      checkOtherTypes(store, this.#kind, new Set([...this.#definitions].map(({ name }) => name))),
+    );
   }
 }

@@ -16,6 +16,7 @@
 
 import { implementation, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import type { CallOptions } from "../../connection/store.ts";
 import type { SessionSource } from "../../session/session.ts";
 import {
   type CompensationContext,
@@ -186,5 +187,10 @@ export class Tcc {
   /** Returns a TCC transaction type that another process defines, like `q.sagas.type`. */
   type<Input, Outputs>(name: string): SagaType<Input, Outputs> {
     return this.#sagas.type(name);
+  }
+
+  /** Yields the names of the TCC transaction types that have keys in the store, in sorted order. */
+  types(options?: CallOptions): AsyncGenerator<string, void, undefined> {
+    return this.#sagas.types(options);
   }
 }

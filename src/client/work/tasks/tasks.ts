@@ -19,9 +19,9 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { listNames } from "../../kv/list-names.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
-import { listNames } from "../list-names.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./options.ts";
 import { type TaskCounts, type TaskHandler, type TaskServices, TaskType } from "./task-type.ts";

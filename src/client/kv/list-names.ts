@@ -1,14 +1,14 @@
-/** Lists the queues, task types or topics in a store by skipping from one name's key prefix to the next. */
+/** Lists the queues, task types, topics or saga types in a store by skipping from one name's key prefix to the next. */
 
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
-import { prefixEnd, rangeRequest } from "../kv/requests.ts";
+import { prefixEnd, rangeRequest } from "./requests.ts";
 
 /** Yields every name of the given kind that has at least one key, in byte order. Each name costs one round trip. */
 export async function* listNames(
   store: Store,
-  kind: "queue" | "task" | "topic",
+  kind: string,
   options?: CallOptions,
 ): AsyncGenerator<string, void, undefined> {
   using ctx = new OperationContext(store.clock, options);

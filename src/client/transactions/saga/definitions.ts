@@ -1,0 +1,118 @@
+/**
+ * Tracks which definitions of a saga type are running. Each registers its shape under `saga/<type>//d/`, on its session's
+ * lease. Processes of earlier releases do not register, so they are recognized by the sagas that they claim.
+ */
+
+import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import { Backoff } from "../../connection/backoff.ts";
+import type { CallOptions, Store } from "../../connection/store.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
+import { getOp, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
+import type { SessionWriter } from "../ownership.ts";
+import type { SagaKeys } from "./record.ts";
+
+/** Long enough for an idle process to claim a saga that has just lost its owner. */
+const OBSERVE_MS = 500;
+/** Bounds the cost of a long backlog. Processes claim its first sagas first. */
+const MAX_LIVE_KEYS = 2_000;
+
+/** Keeps a definition registered, across sessions, until `signal` is aborted. Never rejects. */
+export async function register(
+  writer: SessionWriter,
+  keys: SagaKeys,
+  shape: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store } = writer;
+  using ctx = new OperationContext(store.clock, { signal });
+  const backoff = new Backoff(store.random, 100, 60_000);
+  while (!ctx.isDone) {
+    try {
+      const batcher = await writer.current();
+      const { session } = batcher;
+      const key = `${keys.definitions}${session.id.toString(16)}.${session.nextNumber()}`;
+      const request = { compare: [], success: [putOp(key, shape, session.id)], failure: [] };
+      const { revision } = await batcher.add({ request });
+      backoff.reset();
+      using held = new OperationContext(store.clock, { signal }, session);
+      await new Promise((resolve) => held.onEnd(resolve));
+      if (session.check()) await batcher.discard(key, revision);
+    } catch (error) {
+      // Until a retry succeeds, this process is recognized by its claims.
+      if (hasCode(error, "CLOSED") || store.state.is === "closed") return;
+    }
+    if (!ctx.isDone) await new Promise<void>((resolve) => void store.clock.after(backoff.next(), resolve));
+  }
+}
+
+interface Sample {
+  readonly registrations: readonly KeyValue[];
+  readonly live: readonly KeyValue[];
+  /** The last key that the sample covers, or null if it is complete. */
+  readonly until: ByteString | null;
+}
+
+/** One observation of a type's running definitions. It reads only what is needed, and caches it. */
+export class RunningDefinitions {
+  readonly #store: Store;
+  readonly #keys: SagaKeys;
+  readonly #call: CallOptions;
+  #registrations: readonly KeyValue[] | null = null;
+  #claimed: ReadonlySet<string> | null = null;
+
+  constructor(store: Store, keys: SagaKeys, call: CallOptions) {
+    this.#store = store;
+    this.#keys = keys;
+    this.#call = call;
+  }
+
+  /** Returns null if a running process can run sagas of this shape. Otherwise returns the shapes that are running. */
+  async insteadOf(shape: string): Promise<readonly string[] | null> {
+    const matches = (other: string): boolean => shape === "" || other === "" || other === shape;
+    this.#registrations ??= (await this.#sample(false)).registrations;
+    if (this.#registrations.some(({ value }) => matches(value))) return null;
+    this.#claimed ??= await this.#observeClaims();
+    const running = [...new Set(this.#registrations.map(({ value }) => value))];
+    return [...running, ...this.#claimed].some(matches) ? null : running;
+  }
+
+  /** Returns the shapes of the sagas that unregistered processes own, or finish, within `OBSERVE_MS`. */
+  async #observeClaims(): Promise<ReadonlySet<string>> {
+    using ctx = new OperationContext(this.#store.clock, this.#call);
+    const before = await this.#sample(true);
+    await ctx.sleep(Math.min(OBSERVE_MS, (this.#call.timeoutMs ?? Number.POSITIVE_INFINITY) / 4));
+    const after = await this.#sample(true);
+    this.#registrations = after.registrations;
+    const registered = new Set(after.registrations.map(({ lease }) => lease));
+    const [earlier, later] = [this.#byId(before), this.#byId(after)];
+    const shapes = new Set<string>();
+    for (const [id, liveKeys] of [...earlier, ...later]) {
+      const status = liveKeys.get("a") ?? liveKeys.get("f");
+      if (status === undefined) continue;
+      const owner = liveKeys.get("o");
+      const hasEnded = !later.has(id) && (after.until === null || status.key < after.until);
+      // Any registered process may have ended a saga that was cancelled or had no shape.
+      const needsMatch = !liveKeys.has("c") && (status.value !== "" || registered.size === 0);
+      if (owner === undefined ? hasEnded && needsMatch : !registered.has(owner.lease)) shapes.add(status.value);
+    }
+    return shapes;
+  }
+
+  #byId({ live }: Sample): ReadonlyMap<string, ReadonlyMap<string, KeyValue>> {
+    const sagas = new Map<string, Map<string, KeyValue>>();
+    for (const kv of live) {
+      const { id, letter } = this.#keys.parsed(kv.key);
+      sagas.set(id, (sagas.get(id) ?? new Map<string, KeyValue>()).set(letter, kv));
+    }
+    return sagas;
+  }
+
+  async #sample(withLive: boolean): Promise<Sample> {
+    const success = [this.#keys.definitions, ...(withLive ? [this.#keys.live] : [])].map((prefix) =>
+      getOp(prefix, { rangeEnd: prefixRange(prefix).rangeEnd, limit: MAX_LIVE_KEYS }),
+    );
+    const { responses } = await this.#store.txn({ compare: [], success, failure: [] }, this.#call);
+    const { kvs: live, more } = withLive ? rangeAt(responses, 1) : { kvs: [], more: false };
+    return { registrations: rangeAt(responses, 0).kvs, live, until: more ? (live.at(-1)?.key ?? null) : null };
+  }
+}
