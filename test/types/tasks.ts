@@ -23,6 +23,10 @@ const ping = q.tasks.define("ping", () => undefined);
 // Worker events have the handler's result type.
 remind.start().on("completed", ({ result }) => typeOf(result).is<number>(true));
 resize.work(() => "").on("completed", ({ result }) => typeOf(result).is<string>(true));
+q.tasks
+  .define("object", (input: Reminder) => input)
+  .start()
+  .on("completed", ({ result }) => typeOf(result).is<Reminder>(true));
 // @ts-expect-error The result is a number.
 remind.start().off("completed", (event: TaskCompleted<string>) => event);
 

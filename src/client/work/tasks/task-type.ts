@@ -52,6 +52,7 @@ const DAY_MS = 86_400_000;
 
 /** Submits, inspects and runs tasks of one type. `Parsed` is the output of its schema, if it has one. */
 export class TaskType<In, Out, Parsed = In> {
+  // `NoInfer` in the return types keeps a bare `TaskWorker` or `TaskHandle<Out>` from widening `Out` or `In` to unknown.
   readonly name: string;
   readonly #queue: Queue<Job>;
   readonly #typeContext: TaskTypeContext;
@@ -96,7 +97,7 @@ export class TaskType<In, Out, Parsed = In> {
    * @throws QuorateError `QUEUE_FULL`; `OUTCOME_UNKNOWN`, after which you should submit the task again with the same
    * `id`
    */
-  submit(input: In, options: SubmitOptions = {}): Promise<TaskHandle<Out, In>> {
+  submit(input: In, options: SubmitOptions = {}): Promise<TaskHandle<Out, NoInfer<In>>> {
     return this.submitWith(input, options, { success: [] });
   }
 
@@ -104,7 +105,7 @@ export class TaskType<In, Out, Parsed = In> {
    * @internal Like `submit`, with extra writes and comparisons in the same transaction. If a comparison fails, the task
    * is reported as a duplicate.
    */
-  submitWith(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out, In>> {
+  submitWith(input: In, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out, NoInfer<In>>> {
     return this.#submitter.submit(input, options, extraOps);
   }
 
@@ -112,7 +113,7 @@ export class TaskType<In, Out, Parsed = In> {
    * Validates all tasks, then submits them in batches. Returns their handles in order. Not atomic: give each task an
    * `id`, so that the call can be repeated after an error.
    */
-  submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out, In>[]> {
+  submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out, NoInfer<In>>[]> {
     return this.#submitter.submitAll(tasks, options);
   }
 
@@ -135,13 +136,16 @@ export class TaskType<In, Out, Parsed = In> {
   }
 
   /** Returns a handle to a task submitted by any process. */
-  handle(id: string): TaskHandle<Out, In> {
+  handle(id: string): TaskHandle<Out, NoInfer<In>> {
     identifier(id, "tasks.handle", "id");
     return new TaskHandle(this.#typeContext, id, true);
   }
 
   /** Starts a worker that runs tasks of this type with `handler`. */
-  work<State = unknown>(handler: TaskHandler<Parsed, Out, State>, options: TaskWorkerOptions = {}): TaskWorker<Out> {
+  work<State = unknown>(
+    handler: TaskHandler<Parsed, Out, State>,
+    options: TaskWorkerOptions = {},
+  ): TaskWorker<NoInfer<Out>> {
     is.callback(handler, "task worker", "handler");
     options = checkOptions("task worker", options, WORKER);
     const { concurrency = 1 } = options;

@@ -43,7 +43,7 @@ export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskT
   }
 
   /** Starts a worker that runs the handler of this definition. */
-  start(options?: TaskWorkerOptions): TaskWorker<Out> {
+  start(options?: TaskWorkerOptions): TaskWorker<NoInfer<Out>> {
     return this.work(this.#handler, options);
   }
 }
