@@ -6,7 +6,7 @@ import { trackWorker, type WorkerStart } from "../../work/running-workers.ts";
 
 /** Runs the built-in processor on a broker's consumer. The caller has validated `handle` and `options`. */
 export function startProcessor<Message extends Handled>(
-  consumer: Source<Message>,
+  consumer: Source<Message> & WorkerStart["consumer"],
   handle: (message: Message) => Promise<unknown>,
   options: MessageProcessorOptions & { readonly attempts: number },
   start: Omit<WorkerStart, "consumer" | "replace">,

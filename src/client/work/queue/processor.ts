@@ -55,8 +55,8 @@ interface Controlled extends Handled {
 
 /** The consumer that supplies a `Processor` with messages. */
 export interface Source<Message> extends AsyncIterable<Message> {
-  readonly closing: boolean;
-  readonly failures: MessageFailures;
+  /** @internal Every consumer of this package has it. */
+  readonly failures?: MessageFailures;
   close(): Promise<void>;
   /** @internal Replaces iteration, if the processor must start each attempt. */
   unstarted?(): AsyncIterable<Message>;
@@ -102,13 +102,13 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
 
   /** Adds a listener for failed messages. Without one, dead-lettered messages are logged to standard error. */
   on(event: "failed", listener: (event: MessageFailed) => unknown): this {
-    this.#consumer.failures.on(event, listener);
+    this.#consumer.failures?.on(event, listener);
     return this;
   }
 
   /** Removes a listener that was added with `on`. */
   off(event: "failed", listener: (event: MessageFailed) => unknown): this {
-    this.#consumer.failures.off(event, listener);
+    this.#consumer.failures?.off(event, listener);
     return this;
   }
 
@@ -192,7 +192,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       const backoffMs = handlerRetryDelayMs(retry, attempt, error, this.#host.random);
       await this.#redeliver(message, backoffMs, (delayMs) => message.retry({ delayMs }));
     } else await message.reject(reason);
-    this.#consumer.failures.emit({ id: message.messageId ?? message.offset ?? "", attempt, reason, error, willRetry });
+    this.#consumer.failures?.emit({ id: message.messageId ?? message.offset ?? "", attempt, reason, error, willRetry });
   }
 
   /** Calls `settle` with `delayMs`, or with the default backoff if that exceeds a broker's limit on delays. */

@@ -11,6 +11,7 @@ import { endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
 import { endsDelivery } from "../errors.ts";
+import { logFailure } from "../failure-log.ts";
 import type { MessageProcessor } from "../interfaces.ts";
 import type { DelayedMessage, RelayedMessage, RelaySource, SourceMessage } from "./source.ts";
 import { createSender, type RelayTarget, type Send } from "./target.ts";
@@ -126,8 +127,11 @@ export class RelayRun implements Relay {
     try {
       const refusal = await this.#deliver(message, { signal: message.signal });
       if (refusal === null) return await message.ack();
-      await message.reject(`the relay's target cannot accept the message: ${refusal}`);
+      const reason = `the relay's target cannot accept the message: ${refusal}`;
+      await message.reject(reason);
       this.rejected += 1;
+      const failure = { id: message.messageId ?? message.offset ?? "", attempt: message.attempt, reason };
+      logFailure(this.#store.clock, `the relay from ${this.#source.prefix}`, "message", failure);
     } catch (error) {
       if (message.held || !endsDelivery(error)) this.#fail(error);
       // If releasing the message fails, it is released when the session ends.
