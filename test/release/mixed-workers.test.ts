@@ -83,5 +83,32 @@ for (const release of releases()) {
       );
       await Promise.all(workers.map((worker) => worker.drain()));
     });
+
+    test("a released worker resumes from the checkpoint of a task that was handed back or snoozed", async (t) => {
+      const old = await import(pathToFileURL(`${checkOut(release, ["src", "package.json"])}/src/index.ts`).href);
+      const server = await Server.create();
+      t.after(() => server.kill());
+      await server.start(CURRENT, []);
+      await using oldClient = await old.connect(server.url);
+      const newClient = await current.connect(server.url);
+      const type = oldClient.tasks.define("job", (_, { state }) => state);
+      const tasks = [await type.submit("snoozed"), await type.submit("handed back")];
+      const saved = new Set();
+      newClient.tasks.type("job").work(
+        async (input, { checkpoint, signal }) => {
+          await checkpoint(input);
+          saved.add(input);
+          if (input === "snoozed") current.snooze(300);
+          await sleep(60_000, null, { signal });
+        },
+        { concurrency: 2 },
+      );
+      await eventually("both tasks have a checkpoint", () => assert.equal(saved.size, 2), { withinMs: 10_000 });
+      await newClient.close();
+      const worker = type.start();
+      assert.deepEqual(await Promise.all(tasks.map((task) => task.result())), ["snoozed", "handed back"]);
+      await worker.drain();
+      for (const kind of ["a/", "h/"]) assert.equal(await oldClient.kv.count({ prefix: `task/job//${kind}` }), 0, kind);
+    });
   });
 }

@@ -53,8 +53,8 @@ for (const [workers, keysPerMessage] of [
     await world.runUntil(done);
     await world.runUntil(Promise.all(processors.map((processor) => processor.drain())));
     assert.deepEqual([received.length, new Set(received).size], [MESSAGES, MESSAGES]);
-    // Without contention a message needs 9 operations and 2 keys read.
-    assert.ok(cost.operations < 12.5 * MESSAGES, `${cost.operations} operations`);
+    // Without contention a message needs 8 operations and 2 keys read.
+    assert.ok(cost.operations < 11 * MESSAGES, `${cost.operations} operations`);
     assert.ok(cost.keysRead < keysPerMessage * MESSAGES, `${cost.keysRead} keys read`);
     assert.ok(cost.requests < MESSAGES / 64 + 20 * workers, `${cost.requests} requests`);
   });

@@ -1,5 +1,7 @@
 /** Tests retries, delays and dead letters. */
+
 import assert from "node:assert/strict";
+import { NonRetryableError, snooze } from "../../../src/client/drivers/messages/public.ts";
 import { json } from "../../../src/client/kv/codec.ts";
 import { idOf } from "./channel.ts";
 import type { MessageSuite } from "./context.ts";
@@ -41,6 +43,39 @@ export function retries(suite: MessageSuite): void {
     const [replayed] = await take(channel, 1);
     assert.deepEqual([replayed?.value, replayed?.attempt, { ...replayed?.headers }], ["order", 1, headers]);
     await countsBecome(channel, 0);
+  });
+
+  suite.test("a handler can snooze, choose its backoff, and give up with NonRetryableError", async (name) => {
+    const channel = suite.open(name, { attempts: 3 });
+    await channel.send("order", LIMIT);
+    const [attempts, backoffs] = [[], []];
+    await using processor = channel.process(
+      async ({ attempt }) => {
+        if (attempts.push(attempt) <= 3) snooze(20);
+        throw attempt === 1 ? new Error("busy") : new NonRetryableError("declined");
+      },
+      { retry: (attempt, error) => backoffs.push([attempt, error.message]) },
+    );
+    const events = [];
+    processor.on("failed", ({ willRetry }) => events.push(willRetry));
+    await countsBecome(channel, 0, 1);
+    await processor.drain(LIMIT);
+    assert.deepEqual([attempts, backoffs, events.toSorted()], [[1, 1, 1, 1, 2], [[1, "busy"]], [false, true]]);
+  });
+
+  suite.test("a drain that times out aborts the handler, and hands its message back uncounted", async (name) => {
+    const channel = suite.open(name, { attempts: 1 });
+    await channel.send("order", LIMIT);
+    let isRunning = false;
+    const processor = channel.process(({ signal }) => {
+      isRunning = true;
+      return new Promise((resolve) => signal.addEventListener("abort", resolve));
+    });
+    await becomes("the handler runs", () => isRunning, true);
+    await assert.rejects(processor.drain({ timeoutMs: 50 }), { code: "TIMEOUT" });
+    await processor.ended;
+    const [message] = await take(channel, 1);
+    assert.deepEqual([message?.value, message?.attempt], ["order", 1]);
   });
 
   suite.test(

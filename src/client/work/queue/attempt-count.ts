@@ -38,9 +38,14 @@ export interface AttemptRules {
   readonly hasStartDeadline: boolean;
 }
 
+/** Returns the operation with which a first claim writes the count. The key must be absent. */
+export function firstCountOp(key: ByteString, startsAtOnce: boolean): RequestOp {
+  return putOp(key, startsAtOnce ? COUNTED_BY_CLAIM : PREFETCHED);
+}
+
 /** Returns the operation with which a claim writes a message's first count, or reads the existing one. */
 export function claimCountOp(key: ByteString, startsAtOnce: boolean): RequestOp {
-  const success = [putOp(key, startsAtOnce ? COUNTED_BY_CLAIM : PREFETCHED)];
+  const success = [firstCountOp(key, startsAtOnce)];
   return { type: "txn", request: { compare: [isAbsent(key)], success, failure: [getOp(key)] } };
 }
 

@@ -6,7 +6,7 @@ import { getOp, isAbsent, isCreatedAt, putOp, rangeAt, rangeRequest } from "../.
 import { isRefusal } from "../../session/errors.ts";
 import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
 import type { Starts } from "../starts.ts";
-import { type ClaimedCount, claimCountOp, readPriorCount } from "./attempt-count.ts";
+import { type ClaimedCount, claimCountOp, firstCountOp, readPriorCount } from "./attempt-count.ts";
 import { Claim } from "./claim.ts";
 import type { StoredMessage } from "./delivery.ts";
 import { decodeLenient } from "./envelope.ts";
@@ -100,7 +100,10 @@ export class Claimer {
     return candidates.map((candidate) => results.get(candidate)).filter((claimed) => claimed !== undefined);
   }
 
-  /** Claims all messages of a run or none, with one range comparison and one range read. */
+  /**
+   * Claims all messages of a run or none, with one range comparison and one range read. A run of several messages
+   * succeeds only if none has an attempt count, which is cheaper than reading each count.
+   */
   async #claimRun(run: Run, round: Round): Promise<void> {
     const [batcher, layout] = [this.#batcher, this.#layout];
     const { partition, kv: first } = run[0];
@@ -118,7 +121,9 @@ export class Claimer {
       compare.push(isCreatedAt(candidate.kv.key, candidate.kv.createRevision));
       const countKey = layout.attempts(messageId);
       const startsAtOnce = round.atOnce.has(candidate);
-      success.push(putOp(claimKey, this.#consumerId, batcher.session.id), claimCountOp(countKey, startsAtOnce));
+      if (run.length > 1) compare.push(isAbsent(countKey));
+      const countOp = (run.length > 1 ? firstCountOp : claimCountOp)(countKey, startsAtOnce);
+      success.push(putOp(claimKey, this.#consumerId, batcher.session.id), countOp);
       return { candidate, messageId, claimKey, countKey, startsAtOnce };
     });
     const failure =
@@ -146,7 +151,7 @@ export class Claimer {
       const read = listed ?? (await batcher.read(rangeRequest(key)))[0];
       // The claim expired before its response arrived, and another consumer has finished the message.
       if (read === undefined) continue;
-      const prior = await readPriorCount(batcher, countKey, result, 2 + 2 * index);
+      const prior = run.length > 1 ? null : await readPriorCount(batcher, countKey, result, 2);
       const claim = new Claim(batcher, claimKey, revision, `the message ${messageId}`);
       const message = { key, createRevision, messageId, stored: decodeLenient(key, read.value, partition) };
       round.results.set(candidate, { type: "message", claim, message, count: { prior, startsAtOnce } });

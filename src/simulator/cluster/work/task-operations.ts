@@ -1,5 +1,7 @@
 /** Workload operations that submit, await, cancel and execute tasks. */
+
 import { hasCode } from "../../../client/context/operation-context.ts";
+import { snooze } from "../../../client/work/snooze.ts";
 import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
 import type { TaskWorker } from "../../../client/work/tasks/task-worker.ts";
@@ -158,7 +160,11 @@ async function attempt(ctx: ClientContext, context: TaskContext<TaskState>): Pro
     if (waits) await saving;
     if (random.bernoulli(0.2)) await context.progress(step);
     if (random.bernoulli(0.2)) await context.guard.put(`${GUARDED_PREFIX}${JOB}/${run.id}`, `${run.index}`);
-    if (!shared.faultsEnded && random.bernoulli(workPlanOf(ctx).failing)) throw new Error("injected failure");
+    if (!shared.faultsEnded && random.bernoulli(workPlanOf(ctx).failing)) {
+      // Half of the failures are snoozes. The choice draws no random number, so that a seed keeps its faults.
+      if (run.index % 2 === 1) snooze(workPlanOf(ctx).retryMs);
+      throw new Error("injected failure");
+    }
   }
   await allSaved;
   context.effect(`${EFFECT_PREFIX}${JOB}/${run.id}`, `${run.index}`);
