@@ -1,9 +1,11 @@
 /** Generates random combinations of task options, workers and operator actions, and runs them in virtual time. */
 import fc from "fast-check";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
+import { snooze } from "../../../src/client/work/snooze.ts";
 import { addClient, type TestClient } from "../program.ts";
 
 export const RETRY_MS = 400;
+export const SNOOZE_MS = 900;
 export const WINDOW_MS = 2_000;
 
 const optional = <T>(arbitrary: fc.Arbitrary<T>) => fc.option(arbitrary, { nil: undefined, freq: 2 });
@@ -20,6 +22,8 @@ const task = fc.record({
   join: fc.constantFrom("all" as const, "settled" as const),
   /** The number of attempts that throw. */
   failures: fc.constantFrom(0, 0, 0, 1, 2, 3),
+  /** The number of the attempt that snoozes once before it runs. */
+  snoozesIn: fc.constantFrom(undefined, undefined, undefined, 1, 2),
   runMs: fc.constantFrom(20, 300, 1_200, 4_000),
 });
 
@@ -32,9 +36,14 @@ export const scenarios = fc.record({
   workers: fc.array(between(1, 3), { minLength: 1, maxLength: 3 }),
   tasks: fc.array(task, { minLength: 1, maxLength: 24, size: "max" }),
   pause: optional(fc.record({ at: between(0, 8_000), forMs: between(100, 9_000) })),
-  /** Each deploy drains a worker, and starts its replacement after a while. */
+  /** Each deploy drains a worker or closes its client, and starts its replacement after a while. */
   deploys: fc.array(
-    fc.record({ afterMs: between(0, 6_000), timeoutMs: optional(between(1, 500)), downMs: between(0, 3_000) }),
+    fc.record({
+      closes: fc.boolean(),
+      afterMs: between(0, 6_000),
+      timeoutMs: optional(between(1, 500)),
+      downMs: between(0, 3_000),
+    }),
     { maxLength: 3 },
   ),
 });
@@ -45,7 +54,7 @@ export interface Run {
   readonly attempt: number;
   readonly start: number;
   end: number;
-  outcome: "done" | "threw" | "aborted";
+  outcome: "done" | "threw" | "snoozed" | "aborted";
 }
 
 /** A time interval in virtual ms. */
@@ -89,19 +98,23 @@ export async function runScenario(scenario: Scenario) {
     const definition = client.q.tasks.define(
       "job",
       async (index: number, { attempt, signal }) => {
-        const { runs, runMs, failures } = tasks[index] as (typeof tasks)[number];
+        const { runs, runMs, failures, snoozesIn } = tasks[index] as (typeof tasks)[number];
         const run: Run = { attempt, start: now(), end: Number.POSITIVE_INFINITY, outcome: "aborted" };
         runs.push(run);
         record.runs.push(run);
         await Promise.race([client.sleep(runMs), new Promise((done) => signal.addEventListener("abort", done))]);
         run.end = now();
         signal.throwIfAborted();
+        if (attempt === snoozesIn && !runs.some(({ outcome }) => outcome === "snoozed")) {
+          run.outcome = "snoozed";
+          snooze(SNOOZE_MS);
+        }
         run.outcome = attempt <= failures ? "threw" : "done";
         if (run.outcome === "threw") throw new Error("injected failure");
       },
       options,
     );
-    return { record, worker: definition.start({ concurrency: slots }).on("failed", () => undefined) };
+    return { client, record, worker: definition.start({ concurrency: slots }).on("failed", () => undefined) };
   };
   const running = scenario.workers.map(startWorker);
   const type = q.tasks.type<number, void>("job", options);
@@ -132,11 +145,11 @@ export async function runScenario(scenario: Scenario) {
     await type.resume();
   };
   const deploy = async (): Promise<void> => {
-    for (const { afterMs, timeoutMs, downMs } of scenario.deploys) {
+    for (const { afterMs, closes, timeoutMs, downMs } of scenario.deploys) {
       await sleep(afterMs);
-      const { worker, record } = running.shift() as (typeof running)[number];
+      const { client, worker, record } = running.shift() as (typeof running)[number];
       record.end = now();
-      await worker.drain(timeoutMs === undefined ? {} : { timeoutMs }).catch((error) => {
+      await (closes ? client.q.close() : worker.drain(timeoutMs === undefined ? {} : { timeoutMs })).catch((error) => {
         if (error.code !== "TIMEOUT") throw error;
       });
       await sleep(downMs);

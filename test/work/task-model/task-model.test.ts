@@ -5,7 +5,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { type History, RETRY_MS, type Run, runScenario, type Span, scenarios, WINDOW_MS } from "./scenario.ts";
+import {
+  type History,
+  RETRY_MS,
+  type Run,
+  runScenario,
+  SNOOZE_MS,
+  type Span,
+  scenarios,
+  WINDOW_MS,
+} from "./scenario.ts";
 
 type Task = History["tasks"][number];
 
@@ -45,7 +54,7 @@ function checkOutcomes({ scenario, tasks, statuses, counts }: History): void {
     let attempt = 1;
     for (const run of runs) {
       assert.equal(run.attempt, attempt, `${id}: ${JSON.stringify(runs)}`);
-      if (run.outcome !== "aborted") attempt += 1;
+      if (run.outcome === "done" || run.outcome === "threw") attempt += 1;
     }
     assert.equal(attempt - 1, expected.attempts, id);
   }
@@ -62,7 +71,7 @@ function checkEarliestStarts({ tasks, paused }: History): void {
         assert.ok(start >= (tasks[other]?.runs.at(-1)?.end ?? 0), `${id} started before t${other} finished`);
       }
       const previous = runs[index - 1];
-      const backoffMs = previous?.outcome === "threw" ? RETRY_MS / 2 : 0;
+      const backoffMs = { threw: RETRY_MS / 2, snoozed: SNOOZE_MS, done: 0, aborted: 0 }[previous?.outcome ?? "done"];
       assert.ok(start + 1 >= (previous?.end ?? 0) + backoffMs, `${id} started again too early`);
       assert.ok(!paused.some((span) => start > span.start + START_MS && start < span.end), `${id} started in a pause`);
     }
@@ -140,7 +149,7 @@ function readySpans({ tasks, workers, paused }: History, { submitted, delayMs = 
       (at) => at <= run.start && (runningAt(at - 1, paused) > 0 || runningAt(at - 1, workers) === 0),
     );
     const span = { start: Math.max(readyAt, ...resumed), end: run.start };
-    readyAt = run.end + (run.outcome === "threw" ? RETRY_MS : 0);
+    readyAt = run.end + { threw: RETRY_MS, snoozed: SNOOZE_MS, done: 0, aborted: 0 }[run.outcome];
     return span;
   });
 }
