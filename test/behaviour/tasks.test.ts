@@ -124,4 +124,24 @@ describe("tasks on a cluster", { skip }, () => {
     assert.equal(await tooLarge.result(LONG_TIMEOUT), null);
     await worker.drain();
   });
+
+  test("debouncing, rescheduling and bulk changes stay within the store's transaction limits", async () => {
+    const type = client(0).tasks.type<string, void>("bulk");
+    const root = await type.submit("", { id: "root" });
+    const options = { key: "k", after: [root], queueMs: 600_000, delayMs: 600_000 };
+    const debounce = { key: "d", windowMs: 600_000 };
+    await type.submit("x".repeat(300_000), { ...options, debounce });
+    const task = await type.submit("last", { ...options, debounce });
+    assert.deepEqual([task.duplicate, await task.reschedule({ delayMs: 900_000, priority: 0 })], [true, true]);
+    await type.submitAll(Array.from({ length: 150 }, () => ({ ...options, priority: 1, input: "x".repeat(4_000) })));
+    assert.equal(await type.cancelAll({ limit: 80 }), 80);
+    assert.equal(await type.purge({ state: ["blocked", "waiting", "cancelled"] }), 152);
+
+    const queue = client(0).queue("bulk");
+    await Promise.all(Array.from({ length: 70 }, (_, n) => queue.send("x".repeat(60_000), { key: `k${n}` })));
+    const processor = queue.process((message) => message.reject("no"), { concurrency: 16 });
+    while ((await queue.length()).dead < 70) await pause(100);
+    await processor.drain();
+    assert.deepEqual([await queue.deadLetters.replayAll(), await queue.purge()], [70, 70]);
+  });
 });

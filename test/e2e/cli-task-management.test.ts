@@ -62,7 +62,7 @@ test("failed tasks are logged, inspected, retried and removed", { timeout: 600_0
     assert.match(text, /no paper\n.*printPage.*caused by: Error: tray \\x1b\[2J für A4/s);
 
   assert.equal(await output("task retry print 1"), "1 retried\n");
-  assert.match((await cli("task remove print 1")).stderr, /"1" is waiting: only failed tasks/);
+  assert.match((await cli("task remove print 1")).stderr, /"1" is waiting: only finished tasks/);
   assert.equal(await output("task remove print --all --prefix x"), "1 removed\n");
   assert.equal(await output("task retry print --all"), "2 retried\n");
   assert.equal((await type.length()).waiting, 3);
@@ -95,4 +95,33 @@ test("the data of a task type with a codec is printed as JSON", async () => {
   const details = JSON.parse(await output("task status encoded 1 --details -w json"));
   assert.deepEqual([details.input, details.result], [shown, [shown, "1"]]);
   assert.deepEqual(JSON.parse(await output("schedule list -w json")).schedules[0].input, shown);
+});
+
+test("tasks are debounced, rescheduled, cancelled and purged", { timeout: 600_000 }, async () => {
+  const type = q.tasks.type("bulk");
+  await type.submitAll(["a1", "a2", "b1"].map((id) => ({ id, input: null })));
+  assert.equal(await output("task submit bulk 1 --id c --delay 1h --limit-key k --after bulk=a1"), "c\n");
+  assert.equal(await output("task reschedule bulk b1 --delay 1h --priority 0"), "b1 rescheduled\n");
+  assert.ok(Number((await type.handle("b1").status({ details: true })).dueAt) > Date.now() + 3_000_000);
+  const [id = ""] = (await output("task submit bulk --lines --debounce 1h --debounce-key k", "1\n2\n")).split("\n");
+  assert.equal((await type.handle(id).status({ details: true })).input, 2);
+  assert.equal(await output("task cancel bulk --all --prefix a"), "2 cancelled\n");
+  assert.equal(await output("task remove bulk a1"), "1 removed\n");
+  assert.match((await cli("task purge bulk --state waiting")).stderr, /confirm with --all/);
+  assert.equal(await output("task purge bulk --state blocked --state waiting --all"), "3 purged\n");
+  assert.deepEqual(await type.counts(), { blocked: 0, waiting: 0, running: 0, done: 0, failed: 0, cancelled: 1 });
+});
+
+test("messages are debounced and purged, and dead letters dropped", { timeout: 600_000 }, async () => {
+  const queue = q.queue("bulk");
+  await queue.sendAll(["dead", "dead"]);
+  await using consumer = queue.consumer();
+  for (let left = 2; left > 0; left--) await (await consumer.receive({ max: 1 }))[0]?.reject("no");
+  await consumer.close();
+  await output("queue send bulk --lines --debounce 1h --debounce-key k", "a\nb\n");
+  await queue.send("ready");
+  assert.match((await cli("queue purge bulk")).stderr, /confirm with --all/);
+  assert.equal(await output("queue purge bulk --state delayed --all"), "1 purged\n");
+  assert.equal(await output("queue drop bulk --all --limit 1"), "1 dropped\n");
+  assert.deepEqual(await queue.length(), { ready: 1, inLines: 0, delayed: 0, held: 0, dead: 1 });
 });

@@ -20,7 +20,7 @@ function scenario(name: string, body: (client: TestClient, world: MemoryWorld) =
 /** Returns the keys of type "t" that belong to a task. */
 async function taskKeys({ q }: TestClient): Promise<string[]> {
   const keys = await Array.fromAsync(q.kv.range({ prefix: "task/t//" }), ({ key }) => key.slice("task/t//".length));
-  return keys.filter((key) => !/^(?:[wouf]\/|g\/[dnf])/.test(key));
+  return keys.filter((key) => !/^(?:[wouf]\/|worker\/|g\/[dnf])/.test(key));
 }
 
 /** Holds back the events of a client's watches of `prefix` while `isHeld` is set. */
@@ -242,7 +242,7 @@ scenario("cancelAll() aborts running tasks only on request, and counts each once
 
 scenario("removeFailed() does not read the backlog or the done tasks", async ({ q, store }) => {
   const type = q.tasks.define("t", (n: number) => assert.ok(n >= 3), { attempts: 1 });
-  const worker = type.start({ concurrency: 16 });
+  const worker = type.start({ concurrency: 16 }).on("failed", () => undefined);
   const tasks = await type.submitAll(Array.from({ length: 500 }, (_, input) => ({ input })));
   await Promise.allSettled(tasks.map((task) => task.result()));
   await worker.drain();

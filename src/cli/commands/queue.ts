@@ -1,41 +1,45 @@
 /**
- * Implements the `quorate queue` subcommands, which send, receive and count messages and manage dead letters.
+ * Implements the `quorate queue` subcommands, which send, receive, count and purge messages.
  *
  * Scripts parse the output, so it keeps the older field names `token` (the message ID) and `inLines` (the number of
  * messages in message groups).
  */
 
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { type Command, Option } from "commander";
-import { bytes } from "../../client/kv/codec.ts";
-import type { MessageQueue, QueueMessage, SentMessage } from "../../client/work/interfaces.ts";
+import type { Command } from "commander";
+import type { QueueMessage, SentMessage } from "../../client/work/interfaces.ts";
 import type { Delivery } from "../../client/work/queue/delivery.ts";
-import type { QueueOptions } from "../../client/work/queue/queue.ts";
-import type { SendOptions, Sent } from "../../client/work/queue/sender.ts";
+import type { QueuePurgeOptions } from "../../client/work/queue/purge.ts";
+import type { Sent } from "../../client/work/queue/sender.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
-import { byteString, byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { warnIgnored } from "../argument-checks.ts";
-import { rejectOnBackends } from "../backends/settings.ts";
 import { backendsHelp } from "../backends/table.ts";
-import { withFeature } from "../backends/with-feature.ts";
-import { addClientOptions, type LibraryContext, withQuorate } from "../client-options.ts";
+import { addClientOptions, withQuorate } from "../client-options.ts";
 import { backendOf } from "../client-settings.ts";
 import { usageError } from "../failure.ts";
-import { base64, type JsonObject } from "../format/json.ts";
-import { printable, table } from "../format/table.ts";
+import type { JsonObject } from "../format/json.ts";
+import { table } from "../format/table.ts";
 import { readMessage, readMessageLines } from "../input.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
+import { addPartitions, countOutput, outputOf, withQueue } from "./queue-access.ts";
+import { addDeadLetters } from "./queue-dead-letters.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
 import { collectPairs } from "./services-arguments.ts";
-import { escapeText, longDuration, tabSeparated, toArray } from "./work-arguments.ts";
+import {
+  addDebounceOptions,
+  debounceOf,
+  escapeText,
+  longDuration,
+  statesOption,
+  tabSeparated,
+  toArray,
+  withoutUndefined,
+} from "./work-arguments.ts";
 
-type ByteQueue = MessageQueue<Uint8Array>;
 type ByteMessage = QueueMessage<Uint8Array> & Partial<Pick<Delivery, "id" | "key">>;
-
-const BUILT_IN_OPTIONS = ["partitions", "lanes", "orderKey", "priority", "id"];
 
 export function addQueue(program: Command, terminal: Terminal): void {
   const queue = program.command("queue");
@@ -48,51 +52,12 @@ export function addQueue(program: Command, terminal: Terminal): void {
   addStats(queue, terminal);
   addSend(queue, terminal);
   addReceive(queue, terminal);
-  addDead(queue, terminal);
-  addReplay(queue, terminal);
-  addDrop(queue, terminal);
+  addDeadLetters(queue, terminal);
   for (const command of [queue, ...queue.commands]) {
     if (command.name() !== "list") command.addHelpText("after", backendsHelp("queue"));
   }
+  addPurge(queue, terminal);
   addPauseAndResume(queue, terminal, "queue");
-}
-
-function withQueue(
-  terminal: Terminal,
-  command: Command,
-  name: string,
-  run: (queue: ByteQueue, context: LibraryContext<unknown>) => Promise<void>,
-): Promise<void> {
-  const partitions = partitionOptions(command);
-  rejectOnBackends(command, terminal, BUILT_IN_OPTIONS);
-  return withFeature("queue")(terminal, command, {}, async (context) => {
-    await run(context.q.queue(name, { codec: bytes, ...partitions }), context);
-  });
-}
-
-function addPartitions(command: Command): void {
-  command
-    .option(
-      "--partitions <number>",
-      "number of partitions; must match the queue's other clients (default: 16)",
-      wholeNumber(1),
-    )
-    .addOption(new Option("--lanes <number>", "older name of --partitions").argParser(wholeNumber(1)).hideHelp());
-}
-
-/**
- * Returns the partition count under the option name that the user gave (`partitions` or `lanes`), so that the library's
- * range error uses that name.
- */
-function partitionOptions(command: Command): Pick<QueueOptions, "partitions" | "lanes"> {
-  const { partitions, lanes } = command.opts<QueueOptions>();
-  if (partitions === undefined) return lanes === undefined ? {} : { lanes };
-  if (lanes !== undefined && lanes !== partitions) {
-    throw usageError(
-      `--partitions is ${partitions} but --lanes is ${lanes}: --lanes is an older name of the same flag, so give only --partitions`,
-    );
-  }
-  return { partitions };
 }
 
 function addList(queue: Command, terminal: Terminal): void {
@@ -164,6 +129,7 @@ function addSend(queue: Command, terminal: Terminal): void {
     .option("--id <id>", "deduplication ID: repeats within five minutes are ignored")
     .option("--header <name=value>", "message header; repeatable", collectPairs)
     .option("--lines", "send each line of standard input as a message");
+  addDebounceOptions(command, "message");
   addPartitions(command);
   setHelp(command, "Send a message and print its message ID.", [
     "quorate queue send mail hello",
@@ -172,10 +138,7 @@ function addSend(queue: Command, terminal: Terminal): void {
   ]);
   addClientOptions(command).action(async (name: string, value: string | undefined, flags: SendFlags) => {
     const { orderKey: key, priority, delay: delayMs, id, header: headers, lines = false } = flags;
-    const given = { key, priority, delayMs, id, headers };
-    const options = Object.fromEntries(
-      Object.entries(given).filter(([, option]) => option !== undefined),
-    ) as SendOptions;
+    const options = withoutUndefined({ key, priority, delayMs, id, headers, debounce: debounceOf(command) });
     if (lines && (value !== undefined || id !== undefined)) {
       throw usageError("--lines reads messages from standard input: remove the value argument and --id");
     }
@@ -274,96 +237,27 @@ function messageOutput({
 
 const COLUMNS = ["TOKEN", "ATTEMPT", "ID", "KEY", "VALUE"];
 
-function outputOf(
-  value: Uint8Array | null,
-  fields: JsonObject,
-  cells: readonly string[],
-  headings: readonly string[],
-): { readonly plain: () => string; readonly table: () => string; readonly json: () => JsonObject } {
-  const text = byteString(value ?? new Uint8Array());
-  return {
-    plain: () => `${text}\n`,
-    table: () => table(headings, [[...cells, printable(text)]]),
-    json: () => ({ ...fields, value: base64(text) }),
-  };
-}
-
-function addDead(queue: Command, terminal: Terminal): void {
+function addPurge(queue: Command, terminal: Terminal): void {
   const command = queue
-    .command("dead")
-    .summary("list dead letters")
+    .command("purge")
+    .summary("delete waiting messages")
     .argument("<name>", "queue name")
-    .option("--limit <number>", "maximum number to list (default: all)", wholeNumber(1));
+    .option("--all", "confirm the deletion of every matching message")
+    .addOption(statesOption("only messages in this state", ["ready", "delayed"]))
+    .option("--limit <number>", "maximum number of messages (default: no limit)", wholeNumber(1));
   setHelp(
     command,
-    "List dead letters (messages that were rejected or ran out of attempts): message ID, time, attempts, reason and body.",
-    ["quorate queue dead mail -w table"],
+    "Delete the ready and delayed messages permanently. Messages that a consumer holds are kept. To delete dead letters, use quorate queue drop.",
+    ["quorate queue purge mail --all", "quorate queue purge mail --state delayed --all"],
   );
-  addClientOptions(command).action((name: string, { limit = Number.POSITIVE_INFINITY }: { readonly limit?: number }) =>
-    withQueue(terminal, command, name, async (messageQueue, { print }) => {
-      let remaining = limit;
-      for await (const { token, at, attempts, reason, value } of messageQueue.deadLetters.list()) {
-        if (remaining-- <= 0) return;
-        const when = new Date(at).toISOString();
-        const row = [escapeText(token), when, String(attempts), escapeText(reason)];
-        const output = outputOf(value, { token, at: when, attempts, reason }, row, DEAD_LETTER_COLUMNS);
-        const shown = printable(byteString(value ?? new Uint8Array()));
-        print({ ...output, plain: () => tabSeparated([[...row, shown]]) });
-      }
-    }),
-  );
-}
-
-const DEAD_LETTER_COLUMNS = ["TOKEN", "WHEN", "ATTEMPTS", "REASON", "VALUE"];
-
-function addReplay(queue: Command, terminal: Terminal): void {
-  const command = queue
-    .command("replay")
-    .summary("requeue dead letters")
-    .argument("<name>", "queue name")
-    .argument("[message-id]", "message ID, from quorate queue dead")
-    .option("--all", "requeue all dead letters");
-  setHelp(command, "Move dead letters back to the queue and reset their attempt counts.", [
-    "quorate queue replay mail 0c5e7f2c3ba8002k9r7vxq4h1zd",
-    "quorate queue replay mail --all",
-  ]);
   addClientOptions(command).action(
-    (name: string, messageId: string | undefined, { all = false }: { readonly all?: boolean }) => {
-      if (all === (messageId !== undefined)) throw usageError("replay requires either a message ID or --all");
-      return withQueue(terminal, command, name, async (messageQueue, { print }) => {
-        const messageIds = messageId === undefined ? [] : [messageId];
-        if (all) for await (const letter of messageQueue.deadLetters.list()) messageIds.push(letter.token);
-        let count = 0;
-        for (const id of messageIds) if (await messageQueue.deadLetters.replay(id)) count += 1;
-        if (!all && count === 0)
-          throw usageError(`dead letter ${JSON.stringify(messageId)} not found: list them with quorate queue dead`);
-        print({
-          plain: () => `${count} replayed\n`,
-          table: () => table(["REPLAYED"], [[String(count)]]),
-          json: () => ({ queue: name, replayed: count }),
-        });
+    (name: string, { all, state, limit }: QueuePurgeOptions & { readonly all?: true }) => {
+      if (backendOf(command, terminal)?.features.includes("queue"))
+        throw usageError('"queue purge" is not supported on RabbitMQ: run rabbitmqctl purge_queue');
+      if (all !== true) throw usageError("purge deletes every matching message permanently: confirm with --all");
+      return withQuorate(terminal, command, {}, async ({ q, print }) => {
+        print(countOutput(name, "purged", await q.queue(name).purge(withoutUndefined({ state, limit }))));
       });
     },
-  );
-}
-
-function addDrop(queue: Command, terminal: Terminal): void {
-  const command = queue
-    .command("drop")
-    .summary("delete a dead letter")
-    .argument("<name>", "queue name")
-    .argument("<message-id>", "message ID, from quorate queue dead");
-  setHelp(command, "Delete a dead letter permanently.", ["quorate queue drop mail 0c5e7f2c3ba8002k9r7vxq4h1zd"]);
-  addClientOptions(command).action((name: string, messageId: string) =>
-    withQueue(terminal, command, name, async (messageQueue, { print }) => {
-      if (!(await messageQueue.deadLetters.drop(messageId))) {
-        throw usageError(`dead letter ${JSON.stringify(messageId)} not found: list them with quorate queue dead`);
-      }
-      print({
-        plain: () => byteStringOfText(`${messageId} dropped\n`),
-        table: () => table(["DROPPED"], [[escapeText(messageId)]]),
-        json: () => ({ queue: name, dropped: messageId }),
-      });
-    }),
   );
 }

@@ -19,10 +19,20 @@ import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
+import { addTaskChanges } from "./task-changes.ts";
 import { detailRows } from "./task-details.ts";
-import { addRetryAndRemove } from "./task-failed.ts";
 import { submitLines } from "./task-lines.ts";
-import { collectTaskRef, escapeText, jsonText, longDuration, tabSeparated, toArray } from "./work-arguments.ts";
+import {
+  addDebounceOptions,
+  collectTaskRef,
+  debounceOf,
+  escapeText,
+  jsonText,
+  longDuration,
+  tabSeparated,
+  toArray,
+  withoutUndefined,
+} from "./work-arguments.ts";
 
 export function addTask(program: Command, terminal: Terminal): void {
   const task = program.command("task");
@@ -33,9 +43,8 @@ export function addTask(program: Command, terminal: Terminal): void {
   addSubmit(task, terminal);
   addStatus(task, terminal);
   addResult(task, terminal);
-  addCancel(task, terminal);
   addList(task, terminal);
-  addRetryAndRemove(task, terminal);
+  addTaskChanges(task, terminal);
   addPauseAndResume(task, terminal, "task");
 }
 
@@ -81,6 +90,7 @@ function addSubmit(task: Command, terminal: Terminal): void {
     )
     .option("--wait", "wait for the result and print it")
     .option("--timeout <duration>", "with --wait: maximum time to wait (default: no limit)", longDuration(0));
+  addDebounceOptions(command, "task");
   setHelp(
     command,
     "Submit a task and print its ID. With --wait, print its result instead, and show progress on standard error.",
@@ -105,10 +115,19 @@ function addSubmit(task: Command, terminal: Terminal): void {
       after,
       join,
     } = flags;
-    const given = { id, attempts, priority, delayMs, queueMs, affinity, key, after, join };
-    const options = Object.fromEntries(
-      Object.entries(given).filter(([, option]) => option !== undefined),
-    ) as SubmitOptions;
+    const debounce = debounceOf(command);
+    const options = withoutUndefined({
+      id,
+      attempts,
+      priority,
+      delayMs,
+      queueMs,
+      affinity,
+      key,
+      after,
+      join,
+      debounce,
+    });
     if (flags.lines === true) {
       if ((argument ?? "-") !== "-")
         throw usageError(`--lines reads standard input: remove the argument ${jsonText(argument)}, and use < FILE`);
@@ -245,25 +264,6 @@ function detailOf(status: TaskStatus<unknown>): string {
     case "cancelled":
       return "";
   }
-}
-
-function addCancel(task: Command, terminal: Terminal): void {
-  const command = addSingleTaskCommand(task, "cancel", "cancel a task");
-  setHelp(
-    command,
-    "Cancel a task. If it is running, its handler's AbortSignal is aborted; otherwise it is cancelled immediately.",
-    ["quorate task cancel resize 17"],
-  );
-  addClientOptions(command).action((type: string, id: string) =>
-    withQuorate(terminal, command, {}, async ({ q, print }) => {
-      const done = (await q.tasks.type(type).handle(id).cancel()) ? "cancelled" : "had ended before";
-      print({
-        plain: () => byteStringOfText(`${id} ${done}\n`),
-        table: () => table(["TYPE", "ID", "RESULT"], [[escapeText(type), escapeText(id), done]]),
-        json: () => ({ type, id, result: done }),
-      });
-    }),
-  );
 }
 
 const STATES: readonly TaskSummary["state"][] = ["blocked", "waiting", "running", "done", "failed", "cancelled"];

@@ -1,9 +1,11 @@
 /** Argument parsers and output helpers shared by the `queue`, `task` and `schedule` subcommands. */
 
-import { InvalidArgumentError } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
+import type { DebounceOptions } from "../../client/work/debounce.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { usageError } from "../failure.ts";
 import { plainRows, printable } from "../format/table.ts";
 import { duration } from "../parse-arguments.ts";
 
@@ -23,6 +25,38 @@ export function collectTaskRef(
   if (separator < 1 || separator === text.length - 1)
     throw new InvalidArgumentError("It must be type=id, such as count=17.");
   return [...previous, { type: text.slice(0, separator), id: text.slice(separator + 1) }];
+}
+
+/** Returns a repeatable `--state` option. */
+export function statesOption(description: string, states: readonly string[]): Option {
+  return new Option("--state <state>", `${description}; repeatable`)
+    .choices(states)
+    .argParser((state: string, previous: readonly string[] = []) => {
+      if (!states.includes(state)) throw new InvalidArgumentError(`Allowed choices are ${states.join(", ")}.`);
+      return [...previous, state];
+    });
+}
+
+export function addDebounceOptions(command: Command, item: "task" | "message"): void {
+  command
+    .option(
+      "--debounce <duration>",
+      `delay the ${item}, and replace it if its key is used again meanwhile`,
+      longDuration(1),
+    )
+    .addOption(new Option("--debounce-key <key>", "key for --debounce").conflicts(["id", "idField"]));
+}
+
+export function debounceOf(command: Command): DebounceOptions | undefined {
+  const { debounce: windowMs, debounceKey: key } = command.opts<{ debounce?: number; debounceKey?: string }>();
+  if (windowMs !== undefined && key !== undefined) return { key, windowMs };
+  if ((windowMs ?? key) !== undefined) throw usageError("give --debounce and --debounce-key together");
+  return undefined;
+}
+
+/** Returns the options that were given. */
+export function withoutUndefined<T extends object>(given: T): { [Name in keyof T]?: Exclude<T[Name], undefined> } {
+  return Object.fromEntries(Object.entries(given).filter(([, option]) => option !== undefined)) as never;
 }
 
 /** Escapes untrusted text so that it is safe to print on a terminal. */

@@ -5,7 +5,7 @@
  * A client writes one submission per key at a time. Of those that wait meanwhile it writes only the last, which would
  * replace the others anyway. This keeps their order, and they do not contend for the marker.
  */
-import { invalidArgument, nested, type Rule, required } from "../../shared/arguments/check.ts";
+import { invalidArgument, MISPLACED, nested, type Rule, required } from "../../shared/arguments/check.ts";
 import { period } from "../../shared/arguments/times.ts";
 import type { ByteString, Compare, KeyValue, RequestOp } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
@@ -26,7 +26,11 @@ export interface DebounceOptions {
   readonly windowMs: number;
 }
 
-export const debounceOptions: Rule = nested<DebounceOptions>({ key: required(identifier), windowMs: required(period) });
+export const debounceOptions: Rule = nested<DebounceOptions>({
+  key: required(identifier),
+  windowMs: required(period),
+  [MISPLACED]: { id: "use debounce.key", ttl: "use debounce.windowMs" },
+});
 
 /** Covers the latency of the write, and differences between the clocks of clients. */
 const MARKER_MARGIN_MS = 60_000;

@@ -32,6 +32,7 @@ export async function queueCommandTest(broker: QueueProvider, url: string): Prom
     ["queue send cli x --order-key k", /--order-key is not supported on RabbitMQ/],
     ["queue send cli x --partitions 2", /--partitions is not supported on RabbitMQ/],
     ["queue send cli x --lanes 2", /--lanes is not supported on RabbitMQ/],
+    ["queue purge cli --all", /rabbitmqctl purge_queue/],
     ["queue list", /rabbitmqctl list_queues/],
     ["lock a", /"lock" is not supported on RabbitMQ/],
   ] as const) {

@@ -1,5 +1,4 @@
-/** Workload operations that submit, await, cancel and execute tasks. */
-
+/** Workload operations that submit, await, reschedule, cancel and execute tasks. */
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { snooze } from "../../../client/work/snooze.ts";
 import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
@@ -45,6 +44,9 @@ export const useTasks: Operation = async (ctx) => {
   const isShared = random.bernoulli(sharedIds);
   const id = isShared ? `s${Math.floor(shared.nextNumber("shared task") / 2)}` : `t${shared.nextNumber("task")}`;
   const handle = await submit(ctx, id);
+  if (random.bernoulli(0.15)) {
+    await handle.reschedule({ delayMs: random.below(MAX_DELAY_MS), priority: random.below(10), ...ctx.callOptions() });
+  }
   if (random.bernoulli(0.2)) await cancel(ctx, handle);
   if (random.bernoulli(0.2)) await handle.status(ctx.callOptions());
   if (random.bernoulli(0.6)) await awaitResult(ctx, handle);
