@@ -5,7 +5,7 @@
 import { parseArgs } from "node:util";
 import type { Page } from "playwright-core";
 import { NonRetryableError, type Quorate } from "../src/index.ts";
-import { launchBrowser, openPage } from "../test/dashboard/browser.ts";
+import { launchBrowser, openPage, viewOf } from "../test/dashboard/browser.ts";
 import { startDashboard } from "../test/dashboard/fixture.ts";
 import { putMany } from "../test/support/bulk.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
@@ -16,8 +16,6 @@ import { formatNumber, table } from "./table.ts";
 
 const TARGET_MS = 1_000;
 const BATCH = 1_000;
-/** Query parameters whose value selects a different view, rather than a different item. */
-const VIEW_PARAMETERS = ["state", "tab", "view"];
 
 const { values } = parseArgs({
   options: {
@@ -87,12 +85,6 @@ async function populate(q: Quorate): Promise<void> {
   await q.lock("invoice").acquire();
   await q.election("scheduler").campaign("bench");
   await q.services.register({ service: "shop", address: "127.0.0.1", port: 8080 });
-}
-
-function viewOf(hash: string): string {
-  const [path, query] = hash.split("?");
-  const parameters = [...new URLSearchParams(query)];
-  return [path, ...parameters.map(([name, value]) => (VIEW_PARAMETERS.includes(name) ? value : name))].join();
 }
 
 interface Sample {

@@ -1,6 +1,8 @@
 import type { ReactNode } from "react";
 
 const PATHS: Readonly<Record<string, string>> = {
+  overview: "M3 3h6v8H3zM12 3h5v4h-5zM12 10h5v7h-5zM3 14h6v3H3z",
+  workers: "M5 5h10v10H5zM8 2v3M12 2v3M8 15v3M12 15v3M2 8h3M2 12h3M15 8h3M15 12h3",
   cluster: "M3 3h14v6H3zM3 11h14v6H3zM6 6h1M6 14h1",
   keys: "M10 13a3.5 3.5 0 1 1-7 0 3.5 3.5 0 0 1 7 0M9 10.5 16.5 3M14 6l3 3",
   queues: "M3 5h14M3 10h14M3 15h8",

@@ -7,6 +7,8 @@ import { events } from "./api.ts";
 import { usePolled } from "./live.ts";
 import { Login } from "./login.tsx";
 import { Shell } from "./shell.tsx";
+// Last, because it overrides the rules of the pages.
+import "./phone.css";
 
 function App(): ReactNode {
   const session = usePolled<SessionInfo>("session", {}, 5_000);

@@ -1,5 +1,5 @@
 /** The sidebar, and the page that the URL selects. */
-import { Component, type ReactNode, useEffect, useRef } from "react";
+import { Component, type ReactNode, useEffect, useRef, useState } from "react";
 import type { SessionInfo } from "../src/dashboard/protocol.ts";
 import { messageOf } from "./api.ts";
 import { ReadOnly } from "./components/action.tsx";
@@ -15,7 +15,9 @@ export function Shell({ session: { data, error } }: { session: Live<SessionInfo>
   const current = path === "" ? PAGES[0] : PAGES.find((page) => page.path === path);
   const main = useRef<HTMLElement>(null);
   const isFirstPage = useRef(true);
+  const [isMenuOpen, setMenuOpen] = useState(false);
   useEffect(() => {
+    setMenuOpen(false);
     if (!isFirstPage.current && !main.current?.contains(document.activeElement)) {
       main.current?.focus();
       window.scrollTo(0, 0);
@@ -31,14 +33,27 @@ export function Shell({ session: { data, error } }: { session: Live<SessionInfo>
       <button type="button" className="skip" onClick={() => main.current?.focus()}>
         Skip to content
       </button>
-      <aside>
+      <aside data-open={isMenuOpen || undefined}>
         <Brand />
+        <button
+          type="button"
+          className="menu-button"
+          aria-expanded={isMenuOpen}
+          onClick={() => setMenuOpen(!isMenuOpen)}
+        >
+          Menu
+        </button>
         <nav aria-label="Pages">
           {GROUPS.map((group) => (
             <div key={group}>
               <small>{group}</small>
               {PAGES.filter((page) => page.group === group).map((page) => (
-                <a key={page.path} href={href(page.path)} aria-current={page === current ? "page" : undefined}>
+                <a
+                  key={page.path}
+                  href={href(page.path)}
+                  aria-current={page === current ? "page" : undefined}
+                  onClick={() => setMenuOpen(false)}
+                >
                   <PageIcon path={page.path} />
                   {page.title}
                 </a>
@@ -63,7 +78,7 @@ export function Shell({ session: { data, error } }: { session: Live<SessionInfo>
         <ReadOnly value={data?.readOnly ?? true}>
           <Toasts>
             <ErrorBoundary key={path} query={query}>
-              {current ? <current.Page /> : <Empty title="Page not found">Choose a page in the sidebar.</Empty>}
+              {current ? <current.Page /> : <Empty title="Page not found">Choose a page in the menu.</Empty>}
             </ErrorBoundary>
           </Toasts>
         </ReadOnly>

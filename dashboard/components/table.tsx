@@ -4,6 +4,8 @@ export interface Column<Row> {
   readonly header: string;
   readonly cell: (row: Row) => ReactNode;
   readonly numeric?: boolean;
+  /** Takes a whole line on a narrow screen, as the first column does. */
+  readonly wide?: boolean;
 }
 
 interface TableProps<Row> {
@@ -16,7 +18,8 @@ interface TableProps<Row> {
 
 export function Table<Row>({ label, rows, rowKey, columns, empty }: TableProps<Row>): ReactNode {
   if (rows.length === 0) return empty;
-  const classOf = ({ numeric, header }: Column<Row>) => (numeric || header === "Actions" ? "numeric" : undefined);
+  const classOf = ({ numeric, wide, header }: Column<Row>) =>
+    numeric || header === "Actions" ? "numeric" : wide ? "wide" : undefined;
   return (
     <div className="table">
       <table aria-label={label}>
@@ -33,7 +36,7 @@ export function Table<Row>({ label, rows, rowKey, columns, empty }: TableProps<R
           {rows.map((row) => (
             <tr key={rowKey(row)}>
               {columns.map((column) => (
-                <td key={column.header} className={classOf(column)}>
+                <td key={column.header} className={classOf(column)} data-label={column.header}>
                   {column.cell(row)}
                 </td>
               ))}

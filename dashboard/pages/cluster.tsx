@@ -25,7 +25,8 @@ export function ClusterPage(): ReactNode {
       <Loaded live={live}>
         {(cluster) => (
           <>
-            <Summary cluster={cluster} />
+            <ClusterNotices cluster={cluster} />
+            <ClusterStats cluster={cluster} />
             <Charts cluster={cluster} />
             <Members cluster={cluster} />
           </>
@@ -44,63 +45,71 @@ const REMEDIES: Readonly<Record<string, string>> = {
   CORRUPT: "The members' data differs. Compare them with quorate endpoint hashkv --cluster.",
 };
 
-function Summary({ cluster }: { cluster: ClusterView }): ReactNode {
-  const { members } = cluster;
-  const leader = members.find(({ id }) => id === cluster.leader);
-  const statuses = members.flatMap(({ status }) => status ?? []);
-  const alarms = [
-    ...new Set(statuses.flatMap(({ errors }) => errors).flatMap((text) => /alarm:\s*(\w+)/.exec(text)?.[1] ?? [])),
-  ];
-  const size = highest(cluster, "sizeBytes");
-  const quota = Math.min(...statuses.map(({ quotaBytes }) => quotaBytes ?? Infinity));
+function alarmsOf({ members }: ClusterView): string[] {
+  const errors = members.flatMap(({ status }) => status?.errors ?? []);
+  return [...new Set(errors.flatMap((text) => /alarm:\s*(\w+)/.exec(text)?.[1] ?? []))];
+}
+
+export function ClusterNotices({ cluster }: { cluster: ClusterView }): ReactNode {
   return (
     <>
-      {leader === undefined && (
+      {!cluster.members.some(({ id }) => id === cluster.leader) && (
         <Notice tone="bad">
           <strong>No leader.</strong> The cluster cannot accept writes until a majority of its members elect one.
         </Notice>
       )}
-      {alarms.map((alarm) => (
+      {alarmsOf(cluster).map((alarm) => (
         <Notice key={alarm} tone="bad">
           <strong>{alarm} alarm.</strong> {REMEDIES[alarm]}
         </Notice>
       ))}
-      <Stats>
-        <Stat
-          label="Leader"
-          value={leader?.name ?? "None"}
-          tone={leader ? undefined : "bad"}
-          hint={`Term ${highest(cluster, "term")}`}
-        />
-        <Stat
-          label="Members"
-          value={`${statuses.length} of ${members.length}`}
-          tone={members.some(({ error }) => error !== null) ? "warn" : "good"}
-          hint="responding"
-        />
-        <Stat
-          label="Revision"
-          value={formatCount(highest(cluster, "revision"))}
-          hint={`Commit index ${formatCount(highest(cluster, "commitIndex"))}`}
-        />
-        <Stat
-          label="Storage"
-          value={formatBytes(size)}
-          tone={size > quota * 0.8 ? "warn" : undefined}
-          hint={
-            quota === Infinity
-              ? "Quota not reported"
-              : `${formatCount((100 * size) / quota)}% of ${formatBytes(quota)} quota`
-          }
-        />
-        <Stat
-          label="Alarms"
-          value={alarms.length || "None"}
-          tone={alarms.length > 0 ? "bad" : "good"}
-          hint={alarms.join(", ")}
-        />
-      </Stats>
     </>
+  );
+}
+
+export function ClusterStats({ cluster }: { cluster: ClusterView }): ReactNode {
+  const { members } = cluster;
+  const leader = members.find(({ id }) => id === cluster.leader);
+  const statuses = members.flatMap(({ status }) => status ?? []);
+  const alarms = alarmsOf(cluster);
+  const size = highest(cluster, "sizeBytes");
+  const quota = Math.min(...statuses.map(({ quotaBytes }) => quotaBytes ?? Infinity));
+  return (
+    <Stats>
+      <Stat
+        label="Leader"
+        value={leader?.name ?? "None"}
+        tone={leader ? undefined : "bad"}
+        hint={`Term ${highest(cluster, "term")}`}
+      />
+      <Stat
+        label="Members"
+        value={`${statuses.length} of ${members.length}`}
+        tone={members.some(({ error }) => error !== null) ? "warn" : "good"}
+        hint="responding"
+      />
+      <Stat
+        label="Revision"
+        value={formatCount(highest(cluster, "revision"))}
+        hint={`Commit index ${formatCount(highest(cluster, "commitIndex"))}`}
+      />
+      <Stat
+        label="Storage"
+        value={formatBytes(size)}
+        tone={size > quota * 0.8 ? "warn" : undefined}
+        hint={
+          quota === Infinity
+            ? "Quota not reported"
+            : `${formatCount((100 * size) / quota)}% of ${formatBytes(quota)} quota`
+        }
+      />
+      <Stat
+        label="Alarms"
+        value={alarms.length || "None"}
+        tone={alarms.length > 0 ? "bad" : "good"}
+        hint={alarms.join(", ")}
+      />
+    </Stats>
   );
 }
 

@@ -30,3 +30,31 @@ export async function openPage(browser: Browser, url: string): Promise<{ page: P
   await page.goto(url);
   return { page, problems };
 }
+
+/** Query parameters whose value selects a different view, rather than a different item. */
+const VIEW_PARAMETERS = ["state", "tab", "view"];
+
+/** Returns the same text for links that show the same kind of page. */
+export function viewOf(hash: string): string {
+  const [path, query] = hash.slice("#/".length).split("?");
+  const parameters = [...new URLSearchParams(query)];
+  return [path, ...parameters.map(([name, value]) => (VIEW_PARAMETERS.includes(name) ? value : name))].join();
+}
+
+/** Follows links, and calls `inspect` once for each view when it has loaded. Returns the views. */
+export async function visitViews(page: Page, inspect: (view: string) => Promise<void>): Promise<string[]> {
+  const views = new Map([["overview", "#/overview"]]);
+  // The loop also visits the views that it adds.
+  for (const [view, hash] of views) {
+    await page.evaluate(`(async () => {
+      location.hash = ${JSON.stringify(hash)};
+      for (let frames = 0; frames < 3 || document.querySelector("[aria-busy=true]"); frames++) {
+        await new Promise(requestAnimationFrame);
+      }
+    })()`);
+    await inspect(view);
+    const links = await page.evaluate<string[]>(`[...document.querySelectorAll('a[href^="#/"]')].map((a) => a.hash)`);
+    for (const link of links) if (!views.has(viewOf(link))) views.set(viewOf(link), link);
+  }
+  return [...views.keys()];
+}

@@ -1,7 +1,7 @@
 /** Components shared by the queue, topic, task and schedule pages. */
 import type { ReactNode } from "react";
 import type { Payload } from "../../../src/dashboard/routes/payload.ts";
-import type { Rows } from "../../../src/dashboard/routes/work-lists.ts";
+import type { Rows, WorkerStatus } from "../../../src/dashboard/routes/work-lists.ts";
 import {
   Action,
   Badge,
@@ -11,9 +11,11 @@ import {
   Empty,
   formatBytes,
   formatCount,
+  href,
   LineChart,
   type Live,
   Loaded,
+  Notice,
   navigate,
   Pager,
   type Paging,
@@ -34,8 +36,60 @@ export function Count({ value, bad }: { value: number; bad?: boolean }): ReactNo
   return bad ? <Badge tone="bad">{formatCount(value)}</Badge> : formatCount(value);
 }
 
-export function PauseBadge({ paused }: { paused: boolean }): ReactNode {
-  return <Badge tone={paused ? "warn" : "good"}>{paused ? "paused" : "active"}</Badge>;
+export function StatusBadge({ paused, workers, lacksWorker }: WorkerStatus): ReactNode {
+  if (paused) return <Badge tone="warn">paused</Badge>;
+  if (lacksWorker) return <Badge tone="bad">no worker</Badge>;
+  return workers > 0 ? <Badge tone="good">active</Badge> : <Badge>idle</Badge>;
+}
+
+/** @param noun what is waiting, in the plural */
+export function NoWorkerNotice({ noun }: { noun: string }): ReactNode {
+  return (
+    <Notice tone="bad">
+      <strong>No worker.</strong> {noun} are waiting, and no process is taking them. Start a worker, or check that the
+      workers use exactly this name.
+    </Notice>
+  );
+}
+
+export function WorkerCount({ name, workers }: { name: string; workers: number }): ReactNode {
+  if (workers === 0) return <Count value={0} />;
+  return (
+    <a href={href("workers", { search: name })} aria-label={plural(workers, "worker")}>
+      {formatCount(workers)}
+    </a>
+  );
+}
+
+/** A link to a task type or queue. */
+export function WorkLink({ kind, name }: { kind: "task" | "queue"; name: string }): ReactNode {
+  if (kind === "task") return <a href={href("tasks", { type: name })}>{name}</a>;
+  return (
+    <>
+      <a href={href("queues", { name })}>{name}</a> <Badge>queue</Badge>
+    </>
+  );
+}
+
+/** Text that is cut off at the end of its line. */
+export function OneLine({
+  text,
+  mono,
+  bad,
+}: {
+  text: string | null | undefined;
+  mono?: boolean;
+  bad?: boolean;
+}): ReactNode {
+  return (
+    <div
+      className={mono ? "one-line mono muted" : "one-line"}
+      data-tone={bad ? "bad" : undefined}
+      title={text ?? undefined}
+    >
+      {text ?? "–"}
+    </div>
+  );
 }
 
 export function PauseAction({

@@ -14,7 +14,7 @@ import {
   useParams,
 } from "../../components/index.ts";
 import { DeadLetterCard } from "./dead-letters.tsx";
-import { Count, NameTable, PauseAction, PauseBadge, Trend } from "./parts.tsx";
+import { Count, NameTable, NoWorkerNotice, PauseAction, StatusBadge, Trend, WorkerCount } from "./parts.tsx";
 
 export function QueuesPage(): ReactNode {
   const { name } = useParams();
@@ -39,7 +39,8 @@ function QueueList(): ReactNode {
         pager={pager}
         columns={[
           { header: "Queue", cell: ({ name }) => <a href={href("queues", { name })}>{name}</a> },
-          { header: "Status", cell: (row) => <PauseBadge paused={row.paused} /> },
+          { header: "Status", cell: (row) => <StatusBadge {...row} /> },
+          { header: "Workers", numeric: true, cell: (row) => <WorkerCount {...row} /> },
           { header: "Depth", numeric: true, cell: (row) => <Count value={row.depth} /> },
           { header: "In flight", numeric: true, cell: (row) => <Count value={row.held} /> },
           { header: "Delayed", numeric: true, cell: (row) => <Count value={row.delayed} /> },
@@ -63,9 +64,11 @@ function QueueDetails({ name }: { name: string }): ReactNode {
         {(queue) => (
           <>
             {queue.paused && <Notice tone="warn">This queue is paused. It accepts messages but delivers none.</Notice>}
+            {queue.lacksWorker && <NoWorkerNotice noun="Messages" />}
             <Stats>
               <Stat label="Depth" value={formatCount(queue.depth)} hint="not yet acknowledged" />
               <Stat label="In flight" value={formatCount(queue.held)} hint="messages or groups held" />
+              <Stat label="Workers" value={formatCount(queue.workers)} hint="consumers" />
               <Stat label="Keyed" value={formatCount(queue.grouped)} hint="in message groups" />
               <Stat label="Delayed" value={formatCount(queue.delayed)} hint="scheduled or in backoff" />
               <Stat label="Dead letters" value={formatCount(queue.dead)} tone={queue.dead > 0 ? "bad" : undefined} />

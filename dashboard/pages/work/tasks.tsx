@@ -1,5 +1,6 @@
 import type { ReactNode } from "react";
 import type { TaskTypeRow } from "../../../src/dashboard/routes/tasks.ts";
+import type { TaskPage, TaskState } from "../../../src/index.ts";
 import {
   Action,
   Card,
@@ -12,15 +13,15 @@ import {
   Pager,
   post,
   Search,
-  Table,
   Tabs,
   useLive,
   usePager,
   useParams,
 } from "../../components/index.ts";
-import { Count, NameTable, PauseAction, PauseBadge, plural } from "./parts.tsx";
+import { Count, NameTable, NoWorkerNotice, PauseAction, plural, StatusBadge, WorkerCount } from "./parts.tsx";
 import { TaskDetails } from "./task-details.tsx";
-import { STATES, StateBadge, TaskActions } from "./task-state.tsx";
+import { STATES } from "./task-state.tsx";
+import { TaskTable } from "./task-table.tsx";
 
 export function TasksPage(): ReactNode {
   const { type, id } = useParams();
@@ -62,7 +63,8 @@ function TypeList(): ReactNode {
               </>
             ),
           },
-          { header: "Status", cell: (row) => <PauseBadge paused={row.paused} /> },
+          { header: "Status", cell: (row) => <StatusBadge {...row} /> },
+          { header: "Workers", numeric: true, cell: (row) => <WorkerCount {...row} /> },
           ...STATES.map(({ state, label }) => ({
             header: label,
             numeric: true,
@@ -104,6 +106,13 @@ function BulkActions({ type, prefix }: { type: string; prefix: string | undefine
   );
 }
 
+function describeOrder(state: TaskState | undefined, sortedBy: TaskPage["sortedBy"]): string {
+  if (sortedBy === "id") {
+    return "Too many tasks to sort by time. They are in descending ID order, which is newest first for generated IDs.";
+  }
+  return state === undefined ? "Newest submission first." : "Newest first, by when they reached this state.";
+}
+
 function TaskList({ type }: { type: string }): ReactNode {
   const { prefix, state: wanted } = useParams();
   const selected = STATES.find((entry) => entry.state === wanted);
@@ -132,6 +141,7 @@ function TaskList({ type }: { type: string }): ReactNode {
       }
     >
       {summary?.paused && <Notice tone="warn">This task type is paused. Workers start no new tasks.</Notice>}
+      {summary?.lacksWorker && <NoWorkerNotice noun="Tasks" />}
       {error && !live.error && <Notice tone="bad">Could not count the tasks: {error.message}</Notice>}
       <Tabs label="State" tabs={tabs} />
       <Card
@@ -145,12 +155,11 @@ function TaskList({ type }: { type: string }): ReactNode {
         }
       >
         <Loaded live={live}>
-          {({ tasks, cursor }) => (
+          {({ tasks, cursor, sortedBy }) => (
             <>
-              <Table
-                label="Tasks"
-                rows={tasks}
-                rowKey={(task) => task.id}
+              {tasks.length > 0 && <p className="table-note muted">{describeOrder(state, sortedBy)}</p>}
+              <TaskTable
+                tasks={tasks}
                 empty={
                   cursor === null ? (
                     <Empty title="No matching tasks">Finished tasks expire after keepMs, one day by default.</Empty>
@@ -158,27 +167,6 @@ function TaskList({ type }: { type: string }): ReactNode {
                     <Empty title="No matches so far">Select Next to continue the search.</Empty>
                   )
                 }
-                columns={[
-                  {
-                    header: "ID",
-                    cell: ({ id }) => (
-                      <a className="mono" href={href("tasks", { type, id })}>
-                        {id}
-                      </a>
-                    ),
-                  },
-                  { header: "State", cell: (task) => <StateBadge state={task.state} /> },
-                  {
-                    header: "Last error",
-                    cell: ({ reason }) => (
-                      <div className="one-line" title={reason}>
-                        {reason}
-                      </div>
-                    ),
-                  },
-                  { header: "Attempts", numeric: true, cell: (task) => task.attempts },
-                  { header: "Actions", cell: (task) => <TaskActions task={task} /> },
-                ]}
               />
               <Pager pager={pager} next={cursor} />
             </>

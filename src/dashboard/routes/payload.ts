@@ -2,10 +2,13 @@
  * Creates size-limited previews of message bodies and task data. The dashboard does not know the application's codec.
  */
 import { isUtf8 } from "node:buffer";
+import { structured } from "../../client/codec/index.ts";
+import { STRUCTURED_PREFIX } from "../../client/kv/codec.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
 
 const MAX_TEXT = 16_384;
 const MAX_BINARY = 1_024;
+const MAX_LINE = 200;
 
 export interface Payload {
   readonly text: string;
@@ -19,6 +22,8 @@ export function previewBytes(value: Uint8Array): Payload {
   const size = value.length;
   const start = Buffer.from(value.subarray(0, MAX_TEXT));
   const text = start.toString();
+  const decoded = text.startsWith(STRUCTURED_PREFIX) ? previewStructured(value) : null;
+  if (decoded !== null) return { ...decoded, size };
   if (isUtf8(value) && !/[^\P{Cc}\t\r\n]/u.test(text))
     return { text, format: "text", size, truncated: size > MAX_TEXT };
   const hex = start.toString("hex", 0, MAX_BINARY).replace(/..(?!$)/g, "$& ");
@@ -33,4 +38,22 @@ export function previewJson(given: unknown): Payload | null {
   const truncated = compact.length > MAX_TEXT;
   const text = truncated ? compact.slice(0, MAX_TEXT) : JSON.stringify(value, null, 2);
   return { text, format: "text", size: Buffer.byteLength(compact), truncated };
+}
+
+/** Returns the start of a value as one line, or null for undefined. */
+export function previewLine(value: unknown): string | null {
+  return value === undefined ? null : truncate(JSON.stringify(readable(value) ?? null));
+}
+
+export function truncate(text: string): string {
+  return text.length <= MAX_LINE ? text : `${text.slice(0, MAX_LINE).toWellFormed()}…`;
+}
+
+/** Returns null if the bytes only start like the output of the structured codec. */
+function previewStructured(bytes: Uint8Array): Payload | null {
+  try {
+    return previewJson(structured().decode(bytes));
+  } catch {
+    return null;
+  }
 }

@@ -6,20 +6,24 @@ import type { QueueLength } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
-import { NAME_FILTER, type NameFilter, pageByName, type Rows } from "./work-lists.ts";
+import { NAME_FILTER, type NameFilter, pageByName, type Rows, type WorkerStatus, workerStatus } from "./work-lists.ts";
 
-export interface QueueRow extends Required<QueueLength> {
+export interface QueueRow extends Required<QueueLength>, WorkerStatus {
   readonly name: string;
-  readonly paused: boolean;
   /** Unacknowledged messages, including delayed ones and those that consumers hold. */
   readonly depth: number;
 }
 
-async function queueRow(name: string, { q, call }: Context): Promise<QueueRow> {
+export async function queueRow(name: string, { q, call }: Context): Promise<QueueRow> {
   const queue = q.queue(name);
-  const [length, paused] = await Promise.all([queue.length(call), queue.isPaused(call)]);
-  const { ready, grouped, delayed } = length;
-  return { ...length, grouped, name, paused, depth: ready + grouped + delayed };
+  const [length, paused, workers] = await Promise.all([
+    queue.length(call),
+    queue.isPaused(call),
+    queue.workerCount(call),
+  ]);
+  const { ready, grouped, delayed, held } = length;
+  const depth = ready + grouped + delayed;
+  return { ...length, grouped, name, depth, ...workerStatus(depth - held, paused, workers) };
 }
 
 export const listQueues: Query<NameFilter, Rows<QueueRow>> = query(NAME_FILTER, async (filter, context) =>

@@ -1,20 +1,42 @@
 /** Defines the routes that list task types and tasks, pause and resume types, and retry, remove or cancel tasks. */
-import type { TaskPage, TaskState } from "../../index.ts";
+import type { TaskPage, TaskPageEntry, TaskState } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
-import { NAME_FILTER, type NameFilter, PAGE_SIZE, pageByName, type Rows } from "./work-lists.ts";
+import { previewLine, truncate } from "./payload.ts";
+import {
+  NAME_FILTER,
+  type NameFilter,
+  PAGE_SIZE,
+  pageByName,
+  type Rows,
+  type WorkerStatus,
+  workerStatus,
+} from "./work-lists.ts";
 
-export interface TaskTypeRow {
+export interface TaskTypeRow extends WorkerStatus {
   readonly name: string;
-  readonly paused: boolean;
   readonly counts: Record<TaskState, number>;
 }
 
-async function typeRow(name: string, { q, call }: Context): Promise<TaskTypeRow> {
+export interface TaskRow extends Omit<TaskPageEntry, "input"> {
+  /** The start of the input, as one line of text. */
+  readonly input: string | null;
+}
+
+export interface TaskRows extends Omit<TaskPage, "tasks"> {
+  readonly tasks: readonly TaskRow[];
+}
+
+export function taskRow({ input, reason, ...task }: TaskPageEntry): TaskRow {
+  return { ...task, input: previewLine(input), ...(reason !== undefined && { reason: truncate(reason) }) };
+}
+
+export async function typeRow(name: string, { q, call }: Context): Promise<TaskTypeRow> {
   const type = q.tasks.type(name);
-  const [counts, paused] = await Promise.all([type.counts(call), type.isPaused(call)]);
-  return { name, paused, counts };
+  const [counts, paused, workers] = await Promise.all([type.counts(call), type.isPaused(call), type.workerCount(call)]);
+  // Blocked tasks count, because only a worker releases them.
+  return { name, counts, ...workerStatus(counts.waiting + counts.blocked, paused, workers) };
 }
 
 export const listTaskTypes: Query<NameFilter, Rows<TaskTypeRow>> = query(NAME_FILTER, async (filter, context) =>
@@ -26,9 +48,14 @@ export const getTaskType: Query<{ type: string }, TaskTypeRow> = query(
   ({ type }, context) => typeRow(type, context),
 );
 
-export const listTasks: Query<{ type: string; state?: TaskState; prefix?: string; cursor?: string }, TaskPage> = query(
+export const listTasks: Query<{ type: string; state?: TaskState; prefix?: string; cursor?: string }, TaskRows> = query(
   { type: required(is.text), state: is.text, prefix: is.text, cursor: is.text },
-  ({ type, ...filter }, { q, call }) => q.tasks.type(type).page({ ...filter, ...call, limit: PAGE_SIZE }),
+  async ({ type, ...filter }, { q, call }) => {
+    const page = await q.tasks
+      .type(type)
+      .page({ ...filter, ...call, limit: PAGE_SIZE, order: "newest", details: true });
+    return { ...page, tasks: page.tasks.map(taskRow) };
+  },
 );
 
 export const setTaskTypePaused: Action<{ type: string; paused: boolean }, null> = action(

@@ -1,4 +1,5 @@
 /** Searches and paginates lists of queues, topics, consumer groups, task types and schedules. */
+import { QuorateError } from "../../index.ts";
 import type { Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 
@@ -28,4 +29,32 @@ export async function pageByName<Row>(
   const page = matches.slice(0, PAGE_SIZE);
   const rows = await Promise.all(page.map(async (name) => await load(name)));
   return { rows, next: matches.length > PAGE_SIZE ? (page.at(-1) ?? null) : null };
+}
+
+/** Loads tasks and queues. The result is null for a kind that the user may not read, unless both are denied. */
+export async function readableKinds<T>(
+  load: (kind: "task" | "queue") => Promise<T>,
+): Promise<Record<"task" | "queue", T | null>> {
+  let denied = 0;
+  const [task = null, queue = null] = await Promise.all(
+    (["task", "queue"] as const).map((kind) =>
+      load(kind).catch((error: unknown) => {
+        if (error instanceof QuorateError && error.code === "PERMISSION_DENIED" && ++denied < 2) return null;
+        throw error;
+      }),
+    ),
+  );
+  return { task, queue };
+}
+
+/** Whether a task type or queue has workers, and whether it needs one. */
+export interface WorkerStatus {
+  readonly paused: boolean;
+  readonly workers: number;
+  /** Work is waiting, and no worker is running. False while paused, because a worker would not take the work. */
+  readonly lacksWorker: boolean;
+}
+
+export function workerStatus(waiting: number, paused: boolean, workers: number): WorkerStatus {
+  return { paused, workers, lacksWorker: waiting > 0 && workers === 0 && !paused };
 }

@@ -1,0 +1,137 @@
+/** The home page. */
+import type { ReactNode } from "react";
+import type { Overview } from "../../src/dashboard/routes/overview.ts";
+import {
+  Card,
+  Empty,
+  formatCount,
+  href,
+  Loaded,
+  Notice,
+  Page,
+  Stat,
+  Stats,
+  Table,
+  Time,
+  useLive,
+} from "../components/index.ts";
+import { ClusterNotices, ClusterStats } from "./cluster.tsx";
+import { Count, OneLine, StatusBadge, WorkerCount, WorkLink } from "./work/parts.tsx";
+
+/** Longer than on other pages, because each refresh counts every task type and queue. */
+const INTERVAL_MS = 5_000;
+
+export function OverviewPage(): ReactNode {
+  const work = useLive("getOverview", {}, INTERVAL_MS);
+  const cluster = useLive("getCluster", {});
+  return (
+    <Page title="Overview">
+      {cluster.data && <ClusterNotices cluster={cluster.data} />}
+      <Loaded live={work}>
+        {(overview) => (
+          <>
+            <Totals overview={overview} />
+            <Backlog overview={overview} />
+            <Failures overview={overview} />
+            {overview.deadLetterQueues.length > 0 && <DeadLetters overview={overview} />}
+          </>
+        )}
+      </Loaded>
+      <h2>
+        <a href={href("cluster")}>Cluster status</a>
+      </h2>
+      <Loaded live={cluster}>{(data) => <ClusterStats cluster={data} />}</Loaded>
+    </Page>
+  );
+}
+
+function Totals({ overview }: { overview: Overview }): ReactNode {
+  const { waiting, running, failedTasks, deadLetters, lackingWorker, limitedTo, denied } = overview;
+  return (
+    <>
+      {lackingWorker > 0 && (
+        <Notice tone="bad">
+          <strong>No worker.</strong>{" "}
+          {lackingWorker === 1 ? "1 task type or queue has" : `${formatCount(lackingWorker)} task types or queues have`}{" "}
+          waiting work that no process is taking.
+        </Notice>
+      )}
+      {denied && <Notice>You may not read {denied === "task" ? "tasks" : "queues"}, so they are not included.</Notice>}
+      {limitedTo && <Notice>Only the first {formatCount(limitedTo)} task types and queues are included.</Notice>}
+      <Stats>
+        <Stat label="Waiting" value={formatCount(waiting)} hint="tasks and messages" />
+        <Stat label="Running" value={formatCount(running)} hint="held by workers" />
+        <Stat label="Failed tasks" value={formatCount(failedTasks)} tone={failedTasks > 0 ? "bad" : undefined} />
+        <Stat
+          label="Dead letters"
+          value={formatCount(deadLetters)}
+          tone={deadLetters > 0 ? "bad" : undefined}
+          hint="in queues"
+        />
+      </Stats>
+    </>
+  );
+}
+
+function Backlog({ overview: { backlog, backlogCount } }: { overview: Overview }): ReactNode {
+  const note = backlogCount > backlog.length && `${backlog.length} of ${formatCount(backlogCount)} types and queues`;
+  return (
+    <Card title="Backlog" actions={note && <span className="muted">{note}</span>}>
+      <Table
+        label="Backlog"
+        rows={backlog}
+        rowKey={({ kind, name }) => `${kind} ${name}`}
+        empty={<Empty title="No backlog">No task or message is waiting.</Empty>}
+        columns={[
+          { header: "Task type or queue", cell: (row) => <WorkLink {...row} /> },
+          { header: "Status", cell: (row) => <StatusBadge {...row} /> },
+          { header: "Waiting", numeric: true, cell: (row) => <Count value={row.waiting} /> },
+          { header: "Running", numeric: true, cell: (row) => <Count value={row.running} /> },
+          { header: "Workers", numeric: true, cell: (row) => <WorkerCount {...row} /> },
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Failures({ overview: { failures } }: { overview: Overview }): ReactNode {
+  return (
+    <Card title="Recent failures">
+      <Table
+        label="Recent failures"
+        rows={failures}
+        rowKey={({ type, id }) => JSON.stringify([type, id])}
+        empty={<Empty title="No failed tasks">Failed tasks are kept for keepMs, one day by default.</Empty>}
+        columns={[
+          {
+            header: "Task",
+            cell: ({ type, id }) => (
+              <a href={href("tasks", { type, id })}>
+                {type} <span className="mono">{id}</span>
+              </a>
+            ),
+          },
+          { header: "Error", wide: true, cell: ({ reason }) => <OneLine text={reason} /> },
+          { header: "Input", wide: true, cell: ({ input }) => <OneLine text={input} mono /> },
+          { header: "Failed", numeric: true, cell: (task) => <Time ms={task.finishedAt} /> },
+        ]}
+      />
+    </Card>
+  );
+}
+
+function DeadLetters({ overview: { deadLetterQueues } }: { overview: Overview }): ReactNode {
+  return (
+    <Card title="Queues with dead letters">
+      <Table
+        label="Queues with dead letters"
+        rows={deadLetterQueues}
+        rowKey={({ name }) => name}
+        columns={[
+          { header: "Queue", cell: ({ name }) => <a href={href("queues", { name })}>{name}</a> },
+          { header: "Dead letters", numeric: true, cell: (row) => <Count value={row.failed} bad /> },
+        ]}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,62 @@
+/** The table of a type's tasks. */
+import type { ReactNode } from "react";
+import type { TaskRow } from "../../../src/dashboard/routes/tasks.ts";
+import { formatDuration, href, Table, Time } from "../../components/index.ts";
+import { OneLine } from "./parts.tsx";
+import { StateBadge, TaskActions } from "./task-state.tsx";
+
+export function TaskTable({ tasks, empty }: { tasks: readonly TaskRow[]; empty: ReactNode }): ReactNode {
+  return (
+    <Table
+      label="Tasks"
+      rows={tasks}
+      rowKey={(task) => task.id}
+      empty={empty}
+      columns={[
+        {
+          header: "Task",
+          cell: ({ type, id, input, reason }) => (
+            <div className="task-cell">
+              <a className="mono" href={href("tasks", { type, id })}>
+                {id}
+              </a>
+              {input !== null && <OneLine text={input} mono />}
+              {reason !== undefined && <OneLine text={reason} bad />}
+            </div>
+          ),
+        },
+        { header: "State", cell: (task) => <State task={task} /> },
+        { header: "Submitted", numeric: true, cell: (task) => <Time ms={task.submittedAt} /> },
+        {
+          header: "Finished",
+          numeric: true,
+          cell: (task) => task.finishedAt !== undefined && <Time ms={task.finishedAt} />,
+        },
+        { header: "Duration", numeric: true, cell: (task) => <Duration task={task} /> },
+        { header: "Attempts", numeric: true, cell: (task) => task.attempts },
+        { header: "Actions", cell: (task) => <TaskActions task={task} /> },
+      ]}
+    />
+  );
+}
+
+function State({ task: { state, dueAt = 0 } }: { task: TaskRow }): ReactNode {
+  return (
+    <>
+      <StateBadge state={state} />
+      {dueAt > Date.now() && (
+        <div className="muted one-line">
+          <small>
+            due <Time ms={dueAt} />
+          </small>
+        </div>
+      )}
+    </>
+  );
+}
+
+/** The run time of the last attempt. A task that was cancelled while it waited for a retry did not run until then. */
+function Duration({ task: { state, startedAt, finishedAt } }: { task: TaskRow }): ReactNode {
+  if (state === "cancelled" || startedAt === undefined || finishedAt === undefined) return null;
+  return formatDuration(Math.max(0, finishedAt - startedAt));
+}

@@ -1,0 +1,109 @@
+/** Defines the route of the home page: totals, the largest backlogs and the latest failures. */
+import { type Context, type NoInput, type Query, query } from "../route.ts";
+import { queueRow } from "./queues.ts";
+import { type TaskRow, taskRow, typeRow } from "./tasks.ts";
+import { readableKinds } from "./work-lists.ts";
+
+export interface BacklogRow {
+  readonly kind: "task" | "queue";
+  readonly name: string;
+  /** Includes blocked tasks and delayed messages. */
+  readonly waiting: number;
+  readonly running: number;
+  /** Failed tasks or dead letters. */
+  readonly failed: number;
+  readonly workers: number;
+  readonly paused: boolean;
+  readonly lacksWorker: boolean;
+}
+
+export interface Overview {
+  readonly waiting: number;
+  readonly running: number;
+  readonly failedTasks: number;
+  readonly deadLetters: number;
+  /** The number of task types and queues that lack a worker. */
+  readonly lackingWorker: number;
+  /** Those that lack a worker first, then the largest. */
+  readonly backlog: readonly BacklogRow[];
+  readonly backlogCount: number;
+  readonly failures: readonly TaskRow[];
+  /** The queues with the most dead letters. */
+  readonly deadLetterQueues: readonly BacklogRow[];
+  /** Set if only the first so many task types or queues are covered. */
+  readonly limitedTo: number | null;
+  /** The kind that the user may not read, if any. */
+  readonly denied: "task" | "queue" | null;
+}
+
+const ROWS = 10;
+const MAX_NAMES = 1_000;
+/** Leaves the connection free for the requests of other visitors. */
+const CONCURRENCY = 50;
+
+export const getOverview: Query<NoInput, Overview> = query({}, async (_, context) => {
+  const { task, queue } = await readableKinds((kind) => namesOf(kind, context));
+  const types = await mapBatched(task?.slice(0, MAX_NAMES) ?? [], async (name): Promise<BacklogRow> => {
+    const { counts, ...row } = await typeRow(name, context);
+    const { blocked, waiting, running, failed } = counts;
+    return { ...row, kind: "task", waiting: waiting + blocked, running, failed };
+  });
+  const queues = await mapBatched(queue?.slice(0, MAX_NAMES) ?? [], async (name): Promise<BacklogRow> => {
+    const { depth, held, dead, workers, paused, lacksWorker } = await queueRow(name, context);
+    const waiting = Math.max(0, depth - held);
+    return { kind: "queue", name, waiting, running: held, failed: dead, workers, paused, lacksWorker };
+  });
+  const all = [...types, ...queues];
+  const backlog = all
+    .filter(({ waiting }) => waiting > 0)
+    .sort((a, b) => Number(b.lacksWorker) - Number(a.lacksWorker) || b.waiting - a.waiting);
+  const failing = types.filter(({ failed }) => failed > 0).map(({ name }) => name);
+  return {
+    waiting: total(all, "waiting"),
+    running: total(all, "running"),
+    failedTasks: total(types, "failed"),
+    deadLetters: total(queues, "failed"),
+    lackingWorker: all.filter(({ lacksWorker }) => lacksWorker).length,
+    backlog: backlog.slice(0, ROWS),
+    backlogCount: backlog.length,
+    failures: await recentFailures(failing, context),
+    deadLetterQueues: queues
+      .filter(({ failed }) => failed > 0)
+      .sort((a, b) => b.failed - a.failed)
+      .slice(0, ROWS),
+    limitedTo: [task, queue].some((names) => (names?.length ?? 0) > MAX_NAMES) ? MAX_NAMES : null,
+    denied: task === null ? "task" : queue === null ? "queue" : null,
+  };
+});
+
+async function namesOf(kind: "task" | "queue", { q, call }: Context): Promise<readonly string[]> {
+  if (kind === "queue") return await q.queueNames(call);
+  const names: string[] = [];
+  for await (const name of q.tasks.types(call)) if (names.push(name) > MAX_NAMES) break;
+  return names;
+}
+
+async function recentFailures(types: readonly string[], { q, call }: Context): Promise<TaskRow[]> {
+  const newest = async (names: readonly string[], limit: number): Promise<TaskRow[]> => {
+    const options = { ...call, state: "failed", order: "newest", details: true, limit } as const;
+    const pages = await mapBatched(names, async (name) => (await q.tasks.type(name).page(options)).tasks.map(taskRow));
+    return pages
+      .flat()
+      .sort((a, b) => (b.finishedAt ?? 0) - (a.finishedAt ?? 0))
+      .slice(0, ROWS);
+  };
+  // The latest failures can only be in the types whose last failure is among the latest.
+  return await newest(types.length <= ROWS ? types : (await newest(types, 1)).map(({ type }) => type), ROWS);
+}
+
+function total(rows: readonly BacklogRow[], field: "waiting" | "running" | "failed"): number {
+  return rows.reduce((sum, row) => sum + row[field], 0);
+}
+
+async function mapBatched<Out>(names: readonly string[], load: (name: string) => Promise<Out>): Promise<Out[]> {
+  const results: Out[] = [];
+  for (let at = 0; at < names.length; at += CONCURRENCY) {
+    results.push(...(await Promise.all(names.slice(at, at + CONCURRENCY).map(load))));
+  }
+  return results;
+}
