@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { createDashboard } from "../../src/dashboard/index.ts";
+import { connect } from "../../src/index.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { ETCD, ETCDCTL, missing, output } from "../support/programs.ts";
@@ -37,6 +38,12 @@ for (const target of ["quorate", "etcd"] as const) {
         "user add ann:a",
         "user grant-role ann jobs",
         "user add bob:b",
+        "role add resize",
+        "role grant-permission resize readwrite task/resize// --prefix",
+        "role grant-permission resize readwrite session/ --prefix",
+        "user add worker:w",
+        "user grant-role worker resize",
+        "role grant-permission jobs read task/ --prefix",
         "auth enable",
       ]) {
         await etcdctl(words);
@@ -68,6 +75,22 @@ for (const target of ["quorate", "etcd"] as const) {
       await assert.rejects(ann("putKey", { key: "other", revision: 0, value: "1" }), { status: 403 });
       await ann("putKey", { key: "jobs/1", revision: 0, value: "1" });
       assert.ok(await root("getKey", { key: "jobs/1", revision: 0 }));
+    });
+
+    test("a worker needs permissions only for its type, and a visitor who may not read queues sees its tasks", async () => {
+      const user = { name: "worker", password: "w" };
+      await using q = await connect(cluster.endpoints, { user, timeoutMs: 60_000, sessionTtlMs: 120_000 });
+      const type = q.tasks.type("resize");
+      await type.submitAll(Array.from({ length: 200 }, () => ({ input: null, delayMs: 1e9 })));
+      await using _worker = type.work(() => null);
+      for (const id of ["y", "z", "x"]) await (await type.submit(id, { id })).result();
+      const idsOf = (tasks) => tasks.map(({ id }) => id);
+      assert.deepEqual(idsOf(await Array.fromAsync(type.list({ state: "done" }))), ["x", "y", "z"]);
+      const ann = caller(dashboard.url);
+      await ann("login", ANN);
+      assert.deepEqual(idsOf((await ann("listTasks", { type: "resize", state: "done" })).tasks), ["x", "z", "y"]);
+      assert.partialDeepStrictEqual((await ann("listWorkers", {})).rows, [{ pid: process.pid }]);
+      assert.partialDeepStrictEqual(await ann("getOverview", {}), { waiting: 200, lackingWorker: 0, denied: "queue" });
     });
 
     test("logout invalidates the cookie on the server", async () => {

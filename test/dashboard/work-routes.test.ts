@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { structured } from "../../src/client/codec/index.ts";
 import { bytes, json } from "../../src/index.ts";
+import { eventually } from "../support/eventually.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
-import { rejectMessages } from "./work-data.ts";
+import { failTasks, rejectMessages } from "./work-data.ts";
 
 describe("dashboard routes for queues, topics, tasks and schedules", () => {
   let d: DashboardUnderTest;
@@ -71,6 +72,58 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
     await d.q.tasks.type("encoded", { codec: structured() }).submit(new Map([["cents", 5n]]), { id: "1" });
     const { input } = await d.call("getTask", { type: "encoded", id: "1" });
     assert.deepEqual(JSON.parse(input.text), [["cents", "5"]]);
+  });
+
+  it("lists tasks newest first, with a short and readable preview of the input", async () => {
+    const type = d.q.tasks.type("preview", { codec: structured() });
+    await type.submit({ at: new Date(0), cents: 5n }, { id: "b" });
+    await type.submit("😀".repeat(500), { id: "a" });
+    const { tasks } = await d.call("listTasks", { type: "preview" });
+    assert.deepEqual(
+      tasks.map(({ input }) => input),
+      [`"${"😀".repeat(99)}…`, '{"at":"1970-01-01T00:00:00.000Z","cents":"5"}'],
+    );
+  });
+
+  it("decodes a dead letter of the structured codec", async () => {
+    const queue = d.q.queue("structured", { codec: structured() });
+    await queue.send(new Set([1n]));
+    await rejectMessages(queue.consumer(), 1, "bad");
+    const { rows } = await d.call("listDeadLetters", { name: "structured" });
+    assert.deepEqual(JSON.parse(rows[0].body.text), ["1"]);
+  });
+
+  it("flags a type or queue that has waiting work and no worker, unless it is paused", async () => {
+    const name = "unattended";
+    const [type, queue] = [d.q.tasks.type(name), d.q.queue(name)];
+    const flags = async () =>
+      [await d.call("getTaskType", { type: name }), await d.call("getQueue", { name })].map((row) => row.lacksWorker);
+    assert.deepEqual(await flags(), [false, false]);
+    await Promise.all([type.submit(0, { delayMs: 1e9 }), queue.send("", { delayMs: 1e9 })]);
+    assert.deepEqual(await flags(), [true, true]);
+    await Promise.all([type.pause(), queue.pause()]);
+    assert.deepEqual(await flags(), [false, false]);
+    await Promise.all([type.resume(), queue.resume()]);
+    await using _worker = type.work(() => null, { concurrency: 2 });
+    await using _processor = queue.process(async () => null);
+    await eventually("both have a worker", async () => assert.deepEqual(await flags(), [false, false]), {
+      withinMs: 30_000,
+    });
+    const { rows } = await d.call("listWorkers", { search: name });
+    assert.partialDeepStrictEqual(rows, [
+      { pid: process.pid, concurrency: 3, work: [{ kind: "task" }, { kind: "queue" }] },
+    ]);
+  });
+
+  it("the overview has the ten latest failures of all types", async () => {
+    for (let n = 0; n < 11; n++) await failTasks(d.q, `failing-${n}`, ["first"], "down");
+    await failTasks(d.q, "failing-1", ["second"], "down");
+    const { failures, failedTasks } = await d.call("getOverview", {});
+    assert.equal(failedTasks, 12);
+    assert.deepEqual(
+      failures.map(({ type, id }) => `${type} ${id}`),
+      ["failing-1 second", ...[10, 9, 8, 7, 6, 5, 4, 3, 2].map((n) => `failing-${n} first`)],
+    );
   });
 
   it("returns each task of a dependency graph once, including cycles and unknown tasks", async () => {

@@ -83,6 +83,10 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     await confirm("Remove all failed");
     await toast("Removed 1 task");
     assert.partialDeepStrictEqual(await type.counts(), { waiting: 1, cancelled: 1, failed: 0 });
+    await visit("tasks", "Cancelled tasks", { type: "bulk", state: "cancelled" });
+    await confirm("Remove");
+    await toast("Removed a1");
+    assert.equal((await type.counts()).cancelled, 0);
   });
 
   it("drops a dead letter and replays more than a page of them", async () => {
@@ -136,6 +140,11 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     await showsText("Input");
     await visit("tasks", "Dependencies", { type: "child", id: "1" });
     await showsText("Dependencies");
+    await visit("overview", "Recent failures");
+    await showsText("Recent failures");
+    await using _worker = d.q.tasks.type(name).work(() => null);
+    await visit("workers", "All workers");
+    await showsText("All workers");
     assert.deepEqual(problems, []);
   });
 });

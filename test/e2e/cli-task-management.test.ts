@@ -1,7 +1,7 @@
 /** Tests bulk submission, task details, retry, removal and pausing through the CLI. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { connect } from "../../src/client/api/connect.ts";
@@ -43,6 +43,22 @@ async function output(line: string, stdin?: string): Promise<string> {
   assert.equal(code, 0, stderr);
   return Buffer.from(stdout, "latin1").toString();
 }
+
+test("workers are listed with their host, process and load", { timeout: 600_000 }, async () => {
+  const [started, release] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const type = q.tasks.define("busy\x1b", () => {
+    started.resolve();
+    return release.promise;
+  });
+  await using _worker = type.start({ concurrency: 4 });
+  await type.submit(null);
+  await started.promise;
+  const [plain, json] = await Promise.all([output("workers"), output("workers --queue busy -w json")]).finally(
+    release.resolve,
+  );
+  assert.deepEqual(plain.split("\t").slice(0, 6), ["task", "busy\\x1b", hostname(), `${process.pid}`, "1", "4"]);
+  assert.deepEqual(JSON.parse(json), { workers: [] });
+});
 
 test("failed tasks are logged, inspected, retried and removed", { timeout: 600_000 }, async () => {
   const lines = '\ufeff{"n":1}\r\n\r\n{"n":2}\r\n{"n":3}\r\n{"n":"x"}';

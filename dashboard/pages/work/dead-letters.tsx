@@ -1,35 +1,7 @@
 import type { ReactNode } from "react";
-import type { DeadLetterSource, Settlement } from "../../../src/dashboard/routes/dead-letters.ts";
-import {
-  Action,
-  Card,
-  Empty,
-  get,
-  Loaded,
-  Pager,
-  post,
-  Table,
-  Time,
-  useLive,
-  usePager,
-} from "../../components/index.ts";
+import type { DeadLetterSource } from "../../../src/dashboard/routes/dead-letters.ts";
+import { Action, Card, Empty, Loaded, Pager, post, Table, Time, useLive, usePager } from "../../components/index.ts";
 import { PayloadCell, plural } from "./parts.tsx";
-
-/** Makes one pass over at most `count` dead letters, so it ends even if messages keep failing. */
-async function settleAll({ operation, ...source }: Settlement, count: number): Promise<number> {
-  let settled = 0;
-  let after: string | null = "";
-  while (after !== null && settled < count) {
-    const page: { rows: readonly { id: string }[]; next: string | null } = await get("listDeadLetters", {
-      ...source,
-      after,
-    });
-    const ids = page.rows.slice(0, count - settled).map(({ id }) => id);
-    settled += await post("settleDeadLetters", { ...source, operation, ids });
-    after = page.next;
-  }
-  return settled;
-}
 
 const replayed = (count: number): string => `Replayed ${plural(count, "dead letter")}`;
 const dropped = (count: number): string => `Dropped ${plural(count, "dead letter")}`;
@@ -46,15 +18,15 @@ export function DeadLetterCard({ source, count }: { source: DeadLetterSource; co
           <>
             <Action
               label="Replay all"
-              confirm={`Deliver ${all} again? Keep this page open until it finishes.`}
-              run={() => settleAll({ ...source, operation: "replay" }, count)}
+              confirm={`Deliver ${all} again?`}
+              run={() => post("settleAllDeadLetters", { ...source, operation: "replay", limit: count })}
               done={replayed}
             />
             <Action
               label="Drop all"
               danger
               confirm={`Delete ${all}? This cannot be undone.`}
-              run={() => settleAll({ ...source, operation: "drop" }, count)}
+              run={() => post("settleAllDeadLetters", { ...source, operation: "drop", limit: count })}
               done={dropped}
             />
           </>

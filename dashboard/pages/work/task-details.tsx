@@ -32,7 +32,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
         live.data && (
           <TaskActions
             task={{ type, id, state: live.data.state }}
-            onRemoved={() => navigate("tasks", { type, state: "failed" })}
+            onRemoved={() => navigate("tasks", { type, state: live.data?.state })}
           />
         )
       }

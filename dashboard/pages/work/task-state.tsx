@@ -26,8 +26,7 @@ export function TaskActions({
   const change = async (operation: "retry" | "remove" | "cancel"): Promise<void> => {
     if (!(await post("changeTask", { type, id, operation }))) throw new Error(`task "${id}" is no longer ${state}`);
   };
-  if (state === "done" || state === "cancelled") return null;
-  if (state !== "failed")
+  if (state !== "done" && state !== "failed" && state !== "cancelled")
     return (
       <Action
         label="Cancel task"
@@ -39,11 +38,11 @@ export function TaskActions({
     );
   return (
     <div className="row">
-      <Action label="Retry" run={() => change("retry")} done={`Retried ${id}`} />
+      {state === "failed" && <Action label="Retry" run={() => change("retry")} done={`Retried ${id}`} />}
       <Action
         label="Remove"
         danger
-        confirm={`Delete task "${id}" with its input and errors? This cannot be undone.`}
+        confirm={`Delete task "${id}" with its input, result and errors? Its ID can then be submitted again. This cannot be undone.`}
         run={() => change("remove").then(onRemoved)}
         done={`Removed ${id}`}
       />

@@ -81,3 +81,12 @@ export const settleDeadLetters: Action<Settlement & { ids: readonly string[] }, 
     return settled;
   },
 );
+
+/** Returns how many were settled. `limit` is the number that the user confirmed, so that later dead letters are kept. */
+export const settleAllDeadLetters: Action<Settlement & { limit: number }, number> = action(
+  { ...SETTLEMENT, limit: required(is.integer(1)) },
+  async ({ operation, limit, ...source }, context) => {
+    const letters = await open(source, context);
+    return await letters[operation === "replay" ? "replayAll" : "purge"]({ ...context.call, limit });
+  },
+);

@@ -46,7 +46,8 @@ export function previewLine(value: unknown): string | null {
 }
 
 export function truncate(text: string): string {
-  return text.length <= MAX_LINE ? text : `${text.slice(0, MAX_LINE).toWellFormed()}…`;
+  // The cut must not leave half of a surrogate pair.
+  return text.length <= MAX_LINE ? text : `${text.slice(0, MAX_LINE).replace(/\p{Surrogate}$/u, "")}…`;
 }
 
 /** Returns null if the bytes only start like the output of the structured codec. */
