@@ -21,9 +21,8 @@ import { malformed } from "../../kv/errors.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
 import type { FinishedRecord } from "./completion-watcher.ts";
-import type { TaskLocation } from "./location.ts";
 import { readResult } from "./outcome.ts";
-import { decodeRecord, encodeJson, TaskKeys, type TaskRecord } from "./record.ts";
+import { decodeRecord, encodeJson, TaskKeys, type TaskLocation, type TaskRecord } from "./record.ts";
 
 /** Identifies a submitted task. A `TaskHandle` can be used as a reference. */
 export interface TaskReference {

@@ -15,8 +15,16 @@ import { readChunks } from "../chunks.ts";
 import { decodeStored } from "../queue/envelope.ts";
 import type { FinishedRecord } from "./completion-watcher.ts";
 import { decodeBlocked, type TaskReference } from "./dependencies.ts";
-import { possibleKeys, type TaskLocation } from "./location.ts";
-import { encodeJson, type History, type Job, MAX_INLINE_BYTES, type OpenRecord, type TaskKeys } from "./record.ts";
+import { possibleKeys } from "./location.ts";
+import {
+  encodeJson,
+  type History,
+  type Job,
+  MAX_INLINE_BYTES,
+  type OpenRecord,
+  type TaskKeys,
+  type TaskLocation,
+} from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /**

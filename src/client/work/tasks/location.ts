@@ -9,15 +9,9 @@
  */
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import { comparison, isAbsent, putOp } from "../../kv/requests.ts";
-import { DEFAULT_PRIORITY, type MessageLocation } from "../queue/sender.ts";
-import { encodeLimitKey } from "./record.ts";
+import { DEFAULT_PRIORITY } from "../queue/sender.ts";
+import { encodeLimitKey, type TaskLocation } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
-
-/** The fields of an open record that determine the keys of its message. */
-export interface TaskLocation extends MessageLocation {
-  /** The key to which the per-key limits apply. */
-  readonly key?: string | undefined;
-}
 
 type Keys = Pick<TaskTypeContext, "keys" | "layout">;
 

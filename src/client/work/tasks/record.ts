@@ -11,7 +11,7 @@ import { malformed } from "../../kv/errors.ts";
 import { keyPart } from "../../kv/names.ts";
 import { encodeKeyTime } from "../../kv/ordered-ids.ts";
 import type { Carrier } from "../../telemetry/tracing.ts";
-import { DEFAULT_PRIORITY } from "../queue/sender.ts";
+import { DEFAULT_PRIORITY, type MessageLocation } from "../queue/sender.ts";
 import type { AttemptFailure } from "./task-error.ts";
 
 /** The message of a task. `id` must be serialized first; see `sources.ts`. */
@@ -74,6 +74,12 @@ export interface OpenRecord {
   /** Why the last attempt failed. */
   readonly reason?: string;
   readonly errors?: readonly AttemptFailure[] | undefined;
+}
+
+/** The fields of an open record that determine the keys of its message. */
+export interface TaskLocation extends MessageLocation {
+  /** The key to which the per-key limits apply. */
+  readonly key?: string | undefined;
 }
 
 /**
