@@ -144,6 +144,7 @@ export {
 } from "./client/kv/kv.ts";
 export type { RangeOptions } from "./client/kv/pages.ts";
 export type { Relation } from "./client/kv/requests.ts";
+export type { TransactionTarget } from "./client/kv/staging.ts";
 export { Transaction, type TransactionOptions } from "./client/kv/transaction.ts";
 export { TxnBuilder, type TxnOutcome } from "./client/kv/txn-builder.ts";
 export { type BalancerOptions, balancer, type PolicyName } from "./client/placement/balance/balancer.ts";

@@ -84,6 +84,24 @@ scenario("a task keeps its trace and baggage through dependencies, retries and a
   assert.doesNotMatch(await stored(one), /trace/);
 });
 
+scenario("a task and a message that are submitted in a transaction continue its trace", async (t, one) => {
+  const sdk = registerSdk(t);
+  const [type, queue] = [one.q.tasks.define("t", () => 1), one.q.queue("q")];
+  const task = await inRequest(() =>
+    one.q.transaction(async (tx) => {
+      await tx.on(queue).send("1");
+      return await tx.on(type).submit(null);
+    }),
+  );
+  queue.process(async () => undefined);
+  type.start();
+  await task.result();
+  await one.sleep(100);
+  assertChildren(sdk.span("request"), [sdk.span("send q"), sdk.span("submit t")], 2);
+  assertChildren(sdk.span("submit t"), sdk.spans("process t"), 1);
+  assertChildren(sdk.span("send q"), sdk.spans("process q"), 1);
+});
+
 test("a trace continues in another process", async (t) => {
   const sdk = registerSdk(t);
   const dataDir = await mkdtemp(`${tmpdir()}/quorate-telemetry-`);

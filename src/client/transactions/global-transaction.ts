@@ -59,16 +59,15 @@ export interface GlobalTransaction {
    */
   on<In, Out>(kv: Kv<In, Out>, options?: TransactionKvOptions): TransactionKv<In, Out>;
   /**
-   * Returns a handle that submits tasks of a type, or sends messages to a queue, if and only if the transaction commits.
+   * Returns the handle of a participant, such as a database or service. For a task type or queue, returns a handle that
+   * submits if and only if the transaction commits. All methods of a handle return promises.
+   * @param options `isolation` for a database, set on its first use in the transaction; locking for a task type or queue
    * @throws QuorateError `INVALID_ARGUMENT`
    */
-  on<Handle>(target: TransactionTarget<Handle>, options?: TransactionKvOptions): Handle;
-  /**
-   * Returns the handle of a participant, such as a database or service. All methods of a handle return promises.
-   * @param options database options, set on the first use of the database in the transaction
-   * @throws QuorateError `INVALID_ARGUMENT`
-   */
-  on<Handle extends object>(participant: Participant<Handle>, options?: DatabaseOptions): Handle;
+  on<Handle extends object>(
+    participant: Participant<Handle> | TransactionTarget<Handle>,
+    options?: DatabaseOptions & TransactionKvOptions,
+  ): Handle;
 }
 
 /** Implements `GlobalTransaction` for one attempt. */
@@ -92,8 +91,10 @@ export class RunningTransaction implements GlobalTransaction {
   }
 
   on<In, Out>(kv: Kv<In, Out>, options?: TransactionKvOptions): TransactionKv<In, Out>;
-  on<Handle>(target: TransactionTarget<Handle>, options?: TransactionKvOptions): Handle;
-  on<Handle extends object>(participant: Participant<Handle>, options?: DatabaseOptions): Handle;
+  on<Handle extends object>(
+    participant: Participant<Handle> | TransactionTarget<Handle>,
+    options?: DatabaseOptions & TransactionKvOptions,
+  ): Handle;
   on(target: object, options: TransactionKvOptions & DatabaseOptions = {}): object {
     if (this.#calls.hasEnded) throw transactionEnded();
     if (target instanceof Kv) {

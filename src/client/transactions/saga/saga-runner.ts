@@ -209,7 +209,8 @@ export class SagaRunner {
     }
     this.#checkTimer = null;
     const checked = new Map(due);
-    for (const [id, at] of [...this.#toCheck]) {
+    // Iterate over a copy, because each entry is inserted again.
+    for (const [id, at] of new Map(this.#toCheck)) {
       this.#checkIfForeign(id, checked.get(id) === at ? GRACE_MS : Math.max(0, at - store.clock.now()));
     }
   }

@@ -169,8 +169,7 @@ export function checkPeriodically(store: Store, signal: AbortSignal, check: () =
     const cancel = (): void => timer.cancel();
     const timer = store.clock.after(afterMs, () => {
       signal.removeEventListener("abort", cancel);
-      const next = (): void => schedule(Math.min(2 * afterMs, MAX_CHECK_INTERVAL_MS));
-      check().then(next, next);
+      void Promise.allSettled([check()]).then(() => schedule(Math.min(2 * afterMs, MAX_CHECK_INTERVAL_MS)));
     });
     signal.addEventListener("abort", cancel, { once: true });
   };
