@@ -26,6 +26,7 @@ const INTERNAL_TYPES = [
   "WaiterKey",
   "DecodeOptions",
   "Scope",
+  "Staging",
   "ExactlyOnceWriter",
   "OperationContext",
 ];

@@ -53,7 +53,6 @@ import {
 } from "./layout.ts";
 import { type Locking, noWriteLocks, RangeLocks } from "./locks.ts";
 import { transactWith } from "./staged-writes.ts";
-import type { Submissions } from "./submissions.ts";
 import { validateReads } from "./validate-reads.ts";
 
 /**
@@ -64,6 +63,14 @@ const MAX_REVALIDATED_READS = 100;
 /** The lease of the locks taken before prepare outlasts the transaction's timeout by this margin. */
 const LEASE_MARGIN_MS = 10_000;
 const MAX_LEASE_MS = 3_600_000;
+
+/** The tasks and messages that commit with a branch; see `submissions.ts`. */
+export interface AttachedSubmissions {
+  readonly writes: readonly StagedWrite[];
+  /** The keys that must still be absent and unreserved, with the values that they will get. */
+  readonly unique: ReadonlyMap<ByteString, ByteString>;
+  preparedWrites(): ReadonlyMap<ByteString, BufferedWrite>;
+}
 
 /** The comparisons and operations of one read or lock acquisition. */
 interface KeyAccess {
@@ -92,7 +99,7 @@ export class StoreBranch implements Branch<StoreBranch> {
   /** Set at prepare, commit or rollback. No more locks may be taken afterwards. */
   #isWorkFinished = false;
   readonly #rangeLocks: RangeLocks;
-  #submissions: Submissions | null = null;
+  #submissions: AttachedSubmissions | null = null;
 
   constructor(participant: string, store: Store, name: TransactionName, { signal, timeoutMs }: CallOptions) {
     this.#participant = participant;
@@ -181,7 +188,7 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 
   /** Commits `submissions` with this branch. */
-  attach(submissions: Submissions): void {
+  attach(submissions: AttachedSubmissions): void {
     if (this.#isWorkFinished) throw transactionEnded();
     this.#submissions = submissions;
   }

@@ -18,7 +18,7 @@ import type { TransactionName } from "../participant.ts";
 import { type BufferedWrite, outboxKey, reservationKey } from "./layout.ts";
 import type { Locking } from "./locks.ts";
 import { encodeOutbox } from "./staged-writes.ts";
-import type { StoreBranch } from "./store-branch.ts";
+import type { AttachedSubmissions, StoreBranch } from "./store-branch.ts";
 
 /** With these limits, an outbox is always applied within etcd's 128 operations and 1.5 MiB per request. */
 const MAX_SUBMISSIONS = 100;
@@ -36,9 +36,8 @@ export interface SubmissionsContext {
   others(): readonly string[];
 }
 
-export class Submissions {
+export class Submissions implements AttachedSubmissions {
   readonly writes: StagedWrite[] = [];
-  /** The value that each unique key will get. */
   readonly unique: Map<ByteString, ByteString> = new Map();
   readonly #context: SubmissionsContext;
   readonly #counts = new Map<ByteString, number>();

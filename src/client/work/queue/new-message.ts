@@ -1,12 +1,45 @@
 /** Computes what a new message writes, without any IO. */
 
 import { assert } from "../../../errors.ts";
-import type { ByteString } from "../../../shared/wire/kv.ts";
+import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { StagedPut, StagedWrite } from "../../kv/staging.ts";
 import { entryOf } from "./entry.ts";
 import { type Envelope, encodeStored } from "./envelope.ts";
 import type { Layout } from "./layout.ts";
-import type { ExtraOps, MessageLocation, SendOptions } from "./sender.ts";
+
+/** Additional operations that are committed atomically with a message, and the comparisons that must hold for both. */
+export interface ExtraOps {
+  readonly compare?: readonly Compare[];
+  readonly success: readonly RequestOp[];
+  /**
+   * Set if the message has only one attempt. Prevents a direct handoff, which could spend that attempt on a consumer
+   * that has just crashed.
+   */
+  readonly hasOneAttempt?: boolean;
+  /** Stores the message at `key` instead of enqueuing it, and puts `wakeKeys`. The queue's owner enqueues it later. */
+  readonly deferred?: { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] };
+}
+
+/**
+ * Where a message is stored once it is ready. Task records store these fields as JSON, so their names must not change.
+ */
+export interface MessageLocation {
+  /** The partition. */
+  readonly lane: number;
+  readonly priority: number;
+  /** The message ID. */
+  readonly token: ByteString;
+  /** When a delayed message is due, in Unix milliseconds. */
+  readonly dueMs?: number;
+}
+
+/** The send options that are stored with a message. */
+interface StoredOptions {
+  readonly key?: string;
+  readonly id?: string;
+  readonly delayMs?: number;
+  readonly headers?: Readonly<Record<string, string>>;
+}
 
 export interface NewMessage {
   readonly location: MessageLocation;
@@ -20,7 +53,7 @@ export function newMessage(
   location: MessageLocation,
   payload: ByteString,
   chunkCount: number,
-  { key, id, delayMs = 0, headers }: SendOptions,
+  { key, id, delayMs = 0, headers }: StoredOptions,
   at: number,
 ): NewMessage {
   const envelope: Envelope = {

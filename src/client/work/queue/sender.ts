@@ -13,7 +13,7 @@
 import { invalidArgument, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { delay } from "../../../shared/arguments/times.ts";
-import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
+import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { identifier, keyPart } from "../../kv/names.ts";
@@ -34,7 +34,7 @@ import { entryOf } from "./entry.ts";
 import { encodeStored } from "./envelope.ts";
 import { Handoff } from "./handoff.ts";
 import { type Layout, LOWEST_PRIORITY, sequenceOf } from "./layout.ts";
-import { newMessage, type StagedExtras, stagedWriteOf } from "./new-message.ts";
+import { type ExtraOps, type MessageLocation, newMessage, type StagedExtras, stagedWriteOf } from "./new-message.ts";
 
 /** Options of `Queue.send` and `Queue.sendAll`. */
 export interface SendOptions extends CallOptions {
@@ -82,31 +82,7 @@ export interface Sent {
   readonly duplicate: boolean;
 }
 
-/** Additional operations that are committed atomically with a message, and the comparisons that must hold for both. */
-export interface ExtraOps {
-  readonly compare?: readonly Compare[];
-  readonly success: readonly RequestOp[];
-  /**
-   * Set if the message has only one attempt. Prevents a direct handoff, which could spend that attempt on a consumer
-   * that has just crashed.
-   */
-  readonly hasOneAttempt?: boolean;
-  /** Stores the message at `key` instead of enqueuing it, and puts `wakeKeys`. The queue's owner enqueues it later. */
-  readonly deferred?: { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] };
-}
-
-/**
- * Where a message is stored once it is ready. Task records store these fields as JSON, so their names must not change.
- */
-export interface MessageLocation {
-  /** The partition. */
-  readonly lane: number;
-  readonly priority: number;
-  /** The message ID. */
-  readonly token: ByteString;
-  /** When a delayed message is due, in Unix milliseconds. */
-  readonly dueMs?: number;
-}
+export type { ExtraOps, MessageLocation };
 
 export interface SenderOptions {
   readonly maxLength: number;
