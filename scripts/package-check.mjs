@@ -18,8 +18,13 @@ import { compareWithDocs, measureSizes } from "./package/sizes.mjs";
 
 const NODE_VERSIONS = { unsupported: "20.20.2", oldest: `${manifest.engines.node.slice(2)}.0`, newest: "26.9.0" };
 const USER_PACKAGES = [
+  // The CommonJS version of Nest, which jest can load.
+  "@nestjs/common@11.2.14",
+  "@nestjs/core@11.2.14",
   `@types/node@${manifest.devDependencies["@types/node"]}`,
   "jest@30.5.2",
+  "reflect-metadata@0.2.2",
+  "rxjs@7.8.2",
   "typescript@5.9.3",
   "undici6@npm:undici@6.29.2",
   "undici7@npm:undici@7.30.4",
@@ -131,7 +136,7 @@ for (const [entry, call, peer] of [
   });
 }
 
-test("TypeScript: every entry point's declarations compile without peer dependencies", () => {
+test("TypeScript: every entry point's declarations compile without the backends' peer dependencies", () => {
   app.write("entries.mts", SPECIFIERS.map((name, index) => `export * as entry${index} from "${name}";`).join("\n"));
   app.run(node, [tsc, ..."--noEmit --strict --module nodenext --target es2022 --types node entries.mts".split(" ")]);
 });
@@ -177,8 +182,14 @@ for (const [version, compiler, module] of [
   });
 }
 
-test("the library works in jest without configuration", () => {
-  app.run(node, ["node_modules/jest/bin/jest.js", "--cacheDirectory", join(temporary, "jest"), "library.spec.js"]);
+test("the library and the Nest module work in jest without configuration", () => {
+  app.run(node, [
+    "node_modules/jest/bin/jest.js",
+    "--cacheDirectory",
+    join(temporary, "jest"),
+    "--runInBand",
+    "spec.js",
+  ]);
 });
 
 test("installing from a git URL with npm on Node 20 provides the library and the CLI", () => {

@@ -7,6 +7,7 @@ import { cruise } from "dependency-cruiser";
 import { ENTRY_POINTS, MODULES, moduleOf, TEST_PACKAGES, THROUGH_PORTS } from "./layers.mjs";
 
 const TEST_CODE = "(\\.test\\.ts$|/testing/)";
+const NEST = "node_modules/@nestjs/";
 const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-no-pkg", "npm-unknown"];
 
 /**
@@ -88,8 +89,10 @@ function rules() {
     forbidden(
       "peer-package",
       { path: "^src/", pathNot: TEST_CODE },
-      { dependencyTypes: ["npm-peer"], dependencyTypesNot: ["type-only", "type-import"] },
+      { dependencyTypes: ["npm-peer"], dependencyTypesNot: ["type-only", "type-import"], pathNot: NEST },
     ),
+    // Only Nest applications load quorate/nestjs, and its decorators need Nest at import time.
+    forbidden("peer-package", { path: "^src/(?!nestjs/)" }, { path: NEST }),
     forbidden("client-to-server", { path: "^src/client/(?!api/)", pathNot: TEST_CODE }, { path: "^src/server/" }),
     forbidden(
       "queue-to-tasks",

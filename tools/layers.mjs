@@ -9,6 +9,7 @@
 export const MODULES = {
   cli: { layer: 10 },
   "simulator/testkit": { layer: 10 },
+  nestjs: { layer: 10, usesEntryPoints: true },
   dashboard: { layer: 9, usesEntryPoints: true },
   "simulator/cluster": { layer: 9 },
   "client/backends": { layer: 9 },

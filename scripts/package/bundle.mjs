@@ -11,8 +11,8 @@ const { build } = requireTool("rolldown");
 const src = join(root, "src");
 const sourceOf = (entry) => join(src, `${entry}.ts`);
 
-/** The dependencies that are not bundled. Only `serve` and `template` load them. */
-const EXTERNAL = ["eta", "pino", "yaml"];
+/** The packages that are not bundled. Only `serve`, `template` and quorate/nestjs load them. */
+const EXTERNAL = ["eta", "pino", "yaml", "@nestjs/common", "@nestjs/core"];
 const CLI_ENTRIES = ["cli/main", "cli/simulate/worker"];
 const BACKEND_ENTRIES = libraryEntries.filter((entry) => entry.startsWith("client/backends/"));
 if (BACKEND_ENTRIES.length === 0) throw new Error("no entry point is in src/client/backends: update bundle.mjs");

@@ -1,0 +1,122 @@
+/** Starts the decorated handlers and the scheduler with the application, and drains them on shutdown. */
+import { Logger } from "@nestjs/common";
+import type { ModulesContainer } from "@nestjs/core";
+import { endedPromise } from "../client/context/background.ts";
+import { reasonOf } from "../client/context/error-message.ts";
+import { hasCode, OperationContext } from "../client/context/operation-context.ts";
+import { CONSUMER } from "../client/work/queue/consumer-options.ts";
+import { PROCESSING } from "../client/work/queue/processor.ts";
+import { QUEUE } from "../client/work/queue/queue.ts";
+import { TASK } from "../client/work/tasks/options.ts";
+import { WORKER } from "../client/work/tasks/task-worker.ts";
+import type { ProcessorOptions, Quorate, TaskType, TaskWorker, TaskWorkerOptions } from "../index.ts";
+import { invalidArgument, pick } from "../shared/arguments/check.ts";
+import * as is from "../shared/arguments/rules.ts";
+import { stayAlive } from "../shared/node/hold-process.ts";
+import { discover, type Handler } from "./discovery.ts";
+import type { QuorateModuleOptions } from "./options.ts";
+import { REGISTER_METHOD, registeredOptions } from "./registry.ts";
+
+type AnyTaskType = TaskType<unknown, unknown>;
+type Worker = Pick<TaskWorker, "drain" | "ended">;
+
+/** How long aborted tasks get to return to their queue before the client closes. */
+const REQUEUE_TIMEOUT_MS = 2_000;
+
+export class Workers {
+  readonly #q: Quorate;
+  readonly #options: QuorateModuleOptions;
+  readonly #modules: ModulesContainer;
+  readonly #logger = new Logger("QuorateModule");
+  readonly #types = new Map<string, AnyTaskType>();
+  readonly #running = new Map<Handler, Worker>();
+  readonly #shutdown = new AbortController();
+  #scheduler: Promise<void> | undefined;
+
+  constructor(q: Quorate, options: QuorateModuleOptions, modules: ModulesContainer) {
+    this.#q = q;
+    this.#options = options;
+    this.#modules = modules;
+  }
+
+  async onApplicationBootstrap(): Promise<void> {
+    // A producer validates the handlers too, and an invalid one fails before any task is claimed.
+    const { handlers, schedules } = discover(this.#modules);
+    const starters = handlers.map((handler) => ({ handler, start: this.#prepare(handler) }));
+    const { workers = true, scheduler = workers && schedules.size > 0 } = this.#options;
+    if (workers) {
+      for (const [name, options] of schedules) {
+        // With the type instead of its name, `put` applies the schema and the codec to the input.
+        await this.#q.schedules.put(name, { ...options, task: this.#types.get(options.task) as AnyTaskType });
+      }
+      // A signal can start the shutdown of an HTTP application while it initializes.
+      if (this.#shutdown.signal.aborted) return;
+      for (const { handler, start } of starters) {
+        // `ended` stays unhandled: as outside Nest, a fatal error ends the process instead of leaving it without a worker.
+        this.#running.set(handler, start());
+        this.#logger.log(`Processing ${subjectOf(handler)} with ${handler.label}`);
+      }
+    }
+    if (scheduler) {
+      this.#scheduler = endedPromise(this.#q.store, this.#q.schedules.run({ signal: this.#shutdown.signal }));
+    }
+  }
+
+  async onModuleDestroy(): Promise<void> {
+    this.#shutdown.abort();
+    const drained = [...this.#running].map(([handler, worker]) => this.#drain(handler, worker));
+    this.#running.clear();
+    await stayAlive(Promise.all(drained));
+    await this.#waitBriefly(this.#scheduler);
+  }
+
+  /** Creates the handler's task type or queue, and returns the function that starts its worker. */
+  #prepare(handler: Handler): () => Worker {
+    if (handler.kind === "task") {
+      const type = this.#q.tasks.type(handler.name, this.#sharedOptions(handler, TASK));
+      this.#types.set(handler.name, type);
+      return () => type.work(handler.call, pick<TaskWorkerOptions>(handler.options, WORKER));
+    }
+    const queue = this.#q.queue(handler.name, this.#sharedOptions(handler, { ...QUEUE, codec: is.codec }));
+    return () => queue.process(handler.call, pick<ProcessorOptions>(handler.options, { ...CONSUMER, ...PROCESSING }));
+  }
+
+  /** Returns the options of the handler's task type or queue: the registered ones, or else the decorator's. */
+  #sharedOptions(handler: Handler, spec: object): object {
+    const own = pick<object>(handler.options, spec);
+    const registered = registeredOptions(this.#modules, handler.kind, handler.name);
+    if (registered === null || Object.keys(own).length === 0) return registered ?? own;
+    throw invalidArgument(
+      `QuorateModule: ${handler.label} sets ${Object.keys(own).join(", ")} of ${subjectOf(handler)}, which is also registered: move these options to QuorateModule.${REGISTER_METHOD[handler.kind]}(), so that producers use them too`,
+    );
+  }
+
+  /** Never rejects, because Nest 11 skips the remaining shutdown hooks after an error. */
+  async #drain(handler: Handler, worker: Worker): Promise<void> {
+    const { drainTimeoutMs = 30_000 } = this.#options;
+    const subject = subjectOf(handler);
+    const notice = this.#q.store.clock.after(1_000, () => {
+      this.#logger.log(`Waiting up to ${drainTimeoutMs} ms for the handlers of ${subject}`);
+    });
+    try {
+      await worker.drain({ timeoutMs: drainTimeoutMs }).finally(() => notice.cancel());
+    } catch (error) {
+      if (hasCode(error, "TIMEOUT")) {
+        this.#logger.warn(
+          `The handlers of ${subject} exceeded drainTimeoutMs (${drainTimeoutMs}): their work will run again`,
+        );
+        await this.#waitBriefly(worker.ended);
+      } else if (!hasCode(error, "CLOSED")) this.#logger.error(`Cannot drain ${subject}: ${reasonOf(error)}`);
+    }
+  }
+
+  async #waitBriefly(ended: Promise<void> | undefined): Promise<void> {
+    if (ended === undefined) return;
+    using ctx = new OperationContext(this.#q.store.clock, { timeoutMs: REQUEUE_TIMEOUT_MS });
+    await stayAlive(Promise.allSettled([ctx.race(ended)]));
+  }
+}
+
+function subjectOf({ kind, name }: Handler): string {
+  return `${kind} ${JSON.stringify(name)}`;
+}
