@@ -73,7 +73,7 @@ function usage(all) {
   const rows = [
     ...Object.entries(SUITES).map(([suite, command]) => [command, `run the ${suite} suite`]),
     ["npm test -- STAGE|PATH ...", "run these stages or paths, whichever suite they are in"],
-    ["... -- --package DIR", "run the behaviour stages on the installed package in DIR"],
+    ["... -- --package DIR", "run the behaviour and frameworks stages on the installed package in DIR"],
     ["... -- --list", "list the selected files without running them"],
   ];
   return [

@@ -72,7 +72,7 @@ export function findStages(root, engines, env) {
 }
 
 /**
- * Makes the behaviour stages test an installed package instead of the sources.
+ * Makes the behaviour stages test an installed package instead of the sources. The frameworks stage needs one.
  * @param {string} directory absolute path of the package, such as `/app/node_modules/quorate`
  * @returns {Stage[]}
  */
@@ -81,10 +81,12 @@ export function withPackage(stages, directory) {
   if (!existsSync(join(directory, "dist", "index.js")) || existsSync(join(directory, "src"))) {
     throw new Error(`--package ${directory} is not an installed package: give a project's node_modules/quorate`);
   }
-  const isBehaviour = ({ name }) => name.split("-")[0] === "behaviour";
-  if (!stages.some(isBehaviour)) throw new Error("--package applies only to the behaviour stages: select one of them");
+  const usesPackage = ({ name }) => ["behaviour", "frameworks"].includes(name.split("-")[0]);
+  if (!stages.some(usesPackage)) {
+    throw new Error("--package applies only to the behaviour stages and to frameworks: select one of them");
+  }
   return stages.map((stage) =>
-    isBehaviour(stage)
+    usesPackage(stage)
       ? { ...stage, name: `${stage.name} (package)`, env: { ...stage.env, QUORATE_TEST_PACKAGE: directory } }
       : stage,
   );
