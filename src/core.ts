@@ -296,7 +296,7 @@ export {
 } from "./client/work/topics/topic-group.ts";
 export { TopicMessage } from "./client/work/topics/topic-message.ts";
 export type { WorkerInfo, WorkerListOptions } from "./client/work/workers.ts";
-export type { Clock, Random, Scheduled } from "./environment.ts";
+export type { Clock, Deferral, Random, Scheduled } from "./environment.ts";
 export type { ErrorCode, KnownErrorCode } from "./error-codes.ts";
 export { GrpcStatus, InvariantViolation, QuorateError, type QuorateErrorOptions } from "./errors.ts";
 export {

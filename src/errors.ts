@@ -18,9 +18,10 @@ export function matchAcrossCopies(type: { readonly prototype: object }, name: st
   const brand = Symbol.for(`quorate.class.${name}`);
   Object.defineProperty(type.prototype, brand, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {
-    value(this: unknown, value: unknown): boolean {
-      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
-      return typeof value === "object" && value !== null && brand in Object(Object.getPrototypeOf(value));
+    value(this: typeof type, value: unknown): boolean {
+      if (typeof value !== "object" || value === null) return false;
+      if (this !== type) return Object.prototype.isPrototypeOf.call(this.prototype, value);
+      return brand in Object(Object.getPrototypeOf(value));
     },
   });
 }

@@ -39,7 +39,10 @@ export const RULES = [
   // Tests that are too slow for the quick suite.
   ["integration", "{behaviour,behaviour-*,chaos,simulation}"],
   ["integration", "test/e2e/cli-{dev,hold,repair,serve,services,task-management,transactions,commands,work}.test.ts"],
-  ["integration", "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/shared,sagas/processes}.test.ts"],
+  [
+    "integration",
+    "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/restart,embedded/shared,sagas/processes}.test.ts",
+  ],
   ["integration", "test/dashboard/commands.test.ts"],
   ["integration", "src/server/persistence/corruption.test.ts"],
   ["integration", "src/simulator/cluster/determinism.test.ts"],

@@ -4,7 +4,8 @@ import { registerHooks } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import * as library from "../../src/index.ts";
+
+const library = await import("../../src/index.ts");
 
 // A query makes Node load a module again, so passing it on to all imports loads a second copy of the library.
 registerHooks({

@@ -81,7 +81,7 @@ test("written data survives a reopen, across segments, snapshots and log truncat
   assert.equal(storage.group(0).recovered.entries.length, 10);
   assert.equal((await snapshotContent(storage.group(0)))?.toString(), "life 3");
   await assert.rejects(open(directory), (error: QuorateError) => {
-    assert.match(error.message, new RegExp(`in use by process ${process.pid}`));
+    assert.match(error.message, new RegExp(`already open in this process \\(${process.pid}\\)`));
     return error.code === "DATA_DIR";
   });
   await storage.close();

@@ -6,6 +6,7 @@
  * ones. If they are fakes already, the methods of `Scheduler` take their place: they are slower, but neither `node:test`
  * nor `@sinonjs/fake-timers` (Vitest, Jest) replaces them.
  */
+/* oxlint-disable typescript/unbound-method -- functions are compared, inspected, or called with their receiver */
 import type { Scheduled } from "../../environment.ts";
 import { warnOnce } from "../arguments/warning.ts";
 

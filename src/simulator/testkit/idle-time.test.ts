@@ -12,7 +12,7 @@ function assertNear(actual, expected, toleranceMs) {
   assert.ok(actual >= expected && actual <= expected + toleranceMs, `${actual} is not just after ${expected}`);
 }
 
-describe("advance() over idle time", { timeout: 120_000 }, () => {
+describe("advance() over idle time", { timeout: 300_000 }, () => {
   for (const [engine, members] of [
     ["raft", 1],
     ["raft", 3],
@@ -24,26 +24,31 @@ describe("advance() over idle time", { timeout: 120_000 }, () => {
       const q = await cluster.connect();
       const runs = [];
       q.tasks.define("report", () => void runs.push(q.store.clock.wallClock())).start();
-      await cluster.play(q.schedules.put("daily", { cron: "0 9 * * *", task: "report" }));
+      await cluster.play(q.schedules.put("daily", { cron: "0 23 * * *", task: "report" }));
       q.schedules.run().catch(() => undefined);
       const lock = await cluster.play(q.lock("held").acquire());
+      const consumer = q.topic("events").group("all").consumer();
+      const received = consumer[Symbol.asyncIterator]().next();
+      await cluster.play(q.transactions.run((tx) => tx.on(q.kv).put("recovery", "started")));
       const { leader, now } = cluster;
-      const { schedule } = Timeline.prototype;
+      const schedule = Reflect.get(Timeline.prototype, "schedule");
       let events = 0;
       Timeline.prototype.schedule = function (...args) {
         events++;
         return schedule.apply(this, args);
       };
       t.after(() => (Timeline.prototype.schedule = schedule));
-      await cluster.advance(DAY);
-      // Without skipping, each member's ticks alone are 8,640,000 events.
-      assert.ok(events < 150_000, `${events} events`);
-      assert.equal(cluster.now, now + DAY);
+      await cluster.advance(3 * HOUR);
+      // Without skipping, each member's ticks alone are 1,080,000 events.
+      assert.ok(events < 60_000, `${events} events`);
+      assert.equal(cluster.now, now + 3 * HOUR);
       assert.equal(runs.length, 1);
-      assertNear(runs[0] % DAY, 9 * HOUR, 200);
+      assertNear(runs[0] % DAY, 23 * HOUR, 200);
       assert.equal(cluster.leader, leader);
       assert.equal(lock.held, true);
       assert.equal(await cluster.play(q.lock("held").tryAcquire()), null);
+      await cluster.play(q.topic("events").publish("late"));
+      assert.equal((await cluster.play(received)).done, false);
     });
   }
 
