@@ -60,6 +60,12 @@ test("workers are listed with their host, process and load", { timeout: 600_000 
   assert.deepEqual(JSON.parse(json), { workers: [] });
 });
 
+test("task list selects tasks by state and prefix", { timeout: 600_000 }, async () => {
+  await q.tasks.type("listed").submitAll(["a1", "b1", "b2"].map((id) => ({ id, input: null })));
+  await q.tasks.type("listed").handle("b1").cancel();
+  assert.match(await output("task list listed --state waiting --prefix b"), /^b2\twaiting\s*$/);
+});
+
 test("failed tasks are logged, inspected, retried and removed", { timeout: 600_000 }, async () => {
   const lines = '\ufeff{"n":1}\r\n\r\n{"n":2}\r\n{"n":3}\r\n{"n":"x"}';
   assert.equal(await output("task submit print --lines --id-field n --attempts 1", lines), "1\n2\n3\nx\n");

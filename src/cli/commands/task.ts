@@ -2,7 +2,7 @@
 
 import { type Command, Option } from "commander";
 import type { TaskDetails, TaskHandle, TaskStatus } from "../../client/work/tasks/handle.ts";
-import type { TaskSummary } from "../../client/work/tasks/list.ts";
+import type { TaskListOptions, TaskSummary } from "../../client/work/tasks/list.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
 import type { SubmitOptions } from "../../client/work/tasks/tasks.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
@@ -274,18 +274,18 @@ function addList(task: Command, terminal: Terminal): void {
     .summary("list task types, or the tasks of one type")
     .argument("[type]", "task type")
     .addOption(new Option("--state <state>", "only tasks in this state").choices(STATES))
+    .option("--prefix <text>", "only IDs that start with this text")
     .option("--limit <number>", "maximum number to list (default: all)", wholeNumber(1));
   setHelp(
     command,
     "List task types with their counts of blocked, waiting and running tasks. With a type, list its tasks: ID, state, attempts and failure reason.",
     ["quorate task list -w table", "quorate task list resize --state failed"],
   );
-  addClientOptions(command).action(
-    (type: string | undefined, options: { readonly state?: TaskSummary["state"]; readonly limit?: number }) =>
-      withQuorate(terminal, command, {}, async (context) => {
-        if (type === undefined) warnIgnored(terminal, command, ["--state", "--limit"], "without a task type");
-        context.print(type === undefined ? await typesOutput(context) : await tasksOutput(context, type, options));
-      }),
+  addClientOptions(command).action((type: string | undefined, options: TaskListOptions) =>
+    withQuorate(terminal, command, {}, async (context) => {
+      if (type === undefined) warnIgnored(terminal, command, ["--state", "--prefix", "--limit"], "without a task type");
+      context.print(type === undefined ? await typesOutput(context) : await tasksOutput(context, type, options));
+    }),
   );
 }
 
@@ -311,9 +311,9 @@ async function typesOutput({ q }: LibraryContext): Promise<Output> {
 async function tasksOutput(
   { q }: LibraryContext,
   type: string,
-  { state, limit }: { readonly state?: TaskSummary["state"]; readonly limit?: number },
+  { state, prefix = "", limit }: TaskListOptions,
 ): Promise<Output> {
-  const options = { ...(state === undefined ? {} : { state }), ...(limit === undefined ? {} : { limit }) };
+  const options = { prefix, ...(state === undefined ? {} : { state }), ...(limit === undefined ? {} : { limit }) };
   const tasks = await toArray(q.tasks.type(type).list(options));
   const rows = tasks.map(({ id, state, attempts, reason = "" }) => [
     escapeText(id),

@@ -132,9 +132,10 @@ async function newestKeys(
   // An empty tie means that the previous page ended with the last key of its revision.
   const max = after === null ? 0 : Math.max(1, after.revision - (after.tie === "" ? 1 : 0));
   const request = rangeRequest(prefix, { ...range, ...order, ...between(0, max), limit: window });
-  let { kvs, more } = await store.range(request, nextRead());
+  const newest = await store.range(request, nextRead());
+  let { kvs } = newest;
   const oldest = kvs.at(-1);
-  const floor = more && oldest !== undefined ? revisionOf(oldest) : 0;
+  const floor = newest.more && oldest !== undefined ? revisionOf(oldest) : 0;
   if (floor > 0) {
     // The limit can fall among the keys of one transaction, which the store returns in no useful order.
     const rest = await store.range(rangeRequest(prefix, { ...range, ...between(floor, floor) }), nextRead());
