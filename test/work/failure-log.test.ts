@@ -68,7 +68,7 @@ test("timeouts, failed dependencies, expired queue timeouts and crashes are logg
     /"slow" failed after 1 attempt: .*run timeout/,
   ];
   assert.equal(lines.length, 4, lines.join("\n"));
-  for (const [at, line] of lines.toSorted().entries()) assert.match(line, expected[at]);
+  for (const [at, line] of lines.toSorted((a, b) => a.localeCompare(b)).entries()) assert.match(line, expected[at]);
 });
 
 const CHANNELS = {

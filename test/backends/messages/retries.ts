@@ -25,7 +25,7 @@ export function retries(suite: MessageSuite): void {
     await countsBecome(channel, 0, 1);
     await processor.drain(LIMIT);
     assert.deepEqual(
-      events.toSorted(),
+      events.toSorted((a, b) => a[1] - b[1]),
       [1, 2, 3].map((attempt) => [id, attempt, attempt < 3]),
     );
     assert.deepEqual(
