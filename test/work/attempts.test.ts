@@ -5,6 +5,7 @@ import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts
 import { addClient } from "./program.ts";
 import { KINDS, untilAborted } from "./work-kinds.ts";
 
+const sorted = (values: string[]) => values.toSorted();
 const numbers = (length) => Array.from({ length }, (_, n) => `${n}`);
 
 for (const [name, kind] of Object.entries(KINDS)) {
@@ -77,7 +78,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
     test("with one attempt, a crash neither fails unstarted work nor repeats started work", async () => {
       for (const crashAt of [1, 2, 39]) {
         const { before, after } = await crashOnce(1, 4, crashAt);
-        assert.deepEqual([...before, ...after.map(({ value }) => value)].sort(), numbers(60).sort());
+        assert.deepEqual(sorted([...before, ...after.map(({ value }) => value)]), sorted(numbers(60)));
       }
     });
 
@@ -136,7 +137,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
       });
       await world.advance(3_000);
       const expected = numbers(30).flatMap((value) => [`${value} 1`, `${value} 2`]);
-      assert.deepEqual(runs.sort(), expected.sort());
+      assert.deepEqual(sorted(runs), sorted(expected));
     });
   });
 }
@@ -175,7 +176,7 @@ test("a task's own limit of one attempt is not used by a claim alone", async () 
   await world.advance(1_000);
   type.work((input) => void runs.push(input));
   await world.advance(10_000);
-  assert.deepEqual(runs.sort(), numbers(4));
+  assert.deepEqual(sorted(runs), numbers(4));
   assert.equal((await world.runUntil(type.counts())).failed, 1);
 });
 

@@ -119,7 +119,7 @@ test("a message whose codec throws INVALID_ARGUMENT is dead-lettered, and the co
     if (text.decode(bytes) === "bad") throw invalidArgument("not an order");
     return text.decode(bytes);
   };
-  const codec = { encode: text.encode, decode };
+  const codec = { ...text, decode };
   const [queue, topic] = [q.queue("mail", { codec }), q.topic("news", { codec })];
   await world.runUntil(Promise.all([queue.sendAll(["bad", "good"]), topic.publishAll(["bad", "good"])]));
   for (const source of [queue, topic.group("g")]) {

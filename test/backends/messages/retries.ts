@@ -56,7 +56,7 @@ export function retries(suite: MessageSuite): void {
       },
       { retry: (attempt, error) => backoffs.push([attempt, error.message]) },
     );
-    const events = [];
+    const events: boolean[] = [];
     processor.on("failed", ({ willRetry }) => events.push(willRetry));
     await countsBecome(channel, 0, 1);
     await processor.drain(LIMIT);

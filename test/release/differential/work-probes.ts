@@ -71,6 +71,7 @@ export const WORK: readonly Probe[] = [
   [few, (c, concurrency) => processed(c, { retry: FAST, concurrency })],
   [few, (c, attempts) => processed(c, { retry: { attempts } }, { attempts })],
   [short, (c, mostMs) => processed(c, { retry: { mostMs } })],
+  [short, (c, delayMs) => processed(c, { retry: () => delayMs })],
   [short, (c, baseMs) => processed(c, { retry: { baseMs } })],
   [few, (c, factor) => processed(c, { retry: { ...FAST, factor } })],
   [sharedOptions, (c, options) => processed(c, options, options)],

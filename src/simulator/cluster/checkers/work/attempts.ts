@@ -35,6 +35,9 @@ export const attempts: WorkChecker = {
       for (const [at, delivery] of inOrder.entries()) {
         if (delivery.attempt > maxAttempts)
           return violation(NAME, `${deliveryText(delivery)} exceeds the limit of ${maxAttempts} attempts`);
+        if (countWrites.get(token)?.some(({ revision }) => revision <= delivery.fence) !== true) {
+          return violation(NAME, `${deliveryText(delivery)} was neither counted nor marked, so a crash would hide it`);
+        }
         const before = inOrder[at - 1];
         if (before === undefined) continue;
         if (delivery.fence === before.fence) {

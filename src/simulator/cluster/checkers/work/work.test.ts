@@ -150,6 +150,20 @@ suite("queue, task and schedule checkers", () => {
     assert.equal(violationOf(attempts, replayed), "nothing");
   });
 
+  test("allow one uncounted run of a message that was only marked, unless it was retried", () => {
+    const count = `queue/mail//a/${WorkHistoryBuilder.messageId(0)}`;
+    const verdict = (write, overrides = {}) => {
+      const builder = new WorkHistoryBuilder();
+      const send = builder.send();
+      builder.deliver(send, { fence: builder.commit(write), ...overrides });
+      builder.deliver(send);
+      return violationOf(attempts, builder);
+    };
+    assert.equal(verdict([count, "0"]), "nothing");
+    assert.match(verdict([count, "0"], { action: "retry", outcome: "acknowledged" }), /no higher attempt number/);
+    assert.match(verdict(["other", ""]), /neither counted nor marked/);
+  });
+
   test("detect a task that ends twice, or whose effect is missing or not atomic with its result", () => {
     const done = ["task/job//t/t0", '{"state":"done","result":{"run":0}}'] as const;
     const twice = new WorkHistoryBuilder();

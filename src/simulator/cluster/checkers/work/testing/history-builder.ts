@@ -110,7 +110,8 @@ export class WorkHistoryBuilder {
   /** Records a delivery. Commits a claim first, unless `overrides.fence` is set. */
   deliver({ number, key }: Send, overrides: Partial<DeliveryRecord> = {}): DeliveryRecord {
     const claim = key === null ? WorkHistoryBuilder.claimKey(number) : `${QUEUE}c/00/@${key}`;
-    const fence = overrides.fence ?? this.commit([claim, "p1.1"]);
+    const count = `${QUEUE}a/${WorkHistoryBuilder.messageId(number)}`;
+    const fence = overrides.fence ?? this.commit([claim, "p1.1"], [count, `${overrides.attempt ?? 1}`]);
     const delivery: DeliveryRecord = {
       queue: "mail",
       index: this.history.deliveries.length,
