@@ -60,7 +60,10 @@ export function retries(suite: MessageSuite): void {
     processor.on("failed", ({ willRetry }) => events.push(willRetry));
     await countsBecome(channel, 0, 1);
     await processor.drain(LIMIT);
-    assert.deepEqual([attempts, backoffs, events.toSorted()], [[1, 1, 1, 1, 2], [[1, "busy"]], [false, true]]);
+    assert.deepEqual(
+      [attempts, backoffs, events.toSorted((a, b) => Number(a) - Number(b))],
+      [[1, 1, 1, 1, 2], [[1, "busy"]], [false, true]],
+    );
   });
 
   suite.test("a drain that times out aborts the handler, and hands its message back uncounted", async (name) => {

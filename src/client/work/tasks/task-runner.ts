@@ -4,7 +4,7 @@ import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { traceProcess } from "../../telemetry/tracing.ts";
-import { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
+import type { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../queue/delivery.ts";
 import { snoozeDelayOf } from "../snooze.ts";
 import { Attempt, type TaskContext } from "./attempt.ts";

@@ -10,12 +10,13 @@ import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { handlerRetryDelayMs } from "../handler-retry.ts";
 import { snoozeDelayOf } from "../snooze.ts";
-import { Attempt } from "./attempt.ts";
+import type { Attempt } from "./attempt.ts";
 import { cancelTasks } from "./cancel.ts";
-import { ClaimedTask, type FinishOptions } from "./claimed-task.ts";
+import type { ClaimedTask } from "./claimed-task.ts";
+import { type FinishOptions } from "./claimed-task.ts";
 import type { FinishedRecord } from "./completion-watcher.ts";
 import { isNonRetryable } from "./errors.ts";
-import { WorkerEvents } from "./events.ts";
+import type { WorkerEvents } from "./events.ts";
 import { MAX_INLINE_BYTES } from "./record.ts";
 import type { TaskWorkerParts } from "./task-worker.ts";
 

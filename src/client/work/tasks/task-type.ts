@@ -15,7 +15,7 @@ import { type WorkerInfo, workersOf } from "../workers.ts";
 import type { TaskContext } from "./attempt.ts";
 import { type CancelAllOptions, cancelAll, purgeTasks, type TaskPurgeOptions } from "./bulk-changes.ts";
 import { attemptRulesOf } from "./claimed-task.ts";
-import { CompletionWatcher } from "./completion-watcher.ts";
+import type { CompletionWatcher } from "./completion-watcher.ts";
 import { type FailedTasksOptions, removeFailed, retryFailed } from "./failed.ts";
 import { TaskHandle } from "./handle.ts";
 import { listTasks, type TaskListOptions, type TaskState, type TaskSummary } from "./list.ts";
