@@ -57,7 +57,11 @@ export interface Debounced {
   readonly isCollapsed: boolean;
 }
 
-interface Submission extends PromiseWithResolvers<Debounced> {
+// Not `PromiseWithResolvers`: this type is in the published declarations, which must compile for ES2022.
+interface Submission {
+  readonly promise: Promise<Debounced>;
+  readonly resolve: (debounced: Debounced | PromiseLike<Debounced>) => void;
+  readonly reject: (error: unknown) => void;
   readonly options: DebouncedOptions;
   readonly write: (attempt: DebounceAttempt) => Promise<Debounced | null>;
   readonly ctx: OperationContext;
