@@ -82,6 +82,38 @@ describe("tasks on a cluster", { skip }, () => {
     assert.deepEqual(await part.length(), { blocked: 0, waiting: 0, running: 0 });
   });
 
+  test("delays, dependencies, priorities, retries and a rate combine, with long keys and large inputs", async () => {
+    const key = "界".repeat(512);
+    const starts: { readonly name: string; readonly at: number }[] = [];
+    const handler = ({ name }: { readonly name: string }, { attempt }: { readonly attempt: number }): void => {
+      starts.push({ name, at: performance.now() });
+      if (name === "retried" && attempt === 1) throw new Error("first attempt");
+    };
+    const options = { retry: { baseMs: 0 }, perKey: { concurrency: 1, rate: { limit: 6, windowMs: 2_000 } } };
+    const type = client(0).tasks.type("combined");
+    const padding = "x".repeat(200_000);
+    const bulk = Array.from({ length: 12 }, () => ({
+      input: { name: "bulk", padding },
+      key,
+      priority: 9,
+      delayMs: 100,
+    }));
+    const retried = await type.submit({ name: "retried" }, { id: key, key });
+    const tasks = await type.submitAll([
+      ...bulk,
+      { input: { name: "urgent", padding }, key, priority: 0, delayMs: 200, after: [retried] },
+    ]);
+    const workers = clients.slice(1).map((q) => q.tasks.define("combined", handler, options).start({ concurrency: 4 }));
+    await Promise.all(tasks.map((task) => task.result(LONG_TIMEOUT)));
+    await Promise.all(workers.map((worker) => worker.drain()));
+    const names = starts.map(({ name }) => name);
+    assert.equal(names.length, 15);
+    assert.ok(names.indexOf("urgent") > names.lastIndexOf("retried") && names.at(-1) === "bulk", String(names));
+    // 15 starts take three windows, and the second one lies entirely between the first start and the last.
+    assert.ok((starts.at(-1)?.at ?? 0) - (starts[0]?.at ?? 0) > 1_900, JSON.stringify(starts));
+    assert.deepEqual(await type.length(), { blocked: 0, waiting: 0, running: 0 });
+  });
+
   test("blocked, waiting and running tasks can be listed and cancelled", async () => {
     const type = client(0).tasks.define(
       "halt",

@@ -58,9 +58,17 @@ async function scan(
   reader: RangeReader,
   ctx: OperationContext,
 ): Promise<number> {
-  for (let revision = 0; ; ) {
-    const request = rangeRequest(key, { rangeEnd, limit: PAGE_SIZE, revision });
-    const { kvs, more, header } = await ctx.race(store.range(request, ctx.callOptions()));
+  for (let revision = 0, limit = PAGE_SIZE; ; ) {
+    const request = rangeRequest(key, { rangeEnd, limit, revision });
+    const page = await ctx.race(store.range(request, ctx.callOptions())).catch((error: unknown) => {
+      if (limit > 1 && hasCode(error, "RESPONSE_TOO_LARGE")) return null;
+      throw error;
+    });
+    if (page === null) {
+      limit = Math.ceil(limit / 4);
+      continue;
+    }
+    const { kvs, more, header } = page;
     if (revision === 0) reader.onReset();
     revision ||= header.revision;
     for (const kv of kvs) reader.onEvent({ type: "put", kv });

@@ -24,7 +24,7 @@ export type FinishedRecord = Exclude<TaskRecord, OpenRecord>;
 
 /** Receives the outcome of one task. It stays registered until it is removed. */
 export interface Waiter {
-  /** The revision of the first read that began after this waiter was added, or null if no such read has completed. */
+  /** The revision of the first read since this waiter was added and the watch was established, or null before it. */
   readAt: number | null;
   readonly id: string;
   resolve(record: FinishedRecord): void;
@@ -128,7 +128,13 @@ export class CompletionWatcher {
     watch.ready.then(
       () => {
         this.#isEstablished = true;
-        for (const waiters of this.#waiters.values()) for (const waiter of waiters) this.#unread.add(waiter);
+        for (const waiters of this.#waiters.values()) {
+          for (const waiter of waiters) {
+            // After a restore, the revision of an earlier read can be greater than the current one.
+            waiter.readAt = null;
+            this.#unread.add(waiter);
+          }
+        }
         this.#read();
       },
       () => undefined,

@@ -29,6 +29,7 @@ export async function watchControlKeys(
   const cancelled = new Set<string>();
   const onReset = (): void => {
     resolver.reset();
+    limiter.reset();
     for (const id of cancelled) onCancellation(id, null);
     cancelled.clear();
   };
@@ -48,8 +49,9 @@ export async function watchControlKeys(
         promoter.notify();
         break;
       case "key":
-        // A task may be admissible if the backlog marker was written, or if a slot or rate window was deleted.
-        if ((type === "put") === (control.kind === "n")) limiter.notify(control.part);
+        if (control.kind === "n") limiter.onMarker(control.part, type === "put");
+        else if (type !== "put") limiter.onFreed(control.part);
+        else if (control.kind === "l") limiter.onSlot(kv);
         break;
       default:
     }

@@ -16,7 +16,14 @@
  * window count has not changed since the read.
  */
 
-import type { ByteString, KeyValue, RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
+import {
+  type ByteString,
+  type KeyValue,
+  type RequestOp,
+  SortOrder,
+  SortTarget,
+  type TxnRequest,
+} from "../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { malformed } from "../../kv/errors.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
@@ -25,7 +32,7 @@ import { messageIdOf } from "../queue/layout.ts";
 import type { MessageLocation } from "../queue/sender.ts";
 import { CheckLoop } from "./check-loop.ts";
 import type { KeyLimits } from "./options.ts";
-import { commitCounted, countOf, isReservedIn, type RateWindow } from "./rate-window.ts";
+import { commitCounted, countOf, isReservedIn, type RateWindow, withRateMark } from "./rate-window.ts";
 import { fittingPrefix } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -34,7 +41,7 @@ export const TASK_HEADER = "task";
 
 const ADMIT_BATCH_SIZE = 12;
 const JITTER_MS = 15;
-/** The number of slots that a check reads. Without a concurrency limit, it is also the most that a key can have. */
+/** The most slots that a check reads. Without a concurrency limit, it is also the most that a key can have. */
 const MAX_SLOTS_READ = 256;
 /** Each candidate takes two reads, and etcd allows 128 operations in a transaction. */
 const MAX_PREEMPTION_CANDIDATES = 60;
@@ -51,7 +58,6 @@ interface KeyState {
   /** Modification revision of the backlog marker, or 0 if there is none. */
   readonly markerRevision: number;
   readonly waiting: readonly KeyValue[];
-  readonly slots: readonly LocatedSlot[];
   readonly free: number;
   readonly window: RateWindow;
 }
@@ -60,6 +66,10 @@ export class KeyLimiter {
   readonly #typeContext: TaskTypeContext;
   readonly #limits: KeyLimits;
   readonly #loop: CheckLoop;
+  /** The keys that have a backlog marker. The value is true while this worker is admitting batch after batch. */
+  readonly #backlogs = new Map<ByteString, boolean>();
+  /** The lowest priority of any slot so far. A task with this priority or a lower one has nothing to preempt. */
+  #lowestPriority = 0;
 
   constructor(typeContext: TaskTypeContext, limits: KeyLimits) {
     this.#typeContext = typeContext;
@@ -67,9 +77,30 @@ export class KeyLimiter {
     this.#loop = new CheckLoop(typeContext, "admit tasks that have a key", (key, ctx) => this.#check(key, ctx));
   }
 
-  /** Schedules a check of a key whose backlog, slots or rate window changed. */
-  notify(limitKey: ByteString): void {
+  /** Called when a key's backlog marker is written or deleted. */
+  onMarker(limitKey: ByteString, exists: boolean): void {
+    if (!exists) return void this.#backlogs.delete(limitKey);
+    if (!this.#backlogs.has(limitKey)) this.#backlogs.set(limitKey, false);
     this.#loop.notify(limitKey);
+  }
+
+  /** Called when a key's slot or rate window is deleted. */
+  onFreed(limitKey: ByteString): void {
+    if (this.#backlogs.has(limitKey)) this.#loop.notify(limitKey);
+  }
+
+  /** Called when a slot is written. */
+  onSlot(kv: KeyValue): void {
+    const [slot] = decodeSlot(kv);
+    if (slot === undefined || !(slot.priority > this.#lowestPriority)) return;
+    this.#lowestPriority = slot.priority;
+    // A check may have seen this slot before its event arrived, and so have skipped the preemption.
+    for (const limitKey of this.#backlogs.keys()) this.#loop.notify(limitKey);
+  }
+
+  /** Forgets the markers, before they are read again. */
+  reset(): void {
+    this.#backlogs.clear();
   }
 
   close(): void {
@@ -78,7 +109,10 @@ export class KeyLimiter {
 
   async #check(limitKey: ByteString, ctx: OperationContext): Promise<boolean> {
     const { store } = this.#typeContext;
-    await ctx.sleep(store.random.uint32() % JITTER_MS);
+    // The jitter lets one worker go first. The others often find that it has emptied the backlog.
+    if (this.#backlogs.get(limitKey) === true) this.#backlogs.set(limitKey, false);
+    else await ctx.sleep(store.random.uint32() % JITTER_MS);
+    if (!this.#backlogs.has(limitKey)) return false;
     const state = await this.#read(limitKey, ctx);
     const [next] = state.waiting;
     if (next === undefined) {
@@ -89,22 +123,24 @@ export class KeyLimiter {
     const chosen = fittingPrefix(state.waiting.slice(0, state.free));
     const isLast = chosen.length === state.waiting.length && chosen.length < ADMIT_BATCH_SIZE;
     const deleteMarker: RequestOp[] = isLast ? [{ type: "txn", request: this.#deleteMarkerTxn(state) }] : [];
-    return !(await this.#admit(state, chosen, deleteMarker, ctx)) || !isLast;
+    if (!(await this.#admit(state, chosen, deleteMarker, ctx))) return true;
+    if (chosen.length === ADMIT_BATCH_SIZE && this.#backlogs.has(limitKey)) this.#backlogs.set(limitKey, true);
+    return !isLast;
   }
 
   async #read(limitKey: ByteString, ctx: OperationContext): Promise<KeyState> {
     const { store, keys } = this.#typeContext;
     const [backlog, slotPrefix, windowKey] = [keys.keyed(limitKey), keys.slots(limitKey), keys.window(limitKey)];
+    const { rate, concurrency = rate === undefined ? Number.POSITIVE_INFINITY : MAX_SLOTS_READ } = this.#limits;
     const success = [
       getOp(keys.backlogMarker(limitKey)),
       getOp(backlog, { rangeEnd: prefixEnd(backlog), limit: ADMIT_BATCH_SIZE }),
-      getOp(slotPrefix, { rangeEnd: prefixEnd(slotPrefix), limit: MAX_SLOTS_READ }),
+      getOp(slotPrefix, { rangeEnd: prefixEnd(slotPrefix), limit: MAX_SLOTS_READ, countOnly: rate === undefined }),
       getOp(windowKey),
     ];
     const { responses, header } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
     const window = { key: windowKey, kv: rangeAt(responses, 3).kvs[0] };
     const slots = rangeAt(responses, 2).kvs.flatMap(decodeSlot);
-    const { rate, concurrency = rate === undefined ? Number.POSITIVE_INFINITY : MAX_SLOTS_READ } = this.#limits;
     const carriedOver = slots.filter(({ kv }) => !isReservedIn(window, kv)).length;
     const freeInWindow = rate === undefined ? Number.POSITIVE_INFINITY : rate.limit - countOf(window) - carriedOver;
     return {
@@ -112,7 +148,6 @@ export class KeyLimiter {
       revision: header.revision,
       markerRevision: rangeAt(responses, 0).kvs[0]?.modRevision ?? 0,
       waiting: rangeAt(responses, 1).kvs,
-      slots,
       free: Math.min(concurrency - rangeAt(responses, 2).count, freeInWindow),
       window,
     };
@@ -138,9 +173,10 @@ export class KeyLimiter {
     const partitions = new Set<number>();
     for (const { key, value } of chosen) {
       const { l: lane, p: priority, h: headers } = decodeStored(key, value).envelope;
+      const message = rate === undefined ? value : withRateMark(key, value, true);
       const token = messageIdOf(key);
       partitions.add(lane);
-      success.push(deleteOp(key), putOp(layout.message(lane, priority, token), value));
+      success.push(deleteOp(key), putOp(layout.message(lane, priority, token), message));
       if (!needsSlots) continue;
       // The task ID is read from a header, because the payload may be stored in chunks.
       const id = headers?.[TASK_HEADER];
@@ -159,9 +195,15 @@ export class KeyLimiter {
    * Returns one admitted but unclaimed task to the backlog if its priority is lower than `priority`. Otherwise it would
    * hold back the more urgent task for as long as it waits in the queue itself. Returns false if there is no such task.
    */
-  async #preempt({ limitKey, slots, window }: KeyState, priority: number, ctx: OperationContext): Promise<boolean> {
+  async #preempt({ limitKey, window }: KeyState, priority: number, ctx: OperationContext): Promise<boolean> {
     const { store, keys, layout } = this.#typeContext;
-    const candidates = slots
+    if (priority >= this.#lowestPriority) return false;
+    const prefix = keys.slots(limitKey);
+    // The tasks that were admitted last are the most likely to be unclaimed.
+    const newest = { sortOrder: SortOrder.descend, sortTarget: SortTarget.create, limit: MAX_SLOTS_READ };
+    const request = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), ...newest });
+    const candidates = (await ctx.race(store.range(request, ctx.callOptions()))).kvs
+      .flatMap(decodeSlot)
       .filter((slot) => slot.priority > priority)
       .sort((a, b) => b.priority - a.priority || (a.token < b.token ? 1 : -1))
       .slice(0, MAX_PREEMPTION_CANDIDATES)

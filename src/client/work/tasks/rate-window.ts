@@ -6,7 +6,11 @@ import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/w
 import type { Store } from "../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { comparison, putOp } from "../../kv/requests.ts";
+import { decodeStored, encodeStored } from "../queue/envelope.ts";
 import type { KeyLimits } from "./options.ts";
+
+/** The message header that marks a task whose admission wrote a slot as its reservation. */
+export const RATE_HEADER = "rate";
 
 export type Rate = NonNullable<KeyLimits["rate"]>;
 
@@ -21,8 +25,18 @@ export function countOf({ kv }: RateWindow): number {
 }
 
 /** Whether the admission that wrote `slot` was counted in this window. */
-export function isReservedIn({ kv }: RateWindow, slot: KeyValue): boolean {
+export function isReservedIn({ kv }: RateWindow, slot: Pick<KeyValue, "modRevision">): boolean {
   return kv !== undefined && slot.modRevision >= kv.createRevision;
+}
+
+/** Returns the stored message with or without `RATE_HEADER`. */
+export function withRateMark(key: ByteString, value: ByteString, isMarked: boolean): ByteString {
+  const { envelope, payload } = decodeStored(key, value);
+  const { [RATE_HEADER]: _, ...headers } = envelope.h ?? {};
+  return encodeStored({
+    envelope: { ...envelope, h: isMarked ? { ...headers, [RATE_HEADER]: "" } : headers },
+    payload,
+  });
 }
 
 /**

@@ -8,7 +8,7 @@
  *
  * A worker's concurrent starts for one key share a transaction, so they do not contend for the counter.
  */
-import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, getOp, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
@@ -18,7 +18,7 @@ import { CheckLoop } from "./check-loop.ts";
 import { isPermanentError } from "./errors.ts";
 import { releaseOps } from "./location.ts";
 import type { KeyLimits } from "./options.ts";
-import { commitCounted, countOf, isReservedIn } from "./rate-window.ts";
+import { commitCounted, countOf, isReservedIn, RATE_HEADER, type RateWindow, withRateMark } from "./rate-window.ts";
 import { encodeLimitKey, type Job } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -61,11 +61,12 @@ export class StartLimiter {
       if (await ctx.race(promise)) return true;
     } finally {
       requests.delete(request);
-      if (requests.size === 0) this.#requests.delete(limitKey);
+      // The set may have been emptied and replaced since this request was decided.
+      if (requests.size === 0 && this.#requests.get(limitKey) === requests) this.#requests.delete(limitKey);
     }
     await delivery.moveOut((message) => [
       deleteOp(keys.slot(limitKey, id)),
-      ...releaseOps(this.#typeContext, { ...delivery.location, key }, message),
+      ...releaseOps(this.#typeContext, { ...delivery.location, key }, withRateMark(delivery.messageId, message, false)),
     ]);
     return false;
   }
@@ -117,8 +118,7 @@ export class StartLimiter {
     let change = 0;
     for (const [at, request] of batch.entries()) {
       const [slot] = rangeAt(responses, at).kvs;
-      // Admission writes the slot and the message together, and a start rewrites or deletes the slot.
-      const isReserved = slot?.modRevision === request.delivery.enqueuedAt && isReservedIn(window, slot);
+      const isReserved = hasReservation(request.delivery, slot, window);
       const isFull = countOf(window) + change >= (rate?.limit ?? 0);
       if (isFull && !isReserved) continue;
       if (isFull && nextPriority < request.delivery.priority) {
@@ -135,4 +135,14 @@ export class StartLimiter {
     if (granted.size === 0 && change === 0) return granted;
     return (await commitCounted(store, { rate, window, change }, { compare, success }, ctx)) ? granted : null;
   }
+}
+
+/** Whether the task was admitted in this window, and has not started since. */
+function hasReservation(delivery: Delivery<Job>, slot: KeyValue | undefined, window: RateWindow): boolean {
+  // Admission writes the slot and the message together, and a start rewrites or deletes the slot.
+  if (slot !== undefined) return slot.modRevision === delivery.enqueuedAt && isReservedIn(window, slot);
+  // Workers of earlier releases, and workers without a rate limit, admit without a slot or a mark. If their task were
+  // returned to the backlog, they would admit it again, over and over.
+  const isUnmarked = !delivery.hasRunBefore && delivery.headers[RATE_HEADER] === undefined;
+  return isUnmarked && isReservedIn(window, { modRevision: delivery.enqueuedAt });
 }
