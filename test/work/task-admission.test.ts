@@ -102,6 +102,21 @@ test("a task that a closing worker hands back waits for the next rate window", a
   assert.ok((starts[1] ?? 0) >= 30_000, String(starts));
 });
 
+test("a worker drains while a full store keeps it from counting a start", async () => {
+  const world = new MemoryWorld();
+  const [worker, other] = [addClient(world), addClient(world)];
+  const options = { retry: () => 3_000, perKey: { rate: { limit: 1, windowMs: 1_000 } } };
+  const running = worker.q.tasks.define("job", () => assert.fail("first attempt"), options).start();
+  const type = other.q.tasks.define("job", (_, { attempt }) => attempt, options);
+  const task = await world.runUntil(type.submit(null, { key: "k" }));
+  await world.advance(100);
+  worker.store.grantLease = () => Promise.reject(new QuorateError("NO_SPACE", GrpcStatus.resourceExhausted, "full"));
+  await world.advance(4_000);
+  await world.runUntil(running.drain({ timeoutMs: 10_000 }));
+  type.start();
+  assert.equal(await world.runUntil(task.result()), 2);
+});
+
 for (const concurrency of [{}, { concurrency: 2 }]) {
   test(`lost responses and compacted watches strand no task and leak no key (${JSON.stringify(concurrency)})`, async () => {
     const world = new MemoryWorld();

@@ -4,7 +4,7 @@
  */
 import type { Scheduled } from "../../../environment.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
-import { OperationContext } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { decodeKeyTime, encodeKeyTime } from "../../kv/ordered-ids.ts";
 import { deleteOp, getOp, isCreatedAt, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { decodeLenient } from "../queue/envelope.ts";

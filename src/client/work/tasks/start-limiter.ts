@@ -32,10 +32,12 @@ export class StartLimiter {
   readonly #typeContext: TaskTypeContext;
   readonly #limits: KeyLimits;
   readonly #loop: CheckLoop;
+  readonly #isDraining: () => boolean;
   /** Undecided requests, by limit key. */
   readonly #requests = new Map<ByteString, Set<StartRequest>>();
 
-  constructor(typeContext: TaskTypeContext, limits: KeyLimits) {
+  constructor(typeContext: TaskTypeContext, limits: KeyLimits, isDraining: () => boolean) {
+    this.#isDraining = isDraining;
     this.#typeContext = typeContext;
     this.#limits = limits;
     this.#loop = new CheckLoop(typeContext, "start rate-limited tasks", (key, ctx) => this.#check(key, ctx));
@@ -87,7 +89,8 @@ export class StartLimiter {
         request.resolve(granted.has(request));
       }
     } catch (error) {
-      if (isPermanentError(error)) for (const { reject } of requests) reject(error);
+      // A draining worker would not start these tasks, so it does not wait for the store to recover.
+      if (isPermanentError(error) || this.#isDraining()) for (const { reject } of requests) reject(error);
       throw error;
     }
     return true;

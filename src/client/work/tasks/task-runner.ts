@@ -34,7 +34,7 @@ export class TaskRunner {
     this.#handler = handler;
     this.#settler = settler;
     this.#prefetch = prefetch;
-    this.#starts = new StartLimiter(parts.typeContext, parts.perKey);
+    this.#starts = new StartLimiter(parts.typeContext, parts.perKey, () => parts.consumer.closing);
   }
 
   /** The running attempts, by task ID. */
