@@ -97,7 +97,8 @@ export function retries(suite: MessageSuite): void {
       assert.equal(await channel.deadLetters.replayAll({ ...LIMIT, limit: 1 }), 1);
       assert.equal(await channel.deadLetters.purge({ ...LIMIT, limit: 1 }), 1);
       assert.equal(await channel.deadLetters.purge(LIMIT), 3);
-      await countsBecome(channel, 1, 0);
+      assert.equal((await take(channel, 1))[0]?.attempt, 1);
+      await countsBecome(channel, 0, 0);
     },
   );
 
