@@ -138,7 +138,7 @@ scenario("all handles of a debounced task resolve with the result of the last in
     handles.map(({ id, duplicate }) => [id, duplicate]),
     handles.map((_, at) => [first.id, at > 0]),
   );
-  assert.deepEqual(await Promise.all([early, ...handles.map((task) => task.result())]), [..."eeeeee"]);
+  assert.deepEqual(await Promise.all([early, ...handles.map((task) => task.result())]), Array(6).fill("e"));
 });
 
 scenario("a cancelled task, or one that waits for a retry, is not replaced", async ({ q, sleep }) => {

@@ -56,7 +56,7 @@ for (const state of ["done", "failed", "cancelled"]) {
     await using _worker = type.start();
     await task.result().catch(() => undefined);
     assert.equal((await task.status()).state, state);
-    assert.deepEqual((await Promise.all([task.remove(), task.remove()])).sort(), [false, true]);
+    assert.deepEqual((await Promise.all([task.remove(), task.remove()])).filter(Boolean), [true]);
     assert.deepEqual(await taskKeys(client), []);
     const again = await type.submit("new", { id: "a" });
     assert.deepEqual([again.duplicate, await again.result()], [false, "new"]);

@@ -31,9 +31,9 @@ export function collectTaskRef(
 export function statesOption(description: string, states: readonly string[]): Option {
   return new Option("--state <state>", `${description}; repeatable`)
     .choices(states)
-    .argParser((state: string, previous: readonly string[] = []) => {
+    .argParser((state: string, previous: readonly string[] | undefined) => {
       if (!states.includes(state)) throw new InvalidArgumentError(`Allowed choices are ${states.join(", ")}.`);
-      return [...previous, state];
+      return [...(previous ?? []), state];
     });
 }
 

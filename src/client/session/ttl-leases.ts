@@ -50,10 +50,13 @@ export class TtlLeases {
     return current.granted.id;
   }
 
-  /** Returns a lease for one write, granting one if necessary. A key attached now is retained for at least `keepMs`. */
-  async lease(ctx: OperationContext): Promise<LeaseId> {
+  /**
+   * Returns a lease, granting one if necessary. A key attached to it now is retained for at least `keepMs`.
+   * @param writes the number of writes that will use it
+   */
+  async lease(ctx: OperationContext, writes = 1): Promise<LeaseId> {
     const current = this.#usable() ?? this.#open();
-    current.writes += 1;
+    current.writes += writes;
     return current.granted?.id ?? (await ctx.race(current.granting));
   }
 
@@ -73,7 +76,7 @@ export class TtlLeases {
 
   #open(): SharedLease {
     let [useMs, marginMs] = [this.#keepMs / 4, this.#marginMs];
-    if (this.#current?.writes === MAX_WRITES_PER_LEASE) {
+    if ((this.#current?.writes ?? 0) >= MAX_WRITES_PER_LEASE) {
       // The random start separates the leases of different clients.
       this.#spread = ((this.#spread ?? this.#store.random.uint32() / 2 ** 32) + SPREAD_STEP) % 1;
       useMs *= (1 + this.#spread) / 2;

@@ -9,6 +9,7 @@ import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { putRequest } from "../../kv/requests.ts";
+import { TtlLeases } from "../../session/ttl-leases.ts";
 import { AUDIT, type AuditEntry, encodeRecord } from "./records.ts";
 
 const FLUSH_MS = 1_000;
@@ -20,8 +21,7 @@ const TIME_DIGITS = 14;
 export class OutcomeLog {
   readonly #store: Store;
   readonly #retentionMs: number;
-  #lease: { readonly id: LeaseId; readonly until: number } | null = null;
-  #granting: Promise<LeaseId> | null = null;
+  readonly #leases: TtlLeases;
   #buffer: AuditEntry[] = [];
   #timer: Scheduled | null = null;
   #sequence = 0;
@@ -29,6 +29,7 @@ export class OutcomeLog {
   constructor(store: Store, retentionMs: number) {
     this.#store = store;
     this.#retentionMs = retentionMs;
+    this.#leases = new TtlLeases(store, Math.max(retentionMs, 60_000), 0);
   }
 
   add(entry: AuditEntry): void {
@@ -76,28 +77,12 @@ export class OutcomeLog {
    * write gets a new lease.
    */
   dropLeaseIfMissing(error: unknown): void {
-    if (hasCode(error, "LEASE_NOT_FOUND")) this.#lease = null;
+    if (hasCode(error, "LEASE_NOT_FOUND")) this.#leases.retire();
   }
 
-  /**
-   * Returns a shared lease for expiring keys. A lease is reused for a quarter of the retention period, so its TTL is
-   * longer by that quarter. A retention period below one minute is treated as one minute.
-   */
+  /** Returns a shared lease for an expiring key. A retention period below one minute is treated as one minute. */
   async lease(call?: CallOptions): Promise<LeaseId> {
-    const now = this.#store.clock.now();
-    if (this.#lease !== null && now < this.#lease.until) return this.#lease.id;
-    // Concurrent callers share one grant, unless they have a deadline of their own.
-    if (call?.timeoutMs !== undefined) return await this.#grant(now, call);
-    this.#granting ??= this.#grant(now).finally(() => {
-      this.#granting = null;
-    });
-    return await this.#granting;
-  }
-
-  async #grant(now: number, call?: CallOptions): Promise<LeaseId> {
-    const quarter = Math.max(this.#retentionMs, 60_000) / 4;
-    const { id } = await this.#store.grantLease(Math.ceil((5 * quarter) / 1_000), 0n, call);
-    this.#lease = { id, until: now + quarter };
-    return id;
+    using ctx = new OperationContext(this.#store.clock, call);
+    return await this.#leases.lease(ctx);
   }
 }

@@ -42,7 +42,9 @@ export async function transactWith(
   }
   const groups = [...new Set(writes.flatMap(({ append }) => append?.prefix ?? []))];
   for (let hasNewLeases = false; ; ) {
-    const granted = [...sources].map(async ([keepMs, source]) => [keepMs, await source.lease(ctx)] as const);
+    const granted = [...sources].map(
+      async ([keepMs, source]) => [keepMs, await source.lease(ctx, writes.length)] as const,
+    );
     const leases = new Map(await Promise.all(granted));
     const from = orderedIds.next();
     const readLast = groups.map((prefix) =>

@@ -12,7 +12,7 @@ import { SharedState } from "../../session/shared-state.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import { checkDebounce, type DebouncedOptions, rejectDebounceInTransaction } from "../debounce.ts";
-import { Queue } from "../queue/queue.ts";
+import type { Queue } from "../queue/queue.ts";
 import { type ExtraOps, type MessageLocation, type SendOptions } from "../queue/sender.ts";
 import { type Enqueue, submitDebounced } from "./debounced-submit.ts";
 import { encodeBlocked } from "./dependencies.ts";
