@@ -9,10 +9,9 @@
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { textOfPart } from "../../kv/names.ts";
 import { getOp, prefixEnd, prefixRange, rangeAt } from "../../kv/requests.ts";
-import type { ListedTask, TaskState } from "./list.ts";
 import { decodeRecord } from "./record.ts";
 import { type NextRead, scanRange } from "./record-scan.ts";
-import { type Source, sourcesOf } from "./sources.ts";
+import { type ListedTask, type Source, sourcesOf, type TaskState } from "./sources.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 type Batches = AsyncGenerator<readonly ListedTask[], void, undefined>;

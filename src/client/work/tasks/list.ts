@@ -6,10 +6,10 @@ import { getOp, rangeAt } from "../../kv/requests.ts";
 import { candidates } from "./candidates.ts";
 import { blockingKeys } from "./location.ts";
 import { decodeRecord, type OpenRecord, type TaskRecord } from "./record.ts";
+import type { ListedTask, TaskState } from "./sources.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
-/** The state of a task. */
-export type TaskState = "blocked" | "waiting" | "running" | "done" | "failed" | "cancelled";
+export type { ListedTask, TaskState };
 
 export const taskState: Rule = is.oneOf("blocked", "waiting", "running", "done", "failed", "cancelled");
 
@@ -39,12 +39,6 @@ export interface TaskSummary {
   readonly reason?: string;
   /** Number of attempts made, if the task has finished. */
   readonly attempts?: number;
-}
-
-/** A task to summarize, with its record if that was already read. */
-export interface ListedTask {
-  readonly id: string;
-  readonly record?: TaskRecord;
 }
 
 /**

@@ -5,10 +5,18 @@ import { textOfPart } from "../../kv/names.ts";
 import { getOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { decodeLenient } from "../queue/envelope.ts";
 import { LOWEST_PRIORITY, messageIdOf } from "../queue/layout.ts";
-import type { ListedTask, TaskState } from "./list.ts";
-import { decodeRecord } from "./record.ts";
+import { decodeRecord, type TaskRecord } from "./record.ts";
 import type { NextRead } from "./record-scan.ts";
 import type { TaskTypeContext } from "./type-context.ts";
+
+/** The state of a task. */
+export type TaskState = "blocked" | "waiting" | "running" | "done" | "failed" | "cancelled";
+
+/** A task to summarize, with its record if that was already read. */
+export interface ListedTask {
+  readonly id: string;
+  readonly record?: TaskRecord;
+}
 
 /** A key range that has a key for each candidate task. */
 export interface Source {
