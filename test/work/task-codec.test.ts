@@ -226,11 +226,40 @@ scenario("a Date in plain JSON gives one warning per task type, queue, topic or 
   assert.match(warnings[0], /structured\(\) from "quorate\/codec"/);
 });
 
-scenario("json() as a task's codec is ignored with a warning", async ({ q, other, warnings }) => {
+scenario("json() as a task's codec is the default", async ({ q, other, warnings }) => {
   other.tasks.define("t", echo).start();
   assert.equal(await (await q.tasks.type("t", { codec: json() }).submit(1)).result(), 1);
-  assert.match(warnings.join(), /json\(\) is ignored/);
+  assert.deepEqual(warnings, []);
 });
+
+for (const [name, codecOf] of Object.entries({ json, structured })) {
+  scenario(`the schema of ${name}(schema) validates the input, and not the result`, async ({ q, other, warnings }) => {
+    const options = { codec: codecOf(z.object({ n: z.number() })), attempts: 1 };
+    const type = q.tasks.define("t", ({ n }) => `${n} done`, options);
+    type.start().on("failed", () => undefined);
+    assert.equal(await (await type.submit({ n: 1 })).result(), "1 done");
+    assert.deepEqual(warnings, []);
+    await assert.rejects(type.submit({ n: "x" }), /input does not match the schema: n/);
+    await assert.rejects((await other.tasks.type("t").submit({ n: "x" })).result(), /does not match the schema/);
+    q.tasks.type(name, { ...options, schema: z.string() });
+    assert.match(warnings.join(), /the codec's schema is ignored/);
+  });
+
+  scenario(`a copy of ${name}() with a replaced method is a custom codec`, async ({ q }) => {
+    const base = codecOf();
+    const reversing = { ...base, encode: (value) => base.encode(value).split("").toReversed().join("") };
+    reversing.decode = (bytes) => base.decode(bytes.toReversed());
+    const wrapping = { ...base, decode: (bytes) => [base.decode(bytes)] };
+    for (const [id, codec, expected] of [
+      ["reversing", reversing, { n: 1 }],
+      ["wrapping", wrapping, [[{ n: 1 }]]],
+    ]) {
+      const type = q.tasks.define(id, echo, { codec });
+      type.start();
+      assert.deepEqual(await (await type.submit({ n: 1 })).result(), expected);
+    }
+  });
+}
 
 scenario("a task that is submitted in a transaction is encoded", async ({ q }) => {
   const type = q.tasks.define("t", echo, { codec });

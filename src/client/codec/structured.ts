@@ -16,6 +16,7 @@ import {
   STRUCTURED_PREFIX,
   text,
   validate,
+  withParts,
 } from "../kv/codec.ts";
 
 /**
@@ -37,7 +38,9 @@ export function structured<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, O
       return schema === undefined ? (value as Out) : validate(schema, value, "in the store");
     },
   };
-  return schema === undefined ? Object.assign(codec, { [EXTENDS_JSON]: true }) : codec;
+  if (schema !== undefined) return withParts(codec, { format: structured(), schema });
+  // Not enumerable: a spread copy may replace `encode`, for example to encrypt.
+  return Object.defineProperty(codec, EXTENDS_JSON, { value: true });
 }
 
 const NodeBuffer = (globalThis as { readonly Buffer?: typeof Buffer }).Buffer;

@@ -76,6 +76,26 @@ export const STRUCTURED_PREFIX = "devalue:";
  */
 export const EXTENDS_JSON: unique symbol = Symbol.for("quorate.extendsJson");
 
+/** A global symbol, like `EXTENDS_JSON`. */
+const PARTS = Symbol.for("quorate.codecParts");
+
+/** What a codec from `json()` or `structured(schema)` consists of. */
+export interface CodecParts {
+  /** The same codec without the schema, or undefined for plain JSON. */
+  readonly format: Codec<unknown> | undefined;
+  readonly schema: Schema<unknown> | undefined;
+}
+
+/** Records the parts of a built-in codec. A spread copy does not have them, because it may replace a method. */
+export function withParts<C extends object>(codec: C, parts: CodecParts): C {
+  return Object.defineProperty(codec, PARTS, { value: parts });
+}
+
+/** Returns the parts of a codec from `json()` or `structured(schema)`, or undefined for any other codec. */
+export function partsOf(codec: object): CodecParts | undefined {
+  return (codec as { readonly [PARTS]?: CodecParts })[PARTS];
+}
+
 export const DATE_REMEDY =
   'use the codec structured() from "quorate/codec", or convert the Date to a string or a number';
 
@@ -123,12 +143,7 @@ export function json<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, Out> {
   };
   const encode = encoderFor("json codec");
   Object.defineProperty(encode, NAMED_ENCODER, { value: encoderFor });
-  return { encode, decode };
-}
-
-/** Whether `json()` returned this codec. */
-export function isJsonCodec(codec: { readonly encode: object }): boolean {
-  return namedEncoderOf(codec.encode) !== undefined;
+  return withParts({ encode, decode }, { format: undefined, schema });
 }
 
 /** Returns an equivalent codec whose warnings name a queue or topic. */

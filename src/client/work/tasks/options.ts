@@ -48,7 +48,8 @@ export interface TaskOptions {
   readonly maxLength?: number;
   /**
    * Encodes inputs, results, checkpoints and progress, such as `structured()` from `quorate/codec`; default: plain JSON.
-   * Tasks that were submitted as plain JSON still run. Set it in the workers first.
+   * Tasks that were submitted as plain JSON still run. Set it in the workers first. The schema of `json(schema)` or
+   * `structured(schema)` validates only the input, like the option `schema`.
    */
   readonly codec?: Codec<unknown>;
 }

@@ -21,10 +21,11 @@ import {
   DATE_REMEDY,
   decodeJson,
   EXTENDS_JSON,
-  isJsonCodec,
   json,
+  partsOf,
   STRUCTURED_PREFIX,
 } from "../../kv/codec.ts";
+import type { ValidatedTaskOptions } from "./options.ts";
 import { checkSize, encodeJson, type Job, MAX_VALUE_BYTES } from "./record.ts";
 
 const TEXT = "$quorate.text";
@@ -71,6 +72,23 @@ const UNENCODABLE = Symbol("unencodable");
 /** The codecs that a client's task types were given, by type. */
 export type CodecsByType = Map<string, Codec<unknown>>;
 
+/**
+ * Moves the schema of `json(schema)` or `structured(schema)` to the `schema` option. The schema describes the input, so it
+ * must not refuse results, checkpoints and progress, which the codec also encodes.
+ */
+export function separateSchema(type: string, options: Partial<ValidatedTaskOptions>): Partial<ValidatedTaskOptions> {
+  const { codec, ...others } = options;
+  const parts = codec === undefined ? undefined : partsOf(codec);
+  if (parts === undefined) return options;
+  const { schema = parts.schema } = options;
+  if (parts.schema !== undefined && parts.schema !== schema) {
+    warnOnce(
+      `task ${JSON.stringify(type)}: the codec's schema is ignored, because the option schema is set; remove one`,
+    );
+  }
+  return { ...others, ...(parts.format && { codec: parts.format }), ...(schema && { schema }) };
+}
+
 export class TaskCodec {
   readonly #type: string;
   readonly #description: string;
@@ -81,12 +99,6 @@ export class TaskCodec {
   constructor(type: string, codec: Codec<unknown> | undefined, codecs: CodecsByType) {
     this.#type = type;
     this.#description = `task ${JSON.stringify(type)}`;
-    if (codec !== undefined && isJsonCodec(codec)) {
-      warnOnce(
-        `${this.#description}: the codec json() is ignored, because JSON is the default; use schema to validate inputs`,
-      );
-      codec = undefined;
-    }
     this.#codec = codec;
     this.#codecs = codecs;
     this.#dates = { owner: this.#description, remedy: DATE_REMEDY };
@@ -132,8 +144,8 @@ export class TaskCodec {
   }
 
   /**
-   * Encodes a checkpoint, or returns null if it is too large or the codec refuses it. It is never truncated, because the next attempt can resume
-   * from an earlier checkpoint but not from a partial one.
+   * Encodes a checkpoint, or returns null if it is too large or the codec refuses it. It is never truncated, because the
+   * next attempt can resume from an earlier checkpoint but not from a partial one.
    */
   encodeCheckpoint(state: unknown): ByteString | null {
     const name = "a checkpoint";

@@ -30,7 +30,7 @@ import { countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./
 import { type Job, TaskKeys } from "./record.ts";
 import { parseInput } from "./schema.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
-import { type CodecsByType, JOB, TaskCodec } from "./task-codec.ts";
+import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./task-codec.ts";
 import { TaskWorker, type TaskWorkerOptions, WORKER } from "./task-worker.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -64,7 +64,7 @@ export class TaskType<In, Out, Parsed = In> {
    * @throws QuorateError `INVALID_ARGUMENT`
    */
   constructor({ sessions, writers, completionWatcherFor, codecs }: TaskServices, name: string, options: TaskOptions) {
-    options = checkOptions("task type", options, TASK);
+    options = separateSchema(name, checkOptions("task type", options, TASK));
     const { keepMs = DAY_MS, attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
     const { store } = sessions;
     this.name = name;
