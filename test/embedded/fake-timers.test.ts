@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
+import { httpParticipant } from "../../src/core.ts";
 
 const source = (path) => JSON.stringify(import.meta.resolve(`../../src/${path}`));
 
@@ -38,3 +39,16 @@ for (const moment of ["before the import", "after start()"]) {
     assert.equal(stderr.match(/QUORATE_FAKE_TIMERS.*fake timers have replaced Date/g)?.length, 1);
   });
 }
+
+test("an HTTP participant retries until its timeout under fake timers", { timeout: 20_000 }, async (t) => {
+  let requests = 0;
+  const fetch = async () => {
+    requests++;
+    return new Response("", { status: 503 });
+  };
+  const service = httpParticipant("bank", "http://127.0.0.1/bank", { secret: "s".repeat(32), fetch });
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  t.mock.method(performance, "now", () => 0);
+  await assert.rejects(service.inDoubt({ timeoutMs: 500 }), { code: "UNAVAILABLE" });
+  assert.ok(requests > 1, `${requests} requests`);
+});

@@ -4,7 +4,8 @@
  */
 import { Agent, type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { type AgentOptions, Agent as SecureAgent } from "node:https";
-import { MAX_TIMER_MS } from "../arguments/times.ts";
+import type { Scheduled } from "../../environment.ts";
+import { nodeClock } from "./clock.ts";
 
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /**
@@ -92,9 +93,9 @@ export class HttpClient {
       const outgoing = request(url, { method, headers, agent: isSecure ? this.#secure : this.#plain });
       let sent = false;
       let incoming: IncomingMessage | undefined;
-      let timer: NodeJS.Timeout | undefined;
+      let timer: Scheduled | undefined;
       const finish = (): void => {
-        clearTimeout(timer);
+        timer?.cancel();
         signal?.removeEventListener("abort", abort);
         this.#pending.delete(fail);
       };
@@ -114,8 +115,8 @@ export class HttpClient {
       signal?.addEventListener("abort", abort);
       outgoing.on("error", fail).once("close", finish);
       outgoing.once("socket", (socket) => {
-        // `setImmediate` lets a response that arrived during an event-loop stall be read before the request times out.
-        timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, MAX_TIMER_MS)).unref();
+        // `soon` lets a response that arrived during an event-loop stall be read before the request times out.
+        timer = nodeClock.after(timeoutMs, () => nodeClock.soon(expire));
         if (options.background === true) socket.unref();
         else socket.ref();
         if (socket.connecting) socket.once(isSecure ? "secureConnect" : "connect", send);

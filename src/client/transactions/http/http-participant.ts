@@ -267,18 +267,22 @@ class HttpParticipant implements Participant<HttpHandle> {
     onAttempt?: () => void,
   ): Promise<ServiceResponse> {
     // Use the monotonic clock, because the wall clock used for signatures can jump.
-    const deadline = performance.now() + (timeoutMs ?? this.#options.timeoutMs);
+    const startedAt = performance.now();
+    const limitMs = timeoutMs ?? this.#options.timeoutMs;
+    let waitedMs = 0;
+    // A test's fake timers can stop that clock. The waits then still add up to the limit.
+    const remainingMs = (): number => limitMs - Math.max(performance.now() - startedAt, waitedMs);
     let backoffMs = INITIAL_BACKOFF_MS;
     for (;;) {
       signal?.throwIfAborted();
       onAttempt?.();
-      const remainingMs = deadline - performance.now();
-      const outcome = await this.#attempt(request, Math.max(1, remainingMs), signal);
+      const outcome = await this.#attempt(request, Math.max(1, remainingMs()), signal);
       if ("body" in outcome) return outcome;
       signal?.throwIfAborted();
       const waitMs = Math.max(outcome.retryAfterMs, backoffMs * (0.5 + Math.random() / 2));
-      if (outcome.final || performance.now() + waitMs >= deadline) throw outcome.error;
+      if (outcome.final || waitMs >= remainingMs()) throw outcome.error;
       await sleep(waitMs, signal);
+      waitedMs += waitMs;
       backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS);
     }
   }
@@ -381,6 +385,9 @@ function parseUrl(url: string): URL {
 function causeOf(error: unknown): unknown {
   return isError(error) && isError(error.cause) ? error.cause : error;
 }
+
+/** Captured so that fake timers that a test installs later do not stop retries. `nodeClock` would tie this file to Node. */
+const { setTimeout, clearTimeout } = globalThis;
 
 function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
