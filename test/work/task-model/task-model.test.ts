@@ -108,9 +108,11 @@ function checkPriorities(history: History): void {
       for (const urgent of tasks.filter(({ priority }) => priority < task.priority)) {
         // A task that has started before keeps its key's concurrency slot.
         const competes = urgent.key === undefined || !hasLimits || (urgent.key === task.key && index === 0);
-        const waits = readySpans(history, urgent).some(
-          (span) => span.start + PROPAGATION_MS < start && start + START_MS < span.end,
-        );
+        // A retry that finds the rate window full is admitted anew, and a task admitted before it may start meanwhile.
+        const isReadmitted = urgent.key !== undefined && scenario.rate !== undefined;
+        const waits = readySpans(history, urgent)
+          .slice(0, isReadmitted ? 1 : undefined)
+          .some((span) => span.start + PROPAGATION_MS < start && start + START_MS < span.end);
         assert.ok(!(competes && waits), `${task.id} started at ${start} while ${urgent.id} was ready`);
       }
     }

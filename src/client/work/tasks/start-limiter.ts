@@ -114,7 +114,7 @@ export class StartLimiter {
     const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
     const window = { key: windowKey, kv: rangeAt(responses, -1).kvs[0] };
     const [next] = rangeAt(responses, -2).kvs;
-    const nextPriority = next === undefined ? LOWEST_PRIORITY : decodeLenient(next.key, next.value, 0).envelope.p;
+    let nextPriority = next === undefined ? LOWEST_PRIORITY : decodeLenient(next.key, next.value, 0).envelope.p;
     const granted = new Set<StartRequest>();
     const compare: Compare[] = [];
     const success: RequestOp[] = [];
@@ -123,7 +123,11 @@ export class StartLimiter {
       const [slot] = rangeAt(responses, at).kvs;
       const isReserved = hasReservation(request.delivery, slot, window);
       const isFull = countOf(window) + change >= (rate?.limit ?? 0);
-      if (isFull && !isReserved) continue;
+      if (isFull && !isReserved) {
+        // This task is about to join the backlog, ahead of the rest of the batch.
+        nextPriority = Math.min(nextPriority, request.delivery.priority);
+        continue;
+      }
       if (isFull && nextPriority < request.delivery.priority) {
         // Give the reservation up, so that the more urgent task is admitted in this window.
         change -= 1;
