@@ -50,6 +50,7 @@ export type {
   WatchCall,
   WatchRequest,
 } from "./client/connection/store.ts";
+export { SnoozeError, snooze } from "./client/context/snooze.ts";
 export { AtomicValue, type Versioned } from "./client/coordination/atomic-value.ts";
 export { Barrier, type CloseOptions } from "./client/coordination/barrier.ts";
 export { BlockIds, type BlockIdsOptions } from "./client/coordination/block-ids.ts";
@@ -235,6 +236,7 @@ export type { HandlerRetry, RetryFunction } from "./client/work/handler-retry.ts
 export type * from "./client/work/interfaces.ts";
 export type { MessageFailed } from "./client/work/message-failures.ts";
 export type { MessageOperation } from "./client/work/message-operations.ts";
+export { NonRetryableError } from "./client/work/non-retryable.ts";
 export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/work/queue/consumer.ts";
 export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";
 export { Delivery } from "./client/work/queue/delivery.ts";
@@ -252,11 +254,9 @@ export {
   type ScheduleOptions,
   Schedules,
 } from "./client/work/schedules/schedules.ts";
-export { SnoozeError, snooze } from "./client/work/snooze.ts";
 export type { TaskContext, TaskGuard } from "./client/work/tasks/attempt.ts";
 export type { CancelAllOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
 export type { Join, TaskOutcome, TaskReference } from "./client/work/tasks/dependencies.ts";
-export { NonRetryableError } from "./client/work/tasks/errors.ts";
 export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/events.ts";
 export type { FailedTasksOptions } from "./client/work/tasks/failed.ts";
 export { type TaskDetails, TaskHandle, type TaskStatus } from "./client/work/tasks/handle.ts";

@@ -11,7 +11,7 @@ import type {
 } from "@opentelemetry/api";
 import { isError } from "../../errors.ts";
 import { messageOf } from "../context/error-message.ts";
-import { snoozeDelayOf } from "../work/snooze.ts";
+import { snoozeDelayOf } from "../context/snooze.ts";
 import { type Destination, destinationAttributes, errorType } from "./attributes.ts";
 import { EMPTY_CONTEXT, guarded, registry, runIn, SCOPE, spanOf, withSpan } from "./registry.ts";
 

@@ -1,7 +1,7 @@
 /** Generates random combinations of task options, workers and operator actions, and runs them in virtual time. */
 import fc from "fast-check";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { snooze } from "../../../src/client/work/snooze.ts";
+import { snooze } from "../../../src/client/context/snooze.ts";
 import { addClient, type TestClient } from "../program.ts";
 
 export const RETRY_MS = 400;

@@ -1,6 +1,7 @@
 /** Creates and classifies task errors. `docs/errors.md` describes the codes. */
-import { GrpcStatus, matchAcrossCopies, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { hasCode } from "../../context/operation-context.ts";
+import { isNonRetryableError } from "../non-retryable.ts";
 
 /**
  * Returns true if retrying cannot help a worker's background work on blocked tasks. A malformed task was written by
@@ -8,35 +9,6 @@ import { hasCode } from "../../context/operation-context.ts";
  */
 export function isPermanentError(error: unknown): boolean {
   return hasCode(error, "CLOSED", "PERMISSION_DENIED", "MALFORMED");
-}
-
-/**
- * Marks a `NonRetryableError`. It is a global symbol because `quorate worker` and its handlers can load different
- * copies of the package.
- */
-const NON_RETRYABLE = Symbol.for("quorate.nonRetryable");
-
-/** Throw this from a handler to fail its task, or dead-letter its message, without using the remaining attempts. */
-export class NonRetryableError extends Error {
-  static {
-    matchAcrossCopies(this, "NonRetryableError");
-  }
-
-  override name = "NonRetryableError";
-
-  constructor(message?: string, options?: { readonly cause?: unknown }) {
-    super(message, options);
-    Object.defineProperty(this, NON_RETRYABLE, { value: true });
-  }
-}
-
-export function isNonRetryableError(thrown: unknown): boolean {
-  try {
-    return NON_RETRYABLE in Object(thrown);
-  } catch {
-    // A revoked proxy throws on any access.
-    return false;
-  }
 }
 
 /** Whether a value thrown by a task handler rules out another attempt. */

@@ -2,20 +2,20 @@
 import type { QuorateError } from "../../../errors.ts";
 import { PendingMap } from "../../../shared/collections/pending-map.ts";
 import { OperationContext } from "../../context/operation-context.ts";
+import { snoozeDelayOf } from "../../context/snooze.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { traceProcess } from "../../telemetry/tracing.ts";
 import type { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../queue/delivery.ts";
-import { snoozeDelayOf } from "../snooze.ts";
 import { Attempt, type TaskContext } from "./attempt.ts";
 import { cancels } from "./cancel.ts";
 import { ClaimedTask } from "./claimed-task.ts";
 import { outcomesOf, type TaskOutcome } from "./dependencies.ts";
 import { taskFailed, taskTimeout } from "./errors.ts";
-import { type Job } from "./record.ts";
+import type { Job } from "./record.ts";
 import { StartLimiter } from "./start-limiter.ts";
 import type { Outcome, TaskSettler } from "./task-settler.ts";
-import type { TaskWorkerParts } from "./task-worker.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
 
 export type Handler = (input: never, context: TaskContext<never>) => unknown;
 

@@ -4,21 +4,20 @@ import { QuorateError } from "../../../errors.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
+import { snoozeDelayOf } from "../../context/snooze.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { handlerRetryDelayMs } from "../handler-retry.ts";
-import { snoozeDelayOf } from "../snooze.ts";
 import type { Attempt } from "./attempt.ts";
 import { cancelTasks } from "./cancel.ts";
-import type { ClaimedTask } from "./claimed-task.ts";
-import { type FinishOptions } from "./claimed-task.ts";
+import type { ClaimedTask, FinishOptions } from "./claimed-task.ts";
 import type { FinishedRecord } from "./completion-watcher.ts";
 import { isNonRetryable } from "./errors.ts";
 import type { WorkerEvents } from "./events.ts";
 import { MAX_INLINE_BYTES } from "./record.ts";
-import type { TaskWorkerParts } from "./task-worker.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** The outcome of an attempt. */
 export type Outcome =

@@ -10,23 +10,19 @@ import * as type from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { endedPromise } from "../../context/background.ts";
 import { OperationContext } from "../../context/operation-context.ts";
-import type { HandlerRetry } from "../handler-retry.ts";
 import { prefetchCount } from "../option-rules.ts";
 import { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
-import type { Consumer } from "../queue/consumer.ts";
 import type { Delivery } from "../queue/delivery.ts";
-import { type AttemptLimits } from "./attempt.ts";
 import { watchControlKeys } from "./control-watch.ts";
 import { DependencyResolver } from "./dependency-resolver.ts";
 import { taskFailed } from "./errors.ts";
 import { type TaskWorkerEvents, WorkerEvents } from "./events.ts";
 import { KeyLimiter } from "./key-limiter.ts";
 import { KeyedPromoter } from "./keyed-promoter.ts";
-import type { KeyLimits } from "./options.ts";
-import { type Job } from "./record.ts";
+import type { Job } from "./record.ts";
 import { type Handler, TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
-import type { TaskTypeContext } from "./type-context.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** Options of a task worker. */
 export interface TaskWorkerOptions {
@@ -43,15 +39,6 @@ export const WORKER: Spec<TaskWorkerOptions> = {
   capacity: olderNameOf("concurrency"),
   replace: type.boolean,
 };
-
-export interface TaskWorkerParts {
-  readonly typeContext: TaskTypeContext;
-  readonly consumer: Consumer<Job>;
-  readonly limits: AttemptLimits;
-  readonly perKey: KeyLimits;
-  readonly attempts: number;
-  readonly retry: HandlerRetry;
-}
 
 /** Runs tasks of one type until `drain()` is called. */
 export class TaskWorker<Out = unknown> implements AsyncDisposable {
