@@ -61,11 +61,26 @@ for (const [kind, { start, send }] of Object.entries(KINDS)) {
   });
 }
 
-test("a loop that starts several processors of one queue object causes no warning", (t) => {
+for (const [kind, { start }] of Object.entries(KINDS)) {
+  test(`a loop that starts several workers of a ${kind} causes no warning, unless their code differs`, (t) => {
+    const warnings = captureWarnings(t);
+    const q = new Quorate(new MemoryWorld().client().store);
+    for (let count = 0; count < 3; count++) start(q, "loop", load());
+    assert.deepEqual(warnings, []);
+    start(q, "loop", async () => "changed");
+    assert.equal(warnings.length, 1);
+  });
+}
+
+test("a reload that keeps the type, queue or group object and the handler's text causes a warning", async (t) => {
   const warnings = captureWarnings(t);
-  const queue = new Quorate(new MemoryWorld().client().store).queue("loop");
-  for (let count = 0; count < 3; count++) queue.process(load());
+  const world = new MemoryWorld();
+  const q = new Quorate(world.client().store);
+  const [type, queue, group] = [q.tasks.type("kept"), q.queue("kept"), q.topic("kept").group("g")];
+  const evaluate = () => [type.work(load()), queue.process(load()), group.process(load())];
+  evaluate();
+  await world.advance(1_000);
   assert.deepEqual(warnings, []);
-  queue.process(async () => "changed");
-  assert.equal(warnings.length, 1);
+  evaluate();
+  assert.equal(warnings.length, 3);
 });

@@ -4,6 +4,7 @@ import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { nextTime } from "../../src/client/work/schedules/calendar.ts";
 import { dueRun } from "../../src/client/work/schedules/due-run.ts";
+import { captureWarnings } from "../arguments/support.ts";
 
 const MIDNIGHT = Date.UTC(2027, 0, 4);
 
@@ -150,10 +151,70 @@ test("scheduled and triggered tasks get the schedule's key and priority, and lis
   assert.deepEqual(listed, { name: "s", everyMs: 1_000, task: "t", missed: "once", ...options });
 });
 
-test("put() rejects invalid options, but an application's own fields of the same names do not stop a schedule", async () => {
+for (const { bad, message } of [
+  { bad: { overlap: "skp" }, message: /overlap is "skp".*no effect; give "allow" or "skip"/ },
+  { bad: { priority: 10 }, message: /priority is 10.*no effect; give a whole number from 0 \(highest\) to 9/ },
+  { bad: { priority: 1.5 }, message: /priority is 1.5/ },
+  { bad: { priority: "3" }, message: /priority is "3"/ },
+  { bad: { key: "" }, message: /key is "".*no effect; give a well-formed string/ },
+  { bad: { key: "\ud83d" }, message: /key is .*no effect/ },
+]) {
+  test(`put() warns about ${JSON.stringify(bad)}, and the schedule runs with the default`, async (t) => {
+    const warnings = captureWarnings(t);
+    using f = fixture();
+    const options = { everyMs: 1_000, task: "t", ...bad };
+    await f.world.runUntil(f.q.schedules.put("plain", options));
+    await f.world.runUntil(f.q.schedules.put("instance", Object.assign(new (class Settings {})(), options)));
+    f.schedule();
+    await f.world.advance(2_500);
+    assert.ok((await f.ids()).length >= 4);
+    for (const listed of await f.world.runUntil(f.q.schedules.list())) assert.partialDeepStrictEqual(listed, bad);
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0], message);
+  });
+}
+
+test('overlap: "skip" continues after its tasks are removed, expire or have their IDs reused', async () => {
   using f = fixture();
-  for (const bad of [{ overlap: "skp" }, { priority: 10 }, { key: "" }])
-    await assert.rejects(f.put(bad), { code: "INVALID_ARGUMENT", message: new RegExp(Object.keys(bad)[0]) });
+  await f.put({ everyMs: 120_000, key: "k" });
+  f.schedule();
+  const type = f.q.tasks.type("t", { keepMs: 1_000 });
+  await f.world.advance(120_100);
+  const [first] = await f.ids();
+  await f.world.runUntil(type.handle(first).cancel());
+  await f.world.runUntil(type.handle(first).remove());
+  await f.world.runUntil(type.submit(null, { id: first }));
+  await f.world.advance(240_000);
+  assert.deepEqual(await f.ids(), [first]);
+  await f.world.runUntil(type.purge({ state: ["blocked", "waiting"] }));
+  const ran = [];
+  type.work((_, { id }) => void ran.push(id));
+  await f.world.advance(360_000);
+  assert.deepEqual([ran.length, new Set([first, ...ran]).size], [3, 4]);
+});
+
+test('overlap: "skip" holds when the clock jumps forward and back', async (t) => {
+  using f = fixture();
+  await f.put({ everyMs: 10_000 });
+  const { clock } = f.q.store;
+  const wallClock = clock.wallClock.bind(clock);
+  const ahead = t.mock.method(clock, "wallClock", () => wallClock() + 3_600_000);
+  const stop = new AbortController();
+  void f.q.schedules.run({ signal: stop.signal });
+  await f.world.advance(1_000);
+  ahead.mock.restore();
+  f.schedule();
+  await f.world.advance(150_000);
+  const ids = await f.ids();
+  assert.equal(ids.length, 1);
+  await f.world.runUntil(f.q.tasks.type("t").handle(ids[0]).cancel());
+  await f.world.advance(50_000);
+  assert.equal((await f.ids()).length, 2);
+  stop.abort();
+});
+
+test("an application's own fields with the names of options do not stop a schedule", async () => {
+  using f = fixture();
   await f.put({ priority: "high", key: { id: 1 } });
   const stored = { everyMs: 1_000, task: "t", priority: 99, overlap: "skip", next: 0 };
   await f.world.runUntil(f.q.kv.put("schedule//s/old", JSON.stringify(stored)));

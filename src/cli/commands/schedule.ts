@@ -1,9 +1,10 @@
 /** Implements the `quorate schedule` subcommands: `list`, `add`, `remove` and `trigger`. */
 
 import { type Command, Option } from "commander";
+import { MAX_PART_LENGTH } from "../../client/kv/names.ts";
 import { DEFAULT_PRIORITY } from "../../client/work/queue/sender.ts";
 import type { Missed, Overlap, Schedule, ScheduleOptions } from "../../client/work/schedules/schedules.ts";
-import { submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
+import { isTaskKey, submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
@@ -67,7 +68,7 @@ function addAdd(schedule: Command, terminal: Terminal): void {
       ),
     )
     .option("--limit-key <key>", "key for the task type's per-key limits")
-    .option("--priority <number>", "priority, from 0 (highest) to 9 (default: 5)", wholeNumber(0));
+    .option("--priority <number>", "priority, from 0 (highest) to 9 (default: 5)", wholeNumber(0, 9));
   setHelp(command, "Create or replace a schedule, and print its next run time.", [
     "quorate schedule add report --cron '0 9 * * 1-5' --time-zone Europe/Berlin --task report",
     "quorate schedule add sweep --every 10m --task sweep --missed skip --overlap skip",
@@ -78,6 +79,8 @@ function addAdd(schedule: Command, terminal: Terminal): void {
       throw usageError("specify exactly one of --cron and --every");
     }
     if (timeZone !== undefined && cron === undefined) throw usageError("--time-zone requires --cron");
+    if (key !== undefined && !isTaskKey(key))
+      throw usageError(`--limit-key has ${flags.limitKey?.length} characters: give 1 to ${MAX_PART_LENGTH}`);
     if (input === undefined && isStdinRedirected(terminal))
       warn(terminal, "standard input is not read, so the input is null; pass --input - to read it");
     const when =

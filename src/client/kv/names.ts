@@ -28,7 +28,7 @@ export function textOfPart(part: ByteString): string {
   return decodeURIComponent(part);
 }
 
-const MAX_PART_LENGTH = 512;
+export const MAX_PART_LENGTH = 512;
 
 /** Validates an ID, key or name that is to be encoded with `keyPart`. */
 export const identifier: Rule = (value, call, name) => {

@@ -83,6 +83,12 @@ export interface MessageProcessor extends AsyncDisposable {
   off?(event: "failed", listener: (event: MessageFailed) => unknown): this;
 }
 
+/** The processor of a RabbitMQ queue or a Kafka consumer group, which always has `on` and `off`. */
+export interface BrokerProcessor extends MessageProcessor {
+  on(event: "failed", listener: (event: MessageFailed) => unknown): this;
+  off(event: "failed", listener: (event: MessageFailed) => unknown): this;
+}
+
 /** The options of `consumer` on every backend. */
 export interface MessageConsumerOptions {
   /** Maximum number of delivered but unsettled messages, 1 to 1000; default 16 for queues and 64 for topics. */

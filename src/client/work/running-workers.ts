@@ -15,8 +15,6 @@ export interface WorkerStart {
   readonly client: object;
   /** The task type, queue or consumer group, such as `queue "mail"`. */
   readonly source: string;
-  /** The object whose `start`, `work` or `process` was called. */
-  readonly definition: object;
   readonly handler: (...args: never[]) => unknown;
   readonly consumer: { readonly closing: boolean };
   readonly replace: boolean | undefined;
@@ -27,6 +25,8 @@ type Workers = Map<Drainable, WorkerStart>;
 const running = new SharedState<Workers>();
 /** Keeps a shared entry alive for as long as one of its consumers is. */
 const retained = new WeakMap<object, Workers>();
+/** The starts since the calling code last awaited or returned to the event loop. */
+const justStarted = new Set<WorkerStart>();
 
 /** Registers and returns a new worker. Drains the earlier ones if `replace` is set, and otherwise warns if they differ. */
 export function trackWorker<T extends Drainable>(worker: T, start: WorkerStart): T {
@@ -35,7 +35,7 @@ export function trackWorker<T extends Drainable>(worker: T, start: WorkerStart):
     // An error that stops the earlier worker is reported by its `ended`.
     if (start.replace === true) earlier.drain().catch(() => undefined);
     if (start.replace === true || other.consumer.closing) workers.delete(earlier);
-    else if (!hasSameCode(other, start)) {
+    else if (!isIntended(other, start)) {
       warnOnce(
         `${start.source} was started with a new handler while this client still runs an earlier one, so both get work; after a hot reload, pass { replace: true } or drain() the old worker first; to run several on purpose, give them the same handler function`,
         "QUORATE_DUPLICATE_WORKER",
@@ -44,13 +44,16 @@ export function trackWorker<T extends Drainable>(worker: T, start: WorkerStart):
   }
   workers.set(worker, start);
   retained.set(start.consumer, workers);
+  if (justStarted.size === 0) void Promise.resolve().then(() => justStarted.clear());
+  justStarted.add(start);
   return worker;
 }
 
 /**
  * A loop that starts workers creates a closure for each, with equal source text. After a reload, equal text may call
- * changed code, so it counts only within one definition.
+ * changed code, so it counts only if nothing was awaited between the two starts.
  */
-function hasSameCode(a: WorkerStart, b: WorkerStart): boolean {
-  return a.handler === b.handler || (a.definition === b.definition && String(a.handler) === String(b.handler));
+function isIntended(earlier: WorkerStart, later: WorkerStart): boolean {
+  if (earlier.handler === later.handler) return true;
+  return justStarted.has(earlier) && String(earlier.handler) === String(later.handler);
 }

@@ -5,7 +5,7 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import { BROKER_CONSUMER, BROKER_PROCESS, topicPosition } from "../../drivers/messages/option-rules.ts";
 import { startProcessor } from "../../drivers/messages/process.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
-import type { MessageProcessor } from "../../work/interfaces.ts";
+import type { BrokerProcessor } from "../../work/interfaces.ts";
 import type { TopicFrom } from "../../work/topics/offset.ts";
 import type { TopicLag } from "../../work/topics/topic-group.ts";
 import { DEFAULT_PARTITIONS, deleteTopic, ensureTopic, locateTopic } from "./admin.ts";
@@ -38,7 +38,7 @@ export class Group<T> implements KafkaGroup<T> {
     return new Consumer(this.#context, { ...options, prefetch, awaitsCommits: true, prepare: this.#prepare });
   }
 
-  process(handle: (message: KafkaMessage<T>) => Promise<unknown>, options?: KafkaProcessorOptions): MessageProcessor {
+  process(handle: (message: KafkaMessage<T>) => Promise<unknown>, options?: KafkaProcessorOptions): BrokerProcessor {
     is.callback(handle, "group.process", "handle");
     options = checkOptions("group.process", options, PROCESS);
     const { concurrency = 1, prefetch = 2 * concurrency } = options;
@@ -50,7 +50,7 @@ export class Group<T> implements KafkaGroup<T> {
     });
     const { cluster, topic, groupId, description, attempts } = this.#context;
     const traced = tracedHandler({ system: "kafka", kind: "topic", name: topic.name, group: groupId }, handle);
-    const start = { client: cluster, source: description, definition: this, handler: handle };
+    const start = { client: cluster, source: description, handler: handle };
     return startProcessor<KafkaMessage<T>>(consumer, traced, { ...options, attempts }, start);
   }
 

@@ -3,12 +3,12 @@ import type { TlsOptions } from "../../connection/grpc/options.ts";
 import type { BackendOptions } from "../../drivers/connect.ts";
 import type { Codec, Encoded } from "../../kv/codec.ts";
 import type {
+  BrokerProcessor,
   BulkDeadLetterQueue,
   ConsumerGroup,
   GroupMessage,
   MessageConsumer,
   MessageConsumerOptions,
-  MessageProcessor,
   MessageProcessorOptions,
   MessageTopic,
   MessageTopicOptions,
@@ -70,7 +70,7 @@ export interface KafkaConsumer<T> extends MessageConsumer<KafkaMessage<T>> {
 export interface KafkaGroup<T> extends ConsumerGroup<T> {
   readonly deadLetters: BulkDeadLetterQueue<TopicDeadLetter<T>>;
   consumer(options?: KafkaConsumerOptions): KafkaConsumer<T>;
-  process(handle: (message: KafkaMessage<T>) => Promise<unknown>, options?: KafkaProcessorOptions): MessageProcessor;
+  process(handle: (message: KafkaMessage<T>) => Promise<unknown>, options?: KafkaProcessorOptions): BrokerProcessor;
 }
 
 /** A Kafka topic. It is created on first use. */

@@ -5,10 +5,13 @@ import { connectWithTimeout } from "../../drivers/connect.ts";
 import { BROKER_QUEUE } from "../../drivers/messages/option-rules.ts";
 import { type Codec, type Encoded, plain } from "../../kv/codec.ts";
 import type {
+  BrokerProcessor,
   BulkDeadLetterQueue,
+  MessageProcessorOptions,
   MessageQueue,
   MessageQueueOptions,
   QueueDeadLetter,
+  QueueMessage,
   QueueProvider,
 } from "../../work/interfaces.ts";
 import { Broker } from "./broker.ts";
@@ -23,6 +26,7 @@ export type { RabbitMqOptions } from "./options.ts";
 /** A queue on RabbitMQ. */
 export interface RabbitMqQueue<In, Out = In> extends MessageQueue<In, Out> {
   readonly deadLetters: BulkDeadLetterQueue<QueueDeadLetter<Out>>;
+  process(handle: (message: QueueMessage<Out>) => Promise<unknown>, options?: MessageProcessorOptions): BrokerProcessor;
   raw(): RabbitMqQueue<Uint8Array>;
 }
 

@@ -11,10 +11,10 @@ import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing.ts";
 import type {
+  BrokerProcessor,
   MessageCapabilities,
   MessageConsumerOptions,
   MessageCounts,
-  MessageProcessor,
   MessageProcessorOptions,
   MessageQueue,
   MessageQueueOptions,
@@ -111,17 +111,12 @@ export class RabbitQueue<In, Out> implements MessageQueue<In, Out> {
   process(
     handle: (message: QueueMessage<Out>) => Promise<unknown>,
     options?: MessageProcessorOptions,
-  ): MessageProcessor {
+  ): BrokerProcessor {
     is.callback(handle, "queue.process", "handle");
     options = checkOptions("queue.process", options, BROKER_PROCESS);
     const { concurrency = 1, prefetch = 2 * concurrency } = options;
     const traced = tracedHandler(this.#destination, handle);
-    const start = {
-      client: this.#context.broker,
-      source: this.#context.description,
-      definition: this,
-      handler: handle,
-    };
+    const start = { client: this.#context.broker, source: this.#context.description, handler: handle };
     return startProcessor(this.#consumer(prefetch, true), traced, { ...options, attempts: this.#attempts }, start);
   }
 

@@ -1,6 +1,6 @@
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
-import type { MessageProcessor, MessageProcessorOptions } from "../../work/interfaces.ts";
+import type { BrokerProcessor, MessageProcessorOptions } from "../../work/interfaces.ts";
 import { type Handled, Processor, type Source } from "../../work/queue/processor.ts";
 import { trackWorker, type WorkerStart } from "../../work/running-workers.ts";
 
@@ -10,7 +10,7 @@ export function startProcessor<Message extends Handled>(
   handle: (message: Message) => Promise<unknown>,
   options: MessageProcessorOptions & { readonly attempts: number },
   start: Omit<WorkerStart, "consumer" | "replace">,
-): MessageProcessor {
+): BrokerProcessor {
   const processor = new Processor({ clock: nodeClock, random: nodeRandom() }, consumer, handle, options);
   return trackWorker(processor, { ...start, consumer, replace: options.replace });
 }

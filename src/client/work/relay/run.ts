@@ -28,7 +28,7 @@ export interface RelayOptions {
   readonly onRetry?: (error: unknown) => void;
 }
 
-/** A running `relay`. `drain()` stops it, and leaves unconfirmed messages in the source. */
+/** A running `relay`. `drain()` stops it, and leaves unconfirmed messages in the source. It has no `on` or `off`. */
 export interface Relay extends MessageProcessor {
   /** Number of messages that the target has confirmed. */
   readonly moved: number;

@@ -5,8 +5,9 @@ import { intendedOption } from "../../../shared/arguments/near-miss.ts";
 import { stringifyResult } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
-import { SUBMIT } from "../tasks/options.ts";
+import { MAX_PART_LENGTH } from "../../kv/names.ts";
 import { nextTime } from "./calendar.ts";
+import { isPriority, isTaskKey } from "./stored-schedule.ts";
 
 const CALL = "schedules.put";
 
@@ -18,9 +19,10 @@ const SCHEDULE: Spec<Record<string, unknown>> = {
   // Checked with the task type's codec; see `schedule-input.ts`.
   input: is.anything,
   missed: is.oneOf("skip", "once", "all"),
-  overlap: is.oneOf("allow", "skip"),
-  key: SUBMIT.key,
-  priority: SUBMIT.priority,
+  // Checked with `LATER_OPTIONS`.
+  overlap: is.anything,
+  key: is.anything,
+  priority: is.anything,
   // Accept `name` and `next`, so that a schedule returned by `list()` can be passed to `put` again.
   name: is.anything,
   next: is.anything,
@@ -28,12 +30,12 @@ const SCHEDULE: Spec<Record<string, unknown>> = {
 
 const OPTIONS = ["cron", "timeZone", "everyMs", "task", "input", "missed", "overlap", "key", "priority"];
 
-/** The types of the options whose names earlier releases stored as the caller's own fields. */
-const LATER_OPTIONS = new Map([
-  ["overlap", "string"],
-  ["key", "string"],
-  ["priority", "number"],
-]);
+/** Options whose names earlier releases stored as the caller's own fields. An invalid value therefore only warns. */
+const LATER_OPTIONS = {
+  overlap: { isValid: (value: unknown) => value === "allow" || value === "skip", expected: '"allow" or "skip"' },
+  key: { isValid: isTaskKey, expected: `a well-formed string of 1 to ${MAX_PART_LENGTH} characters` },
+  priority: { isValid: isPriority, expected: "a whole number from 0 (highest) to 9" },
+};
 
 /**
  * Returns the options together with the caller's own fields, such as a description, which `list()` returns.
@@ -43,33 +45,34 @@ export function checkSchedule<T extends object>(given: T): T {
   const isPlain = typeof given === "object" && given !== null && isPlainObject(given);
   const fields = isPlain ? Object.entries(given) : [];
   const extra = fields.filter(([key, value]) => isExtra(given, key, value));
-  const cache = isPlain ? Object.fromEntries(fields.filter((field) => !extra.includes(field))) : given;
-  const options = checkOptions(CALL, cache, SCHEDULE);
+  const known = isPlain ? Object.fromEntries(fields.filter((field) => !extra.includes(field))) : given;
+  const options = checkOptions(CALL, known, SCHEDULE);
   if ("cron" in options === "everyMs" in options)
     throw invalidArgument(`${CALL}: give exactly one of cron and everyMs`);
   if ("everyMs" in options && "timeZone" in options)
     warnOnce(`${CALL}: timeZone is ignored with everyMs; use cron for local times`);
-  for (const [key, value] of extra) {
-    if (LATER_OPTIONS.has(key)) {
-      const advice = key === "overlap" ? '"allow" or "skip"' : `a ${LATER_OPTIONS.get(key)}`;
-      warnOnce(`${CALL}: ${key} is ${describe(value)}, which is stored but has no effect; give ${advice}`);
-      continue;
-    }
+  for (const [key] of extra) {
     const meant = intendedOption(key, OPTIONS);
     const advice = meant === undefined ? `the options are ${OPTIONS.join(", ")}` : `did you mean ${meant}?`;
     warnOnce(`${CALL}: unknown option ${describe(key)} is stored but has no effect; ${advice}`);
+  }
+  for (const [key, { isValid, expected }] of Object.entries(LATER_OPTIONS)) {
+    const value: unknown = Reflect.get(options, key);
+    if (value === undefined || value === null || isValid(value)) continue;
+    warnOnce(`${CALL}: ${key} is ${describe(value)}, which is stored but has no effect; give ${expected}`);
+    extra.push([key, value]);
+    Reflect.deleteProperty(options, key);
   }
   const stored = stringifyResult(Object.fromEntries(extra), `${CALL}: an unknown option`) ?? "{}";
   return { ...(JSON.parse(stored) as object), ...options } as T;
 }
 
 /**
- * Whether a field is the caller's own data. False for an option (unless it is a later one of another type), for an undefined value, and for every field if a
+ * Whether a field is the caller's own data. False for an option, for an undefined value, and for every field if a
  * required option is missing. Also false for a misspelled `missed` or `timeZone` that could change when the schedule
  * runs.
  */
 function isExtra(given: object, key: string, value: unknown): boolean {
-  if (LATER_OPTIONS.has(key)) return value !== undefined && value !== null && typeof value !== LATER_OPTIONS.get(key);
   if (Object.hasOwn(SCHEDULE, key) || value === undefined) return false;
   const has = (option: string): boolean => Reflect.get(given, option) !== undefined;
   if (!has("task") || !(has("cron") || has("everyMs"))) return false;

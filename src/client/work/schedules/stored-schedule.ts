@@ -79,15 +79,21 @@ export function positionOf({ task, unfinishedFrom }: StoredSchedule): RunPositio
 /** Returns the options that the schedule gives to its tasks. */
 export function submitOptionsOf({ key, priority }: ScheduleOptions): Pick<SubmitOptions, "key" | "priority"> {
   // Earlier releases stored unknown fields, so these names may hold the application's own data.
-  return {
-    ...(isValid(SUBMIT.key, key) ? { key } : {}),
-    ...(isValid(SUBMIT.priority, priority) ? { priority } : {}),
-  };
+  return { ...(isTaskKey(key) ? { key } : {}), ...(isPriority(priority) ? { priority } : {}) };
 }
 
-function isValid<T>(check: Rule, value: T | undefined): value is T {
+export function isTaskKey(value: unknown): value is string {
+  return typeof value === "string" && accepts(SUBMIT.key, value);
+}
+
+export function isPriority(value: unknown): value is number {
+  // The rule alone would convert a decimal string, and warn that it did.
+  return typeof value === "number" && accepts(SUBMIT.priority, value);
+}
+
+function accepts(check: Rule, value: unknown): boolean {
   try {
-    return value !== undefined && check(value, "schedule", "option") === value;
+    return check(value, "schedule", "option") === value;
   } catch {
     return false;
   }

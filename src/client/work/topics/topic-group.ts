@@ -123,14 +123,7 @@ export class TopicGroup<T> {
       attempts: this.#attempts,
     });
     const [client, source] = [this.#parts.sessions.store, this.#parts.description];
-    return trackWorker(processor, {
-      client,
-      source,
-      definition: this,
-      handler: handle,
-      consumer,
-      replace: options.replace,
-    });
+    return trackWorker(processor, { client, source, handler: handle, consumer, replace: options.replace });
   }
 
   /**
