@@ -28,6 +28,31 @@ for (const [name, kind] of Object.entries(KINDS)) {
       });
     }
 
+    test("a second close() does not cut the hand-back short", async () => {
+      const world = new MemoryWorld();
+      const subject = kind(addClient(world).q, { attempts: 1 });
+      await world.runUntil(subject.send(["a"]));
+      const { q } = addClient(world);
+      kind(q, { attempts: 1 }).work((_, { signal }) => untilAborted(signal));
+      await world.advance(500);
+      await world.runUntil(Promise.all([q.close(), q.close()]));
+      const runs = [];
+      subject.work(async (_, { attempt }) => void runs.push(attempt));
+      await world.advance(2_000);
+      assert.deepEqual(runs, [1]);
+    });
+
+    test("a handler can await close()", async () => {
+      const world = new MemoryWorld();
+      const { q } = addClient(world);
+      const subject = kind(q, {});
+      await world.runUntil(subject.send(["a"]));
+      let isClosed = false;
+      subject.work(() => q.close().then(() => (isClosed = true)));
+      await world.advance(1_000);
+      assert.ok(isClosed);
+    });
+
     test("a drain that times out hands the work back uncounted", async () => {
       const world = new MemoryWorld();
       const subject = kind(addClient(world).q, { attempts: 2 });
@@ -126,6 +151,31 @@ for (const [name, kind] of Object.entries(KINDS)) {
       });
     }
 
+    if (name === "tasks" || name === "queues") {
+      test("a poison item whose first run is not counted does not fail the item that runs beside it", async () => {
+        for (const attempts of [2, 3]) {
+          const world = new MemoryWorld();
+          const subject = kind(addClient(world).q, { attempts });
+          const done = [];
+          for (let round = 0; round < 6; round++) {
+            const { q, process, sleep } = addClient(world);
+            const handle = async (value) => {
+              if (value === "poison") {
+                await sleep(20);
+                process.kill();
+              }
+              if (value === "slow") await sleep(1_000).then(() => done.push(value));
+            };
+            kind(q, { attempts }).work(handle, { concurrency: 2 });
+            await world.advance(300);
+            if (round === 0) await world.runUntil(subject.send(["slow", ...numbers(60), "poison"]));
+            await world.advance(12_000);
+          }
+          assert.deepEqual(done, ["slow"], `${attempts} attempts`);
+        }
+      });
+    }
+
     test("the failure of a prefetched item is counted", async () => {
       const world = new MemoryWorld();
       const subject = kind(addClient(world).q, { attempts: 2, retry: { baseMs: 10 } });
@@ -216,4 +266,33 @@ test("a queue handler that ignores its signal keeps its message after a drain ti
   await assert.rejects(world.runUntil(processor.drain({ timeoutMs: 100 })), { code: "TIMEOUT" });
   await world.runUntil(processor.ended);
   assert.equal((await world.runUntil(queue.length())).ready, 0);
+});
+
+test("tasks with one attempt that wait to start do not bunch up beyond perKey.rate", async () => {
+  const world = new MemoryWorld();
+  const { q, store } = addClient(world);
+  const type = q.tasks.type("job", { attempts: 1, perKey: { rate: { limit: 2, windowMs: 1_000 } } });
+  const starts = [];
+  store.faults.latencyMs = () => 10;
+  await world.runUntil(type.submitAll(numbers(200).map(() => ({ input: "other" }))));
+  type.work((input) => void (input === "limited" && starts.push(store.clock.now())), { concurrency: 300 });
+  await world.advance(500);
+  await world.runUntil(type.submitAll(numbers(12).map(() => ({ input: "limited", key: "tenant" }))));
+  await world.advance(30_000);
+  assert.equal(starts.length, 12);
+  // Two fixed windows can meet, but five starts span a whole window.
+  for (let at = 4; at < starts.length; at++) assert.ok(starts[at] - starts[at - 4] > 900, starts.join());
+});
+
+test("close() does not wait for the start writes of tasks with one attempt", async () => {
+  const world = new MemoryWorld();
+  const { q, store } = addClient(world);
+  const type = q.tasks.type("job", { attempts: 1 });
+  await world.runUntil(type.submitAll(numbers(200).map((input) => ({ input }))));
+  store.faults.latencyMs = () => 10;
+  type.work((_, { signal }) => untilAborted(signal), { concurrency: 200 });
+  await world.advance(500);
+  const before = store.clock.now();
+  await world.runUntil(q.close());
+  assert.ok(store.clock.now() - before < 300, `${store.clock.now() - before} ms`);
 });

@@ -35,6 +35,12 @@ for (const [name, kind] of Object.entries(KINDS)) {
       });
     });
 
+    test("an invalid snooze delay fails only that attempt", async () => {
+      const steps = [() => snooze(Number("Wed, 21 Oct 2026 07:28:00 GMT") * 1_000), () => snooze(-5)];
+      const { attempts, failures } = await run(kind, {}, (count) => steps[count - 1]?.());
+      assert.deepEqual([attempts, failures], [[1, 2, 3], []]);
+    });
+
     test("a retry function gets the attempt and the error, and sets the delay", async () => {
       const retry = (attempt, error) => attempt * error.waitMs;
       const { gaps, failures } = await run(kind, { attempts: 3, retry }, () => {

@@ -4,6 +4,7 @@ import { delay } from "../../shared/arguments/times.ts";
 
 /** A global symbol, because `quorate worker` and its handlers can load different copies of the package. */
 const SNOOZE = Symbol.for("quorate.snooze");
+const BAD_DELAY = Symbol.for("quorate.badSnoozeDelay");
 
 /** Throw or return this from a task or `process` handler to run again after `delayMs` without using an attempt. */
 export class SnoozeError extends Error {
@@ -17,7 +18,7 @@ export class SnoozeError extends Error {
 
   /** @throws QuorateError `INVALID_ARGUMENT` */
   constructor(delayMs: number) {
-    const checked: number = delay(delayMs, "snooze", "delayMs");
+    const checked = checkDelay(delayMs);
     super(`snoozed for ${checked} ms: let this error propagate out of the task or message handler`);
     this.delayMs = checked;
     Object.defineProperty(this, SNOOZE, { value: checked });
@@ -35,6 +36,19 @@ export class SnoozeError extends Error {
  */
 export function snooze(delayMs: number): never {
   throw new SnoozeError(delayMs);
+}
+
+function checkDelay(delayMs: number): number {
+  try {
+    return delay(delayMs, "snooze", "delayMs");
+  } catch (error) {
+    throw Object.defineProperty(error, BAD_DELAY, { value: true });
+  }
+}
+
+/** Whether `snooze` threw this. The delay often comes from a response header, so another attempt can succeed. */
+export function isBadSnoozeDelay(thrown: unknown): boolean {
+  return BAD_DELAY in Object(thrown);
 }
 
 /** Returns the delay of a `SnoozeError` that a handler threw or returned, or undefined for any other value. */

@@ -28,7 +28,6 @@ export function trackConsumer(sessions: SessionSource, consumer: ActiveConsumer)
 export async function shutDownConsumers(sessions: SessionSource, options: CallOptions = {}): Promise<void> {
   const consumers = [...(active.get(sessions) ?? [])];
   if (consumers.length === 0) return;
-  active.delete(sessions);
   const reason = new QuorateError(
     "SESSION_CLOSED",
     GrpcStatus.cancelled,

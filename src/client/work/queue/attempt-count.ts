@@ -5,6 +5,7 @@
  *     "0"      first claim, prefetched: its handler may have started
  *     "01"     first claim, counted because a handler was free
  *     "N"      N attempts have started
+ *     "N."     like "N", after a takeover of "0": one more run may have crashed without being counted
  *     "N.0"    N attempts count; a later run was handed back or snoozed
  *     "+1"     like "0.0"
  *     ""       the key's version is the count; only earlier releases write this
@@ -70,9 +71,19 @@ export function attemptCountOf(kv: Pick<KeyValue, "version" | "value"> | null | 
   return kv.value === "" ? kv.version : Number(kv.value);
 }
 
-/** Whether the last counted attempt may have crashed its consumer: the message has not moved since it started. */
-export function isSuspect(prior: StoredCount | null, enqueuedAt: number): boolean {
-  return prior !== null && attemptCountOf(prior) > 0 && !wasHandedBack(prior) && prior.modRevision >= enqueuedAt;
+/**
+ * Whether the next attempt must be staggered (`last-attempts.ts`): the previous one may have crashed its consumer, and
+ * this is the last. A run that may be uncounted is included, because it has cost the messages beside it an attempt.
+ */
+export function needsIsolation(prior: StoredCount | null, enqueuedAt: number, lastAttempt: number): boolean {
+  if (prior === null || wasHandedBack(prior) || prior.modRevision < enqueuedAt) return false;
+  const counted = attemptCountOf(prior);
+  const mostRuns = counted + (mayHideRun(prior) ? 1 : 0);
+  return lastAttempt > 1 && counted < lastAttempt && mostRuns >= lastAttempt - 1;
+}
+
+function mayHideRun(prior: StoredCount | null): boolean {
+  return prior !== null && (prior.value === PREFETCHED || prior.value.endsWith("."));
 }
 
 function wasHandedBack({ value }: StoredCount): boolean {
@@ -115,7 +126,7 @@ export class AttemptCount {
 
   /** Returns the writes that count this attempt, unless it is already counted. */
   countOps(): readonly RequestOp[] {
-    return this.isCounted ? [] : [putOp(this.#key, `${this.attempt}`)];
+    return this.isCounted ? [] : [putOp(this.#key, `${this.attempt}${mayHideRun(this.#prior) ? "." : ""}`)];
   }
 
   /** Returns the writes that leave this attempt uncounted. */

@@ -154,12 +154,21 @@ export class Delivery<T = unknown> {
     });
   }
 
-  /** @internal See `Startable`. */
-  start(isInBatch = false): Promise<void> | undefined {
+  /** @internal Whether `start` waits until the start writes before it are done. */
+  get startsAlone(): boolean {
+    return this.#parts.count.startsAlone;
+  }
+
+  /**
+   * @internal See `Startable`.
+   * @param isUnwanted checked after that wait; if it returns true, the attempt does not start
+   */
+  start(isInBatch = false, isUnwanted?: () => boolean): Promise<void> | undefined {
     const { count, starts, inGroup } = this.#parts;
-    if (count.needsStartWrite) {
-      return count.startsAlone && !isInBatch ? starts.oneAtATime(() => this.#writeStart()) : this.#writeStart();
+    if (count.startsAlone && !isInBatch) {
+      return starts.oneAtATime(async () => (isUnwanted?.() === true ? undefined : await this.#writeStart()));
     }
+    if (count.needsStartWrite) return this.#writeStart();
     count.hasStarted = true;
     // In a group, a later write of the count would invalidate `condition`.
     if (!count.isCounted && !inGroup) starts.countLater(this);

@@ -10,7 +10,7 @@
 import { OperationContext } from "../../context/operation-context.ts";
 import { comparison } from "../../kv/requests.ts";
 import type { Starts } from "../starts.ts";
-import { attemptCountOf, type ClaimedCount, isSuspect } from "./attempt-count.ts";
+import { type ClaimedCount, needsIsolation } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
 import type { Claimed, ClaimedGroup, ClaimedMessage } from "./claimer.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
@@ -53,7 +53,7 @@ export class Dispatcher {
     await Promise.all(starting);
   }
 
-  async #startMessage(claimed: ClaimedMessage, needsIsolation: boolean): Promise<void> {
+  async #startMessage(claimed: ClaimedMessage, isIsolated: boolean): Promise<void> {
     const { queue, window, deliverer } = this.#options;
     const { claim, message, count } = claimed;
     let endIsolation = (): void => undefined;
@@ -62,7 +62,7 @@ export class Dispatcher {
       window.release();
     };
     try {
-      if (needsIsolation) endIsolation = await this.#isolate(claim);
+      if (isIsolated) endIsolation = await this.#isolate(claim);
     } catch {
       // Release the claim, because it would otherwise block the message until the session ends.
       await claim.drop([queue.layout.wake(message.stored.envelope.l)]);
@@ -100,7 +100,7 @@ export class Dispatcher {
   }
 
   #needsIsolation({ createRevision }: StoredMessage, { prior }: ClaimedCount): boolean {
-    return isSuspect(prior, createRevision) && attemptCountOf(prior) === this.#options.queue.lastAttempt - 1;
+    return needsIsolation(prior, createRevision, this.#options.queue.lastAttempt);
   }
 
   /**

@@ -15,7 +15,7 @@ import { ignoringFalsy, invalidArgument, type Rule } from "../../../shared/argum
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
-import { OperationContext } from "../../context/operation-context.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";

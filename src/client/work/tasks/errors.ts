@@ -1,6 +1,7 @@
 /** Creates and classifies task errors. `docs/errors.md` describes the codes. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { hasCode } from "../../context/operation-context.ts";
+import { isBadSnoozeDelay } from "../../context/snooze.ts";
 import { isNonRetryableError } from "../non-retryable.ts";
 
 /**
@@ -14,7 +15,7 @@ export function isPermanentError(error: unknown): boolean {
 /** Whether a value thrown by a task handler rules out another attempt. */
 export function isNonRetryable(thrown: unknown): boolean {
   try {
-    return isNonRetryableError(thrown) || hasCode(thrown, "INVALID_ARGUMENT");
+    return isNonRetryableError(thrown) || (hasCode(thrown, "INVALID_ARGUMENT") && !isBadSnoozeDelay(thrown));
   } catch {
     // A revoked proxy throws on any access.
     return false;

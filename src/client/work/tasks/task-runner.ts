@@ -19,6 +19,12 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
 
 export type Handler = (input: never, context: TaskContext<never>) => unknown;
 
+/**
+ * With a rate limit, the most starts that wait at once for start writes that are sent one at a time. A longer wait
+ * would move a start out of the rate window that has counted it.
+ */
+const MAX_SINGLE_STARTS = 4;
+
 export class TaskRunner {
   readonly #parts: TaskWorkerParts;
   readonly #handler: Handler;
@@ -28,6 +34,8 @@ export class TaskRunner {
   readonly #running = new PendingMap<Attempt<unknown>, string>();
   /** The values of the cancellation requests, by task ID. */
   readonly #cancellations = new Map<string, string>();
+  /** The latest starts that `MAX_SINGLE_STARTS` limits, oldest first. */
+  readonly #singleStarts: Promise<unknown>[] = [];
 
   constructor(parts: TaskWorkerParts, handler: Handler, settler: TaskSettler, prefetch: AdaptivePrefetch) {
     this.#parts = parts;
@@ -84,11 +92,9 @@ export class TaskRunner {
     const isLate = !delivery.hasRunBefore && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const state = await task.load();
     const willStart = !this.#isCancelled(delivery) && !isLate && delivery.attempt <= maxAttempts;
-    if (willStart && this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery))) {
-      return await this.#settler.applyCancellation(id);
-    }
-    const starting = willStart && !this.#parts.consumer.closing ? delivery.start() : undefined;
-    if (starting !== undefined) await starting;
+    const starting = willStart ? this.#start(delivery) : undefined;
+    // Only a start that the rate limit denies resolves to false.
+    if (starting !== undefined && (await starting) === false) return await this.#settler.applyCancellation(id);
     // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
     if (this.#isCancelled(delivery)) return await this.#settler.finish(task, { state: "cancelled" });
     if (isLate) {
@@ -127,6 +133,24 @@ export class TaskRunner {
       // A retry of the same task may already have replaced the entry.
       if (this.#running.get(id) === attempt) this.#running.delete(id);
     }
+  }
+
+  /** Starts the attempt, unless the worker is closing. Returns a promise only if that takes a request. */
+  #start(delivery: Delivery<Job>): Promise<unknown> | undefined {
+    const isClosing = (): boolean => this.#parts.consumer.closing;
+    const start = (): Promise<void> | undefined => (isClosing() ? undefined : delivery.start(false, isClosing));
+    if (this.#parts.perKey.rate === undefined) return start();
+    const startWithinRate = async (): Promise<boolean> => {
+      if (isClosing()) return true;
+      if (this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery))) return false;
+      await start();
+      return true;
+    };
+    if (!delivery.startsAlone) return startWithinRate();
+    const previous = this.#singleStarts.length < MAX_SINGLE_STARTS ? undefined : this.#singleStarts.shift();
+    const started = Promise.resolve(previous).then(startWithinRate);
+    this.#singleStarts.push(started.catch(() => undefined));
+    return started;
   }
 
   /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */

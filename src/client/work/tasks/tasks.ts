@@ -25,7 +25,7 @@ import { SharedState } from "../../session/shared-state.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./options.ts";
 import { type TaskCounts, type TaskHandler, type TaskServices, TaskType } from "./task-type.ts";
-import { TaskWorker, type TaskWorkerOptions } from "./task-worker.ts";
+import type { TaskWorker, TaskWorkerOptions } from "./task-worker.ts";
 
 export type { SubmitOptions, TaskCounts, TaskHandler, TaskOptions };
 export { TaskType };
