@@ -2,11 +2,16 @@
 import { badValue, type Rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
-import type { Store } from "../connection/store.ts";
+import type { CallOptions, Store } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import { getOp, prefixEnd, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import { footprintOf } from "../session/txn-batcher.ts";
-import type { BulkOptions } from "./interfaces.ts";
+
+/** Options of a call that changes many messages or tasks. Unknown options are rejected. */
+export interface BulkOptions extends CallOptions {
+  /** Maximum number to change; default: all. */
+  readonly limit?: number;
+}
 
 /** Unknown options are rejected, because ignoring a misspelled filter would select everything. */
 export const BULK: Spec<BulkOptions> = { ...is.CALL, limit: is.orInfinity(is.integer(0)), [STRICT]: true };

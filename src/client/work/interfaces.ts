@@ -2,6 +2,7 @@
 
 import type { CallOptions } from "../connection/store.ts";
 import type { Codec, Encoded } from "../kv/codec.ts";
+import type { BulkOptions } from "./bulk.ts";
 import type { MessageCapabilities } from "./capabilities.ts";
 import type { HandlerRetry } from "./handler-retry.ts";
 import type { MessageFailed } from "./message-failures.ts";
@@ -10,6 +11,8 @@ import type { TopicFrom } from "./topics/offset.ts";
 import type { Published, PublishOptions } from "./topics/publisher.ts";
 import type { TopicDeadLetter } from "./topics/topic-dead-letters.ts";
 import type { TopicGroupOptions, TopicLag } from "./topics/topic-group.ts";
+
+export type { BulkOptions };
 
 export type { MessageCapabilities };
 
@@ -103,12 +106,6 @@ export interface MessageProcessorOptions extends MessageConsumerOptions {
   readonly retry?: HandlerRetry;
   /** Drains this client's earlier processors of the queue or group, such as one that a hot reload left running. */
   readonly replace?: boolean;
-}
-
-/** Options of a call that changes many messages or tasks. Unknown options are rejected. */
-export interface BulkOptions extends CallOptions {
-  /** Maximum number to change; default: all. */
-  readonly limit?: number;
 }
 
 /** Messages that were rejected, could not be decoded, or used up their attempts. */

@@ -16,9 +16,8 @@ import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../k
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
-import { BULK, changeKeys, commitAll } from "../bulk.ts";
+import { BULK, type BulkOptions, changeKeys, commitAll } from "../bulk.ts";
 import { readChunks } from "../chunks.ts";
-import type { BulkOptions } from "../interfaces.ts";
 import { withMessageId } from "../result-aliases.ts";
 import { cleanupOps, entryOf } from "./entry.ts";
 import { decodeStored, encodeStored } from "./envelope.ts";

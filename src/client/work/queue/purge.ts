@@ -4,8 +4,15 @@ import type { ByteString, Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { deleteOp, isAbsent, isCreatedAt, prefixEnd } from "../../kv/requests.ts";
-import { BULK, type ConditionalWrite, changeKeys, commitAll, commitEach, oneOrMore } from "../bulk.ts";
-import type { BulkOptions } from "../interfaces.ts";
+import {
+  BULK,
+  type BulkOptions,
+  type ConditionalWrite,
+  changeKeys,
+  commitAll,
+  commitEach,
+  oneOrMore,
+} from "../bulk.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 
 /** Options of `Queue.purge`. */

@@ -3,8 +3,7 @@ import { checkOptions, type Rule, required, type Spec } from "../../../shared/ar
 import * as is from "../../../shared/arguments/rules.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
-import { BULK, oneOrMore } from "../bulk.ts";
-import type { BulkOptions } from "../interfaces.ts";
+import { BULK, type BulkOptions, oneOrMore } from "../bulk.ts";
 import { cancelTasks } from "./cancel.ts";
 import { listTasks, type TaskState } from "./list.ts";
 import { countTasks, pageOfTasks, type TaskPage } from "./page.ts";

@@ -14,9 +14,16 @@ import { deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../k
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
-import { BULK, batchesOf, type ConditionalWrite, changeKeys, commitAll, readValues } from "../bulk.ts";
+import {
+  BULK,
+  type BulkOptions,
+  batchesOf,
+  type ConditionalWrite,
+  changeKeys,
+  commitAll,
+  readValues,
+} from "../bulk.ts";
 import { readChunks } from "../chunks.ts";
-import type { BulkOptions } from "../interfaces.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 import { parseOffset } from "./offset.ts";
 import { decodeRecord, encodeRecord } from "./record.ts";
