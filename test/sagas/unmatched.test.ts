@@ -191,3 +191,44 @@ test("a saga past its pivot cannot be cancelled, and an operator completes it", 
   assert.deepEqual(await world.runUntil(order.result()), { a: "a", b: "b", c: null, d: null });
   assert.deepEqual(calls, []);
 });
+
+test("a saga that was started without its definition is reported and compensated after a deploy", async () => {
+  const { world, calls, define, type, warnings } = await strand();
+  const old = define("a b c");
+  await world.advance(2_000);
+  const order = await world.runUntil(type.start(null));
+  await world.advance(1_500);
+  await world.runUntil(old.close());
+  define("a b");
+  await world.advance(10_000);
+  assert.equal(warnings(), 1);
+  assert.equal(await world.runUntil(order.cancel()), true);
+  await world.advance(10_000);
+  assert.equal((await world.runUntil(order.status())).state, "compensated");
+  assert.deepEqual(calls, ["c", "a", "b", "undo b", "undo a"]);
+});
+
+test("the sagas that wait for a busy process of an earlier release are read without delay", async () => {
+  const { world, name, client, define, type } = await strand();
+  const old = define("a b c", { concurrency: 1 });
+  await world.runUntil(Promise.all(["2", "3", "4", "5"].map((id) => old.start(null, { id }))));
+  const q = client();
+  await world.runUntil(q.kv.delete({ prefix: `saga/${name}//d/` }));
+  await world.advance(4_500);
+  const before = q.store.clock.now();
+  assert.equal((await world.runUntil(type.handle("5").status())).state, "running");
+  assert.ok(q.store.clock.now() - before < 50);
+});
+
+test("calls that wait for results share their checks for a definition", async (t) => {
+  const { world, name, client, warnings } = await strand();
+  const q = client();
+  const type = q.sagas.type(name);
+  const orders = await world.runUntil(Promise.all(Array.from({ length: 50 }, () => type.start(null))));
+  for (const order of orders) void order.result();
+  await world.advance(1_000);
+  const txn = t.mock.method(q.store, "txn");
+  await world.advance(20_000);
+  assert.equal(warnings(), 1);
+  assert.ok(txn.mock.callCount() <= 10, `${txn.mock.callCount()} requests`);
+});

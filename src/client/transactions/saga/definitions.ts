@@ -39,7 +39,7 @@ export async function register(
       if (session.check()) await batcher.discard(key, revision);
     } catch (error) {
       // Until a retry succeeds, this process is recognized by its claims.
-      if (hasCode(error, "CLOSED") || store.state.is === "closed") return;
+      if (hasCode(error, "CLOSED", "PERMISSION_DENIED") || store.state.is === "closed") return;
     }
     if (!ctx.isDone) await new Promise<void>((resolve) => void store.clock.after(backoff.next(), resolve));
   }
@@ -58,7 +58,9 @@ export class RunningDefinitions {
   readonly #keys: SagaKeys;
   readonly #call: CallOptions;
   #registrations: readonly KeyValue[] | null = null;
-  #claimed: ReadonlySet<string> | null = null;
+  #firstSample: { readonly sample: Sample; readonly owned: readonly string[] } | null = null;
+  #claimed: readonly string[] | null = null;
+  #isDenied = false;
 
   constructor(store: Store, keys: SagaKeys, call: CallOptions) {
     this.#store = store;
@@ -66,23 +68,41 @@ export class RunningDefinitions {
     this.#call = call;
   }
 
-  /** Returns null if a running process can run sagas of this shape. Otherwise returns the shapes that are running. */
+  /**
+   * Returns null if a running process can run sagas of this shape, or the user lacks the permission to find out.
+   * Otherwise returns the shapes that are running.
+   */
   async insteadOf(shape: string): Promise<readonly string[] | null> {
+    if (this.#isDenied) return null;
     const matches = (other: string): boolean => shape === "" || other === "" || other === shape;
-    this.#registrations ??= (await this.#sample(false)).registrations;
+    try {
+      this.#registrations ??= (await this.#sample(false)).registrations;
+    } catch (error) {
+      if (!hasCode(error, "PERMISSION_DENIED")) throw error;
+      this.#isDenied = true;
+      return null;
+    }
     if (this.#registrations.some(({ value }) => matches(value))) return null;
-    this.#claimed ??= await this.#observeClaims();
+    if (this.#firstSample === null) {
+      const sample = await this.#sample(true);
+      this.#firstSample = { sample, owned: this.#claimedBetween(sample, sample) };
+    }
+    if (this.#firstSample.owned.some(matches)) return null;
+    this.#claimed ??= await this.#observeClaims(this.#firstSample.sample);
     const running = [...new Set(this.#registrations.map(({ value }) => value))];
     return [...running, ...this.#claimed].some(matches) ? null : running;
   }
 
-  /** Returns the shapes of the sagas that unregistered processes own, or finish, within `OBSERVE_MS`. */
-  async #observeClaims(): Promise<ReadonlySet<string>> {
+  async #observeClaims(before: Sample): Promise<readonly string[]> {
     using ctx = new OperationContext(this.#store.clock, this.#call);
-    const before = await this.#sample(true);
     await ctx.sleep(Math.min(OBSERVE_MS, (this.#call.timeoutMs ?? Number.POSITIVE_INFINITY) / 4));
     const after = await this.#sample(true);
     this.#registrations = after.registrations;
+    return this.#claimedBetween(before, after);
+  }
+
+  /** Returns the shapes of the sagas that unregistered processes own in either sample, or finish between them. */
+  #claimedBetween(before: Sample, after: Sample): readonly string[] {
     const registered = new Set(after.registrations.map(({ lease }) => lease));
     const [earlier, later] = [this.#byId(before), this.#byId(after)];
     const shapes = new Set<string>();
@@ -95,7 +115,7 @@ export class RunningDefinitions {
       const needsMatch = !liveKeys.has("c") && (status.value !== "" || registered.size === 0);
       if (owner === undefined ? hasEnded && needsMatch : !registered.has(owner.lease)) shapes.add(status.value);
     }
-    return shapes;
+    return [...shapes];
   }
 
   #byId({ live }: Sample): ReadonlyMap<string, ReadonlyMap<string, KeyValue>> {

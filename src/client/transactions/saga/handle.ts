@@ -83,11 +83,14 @@ export class SagaHandle<Outputs> {
     const { record: key } = this.#keySet;
     const waiting = new AbortController();
     using _checks = { [Symbol.dispose]: () => waiting.abort() };
-    checkPeriodically(this.#store, waiting.signal, () => this.#sagas.inspect(this.id, { signal: waiting.signal }));
+    const { signal } = waiting;
+    let shape = "";
+    checkPeriodically(this.#store, signal, () => this.#sagas.warnIfUnmatched(this.id, shape, { signal }));
     for await (const { kvs } of listAndWatch(this.#store, { key, rangeEnd: "" }, { signal: ctx.signal })) {
       const kv = kvs.get(key);
       if (kv === undefined) throw sagaUnknown(this.id);
       const record = decodeRecord(key, kv.value);
+      shape = record.shape;
       if (record.state === "done") return outputsOf(record) as Outputs;
       if (record.state === "compensated") throw sagaCompensated(this.id, record.reason ?? "");
       if (record.state === "stuck") throw sagaStuck(this.id, record.reason ?? "");

@@ -54,8 +54,10 @@ export class SagaRunner {
    */
   readonly #liveKeys = new Map<string, Map<string, ByteString>>();
   readonly #waiting = new Set<string>();
-  /** IDs of the sagas that this process cannot run, because the record has a different shape or is malformed. */
-  readonly #incompatible = new Set<string>();
+  /** IDs of the sagas whose record is malformed. */
+  readonly #malformed = new Set<string>();
+  /** Shapes that were read from records. The status key of a saga that was started without a definition has none. */
+  readonly #recordedShapes = new Map<string, string>();
   /** The unowned sagas of another shape that await a check for a matching definition, with the time of that check. */
   readonly #toCheck = new Map<string, number>();
   /** The sagas for which a check found no matching definition, and whose status keys have not changed since. */
@@ -130,9 +132,10 @@ export class SagaRunner {
     for await (const { events } of listAndWatch(store, prefixRange(keys.live), { signal: this.#stop.signal })) {
       const touched = new Set(events.map((event) => this.#applyEvent(event)));
       for (const id of touched) {
-        this.#incompatible.delete(id);
+        this.#malformed.delete(id);
+        this.#recordedShapes.delete(id);
         this.#unmatched.delete(id);
-        this.#checkIfForeign(id, this.#liveKeys.get(id)?.has("c") === true ? 0 : GRACE_MS);
+        this.#checkIfForeign(id);
         this.#reconcile(id);
       }
     }
@@ -163,7 +166,13 @@ export class SagaRunner {
   /** Returns the shape of a saga that is in progress and has no owner; otherwise null. */
   #unownedShape(id: string): string | null {
     const liveKeys = this.#liveKeys.get(id);
-    return liveKeys === undefined || liveKeys.has("o") ? null : (liveKeys.get("a") ?? liveKeys.get("f") ?? null);
+    if (liveKeys === undefined || liveKeys.has("o")) return null;
+    const shape = liveKeys.get("a") ?? liveKeys.get("f");
+    return shape === undefined ? null : (this.#recordedShapes.get(id) ?? shape);
+  }
+
+  #isCancelled(id: string): boolean {
+    return this.#liveKeys.get(id)?.has("c") === true;
   }
 
   #matches(shape: string): boolean {
@@ -172,12 +181,12 @@ export class SagaRunner {
 
   #isClaimable(id: string): boolean {
     const shape = this.#unownedShape(id);
-    if (shape === null || this.#incompatible.has(id)) return false;
-    return this.#matches(shape) || (this.#unmatched.has(id) && this.#liveKeys.get(id)?.has("c") === true);
+    if (shape === null || this.#malformed.has(id)) return false;
+    return this.#matches(shape) || (this.#unmatched.has(id) && this.#isCancelled(id));
   }
 
   /** Schedules a check for a matching definition, if the saga has another shape and no owner. */
-  #checkIfForeign(id: string, afterMs: number): void {
+  #checkIfForeign(id: string, afterMs = this.#isCancelled(id) ? 0 : GRACE_MS): void {
     const { clock } = this.#options.store;
     this.#toCheck.delete(id);
     if (this.#closing || this.#matches(this.#unownedShape(id) ?? "")) return;
@@ -240,8 +249,8 @@ export class SagaRunner {
       if (!isInProgress(record)) return;
       const cancelReason = this.#unmatched.has(id) ? this.#liveKeys.get(id)?.get("c") : undefined;
       if (!this.#matches(record.shape) && cancelReason === undefined) {
-        this.#incompatible.add(id);
-        return;
+        this.#recordedShapes.set(id, record.shape);
+        return this.#checkIfForeign(id);
       }
       const { modRevision } = kv;
       const ifUnchanged = { compare: [comparison(keySet.record, { modRevision })], success: [] };
@@ -262,7 +271,7 @@ export class SagaRunner {
       this.#run({ ...claimed, record: cancelled.record }, byName);
     } catch (error) {
       if (hasCode(error, "CLOSED")) this.#closing = true;
-      if (hasCode(error, "MALFORMED")) this.#incompatible.add(id);
+      if (hasCode(error, "MALFORMED")) this.#malformed.add(id);
       await ctx.sleep(this.#backoff.next()).catch(() => undefined);
     }
   }

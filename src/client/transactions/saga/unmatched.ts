@@ -15,6 +15,7 @@ import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { listNames } from "../../kv/list-names.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
 import { RunningDefinitions } from "./definitions.ts";
 import { sagaUnknown } from "./errors.ts";
@@ -34,6 +35,9 @@ import {
 export const GRACE_MS = 3_000;
 const FIRST_CHECK_MS = 5_000;
 const MAX_CHECK_INTERVAL_MS = 600_000;
+
+/** When each of a client's saga shapes was last checked on behalf of a caller that waits for a result. */
+const lastChecks = new SharedState<{ at: number }>();
 
 /** A saga's record and status keys at one revision. */
 export interface StoredSaga {
@@ -80,6 +84,15 @@ export class UnmatchedSagas {
     const saga = await this.read(id, call);
     const definitions = new RunningDefinitions(this.#store, this.#keys, call);
     return (await this.check(id, saga, definitions, call, graceMs)) ?? { ...saga, unmatched: null };
+  }
+
+  /** Warns if no definition matches a saga. Does nothing if its shape was just checked, since many callers may wait. */
+  async warnIfUnmatched(id: string, shape: string, call: CallOptions): Promise<void> {
+    const now = this.#store.clock.now();
+    const last = lastChecks.get(this.#store, `${this.#keys.live} ${shape}`, () => ({ at: Number.NEGATIVE_INFINITY }));
+    if (now - last.at < FIRST_CHECK_MS) return;
+    last.at = now;
+    await this.inspect(id, call);
   }
 
   /** Like `inspect`, for a saga that was already read. Returns null if there is no sign of a mismatch. */
@@ -162,14 +175,18 @@ function alternative(saga: StoredSaga): string {
   return `compensate these steps manually and skip() each: ${steps.join(", ")}`;
 }
 
-/** Runs `check` at doubling intervals until `signal` is aborted. A check that fails is repeated like any other. */
+/** Runs `check` at doubling intervals until `signal` is aborted, or the user turns out to lack a permission. */
 export function checkPeriodically(store: Store, signal: AbortSignal, check: () => Promise<unknown>): void {
   const schedule = (afterMs: number): void => {
     if (signal.aborted || store.state.is === "closed") return;
     const cancel = (): void => timer.cancel();
     const timer = store.clock.after(afterMs, () => {
       signal.removeEventListener("abort", cancel);
-      void Promise.allSettled([check()]).then(() => schedule(Math.min(2 * afterMs, MAX_CHECK_INTERVAL_MS)));
+      const repeat = (): void => schedule(Math.min(2 * afterMs, MAX_CHECK_INTERVAL_MS));
+      void check().then(repeat, (error: unknown) => {
+        // Each denied request is a line in the cluster's audit log.
+        if (!hasCode(error, "PERMISSION_DENIED")) repeat();
+      });
     });
     signal.addEventListener("abort", cancel, { once: true });
   };
