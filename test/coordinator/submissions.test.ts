@@ -8,6 +8,7 @@ import { MemoryServer } from "../../src/client/connection/testing/memory-server.
 import { MemoryStore } from "../../src/client/connection/testing/memory-store.ts";
 import { conflict } from "../../src/client/transactions/errors.ts";
 import { storeParticipant } from "../../src/client/transactions/store/store-participant.ts";
+import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { never } from "./three-phase-world.ts";
 import { TransactionWorld } from "./world.ts";
 
@@ -299,3 +300,69 @@ for (const mode of ["2pc", "3pc"]) {
     });
   });
 }
+
+for (const mode of MODES) {
+  describe(`faults and slow callbacks (${mode})`, () => {
+    test("a write with an unknown outcome neither loses nor repeats a submission", async () => {
+      for (const outcome of ["lost", "applied", { lateMs: 200 }]) {
+        for (let faultAt = 1; faultAt <= 8; faultAt++) {
+          const { world, app, mail, events, ran, received, run, assertClean } = await setUp(mode);
+          const txn = app.store.txn.bind(app.store);
+          let count = 0;
+          app.store.txn = (request, options) => {
+            const isWrite = request.success.some(({ type }) => type !== "range");
+            if (isWrite && ++count === faultAt) app.store.faults.nextWrites(outcome);
+            return txn(request, options);
+          };
+          const code = await run(async (tx) => {
+            await tx.on(mail).submit(1);
+            await tx.on(events).send("", { key: "k" });
+          }).catch((error) => error.code);
+          // After an unknown outcome, pessimistic locks remain until their lease expires.
+          await world.advance(45_000);
+          const expected = code === "OUTCOME_UNKNOWN" ? Number(outcome !== "lost") : Number(code === undefined);
+          assert.deepEqual([ran.length, received.length], [expected, expected], `${faultAt}: ${code}`);
+          assertClean();
+          if (count < faultAt) break;
+        }
+      }
+    });
+
+    test("submissions are delivered after later ones have overtaken them", async () => {
+      const { world, app, mail, events, ran, received, run } = await setUp(mode, { perKey: { concurrency: 1 } });
+      const all = [{}, { key: "k" }, { delayMs: 100 }, { key: "k", delayMs: 100 }];
+      const submitAll = async (tasks, queue) => {
+        for (const options of all) await Promise.all([tasks.submit(1, options), queue.send("", options)]);
+      };
+      await run(async (tx) => {
+        await submitAll(tx.on(mail), tx.on(events));
+        for (let round = 0; round < 10; round++) await submitAll(mail, events);
+        await new Promise((resolve) => app.store.clock.after(2_000, resolve));
+      });
+      await world.advance(500);
+      assert.deepEqual([ran.length, received.length], [44, 44]);
+    });
+  });
+}
+
+test("a handle that is used before the commit says why the task is unknown", async () => {
+  const { mail, run } = await setUp();
+  const work = async (tx) => await (await tx.on(mail).submit(1)).result();
+  await assert.rejects(run(work), refusedWith("TASK_UNKNOWN", /transaction has committed/));
+});
+
+test("an outbox that a full store refuses is reported at once, and applied when there is space", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => undefined);
+  const { world, app, mail, ran, run, assertClean } = await setUp();
+  const txn = app.store.txn.bind(app.store);
+  const full = t.mock.method(app.store, "txn", async (request, options) => {
+    if (request.success[0]?.type !== "deleteRange") return await txn(request, options);
+    throw new QuorateError("NO_SPACE", GrpcStatus.resourceExhausted, "the store is full");
+  });
+  await run((tx) => tx.on(mail).submit(1));
+  assert.match(warn.mock.calls[0]?.arguments[0] ?? "", /not enqueued yet: .*the store is full/);
+  full.mock.restore();
+  await world.advance(20_000);
+  assert.deepEqual(ran, [1]);
+  assertClean();
+});

@@ -9,7 +9,7 @@ import type { KeyValue } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
-import { type EndSignal, isRetryable, OperationContext } from "../context/operation-context.ts";
+import { type EndSignal, hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { deleteOp, isCreatedAt, prefixRange, rangeRequest } from "../kv/requests.ts";
 import type { CoordinatorId } from "./coordinator/coordinator-id.ts";
 import type { ParticipantAdapter } from "./coordinator/participant-adapter.ts";
@@ -74,7 +74,10 @@ export class Outboxes {
       if (kv !== undefined) await apply(store, kv, decodeOutbox(kv), ctx);
     };
     const finish = async (): Promise<void> => {
-      if (pending.size === 0) await Promise.allSettled(stores.map(applyIn));
+      if (pending.size > 0) return;
+      // Warn at once, because the process may exit before recovery tries again.
+      const warn = (error: unknown): void => warnWaiting(name, `${String(error)}; recovery tries again`);
+      await Promise.all(stores.map((store) => applyIn(store).catch(warn)));
     };
     return { participants: observed, finish };
   }
@@ -96,7 +99,12 @@ export class Outboxes {
     const { store, realm, lifetime } = this.#context;
     using ctx = new OperationContext(store.clock, { timeoutMs: TIMEOUT_MS }, lifetime);
     const { key, rangeEnd } = prefixRange(OUTBOXES);
-    const { kvs } = await ctx.race(at.store.range(rangeRequest(key, { rangeEnd, keysOnly: true }), ctx.callOptions()));
+    const listing = at.store.range(rangeRequest(key, { rangeEnd, keysOnly: true }), ctx.callOptions());
+    const { kvs } = await ctx.race(listing).catch((error: unknown) => {
+      // A user without this permission cannot have written an outbox.
+      if (hasCode(error, "PERMISSION_DENIED")) return { kvs: [] };
+      throw error;
+    });
     const ownRealm = kvs.length === 0 ? null : await realm.read(ctx.callOptions());
     // Another cluster's transaction may use the same participant names for other resources.
     const names = kvs.map((kv) => kv.key.slice(key.length)).filter((name) => realmOf(name) === ownRealm);
@@ -109,12 +117,7 @@ export class Outboxes {
       if (obstacle === null) return;
       const since = this.#waitingSince.get(at.name)?.get(name) ?? store.clock.now();
       waiting.set(name, since);
-      if (store.clock.now() - since < WARN_AFTER_MS) return;
-      warnOnce(
-        `the tasks and messages of the committed transaction ${name} are not enqueued yet: ${obstacle}`,
-        "QUORATE_SUBMISSIONS_WAITING",
-        `submissions: ${obstacle}`,
-      );
+      if (store.clock.now() - since >= WARN_AFTER_MS) warnWaiting(name, obstacle);
     });
     this.#waitingSince.set(at.name, waiting);
   }
@@ -153,6 +156,14 @@ export class Outboxes {
     const decision = kv === undefined ? null : slotRecordOf(kv).durable.decision;
     return decision?.epoch !== parts.epoch || !decision.participants.includes(participant);
   }
+}
+
+function warnWaiting(name: TransactionName, obstacle: string): void {
+  warnOnce(
+    `the tasks and messages of the committed transaction ${name} are not enqueued yet: ${obstacle}`,
+    "QUORATE_SUBMISSIONS_WAITING",
+    `submissions: ${obstacle}`,
+  );
 }
 
 async function readOutbox(store: Store, name: TransactionName, ctx: OperationContext): Promise<KeyValue | undefined> {

@@ -4,7 +4,7 @@ import type { ByteString, Compare, KeyValue, LeaseId, RequestOp, TxnRequest } fr
 import type { Store } from "../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
-import { getOp, isAbsent, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
+import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
 import type { StagedWrite } from "../../kv/staging.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases, type TtlLeases } from "../../session/ttl-leases.ts";
@@ -87,6 +87,18 @@ function operationsOf(
     else unconditional.push(...ops);
   }
   while (unconditional.length > 0) nested.push(nest([], unconditional.splice(0, GROUP_SIZE)));
+  return nested;
+}
+
+/**
+ * Returns operations that never run, but that the store refuses unless the user may write `keys`. The store checks
+ * permissions for every branch of a request. They are nested like the writes of `transactWith`, so both get the same check.
+ */
+export function permissionChecks(keys: readonly ByteString[]): readonly RequestOp[] {
+  const never = comparison(OUTBOXES, { createRevision: 0 }, "<");
+  const ops = keys.map((key) => deleteOp(key));
+  const nested: RequestOp[] = [];
+  while (ops.length > 0) nested.push(nest([never], ops.splice(0, GROUP_SIZE)));
   return nested;
 }
 

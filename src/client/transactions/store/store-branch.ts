@@ -52,7 +52,7 @@ import {
   writeLocks,
 } from "./layout.ts";
 import { type Locking, noWriteLocks, RangeLocks } from "./locks.ts";
-import { transactWith } from "./staged-writes.ts";
+import { permissionChecks, transactWith } from "./staged-writes.ts";
 import { validateReads } from "./validate-reads.ts";
 
 /**
@@ -69,6 +69,8 @@ export interface AttachedSubmissions {
   readonly writes: readonly StagedWrite[];
   /** The keys that must still be absent and unreserved, with the values that they will get. */
   readonly unique: ReadonlyMap<ByteString, ByteString>;
+  /** One key that is written in each queue. */
+  readonly sampleKeys: readonly ByteString[];
   preparedWrites(): ReadonlyMap<ByteString, BufferedWrite>;
 }
 
@@ -210,6 +212,8 @@ export class StoreBranch implements Branch<StoreBranch> {
       ...reads.map((key) => putOp(readLock(key, this.#name), "")),
       ...(hasRanges ? [putOp(rangeLock(this.#name), encodeRanges(this.#ranges.map(({ range }) => range)))] : []),
       putOp(branchKey(this.#name), record),
+      // Otherwise the transaction could commit an outbox that its user may not apply.
+      ...permissionChecks(this.#submissions?.sampleKeys ?? []),
     ];
     // Two comparisons per written key ensure that the commit fits the store's operation limit if the prepare does.
     const outbox = this.#submissions === null ? [] : [outboxKey(this.#name), writeLock(outboxKey(this.#name))];

@@ -39,6 +39,7 @@ export interface SubmissionsContext {
 export class Submissions implements AttachedSubmissions {
   readonly writes: StagedWrite[] = [];
   readonly unique: Map<ByteString, ByteString> = new Map();
+  readonly sampleKeys: ByteString[] = [];
   readonly #context: SubmissionsContext;
   readonly #counts = new Map<ByteString, number>();
   readonly #groups = new Set<ByteString>();
@@ -91,6 +92,7 @@ export class Submissions implements AttachedSubmissions {
     branch.attach(this);
     this.writes.push(write);
     this.#bytes = bytes;
+    if (staged === 0) this.sampleKeys.push(append?.prefix ?? puts[0]?.key ?? destination);
     this.#counts.set(destination, staged + 1);
     if (append !== null) this.#groups.add(append.prefix);
     for (const { key, value } of puts) if (key === uniqueKey) this.unique.set(key, value);

@@ -1,0 +1,56 @@
+/** Tests transactions and sagas as a user who has permissions only for some of their keys. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
+import { connect } from "../../src/index.ts";
+import { ClusterUnderTest } from "../support/cluster.ts";
+import { ETCDCTL, missing, output } from "../support/programs.ts";
+
+const PREFIXES = ["session/", "txn/", "task/allowed//", "saga/order//r/", "saga/order//l/"];
+
+test("narrow permissions", { skip: missing(ETCDCTL), timeout: 120_000 }, async (t) => {
+  await using cleanup = new AsyncDisposableStack();
+  const { endpoints } = cleanup.adopt(await ClusterUnderTest.start({ size: 1, target: "quorate" }), (cluster) =>
+    cluster.stop(),
+  );
+  const etcdctl = (command) => output("etcdctl", ["--endpoints", endpoints.join(), ...command.split(" ")]);
+  for (const command of [
+    "user add root:top",
+    "user grant-role root root",
+    "user add ann:secret",
+    "role add app",
+    ...PREFIXES.map((prefix) => `role grant-permission app readwrite ${prefix} --prefix`),
+    "role grant-permission app read task/readable// --prefix",
+    "user grant-role ann app",
+    "auth enable",
+  ]) {
+    await etcdctl(command);
+  }
+  const root = cleanup.use(await connect(endpoints, { user: { name: "root", password: "top" } }));
+  const q = cleanup.use(await connect(endpoints, { user: { name: "ann", password: "secret" } }));
+
+  await t.test("a transaction aborts if its user may not write a task that it submits", async () => {
+    const orders = new MemoryParticipant(new MemoryDatabase("orders"), q.store.clock);
+    const place = (type) =>
+      q.transaction(async (tx) => {
+        await tx.on(orders).set(type, "placed");
+        return await tx.on(q.tasks.type(type)).submit(1);
+      });
+    for (const type of ["readable", "forbidden"]) {
+      await assert.rejects(place(type), (error) => error.cause.code === "PERMISSION_DENIED");
+    }
+    assert.equal((await (await place("allowed")).status()).state, "waiting");
+    assert.deepEqual([...orders.database.values.keys()], ["allowed"]);
+  });
+
+  await t.test("a saga can be read and cancelled without permission to read the running definitions", async () => {
+    const { id } = await root.sagas.type("order").start(null);
+    // Longer than the time after which a saga without an owner is checked for a definition.
+    await sleep(3_100);
+    const type = q.sagas.type("order");
+    assert.equal((await type.handle(id).status()).state, "running");
+    assert.equal((await Array.fromAsync(type.operations.list())).length, 1);
+    assert.equal(await type.handle(id).cancel(), true);
+  });
+});
