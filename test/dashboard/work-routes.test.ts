@@ -126,6 +126,14 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
     );
   });
 
+  it("ignores another program's keys that look like a task type or queue without a name", async () => {
+    const load = () => Promise.all([d.call("getOverview", {}), d.q.queueNames(), d.q.workers()]);
+    const [{ failedTasks }, names] = await load();
+    await Promise.all(["task///x", "queue///x"].map((key) => d.q.kv.put(key, "x")));
+    const [overview, namesAfter] = await load();
+    assert.deepEqual([overview.failedTasks, namesAfter], [failedTasks, names]);
+  });
+
   it("returns each task of a dependency graph once, including cycles and unknown tasks", async () => {
     const type = d.q.tasks.type("graph");
     await type.submit(0, { id: "a", after: [type.handle("b"), type.handle("missing")] });

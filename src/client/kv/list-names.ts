@@ -24,7 +24,8 @@ export async function* listNames(
       from = `${key}\0`;
       continue;
     }
-    yield textOf(key.slice(prefix.length, end));
+    // An empty name is not valid, so another program wrote that key too.
+    if (end > prefix.length) yield textOf(key.slice(prefix.length, end));
     from = prefixEnd(key.slice(0, end + 2));
   }
 }

@@ -85,10 +85,9 @@ export async function workersOf(
   };
   const workers: WorkerInfo[] = [];
   for (let from = 0; from < names.length; from += QUEUES_PER_READ) {
-    const queues = names.slice(from, from + QUEUES_PER_READ).flatMap((name) => {
-      // A key that another program wrote can give a name that is not valid.
-      return name === "" || name.endsWith("/") ? [] : [{ name, layout: new Layout(namePrefix(kind, name), 1) }];
-    });
+    const queues = names
+      .slice(from, from + QUEUES_PER_READ)
+      .map((name) => ({ name, layout: new Layout(namePrefix(kind, name), 1) }));
     const success = queues
       .flatMap(({ layout }) => [layout.consumers, layout.registrations])
       .map((prefix) => getOp(prefix, { rangeEnd: prefixEnd(prefix) }));
