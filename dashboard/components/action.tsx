@@ -86,7 +86,7 @@ function Confirmation<T>({
       <p id={questionId}>{action.confirm}</p>
       <div className="row">
         <button type="button" onClick={() => dialog.current?.close()}>
-          Cancel
+          {action.label.startsWith("Cancel") ? "Go back" : "Cancel"}
         </button>
         <button
           type="button"

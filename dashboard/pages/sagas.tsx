@@ -114,6 +114,7 @@ function SagaDetail(name: SagaName): ReactNode {
                   label="Steps"
                   rows={Object.entries(saga.steps)}
                   rowKey={([step]) => step}
+                  empty={<Empty title="No step has started" />}
                   columns={[
                     { header: "Step", cell: ([step]) => step },
                     { header: "Run", cell: ([, { run }]) => stateBadge(run) },
@@ -144,6 +145,7 @@ function actionButton({ kind, type, id }: SagaName, unmatched: boolean): ReactNo
     return (
       <Action
         label="Cancel saga"
+        danger
         confirm={`Cancel "${id}" and compensate its steps?`}
         done="Cancellation requested"
         run={() => post("cancelSaga", { kind, type, id })}

@@ -63,6 +63,14 @@ describe("the dashboard on a phone", { skip: missing(CHROMIUM) }, () => {
     assert.ok(views.includes("tasks,type,id") && views.includes("topics,name,group"), views.join(" "));
   });
 
+  it("fits long errors and inputs on the home page into a laptop's screen", async (t) => {
+    await page.setViewportSize({ width: 1024, height: 768 });
+    t.after(() => page.setViewportSize({ width: 375, height: 667 }));
+    await page.goto(`${d.url}#/overview`);
+    const table = page.getByRole("region", { name: "Recent failures" }).locator(".table");
+    assert.equal(await table.evaluate(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth), 0);
+  });
+
   it("fits a confirmation into the screen", async () => {
     await page.goto(`${d.url}#/tasks?type=charge-card&state=failed`);
     await page.getByRole("button", { name: "Remove", exact: true }).first().click();
