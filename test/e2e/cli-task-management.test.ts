@@ -141,6 +141,7 @@ test("messages are debounced and purged, and dead letters dropped", { timeout: 6
   for (let left = 2; left > 0; left--) await (await consumer.receive({ max: 1 }))[0]?.reject("no");
   await consumer.close();
   await output("queue send bulk --lines --debounce 1h --debounce-key k", "a\nb\n");
+  assert.match((await cli("queue send bulk c --debounce 1h --debounce-key=")).stderr, /debounce\.key is ""/);
   await queue.send("ready");
   assert.match((await cli("queue purge bulk")).stderr, /confirm with --all/);
   assert.equal(await output("queue purge bulk --state delayed --all"), "1 purged\n");

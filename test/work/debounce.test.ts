@@ -113,11 +113,31 @@ for (const [kind, open] of Object.entries(KINDS)) {
     assert.deepEqual([outcomes.map(({ status }) => status), runs], [["fulfilled", "fulfilled", "rejected"], ["b"]]);
   });
 
-  scenario(`${kind}: bad debounce options are rejected`, async (client) => {
-    const { send } = open(client);
-    for (const bad of [1_000, { key: "k" }, { windowMs: 1 }, { key: "k", windowMs: 0 }, { id: "k", ttl: 1 }])
-      await assert.rejects(send("a", { debounce: bad }), { code: "INVALID_ARGUMENT" });
-    await assert.rejects(send("a", { debounce, id: "a" }), /cannot be combined with debounce/);
+  test(`${kind}: an unusable debounce option is ignored with a warning, as in earlier releases`, async (t) => {
+    const { mock } = t.mock.method(process, "emitWarning", () => undefined);
+    const world = new MemoryWorld();
+    const client = addClient(world);
+    const { send, run } = open(client);
+    const invalid = [{ id: "k", ttl: 1 }, 1_000, true, { key: "k" }, { windowMs: 1 }, { key: "k", windowMs: 0 }];
+    const given = [...invalid.map((bad) => ({ debounce: bad })), { debounce, id: "a" }, { debounceMs: 1_000 }];
+    const runs: string[] = [];
+    await world.runUntil(
+      (async () => {
+        await using _worker = run((input) => runs.push(input));
+        for (const [at, options] of given.entries()) await send(String(at), options);
+        assert.equal((await send("again", { debounce, id: "a" })).duplicate, true);
+        await client.sleep(500);
+      })(),
+    );
+    assert.deepEqual(new Set(runs.map(Number)), new Set(given.keys()));
+    const warnings = mock.calls.map((call) => call.arguments[0]);
+    assert.equal(warnings.length, 3, warnings.join("\n"));
+    assert.match(warnings[0], /"debounce.id": use debounce.key.*debounce: \{ key, windowMs \}/);
+    assert.match(warnings[1], /id "a" cannot be combined with debounce/);
+    assert.match(warnings[2], /"debounceMs" is ignored here: use debounce/);
+  });
+
+  scenario(`${kind}: a transaction rejects debounce`, async (client) => {
     const target = kind === "task" ? client.q.tasks.type("t") : client.q.queue("t");
     await assert.rejects(
       client.q.transaction((tx) => tx.on(target)[kind === "task" ? "submit" : "send"]("a", { debounce })),

@@ -251,3 +251,43 @@ scenario("removeFailed() does not read the backlog or the done tasks", async ({ 
   assert.equal(await type.removeFailed(), 3);
   assert.ok(cost.keys < 250, `${cost.keys} keys read`);
 });
+
+scenario("a task that is in its own after list is rejected, unless it is a duplicate", async ({ q }) => {
+  const type = q.tasks.type("t");
+  const task = await type.submit(1, { id: "a" });
+  const options = { id: "a", after: [task] };
+  assert.equal((await type.submit(2, options)).duplicate, true);
+  await task.cancel();
+  await task.remove();
+  await assert.rejects(type.submit(2, options), { ...INVALID, message: /"a" is in its own after list/ });
+  await assert.rejects(type.submitAll([{ input: 2, ...options }]), INVALID);
+  await assert.rejects(
+    q.transaction((tx) => tx.on(type).submit(2, options)),
+    /is in its own after list/,
+  );
+  assert.deepEqual(await type.counts(), NONE);
+});
+
+test("reusing an ID after its own dependent warns, and a chain of tasks does not", async (t) => {
+  const { mock } = t.mock.method(process, "emitWarning", () => undefined);
+  const world = new MemoryWorld();
+  const { q, store } = addClient(world);
+  const [type, other] = [q.tasks.type("t"), q.tasks.type("other")];
+  await world.runUntil(
+    (async () => {
+      const first = await type.submit(1, { id: "a" });
+      const between = await other.submit(1, { id: "a", after: [first] });
+      let last = between;
+      const cost = countKeysRead(store);
+      for (let n = 0; n < 50; n++) last = await type.submit(1, { id: String(n), after: [last] });
+      assert.ok(cost.keys < 200, String(cost.keys));
+      assert.equal(mock.callCount(), 0);
+      await type.purge({ state: "waiting" });
+      await type.submit(2, { id: "a", after: [type.handle("0")] });
+    })(),
+  );
+  assert.deepEqual(
+    mock.calls.map((call) => call.arguments[1].code),
+    ["QUORATE_DEPENDENCY_CYCLE"],
+  );
+});

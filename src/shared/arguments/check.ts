@@ -30,6 +30,8 @@ export interface Rule {
   readonly keepsNull?: true;
   /** The option is an object or a function, so a falsy value, as from `condition && value`, is treated as omitted. */
   readonly ignoresFalsy?: true;
+  /** Earlier releases ignored this option and its near misses, so a near miss only warns. */
+  readonly isAddedLater?: true;
   /** Set if the option is an older name of another option: that option's current name. See `olderNameOf`. */
   readonly newName?: string;
 }
@@ -103,6 +105,12 @@ export function nullable(inner: Rule): Rule {
 export function ignoringFalsy(inner: Rule): Rule {
   const outer: Rule = (value, call, name) => inner(value, call, name);
   return Object.assign(outer, { ignoresFalsy: true as const });
+}
+
+/** Marks an option that a released call did not have. */
+export function addedLater(inner: Rule): Rule {
+  const outer: Rule = (value, call, name) => inner(value, call, name);
+  return Object.assign(outer, inner, { isAddedLater: true as const });
 }
 
 /**
@@ -245,7 +253,8 @@ function reportUnknown(
     names.some((name) => newNameOf(name) === newNameOf(option) && options[name] !== undefined);
   if (intended !== undefined && !isGiven(intended)) {
     const advice = `use ${path}${intended}${intended.endsWith("Ms") ? " (milliseconds)" : ""}`;
-    if (!SHARED.has(key) || spec[STRICT]) throw invalidArgument(`${unknown}: ${advice}`);
+    if (!(SHARED.has(key) || spec[intended]?.isAddedLater) || spec[STRICT])
+      throw invalidArgument(`${unknown}: ${advice}`);
     warnOnce(`${unknown} is ignored here: ${advice}`);
     return;
   }

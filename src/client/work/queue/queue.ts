@@ -34,7 +34,7 @@ import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing.ts";
 import { type MessageCapabilities, STORE_QUEUE } from "../capabilities.ts";
-import { checkDebounce } from "../debounce.ts";
+import { withUsableDebounce } from "../debounce.ts";
 import { mismatch } from "../errors.ts";
 import type { MessageQueue } from "../interfaces.ts";
 import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount } from "../partition-count.ts";
@@ -188,7 +188,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.send(value, traced));
     }
-    checkDebounce("queue.send", options);
+    options = withUsableDebounce("queue.send", options);
     const payload = encodeWith(this.#codec, value);
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
     if (this.#partitionCount?.isVerified === false) await this.#partitionCount.verify(ctx);

@@ -7,20 +7,17 @@ import { period } from "../../../shared/arguments/times.ts";
 import type { KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
-import { namePrefix } from "../../kv/names.ts";
-import { getOp, isAbsent, rangeAt } from "../../kv/requests.ts";
-import { batchesOf } from "../bulk.ts";
+import { isAbsent } from "../../kv/requests.ts";
 import { type DebounceAttempt, type Debounced, type DebouncedOptions, debounced, delayOf } from "../debounce.ts";
 import type { ExtraOps } from "../queue/sender.ts";
-import { decodeBlocked, type TaskReference } from "./dependencies.ts";
+import type { TaskReference } from "./dependencies.ts";
+import { dependsOn } from "./dependency-cycles.ts";
 import type { SubmitOptions } from "./options.ts";
 import { queueTimeoutsOf } from "./queue-timeouts.ts";
-import { encodeJson, type Job, TaskKeys } from "./record.ts";
+import { encodeJson, type Job } from "./record.ts";
 import { clearOps } from "./remove.ts";
 import { readTasks, type StoredTask } from "./stored-task.ts";
 import type { TaskTypeContext } from "./type-context.ts";
-
-const DEPENDENCIES_PER_READ = 16;
 
 /** Writes a task's message and record. Returns false if a comparison failed. */
 export type Enqueue = (
@@ -87,28 +84,4 @@ async function readPending(
   const isDelayed = task.message?.waitsFor === "delay" || task.message?.waitsFor === "dependencies";
   if (!isDelayed || (task.record.dueMs ?? 0) <= typeContext.store.clock.wallClock()) return null;
   return (await dependsOn(typeContext, after, id, ctx)) ? null : task;
-}
-
-/** Whether `after` includes the task `id`, directly or through blocked tasks. The task would then wait for itself. */
-async function dependsOn(
-  { store, keys }: TaskTypeContext,
-  after: readonly TaskReference[],
-  id: string,
-  ctx: OperationContext,
-): Promise<boolean> {
-  const seen = new Set<string>();
-  for (let next = after; next.length > 0; ) {
-    const found = next.map((task) => new TaskKeys(namePrefix("task", task.type)).blocked(task.id));
-    if (found.includes(keys.blocked(id))) return true;
-    const unseen = found.filter((key) => !seen.has(key) && seen.add(key));
-    const further: TaskReference[] = [];
-    for (const batch of batchesOf(unseen, DEPENDENCIES_PER_READ)) {
-      const success = batch.map((key) => getOp(key));
-      const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-      for (const at of batch.keys())
-        for (const { key, value } of rangeAt(responses, at).kvs) further.push(...decodeBlocked(key, value).after);
-    }
-    next = further;
-  }
-  return false;
 }

@@ -1,5 +1,6 @@
 /**
- * Task dependencies. They form an acyclic graph, because a task can only depend on tasks that were submitted earlier.
+ * Task dependencies. A task depends on tasks that were submitted earlier, so only a reused ID can form a cycle
+ * (`dependency-cycles.ts`).
  *
  *     submit ─▶ blocked: j/<id> holds the message, g/j/<id> the dependencies
  *                  │ all finished                                 │ one failed, was cancelled or expired (join "all")
@@ -95,7 +96,7 @@ export function decodeBlocked(key: ByteString, value: ByteString): Blocked {
 /** Explains why a task fails because of this dependency. `record` is null if the dependency no longer exists. */
 export function failureReason({ type, id }: TaskReference, record: FinishedRecord | null): string {
   const description = `its dependency ${id} of type ${JSON.stringify(type)}`;
-  if (record === null) return `${description} no longer exists: increase keepMs to retain results longer`;
+  if (record === null) return `${description} no longer exists: it was removed, or keepMs is too short`;
   return record.state === "failed" ? `${description} failed: ${record.reason}` : `${description} was cancelled`;
 }
 

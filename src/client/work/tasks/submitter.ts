@@ -11,11 +11,12 @@ import { clusterContext } from "../../session/cluster-context.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
-import { checkDebounce, type DebouncedOptions, rejectDebounceInTransaction } from "../debounce.ts";
+import { type DebouncedOptions, rejectDebounceInTransaction, withUsableDebounce } from "../debounce.ts";
 import type { Queue } from "../queue/queue.ts";
 import { type ExtraOps, type MessageLocation, type SendOptions } from "../queue/sender.ts";
 import { type Enqueue, submitDebounced } from "./debounced-submit.ts";
 import { encodeBlocked } from "./dependencies.ts";
+import { namesItself, requireDuplicate, warnAboutCycle } from "./dependency-cycles.ts";
 import { TaskHandle } from "./handle.ts";
 import { TASK_HEADER } from "./key-limiter.ts";
 import { releaseTarget } from "./location.ts";
@@ -62,11 +63,13 @@ export class Submitter<In, Out> {
   }
 
   async submit(input: In, options: SubmitOptions, extraOps: CommitWith): Promise<TaskHandle<Out, In>> {
-    options = checkOptions("tasks.submit", options, SUBMIT);
-    checkDebounce("tasks.submit", options);
+    options = withUsableDebounce("tasks.submit", checkOptions("tasks.submit", options, SUBMIT));
     const stored = this.#store("tasks.submit", input);
     if (this.#options.schema !== undefined) await this.#validate("tasks.submit", stored);
-    return await this.#submit(stored, options, extraOps);
+    const task = await this.#submit(stored, options, extraOps);
+    if (options.id !== undefined && options.after !== undefined && !task.duplicate && "success" in extraOps)
+      await warnAboutCycle(this.#typeContext, task.id, options);
+    return task;
   }
 
   async submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out, In>[]> {
@@ -75,8 +78,7 @@ export class Submitter<In, Out> {
     const checked: { readonly input: unknown; readonly own: SubmitOptions }[] = [];
     for (const [at, { input, ...own }] of tasks.entries()) {
       const call = `tasks.submitAll: tasks[${at}]`;
-      const task = { own: checkOptions(call, own, SUBMIT), input: this.#store(call, input) };
-      checkDebounce(call, task.own);
+      const task = { own: withUsableDebounce(call, checkOptions(call, own, SUBMIT)), input: this.#store(call, input) };
       if (this.#options.schema !== undefined) await this.#validate(call, task.input);
       checked.push(task);
     }
@@ -121,6 +123,10 @@ export class Submitter<In, Out> {
       return await traceSend(this.#destination, {}, ({ headers }) => this.#submit(input, options, extraOps, headers));
     }
     const { id = this.#orderedIds.next(), queueMs, key, after = [], delayMs = 0 } = options;
+    if (namesItself(this.#typeContext, options)) {
+      await requireDuplicate(this.#typeContext, id, tryOnceIfZeroTimeout(options));
+      return new TaskHandle(this.#typeContext, id, true);
+    }
     // JSON cannot represent Infinity.
     const attempts = options.attempts && Math.min(options.attempts, Number.MAX_SAFE_INTEGER);
     const job: Job = { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined };
