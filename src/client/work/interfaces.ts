@@ -12,9 +12,7 @@ import type { Published, PublishOptions } from "./topics/publisher.ts";
 import type { TopicDeadLetter } from "./topics/topic-dead-letters.ts";
 import type { TopicGroupOptions, TopicLag } from "./topics/topic-group.ts";
 
-export type { BulkOptions };
-
-export type { MessageCapabilities };
+export type { BulkOptions, MessageCapabilities };
 
 /** A message that a consumer holds. Settle it once; settling it again throws `FENCED`. */
 export interface ReceivedMessage<T = unknown> {

@@ -1,5 +1,5 @@
 /** Options of task types and submissions. */
-import { ignoringFalsy, MISPLACED, nested, required, type Spec } from "../../../shared/arguments/check.ts";
+import { addedLater, ignoringFalsy, MISPLACED, nested, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { delay, period } from "../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -70,7 +70,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   perKey: nested(KEY_LIMITS),
   keepMs: period,
   maxLength: is.countLimit,
-  codec: ignoringFalsy(is.codec),
+  codec: addedLater(ignoringFalsy(is.codec)),
   [MISPLACED]: { concurrency: "set it in start() or work(), or use perKey.concurrency" },
 };
 

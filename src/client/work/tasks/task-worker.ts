@@ -5,7 +5,7 @@
  */
 
 import { QuorateError } from "../../../errors.ts";
-import { checkOptions, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
+import { addedLater, checkOptions, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
 import * as type from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { endedPromise } from "../../context/background.ts";
@@ -37,7 +37,7 @@ export interface TaskWorkerOptions {
 export const WORKER: Spec<TaskWorkerOptions> = {
   concurrency: prefetchCount,
   capacity: olderNameOf("concurrency"),
-  replace: type.boolean,
+  replace: addedLater(type.boolean),
 };
 
 /** Runs tasks of one type until `drain()` is called. */
