@@ -23,3 +23,17 @@ for (const keepMs of [1_000, 86_400_000]) {
     for (const ttl of ttls) assert.ok(ttl >= keepMs + 59_000 && ttl <= keepMs * 1.25 + 91_000, String(ttl));
   });
 }
+
+test("a steady flow of writes waits only for its first lease", async () => {
+  const world = new MemoryWorld();
+  const { store } = world.client();
+  const leases = new TtlLeases(store, 86_400_000, 60_000);
+  using ctx = new OperationContext(store.clock);
+  const ids = new Set<bigint | null>([await world.runUntil(leases.lease(ctx))]);
+  for (let writes = 1; writes < 3 * MAX_WRITES_PER_LEASE; writes++) {
+    ids.add(leases.tryLease());
+    if (writes % 100 === 0) await world.advance(10);
+  }
+  assert.equal(ids.has(null), false);
+  assert.equal(ids.size, 3);
+});

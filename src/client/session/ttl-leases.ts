@@ -29,6 +29,8 @@ export class TtlLeases {
   readonly #keepMs: number;
   readonly #marginMs: number;
   #current: SharedLease | null = null;
+  /** Granted when half of the current lease is used, so that a burst of writes does not wait for it. */
+  #next: SharedLease | null = null;
   /** From 0 to 1: where the TTL of the last lease of a burst lies in the permitted range. */
   #spread: number | null = null;
 
@@ -46,7 +48,7 @@ export class TtlLeases {
   tryLease(): LeaseId | null {
     const current = this.#usable();
     if (current === null || current.granted === null) return null;
-    current.writes += 1;
+    this.#use(current, 1);
     return current.granted.id;
   }
 
@@ -55,8 +57,9 @@ export class TtlLeases {
    * @param writes the number of writes that will use it
    */
   async lease(ctx: OperationContext, writes = 1): Promise<LeaseId> {
-    const current = this.#usable() ?? this.#open();
-    current.writes += writes;
+    const current = this.#usable() ?? this.#open((this.#current?.writes ?? 0) >= MAX_WRITES_PER_LEASE);
+    this.#current = current;
+    this.#use(current, writes);
     return current.granted?.id ?? (await ctx.race(current.granting));
   }
 
@@ -66,17 +69,27 @@ export class TtlLeases {
    */
   retire(): void {
     if (this.#current?.granted !== null) this.#current = null;
+    this.#next = null;
+  }
+
+  #use(lease: SharedLease, writes: number): void {
+    lease.writes += writes;
+    if (lease.granted !== null && lease.writes >= MAX_WRITES_PER_LEASE / 2) this.#next ??= this.#open(true);
   }
 
   #usable(): SharedLease | null {
-    const current = this.#current;
-    if (current === null || current.writes >= MAX_WRITES_PER_LEASE) return null;
-    return current.granted === null || this.#store.clock.now() < current.granted.until ? current : null;
+    if (this.#next !== null && !this.#hasCapacity(this.#current)) [this.#current, this.#next] = [this.#next, null];
+    return this.#hasCapacity(this.#current) ? this.#current : null;
   }
 
-  #open(): SharedLease {
+  #hasCapacity(lease: SharedLease | null): boolean {
+    if (lease === null || lease.writes >= MAX_WRITES_PER_LEASE) return false;
+    return lease.granted === null || this.#store.clock.now() < lease.granted.until;
+  }
+
+  #open(isInBurst: boolean): SharedLease {
     let [useMs, marginMs] = [this.#keepMs / 4, this.#marginMs];
-    if ((this.#current?.writes ?? 0) >= MAX_WRITES_PER_LEASE) {
+    if (isInBurst) {
       // The random start separates the leases of different clients.
       this.#spread = ((this.#spread ?? this.#store.random.uint32() / 2 ** 32) + SPREAD_STEP) % 1;
       useMs *= (1 + this.#spread) / 2;
@@ -89,8 +102,8 @@ export class TtlLeases {
     const opened: SharedLease = { granting, granted: null, writes: 0 };
     granting.catch(() => {
       if (this.#current === opened) this.#current = null;
+      if (this.#next === opened) this.#next = null;
     });
-    this.#current = opened;
     return opened;
   }
 

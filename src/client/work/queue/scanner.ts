@@ -294,7 +294,7 @@ export class Scanner {
       // The other partitions were not searched for messages that rank between this priority and less urgent ones.
       dropLessUrgent(messages, `${priority}`);
       messages.push(...urgent);
-      messages.sort(byDescendingOrder);
+      if (urgent.length > 0) messages.sort(byDescendingOrder);
     }
     for (const [partition, { remaining, isComplete }] of progress) {
       if (isComplete && remaining === 0) this.#partitions.markScanned(partition, revision);
