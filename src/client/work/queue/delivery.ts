@@ -214,9 +214,13 @@ export class Delivery<T = unknown> {
    * held
    */
   async ack(operations: readonly MessageOperation[] = []): Promise<void> {
-    const requests = toRequests(operations, "message.ack", "operations");
+    await this.ackWith(toRequests(operations, "message.ack", "operations"));
+  }
+
+  /** @internal Like `ack`, for operations that need no validation. */
+  ackWith(requests: readonly RequestOp[]): Promise<void> {
     const { layout, message } = this.#parts;
-    await this.#settle([...cleanupOps(layout, message.stored.envelope, message.messageId), ...requests]);
+    return this.#settle([...cleanupOps(layout, message.stored.envelope, message.messageId), ...requests]);
   }
 
   /** Releases the message for redelivery. Later messages with the same key wait for it. */

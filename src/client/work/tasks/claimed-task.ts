@@ -134,7 +134,7 @@ export class ClaimedTask {
     const write = async (lease: LeaseId): Promise<void> => {
       const { chunks, commit } = finishWrites(keys, { id, token: delivery.token }, record, this.#history, lease);
       for (const chunk of chunks) await delivery.write([chunk]);
-      await delivery.ack([
+      await delivery.ackWith([
         ...commit,
         ...(result === null ? [] : [putOp(keys.result(id), result, lease)]),
         ...obsoleteKeys.map((obsoleteKey) => deleteOp(obsoleteKey)),
