@@ -11,6 +11,13 @@ import { Server } from "./server.ts";
 const OPTIONS = { attempts: 3, retry: { baseMs: 5 }, perKey: { concurrency: 2, rate: { limit: 60, windowMs: 1_000 } } };
 const DELAY_MS = 700;
 
+interface Input {
+  readonly key: string | undefined;
+  readonly after: string | undefined;
+  readonly notBefore: number;
+  readonly fails: boolean | undefined;
+}
+
 for (const release of releases()) {
   describe(`task workers of ${release} beside current ones`, {
     skip: missingHistory(release),
@@ -33,7 +40,7 @@ for (const release of releases()) {
       const types = [oldClient, newClient].map((q, version) =>
         q.tasks.define(
           "job",
-          async ({ key, after, notBefore, fails }: Record<string, any>, { id, attempt }) => {
+          async ({ key, after, notBefore, fails }: Input, { id, attempt }) => {
             versions.add(version);
             if (finished.has(id)) problems.push(`${id} ran again`);
             if (Date.now() < notBefore) problems.push(`${id} started before its delay ended`);
