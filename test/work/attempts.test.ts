@@ -67,6 +67,30 @@ for (const [name, kind] of Object.entries(KINDS)) {
       assert.deepEqual(runs, [1, 1, 1]);
     });
 
+    test("no handler starts after a drain has timed out during its start write", async () => {
+      const world = new MemoryWorld();
+      const { q, store } = addClient(world);
+      const subject = kind(q, { attempts: 1 });
+      await world.runUntil(subject.send(["a", "b", "c", "d"]));
+      store.faults.latencyMs = () => 50;
+      const first = Promise.withResolvers();
+      let runs = 0;
+      const worker = subject.work(
+        (_, { signal }) => {
+          runs += 1;
+          first.resolve();
+          return untilAborted(signal);
+        },
+        { concurrency: 4 },
+      );
+      await world.runUntil(first.promise);
+      await assert.rejects(world.runUntil(worker.drain({ timeoutMs: 10 })), { code: "TIMEOUT" });
+      const runsAtTimeout = runs;
+      await world.runUntil(worker.ended);
+      assert.equal(runs, runsAtTimeout);
+      assert.deepEqual(await world.runUntil(subject.failures()), []);
+    });
+
     test("close() returns within seconds if the store is unreachable", async () => {
       const world = new MemoryWorld();
       const { q, store } = addClient(world);

@@ -85,11 +85,17 @@ export async function receiveStarted<Message extends Startable>(
   clock: Clock,
   options: CallOptions & { readonly max?: number },
 ): Promise<readonly Message[]> {
-  for (;;) {
-    const batch = await buffer.receive(options);
+  const startedAt = clock.now();
+  const remaining = (): typeof options => {
+    const { timeoutMs } = options;
+    if (typeof timeoutMs !== "number") return options;
+    return { ...options, timeoutMs: Math.max(0, Math.ceil(timeoutMs - (clock.now() - startedAt))) };
+  };
+  for (let call = options; ; call = remaining()) {
+    const batch = await buffer.receive(call);
     const writes = batch.map((message) => message.start(true)).filter((write) => write !== undefined);
     if (writes.length === 0) return batch;
-    const { signal, timeoutMs } = options;
+    const { signal, timeoutMs } = remaining();
     using ctx = new OperationContext(clock, {
       ...(signal ? { signal } : {}),
       ...(typeof timeoutMs === "number" ? { timeoutMs: Math.max(timeoutMs, START_WRITE_MS) } : {}),

@@ -74,6 +74,8 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   readonly #running: (Controlled | undefined)[] = [];
   readonly #handle: (message: Message) => Promise<unknown>;
   readonly #options: ProcessorOptions & { readonly attempts: number };
+  /** Set when a drain has timed out or was aborted. */
+  #drainError: QuorateError | null = null;
   /** Null if the prefetch count is fixed. */
   readonly #adaptivePrefetch: AdaptivePrefetch | null;
   /** Resolves when the processor has stopped, and rejects with the error that stopped it, if any. */
@@ -125,6 +127,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     } catch (error) {
       // A handler that ignores the signal cannot be stopped. It keeps its message, which would otherwise run twice.
       if (ctx.isDone && error instanceof QuorateError) {
+        this.#drainError = error;
         for (const message of this.#running) if (message?.isAbortable === true) void message.handBack(error);
       }
       throw error;
@@ -156,7 +159,11 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     for await (const first of consumer.unstarted?.() ?? consumer) {
       for (let message: typeof first | undefined = first; message !== undefined; message = consumer.poll?.()) {
         const starting = message.start?.();
-        if (starting !== undefined) await starting;
+        if (starting !== undefined) {
+          await starting;
+          // A drain that gave up during the write could not abort this handler, so it must not start.
+          if (this.#drainError !== null && message.held) await message.handBack(this.#drainError);
+        }
         if (!message.held) continue;
         const onHandlerDone = this.#adaptivePrefetch?.startHandler();
         this.#running[slot] = message;
