@@ -137,7 +137,10 @@ describe("a shared data directory", { timeout: 600_000 }, () => {
   test("start() rejects if its `shared` or `engine` option differs from that of the running member", async () => {
     const dataDir = join(folder, "mixed");
     await using alone = await start({ dataDir });
-    await assert.rejects(share(dataDir), { code: "DATA_DIR", message: /started without shared: true.*process \d+/ });
+    await assert.rejects(share(dataDir), {
+      code: "DATA_DIR",
+      message: /started without shared: true.*this process \(\d+\)/,
+    });
     await alone.close();
     await using host = await share(dataDir);
     await assert.rejects(start({ dataDir }), { code: "DATA_DIR", message: /pass shared: true/ });

@@ -1,6 +1,6 @@
 /** Runs the Next.js recipe as the manual prints it, in development and production. */
 import assert from "node:assert/strict";
-import { globSync, readFileSync } from "node:fs";
+import { globSync, mkdirSync, readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { start } from "../../src/index.ts";
 import { post } from "../dashboard/fixture.ts";
@@ -86,6 +86,8 @@ test("next dev runs tasks with the edited handler after a hot reload, embedded a
 
 test("next build and next start", { skip }, async (t) => {
   const app = createApplication(t);
+  // With CI=true, `next build` warns unless its cache directory exists.
+  mkdirSync(app.path(".next/cache"), { recursive: true });
   {
     // The project contains a data directory with a socket, as during `next dev`, and the cluster is unreachable.
     await using _q = await start({ dataDir: app.path(".quorate"), shared: true });
