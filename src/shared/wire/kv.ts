@@ -61,6 +61,11 @@ export interface RangeRequest {
    */
   readonly maxCount?: number;
   /**
+   * Lets the store leave out keys without a lease, which PostgreSQL can skip without visiting them. The caller must still
+   * expect such keys, and `count` includes them. It is not sent to a cluster.
+   */
+  readonly leasedOnly?: boolean;
+  /**
    * Inclusive lower bound on the mod revision of the returned keys. All four `min` and `max` bounds are inclusive, and
    * 0 disables a bound.
    */
@@ -108,6 +113,8 @@ export interface Compare {
   readonly target: number;
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
+  /** Lets the store treat the keys of a range that have no lease as passing. It is not sent to a cluster. */
+  readonly leasedOnly?: boolean;
   /** The operand when `target` is `CompareTarget.version`. */
   readonly version: number;
   readonly createRevision: number;

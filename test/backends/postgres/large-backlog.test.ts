@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
 import { connect } from "../../../src/client/backends/postgres/index.ts";
-import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
+import { comparison, prefixRange, putRequest, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { getOverview } from "../../../src/dashboard/routes/overview.ts";
 import { getQueue } from "../../../src/dashboard/routes/queues.ts";
 import { getTaskType } from "../../../src/dashboard/routes/tasks.ts";
 import { MAX_COUNT } from "../../../src/dashboard/routes/work-lists.ts";
+import { SortOrder } from "../../../src/shared/wire/kv.ts";
 import { eventually } from "../../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
@@ -56,6 +57,57 @@ describe("PostgreSQL with a large backlog", { skip: missing(POSTGRES) }, () => {
         assert.deepEqual([kvs.length, more, count], [3, true, Math.min(exact, maxCount)]);
       }
     }
+  });
+
+  test("leasedOnly skips the keys without a lease in both directions, and in comparisons", async () => {
+    const schema = randomUUID();
+    await using q = await open(schema);
+    await insertKeys(schema, "a/", 2_000);
+    const leases = [await q.store.grantLease(600), await q.store.grantLease(600)];
+    const leased = ["a/0000500", "a/0000600", "a/0000700", "a/0001500"];
+    for (const [at, key] of ["a", ...leased, "b"].entries()) {
+      await q.store.put(putRequest(key, key, leases[at % 2].id));
+    }
+    const { key, rangeEnd } = prefixRange("a/");
+    const read = async (options) => {
+      const { kvs, more } = await q.store.range(rangeRequest(key, { rangeEnd, leasedOnly: true, ...options }));
+      return [kvs.map(({ value }) => value), more];
+    };
+    assert.deepEqual(await read({ limit: 3 }), [leased.slice(0, 3), true]);
+    assert.deepEqual(await read({ limit: 4 }), [leased, false]);
+    assert.deepEqual(await read({ limit: 3, sortOrder: SortOrder.descend }), [leased.slice(1).reverse(), true]);
+    assert.deepEqual(await read({ limit: 3, rangeEnd: leased[0] }), [[], false]);
+    assert.deepEqual(await read({ limit: 3, leasedOnly: false }), [["", "", ""], true]);
+    const allExceed = async (value, leasedOnly) => {
+      const compare = [{ ...comparison(key, { value }, ">", rangeEnd), leasedOnly }];
+      return (await q.store.txn({ compare, success: [], failure: [] })).succeeded;
+    };
+    assert.deepEqual(
+      [await allExceed("a/", true), await allExceed(leased[0], true), await allExceed("a/", false)],
+      [true, false, false],
+    );
+  });
+
+  test("finished tasks among many waiting ones are listed in full pages", async () => {
+    await using q = await open();
+    const type = q.tasks.type("mixed");
+    const ids = Array.from({ length: 4_500 }, (_, n) => `${n}`.padStart(4, "0"));
+    const done = ids.filter((_, n) => n < 4_000 && n % 200 === 100);
+    const cancelled = ids.slice(4_200, 4_240);
+    const worker = type.work(() => undefined);
+    await Promise.all((await type.submitAll(done.map((id) => ({ id, input: 0 })))).map((task) => task.result()));
+    await worker.drain();
+    await type.submitAll(ids.filter((id) => !done.includes(id)).map((id) => ({ id, input: 0 })));
+    await Promise.all(cancelled.map((id) => type.handle(id).cancel()));
+    const idsOf = (tasks) => tasks.map(({ id }) => id);
+    const query = { state: "done", order: "newest", limit: 15 };
+    const first = await type.page(query);
+    const second = await type.page({ ...query, cursor: first.cursor });
+    assert.deepEqual([first.sortedBy, first.tasks.length, second.cursor], ["id", 15, null]);
+    assert.deepEqual(idsOf([...first.tasks, ...second.tasks]), done.toReversed());
+    assert.deepEqual(idsOf((await type.page({ state: "done" })).tasks), done);
+    assert.deepEqual(idsOf(await Array.fromAsync(type.list({ state: "done" }))), done);
+    assert.deepEqual(idsOf(await Array.fromAsync(type.list({ state: "cancelled" }))), cancelled);
   });
 
   test("the dashboard marks the counts that it stopped, and counts() and length() stay exact", async () => {

@@ -8,6 +8,8 @@
  *
  * and one comparison over a key range tells whether all its records sort before or after a state. The store evaluates
  * it without sending the records. A range that cannot be skipped is halved until it fits in a page.
+ *
+ * The record of every finished task has a lease, so a search for those also lets the store skip keys without one.
  */
 import { type ByteString, type KeyValue, SortOrder } from "../../../shared/wire/kv.ts";
 import type { ReadOptions, Store } from "../../connection/store.ts";
@@ -47,6 +49,7 @@ export async function* scanRange(
 ): AsyncGenerator<ScannedPage, void, undefined> {
   const pending = [whole];
   const order = reverse ? { sortOrder: SortOrder.descend } : {};
+  const leasedOnly = state !== undefined && state !== "open";
   let [size, maxSize] = [MIN_PAGE, maxPage];
   // While pages have matches, the next page probably has some too, and testing the range would be wasted.
   let hadMatch = true;
@@ -67,7 +70,7 @@ export async function* scanRange(
         continue;
       }
     }
-    const request = rangeRequest(key, { rangeEnd, limit: size, keysOnly, maxCount: 0, ...order });
+    const request = rangeRequest(key, { rangeEnd, limit: size, keysOnly, maxCount: 0, leasedOnly, ...order });
     const page = await store.range(request, nextRead()).catch((error: unknown) => {
       if (!hasCode(error, "RESPONSE_TOO_LARGE") || size === 1) throw error;
       return null;
@@ -101,8 +104,9 @@ async function probe(
   nextRead: NextRead,
 ): Promise<{ readonly count: number; readonly middle: ByteString | null }> {
   const prefix = recordPrefix(state);
-  const allAfter = comparison(key, { value: prefixEnd(prefix) }, ">", rangeEnd);
-  const allBefore = comparison(key, { value: prefix }, "<", rangeEnd);
+  const leasedOnly = state !== "open";
+  const allAfter = { ...comparison(key, { value: prefixEnd(prefix) }, ">", rangeEnd), leasedOnly };
+  const allBefore = { ...comparison(key, { value: prefix }, "<", rangeEnd), leasedOnly };
   const tests = state === "open" ? [allBefore] : state === "cancelled" ? [allAfter] : [allAfter, allBefore];
   const maxCount = MAX_PAGE + 1;
   const first = getOp(key, { rangeEnd, limit: 1, keysOnly: true, maxCount });

@@ -3,6 +3,7 @@ import { adminFunctions } from "./admin.ts";
 import { guardFunctions } from "./guard.ts";
 import { historyFunctions } from "./history.ts";
 import { inboxSql } from "./inbox.ts";
+import { leasedKeyFunctions } from "./leased-keys.ts";
 import { leaseFunctions } from "./leases.ts";
 import type { Schema } from "./schema.ts";
 import { sharedFunctions, tables } from "./tables.ts";
@@ -13,6 +14,7 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
   [
     tables,
     sharedFunctions,
+    leasedKeyFunctions,
     readFunctions,
     writeFunctions,
     leaseFunctions,

@@ -29,7 +29,7 @@ CREATE TABLE ${s}.kv (
   lease bigint NOT NULL,
   value bytea NOT NULL
 ) WITH (fillfactor = 90, ${VACUUM});
-CREATE INDEX ON ${s}.kv (lease) WHERE lease <> 0;
+CREATE INDEX ON ${s}.kv (lease, key) WHERE lease <> 0;
 
 CREATE TABLE ${s}.lease (id bigint PRIMARY KEY, ttl_seconds bigint NOT NULL, expires timestamptz NOT NULL)
   WITH (${VACUUM});

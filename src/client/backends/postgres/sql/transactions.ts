@@ -4,14 +4,17 @@
  * an assignment avoids.
  */
 import { CompareResult, CompareTarget } from "../../../../shared/wire/kv.ts";
+import { keysOfLease } from "./leased-keys.ts";
 import { PINNED_PLANS, RAISED, type Schema, USE_READ_COMMITTED } from "./schema.ts";
 
 /** The kinds of step. */
 export const STEP = { compare: 0, compareRange: 1, read: 2, specialRead: 3, put: 4, delete: 5 } as const;
 
 /** The bits of an operation's flags. Higher bits hold a read's count limit, or a write's position in the request. */
-export const FLAG = { keysOnly: 1, prevKv: 1, keepValue: 2, keepLease: 4 } as const;
+export const FLAG = { keysOnly: 1, leasedOnly: 2, prevKv: 1, keepValue: 2, keepLease: 4 } as const;
 export const FLAG_BITS = 3;
+/** Added to the test of a comparison over a range, which may then ignore keys without a lease. */
+export const TEST_LEASED_ONLY = 32;
 
 export const PARAMETERS = `parents int[], steps int[], branches int[], keys bytea[], ends bytea[], vals bytea[], flags int[],
   numbers bigint[], extras bigint[], seen bigint`;
@@ -79,6 +82,13 @@ RETURN coalesce((test & 3 <> 3) = (sign(CASE test >> 2
 CREATE FUNCTION ${s}.range_holds(start bytea, range_end bytea, test int, number bigint, val bytea) RETURNS bool
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
+  IF test >= ${TEST_LEASED_ONLY} THEN
+    test := test - ${TEST_LEASED_ONLY};
+    IF ${s}.has_many_keys(start, range_end) THEN
+      RETURN NOT EXISTS (SELECT FROM ${s}.lease l, LATERAL (${keysOfLease(s)}
+        AND NOT ${s}.holds(test, number, val, create_revision, mod_revision, version, lease, value) LIMIT 1) failing);
+    END IF;
+  END IF;
   IF NOT EXISTS (SELECT FROM ${s}.kv WHERE ${IN_RANGE}) THEN
     RETURN ${s}.holds(test, number, val, 0, 0, 0, 0, NULL);
   ELSIF test = ${4 * CompareTarget.value + CompareResult.greater} THEN
@@ -116,6 +126,7 @@ DECLARE
   undo bytea := '';
   changed bigint := 0;
   max_rows bigint := nullif(options[1], -1);
+  leased bytea[];
   size int;
   kvs bytea;
 BEGIN
@@ -127,7 +138,10 @@ BEGIN
     FROM ${s}.log WHERE revision > options[2] AND ${s}.may_contain(prefix, start, range_end);
     IF max_rows > 0 THEN max_rows := max_rows + changed; END IF;
   END IF;
-  IF options[3] = 0 AND options[4] = 1 THEN
+  IF flags & ${FLAG.leasedOnly} <> 0 THEN leased := ${s}.leased_keys(start, range_end, options[4], max_rows); END IF;
+  IF leased IS NOT NULL THEN
+    SELECT count(*), string_agg(${encoded("flags")}, '' ORDER BY key) INTO size, kvs FROM ${s}.kv WHERE key = ANY (leased);
+  ELSIF options[3] = 0 AND options[4] = 1 THEN
     SELECT count(*), string_agg(${encoded("flags")}, '') INTO size, kvs
     FROM (SELECT * FROM ${s}.kv WHERE key >= start AND key < range_end AND mod_revision BETWEEN options[5] AND options[6]
       AND create_revision BETWEEN options[7] AND options[8] ORDER BY key LIMIT max_rows) listed;

@@ -12,8 +12,8 @@ import {
   type RequestOp,
   type TxnRequest,
 } from "../../../../shared/wire/kv.ts";
-import { FLAG, FLAG_BITS, STEP } from "../sql/transactions.ts";
-import { needsNoValues, queryFor } from "./ranges.ts";
+import { FLAG, FLAG_BITS, STEP, TEST_LEASED_ONLY } from "../sql/transactions.ts";
+import { needsNoValues, queryFor, skipsUnleased } from "./ranges.ts";
 import { byteaArray, endOf, numberArray } from "./wire.ts";
 
 const ROOT_BRANCH = 1;
@@ -126,7 +126,7 @@ export class Plan {
       key,
       end: rangeEnd === "" ? "" : endOf(compare),
       value: target === CompareTarget.value ? compare.value : "",
-      flags: 4 * target + result,
+      flags: 4 * target + result + (rangeEnd !== "" && compare.leasedOnly === true ? TEST_LEASED_ONLY : 0),
       number: [version, createRevision, modRevision, 0, BigInt.asIntN(64, lease)][target] ?? 0,
     });
   }
@@ -152,7 +152,9 @@ export class Plan {
       const { maxRows, maxCount, special } = queryFor(op.request);
       // A read of the past undoes logged events, so it runs before this transaction's writes, which are not logged yet.
       const level = this.isWrite && op.request.revision <= 0 ? this.#levelOf(op.type, key, op.request.rangeEnd) : 0;
-      const flags = (maxCount << FLAG_BITS) | (needsNoValues(op.request) ? FLAG.keysOnly : 0);
+      const options =
+        (needsNoValues(op.request) ? FLAG.keysOnly : 0) | (skipsUnleased(op.request) ? FLAG.leasedOnly : 0);
+      const flags = (maxCount << FLAG_BITS) | options;
       const kind = special === null ? STEP.read : STEP.specialRead;
       const number = special === null ? maxRows : this.#extras.push(...special) - special.length + 1;
       entry = { kind, level, branch, key, end: endOf(op.request), value: "", flags, number };

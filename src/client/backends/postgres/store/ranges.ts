@@ -37,7 +37,8 @@ export function queryFor(request: RangeRequest): RangeQuery {
   const readsAll = target === SortTarget.value || (revision > 0 && (isFiltered || target !== SortTarget.key));
   const maxRows = countOnly ? 0 : limit <= 0 || readsAll ? NO_LIMIT : limit + 1;
   const direction = sortOrder === SortOrder.descend ? -1 : 1;
-  const isPlain = countOnly || readsAll || (target === SortTarget.key && direction === 1 && !isFiltered);
+  const isAscending = target === SortTarget.key && direction === 1;
+  const isPlain = countOnly || readsAll || (isAscending && !isFiltered && !skipsUnleased(request));
   if (isPlain && revision === 0) return { maxRows, maxCount, special: null };
   const max = Number.MAX_SAFE_INTEGER;
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
@@ -50,6 +51,13 @@ export function queryFor(request: RangeRequest): RangeQuery {
 function countBound({ limit, countOnly, maxCount }: RangeRequest): number {
   if (maxCount !== undefined && maxCount >= 0) return Math.ceil(maxCount);
   return countOnly || limit <= 0 ? Number.POSITIVE_INFINITY : Math.max(limit + 1, MAX_COUNT_WITH_LIMIT);
+}
+
+/** Whether SQL may leave out the keys without a lease. It can only for a page of current keys in key order. */
+export function skipsUnleased(request: RangeRequest): boolean {
+  const { leasedOnly, limit, countOnly, revision, sortTarget } = request;
+  if (leasedOnly !== true) return false;
+  return limit > 0 && !countOnly && revision <= 0 && sortTarget === SortTarget.key && !hasFilters(request);
 }
 
 /** Whether SQL can leave out the values. */
