@@ -195,6 +195,8 @@ export interface Store extends AsyncDisposable {
   onClusterChange?(listener: (reason: QuorateError) => void): () => void;
   /** @internal Set if the store's sessions cannot outlive it. */
   readonly privateSessions?: PrivateSessions;
+  /** @internal Set if keys are limited by more than the size of a request. */
+  readonly keyLimit?: KeyLimit;
   /** @internal Set if tasks can be committed outside the keyspace. */
   readonly inbox?: TaskInbox | undefined;
   /**
@@ -217,6 +219,14 @@ export interface Store extends AsyncDisposable {
    * Leases are left to expire, so revoke yours first.
    */
   close(): Promise<void>;
+}
+
+/** @internal The limit on the length of a store's keys. */
+export interface KeyLimit {
+  /** Every key of this length fits. */
+  readonly bytes: number;
+  /** Whether a longer key fits too, as it may if the store compresses keys. Writes nothing. */
+  accepts(key: string, options?: CallOptions): Promise<boolean>;
 }
 
 /** @internal Holds committed tasks and messages until a client moves them into the keyspace. */

@@ -1,5 +1,7 @@
 /** `tx.submit`, `tx.send` and the SQL function `submit`, directly and through PgBouncer. */
+
 import assert from "node:assert/strict";
+import { randomInt } from "node:crypto";
 import { after, before, describe, test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
@@ -199,13 +201,14 @@ describe("transactional enqueueing", { skip: missing(POSTGRES) || missing(PGBOUN
     const foreign = (await open(undefined, { schema: `${schema}_other` })).tasks.type("sum");
     await transact(async (tx) => {
       const debounce = { key: "k", windowMs: 10 };
+      const randomText = () => String.fromCharCode(...Array.from({ length: 512 }, () => randomInt(0x4e00, 0x9fff)));
       for (const [call, message] of [
         [() => tx.submit(type, "1"), /does not match the schema: not a number/],
         [() => tx.submit(type, 1, { priority: 10 }), /priority/],
         [() => tx.submit(type, 1, { debounce }), /submit after the commit/],
         [() => tx.send(queue, "a", { debounce }), /submit after the commit/],
         [() => tx.submit(type, 1, { id: "a\0" }), /NUL/],
-        [() => tx.submit(type, 1, { id: "€".repeat(500) }), /shorter name, id or key/],
+        [() => tx.submit(type, 1, { id: randomText(), key: randomText() }), /shorter name, id or key/],
         [() => tx.send(queue, "a".repeat(1_000_000)), /limit is 1000000/],
         [() => tx.send(q.queue("mail", { partitions: 3 }), "a"), /has 16 partitions/],
         [() => tx.submit("sum", 1), /pass q.tasks.type/],
@@ -215,7 +218,8 @@ describe("transactional enqueueing", { skip: missing(POSTGRES) || missing(PGBOUN
       ]) {
         await assert.rejects(call, { name: "QuorateError", message });
       }
-      await tx.submit(type, 1);
+      // This ID is long, but compresses.
+      await tx.submit(type, 1, { id: "€".repeat(500) });
     });
     await untilRows(0);
     assert.deepEqual([(await type.length()).waiting, (await queue.length()).ready], [1, 1]);

@@ -13,10 +13,12 @@
 import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { Backoff } from "../../connection/backoff.ts";
-import { OperationContext } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { clientClosed } from "../../session/errors.ts";
+import { checkKeyLengths } from "../key-lengths.ts";
 import { MessageFailures } from "../message-failures.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
+import { warnIfLasting } from "../retried-errors.ts";
 import { trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
 import {
@@ -188,21 +190,28 @@ export class Consumer<T> implements AsyncDisposable {
 
   /** Runs the fetch loop in one session after another, until the consumer closes or fails. */
   async #run(): Promise<void> {
-    const { sessions, checkSettings } = this.#queue;
+    const { sessions, layout, description, checkSettings } = this.#queue;
     const buffer = this.#buffer;
     const backoff = new Backoff(sessions.store.random);
     const watching = this.#watch();
     let failure: { readonly error: unknown } | null = null;
     while (failure === null && !buffer.isClosed && !buffer.hasFailed) {
       using ctx = new OperationContext(sessions.store.clock, { signal: buffer.signal });
+      let isFetching = false;
       try {
+        await checkKeyLengths(sessions.store, layout.prefix, [], ctx);
         await checkSettings(ctx);
+        isFetching = true;
         await this.#fetcher.run(await sessions.current(ctx.callOptions()));
         backoff.reset();
       } catch (error) {
         if (buffer.isClosed) break;
-        if (isFatal(error)) failure = { error };
-        else await ctx.sleep(backoff.next()).catch(() => undefined);
+        // A request of the fetcher may be too large because of one message, which must not stop the others.
+        if (isFatal(error) || (!isFetching && hasCode(error, "REQUEST_TOO_LARGE"))) failure = { error };
+        else {
+          warnIfLasting(description, "fetch messages", error);
+          await ctx.sleep(backoff.next()).catch(() => undefined);
+        }
       }
     }
     await buffer.shutDown(failure, () => this.#fetcher.releasePrefetched());

@@ -9,6 +9,7 @@ import { reasonOf } from "../../context/error-message.ts";
 import { readChunks } from "../chunks.ts";
 import type { MessageFailures } from "../message-failures.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
+import { warnIfLasting } from "../retried-errors.ts";
 import type { Starts } from "../starts.ts";
 import { AttemptCount, type ClaimedCount } from "./attempt-count.ts";
 import { type ConsumerParts, isFatal } from "./consumer-options.ts";
@@ -21,7 +22,10 @@ export interface HeldMessage extends Pick<DeliveryParts, "claim" | "message" | "
 }
 
 export interface DelivererOptions<T> {
-  readonly queue: Pick<ConsumerParts<T>, "sessions" | "layout" | "decode" | "attempts" | "lastAttempt" | "rulesOf">;
+  readonly queue: Pick<
+    ConsumerParts<T>,
+    "description" | "sessions" | "layout" | "decode" | "attempts" | "lastAttempt" | "rulesOf"
+  >;
   readonly buffer: Pick<ReceiveBuffer<Delivery<T>>, "push" | "isClosed">;
   readonly pause: Pick<PauseState, "isPaused">;
   readonly failures: MessageFailures;
@@ -66,7 +70,21 @@ export class Deliverer<T> {
     const { store } = sessions;
     const countKey = layout.attempts(message.messageId);
     const count = new AttemptCount(countKey, held.count, { lastAttempt, hasStartDeadline: false });
-    const parts = { claim, message, fence, condition, inGroup, store, layout, count, starts, visibilityMs, onEnd };
+    const source = queue.description;
+    const parts = {
+      claim,
+      message,
+      fence,
+      condition,
+      inGroup,
+      store,
+      layout,
+      source,
+      count,
+      starts,
+      visibilityMs,
+      onEnd,
+    };
     try {
       if (count.attempt > maxAttempts) {
         await this.#deadLetter(parts, count.attempt - 1, `delivered ${count.attempt - 1} times and never acknowledged`);
@@ -98,6 +116,7 @@ export class Deliverer<T> {
     } catch (error) {
       await claim.drop([layout.wake(message.stored.envelope.l)]);
       if (isFatal(error)) onFatalError(error);
+      else warnIfLasting(queue.description, "deliver or dead-letter a message", error);
     }
   }
 

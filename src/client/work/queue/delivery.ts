@@ -23,6 +23,7 @@ import type { WriteResult } from "../../session/txn-batcher.ts";
 import { fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
+import { warnIfLasting } from "../retried-errors.ts";
 import type { Starts } from "../starts.ts";
 import type { AttemptCount } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
@@ -45,6 +46,8 @@ export type Settlement = "removed" | "requeued" | { readonly retryInMs: number }
 export interface DeliveryParts {
   readonly store: Store;
   readonly layout: Layout;
+  /** Describes the queue in warnings. */
+  readonly source: string;
   readonly claim: Claim;
   readonly message: StoredMessage;
   /** Fencing token, greater than that of every earlier attempt. */
@@ -154,7 +157,7 @@ export class Delivery<T = unknown> {
     if (visibilityMs === Number.POSITIVE_INFINITY || this.#endReason !== null) return;
     this.#visibilityTimer = store.clock.after(visibilityMs, () => {
       const requeued = this.#parts.count.hasStarted ? this.#expire() : this.unused();
-      requeued.catch(() => undefined);
+      requeued.catch((error: unknown) => warnIfLasting(this.#parts.source, "release an expired message", error));
     });
   }
 
@@ -332,7 +335,7 @@ export class Delivery<T = unknown> {
         this.#fence = revision;
         this.#condition = comparison(layout.attempts(message.messageId), { modRevision: revision });
       },
-      () => undefined,
+      (error: unknown) => warnIfLasting(this.#parts.source, "start an attempt", error),
     );
     await this.#starting;
     this.#starting = null;

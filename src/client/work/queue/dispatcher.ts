@@ -9,6 +9,7 @@
 
 import { OperationContext } from "../../context/operation-context.ts";
 import { comparison } from "../../kv/requests.ts";
+import { warnIfLasting } from "../retried-errors.ts";
 import type { Starts } from "../starts.ts";
 import { type ClaimedCount, needsIsolation } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
@@ -22,7 +23,7 @@ import type { PauseState } from "./pause.ts";
 import type { PrefetchWindow } from "./prefetch-window.ts";
 
 export interface DispatcherOptions {
-  readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "lastAttempt">;
+  readonly queue: Pick<ConsumerParts<unknown>, "description" | "sessions" | "layout" | "lastAttempt">;
   readonly window: PrefetchWindow;
   readonly deliverer: Pick<Deliverer<unknown>, "deliver">;
   readonly pause: Pick<PauseState, "isPaused">;
@@ -95,7 +96,7 @@ export class Dispatcher {
     };
     runGroup(queue.sessions.store, queue.layout, group, consumer)
       // The claim is lost or released, so another consumer takes the group. Its deliveries report the loss.
-      .catch(() => undefined)
+      .catch((error: unknown) => warnIfLasting(queue.description, "deliver a message group", error))
       .finally(() => (isParked ? window.removeParked() : window.release()));
   }
 

@@ -37,6 +37,7 @@ import { type MessageCapabilities, STORE_QUEUE } from "../capabilities.ts";
 import { withUsableDebounce } from "../debounce.ts";
 import { mismatch } from "../errors.ts";
 import type { MessageQueue } from "../interfaces.ts";
+import { checkKeyLengths } from "../key-lengths.ts";
 import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount } from "../partition-count.ts";
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
@@ -191,6 +192,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     options = withUsableDebounce("queue.send", options);
     const payload = encodeWith(this.#codec, value);
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
+    const checking = this.#checkKeys(options, ctx);
+    if (checking !== undefined) await checking;
     if (this.#partitionCount?.isVerified === false) await this.#partitionCount.verify(ctx);
     const { debounce } = options;
     if (debounce === undefined) return await this.#sender.send(payload, options, ctx);
@@ -221,8 +224,15 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     }
     const payloads = values.map((value) => encodeWith(this.#codec, value));
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
+    const checking = this.#checkKeys(options, ctx);
+    if (checking !== undefined) await checking;
     await this.#partitionCount?.verify(ctx);
     return await this.#sender.sendInOrder(payloads, options.key, options, ctx);
+  }
+
+  #checkKeys({ id, key, debounce }: SendOptions, call: OperationContext | CallOptions): Promise<void> | undefined {
+    const keys = [{ id }, { key }, { "debounce key": debounce?.key }];
+    return checkKeyLengths(this.#sessions.store, this.layout.prefix, keys, call);
   }
 
   /** @internal Like `send`, but commits additional operations in the same transaction. */
@@ -254,6 +264,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       if (needsSendSpan(this.#destination)) {
         return await traceSend(this.#destination, options, (traced) => send(value, traced));
       }
+      const checking = this.#checkKeys(options, options);
+      if (checking !== undefined) await checking;
       return await this.stage(staging, value, options);
     };
     return { send: (value, options) => staging.run(() => send(value, options)) };

@@ -131,6 +131,8 @@ export class Schedules {
     }
     // Validate the task name now, so that the error reaches the caller instead of the scheduler.
     const named = this.#taskType(checked.task);
+    // A triggered run has the longest ID.
+    await named.checkKeys({ ...submitOptionsOf(checked), id: `${name}@now-${this.#orderedIds.next()}` }, call);
     const input = type === undefined ? storeInput(named, checked.input) : await storeTypedInput(type, checked.input);
     const options = { ...checked, input };
     const { store } = this.#sessions;

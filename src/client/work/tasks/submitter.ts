@@ -12,6 +12,7 @@ import { SharedState } from "../../session/shared-state.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import { type DebouncedOptions, rejectDebounceInTransaction, withUsableDebounce } from "../debounce.ts";
+import { checkKeyLengths } from "../key-lengths.ts";
 import type { Queue } from "../queue/queue.ts";
 import { type ExtraOps, type MessageLocation, type SendOptions } from "../queue/sender.ts";
 import { type Enqueue, submitDebounced } from "./debounced-submit.ts";
@@ -66,6 +67,8 @@ export class Submitter<In, Out> {
     options = withUsableDebounce("tasks.submit", checkOptions("tasks.submit", options, SUBMIT));
     const stored = this.#store("tasks.submit", input);
     if (this.#options.schema !== undefined) await this.#validate("tasks.submit", stored);
+    const checking = this.checkKeys(options, options);
+    if (checking !== undefined) await checking;
     const task = await this.#submit(stored, options, extraOps);
     if (options.id !== undefined && options.after !== undefined && !task.duplicate && "success" in extraOps)
       await warnAboutCycle(this.#typeContext, task.id, options);
@@ -80,6 +83,8 @@ export class Submitter<In, Out> {
       const call = `tasks.submitAll: tasks[${at}]`;
       const task = { own: withUsableDebounce(call, checkOptions(call, own, SUBMIT)), input: this.#store(call, input) };
       if (this.#options.schema !== undefined) await this.#validate(call, task.input);
+      const checking = this.checkKeys(task.own, options);
+      if (checking !== undefined) await checking;
       checked.push(task);
     }
     const handles: TaskHandle<Out, In>[] = [];
@@ -92,6 +97,17 @@ export class Submitter<In, Out> {
       handles.push(...(await Promise.all(batch)));
     }
     return handles;
+  }
+
+  /** See `checkKeyLengths`. The slot of an admitted task contains both its limit key and its ID. */
+  checkKeys({ id, key, debounce }: SubmitOptions, call: CallOptions): Promise<void> | undefined {
+    const { store, layout } = this.#typeContext;
+    return checkKeyLengths(
+      store,
+      layout.prefix,
+      [{ id }, { key }, { key, id }, { "debounce key": debounce?.key }],
+      call,
+    );
   }
 
   /** Validates an input, and returns its stored form. */

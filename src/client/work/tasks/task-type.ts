@@ -103,6 +103,11 @@ export class TaskType<In, Out, Parsed = In> {
     return this.submitWith(input, options, { success: [] });
   }
 
+  /** @internal Rejects with `REQUEST_TOO_LARGE` if `submit` would, because of the length of the ID or key. */
+  async checkKeys(options: SubmitOptions, call: CallOptions): Promise<void> {
+    await this.#submitter.checkKeys(options, call);
+  }
+
   /**
    * @internal Like `submit`, with extra writes and comparisons in the same transaction. If a comparison fails, the task
    * is reported as a duplicate.

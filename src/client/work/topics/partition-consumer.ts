@@ -29,6 +29,8 @@ export interface PartitionParts {
   readonly maxAttempts: number;
   /** Called when messages may have become deliverable. */
   readonly onChange: () => void;
+  /** Called with the error because of which the claim is dropped. */
+  readonly onError: (error: unknown) => void;
   /** Called when the claim has been released or lost. */
   readonly onEnd: (run: PartitionConsumer) => void;
 }
@@ -86,7 +88,7 @@ export class PartitionConsumer {
     const { starts, maxAttempts } = this.#parts;
     const count = async (): Promise<void> => {
       if (!isRunning()) return;
-      await this.recordAttempts(entry, entry.attempts).catch(() => this.claim.drop([]));
+      await this.recordAttempts(entry, entry.attempts).catch((error: unknown) => this.#drop(error));
     };
     const startsAlone = maxAttempts === 1 || (entry.isSuspect && entry.attempts === 1);
     if (startsAlone && !isInBatch) return starts.oneAtATime(count);
@@ -430,6 +432,11 @@ export class PartitionConsumer {
    * state.
    */
   #runInBackground(work: Promise<void>): void {
-    work.catch(() => this.claim.drop([]));
+    work.catch((error: unknown) => this.#drop(error));
+  }
+
+  #drop(error: unknown): Promise<void> {
+    this.#parts.onError(error);
+    return this.claim.drop([]);
   }
 }

@@ -30,7 +30,9 @@ import { messagesLost } from "../errors.ts";
 import { MessageFailures } from "../message-failures.ts";
 import { pollInterval, prefetchCount } from "../option-rules.ts";
 import { Claim } from "../queue/claim.ts";
+import { isFatal } from "../queue/consumer-options.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
+import { warnIfLasting } from "../retried-errors.ts";
 import { trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
@@ -222,7 +224,10 @@ export class TopicConsumer<T> implements AsyncDisposable {
         if (this.#buffer.isClosed) break;
         // The keys of a group with too long a name never fit.
         if (isFatal(error) || hasCode(error, "REQUEST_TOO_LARGE")) this.#buffer.fail(error);
-        else await ctx.sleep(backoff.next()).catch(() => undefined);
+        else {
+          warnIfLasting(this.#parts.description, "join the group or claim its partitions", error);
+          await ctx.sleep(backoff.next()).catch(() => undefined);
+        }
       }
     }
     for (const message of this.#buffer.remove()) message.unused();
@@ -301,6 +306,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
       starts: this.#starts,
       maxAttempts: this.#parts.attempts,
       onChange: () => this.#wake(),
+      onError: (error) => warnIfLasting(description, "read a partition or record its progress", error),
       onEnd: () => {
         if (this.#runs.get(partition) === run) this.#runs.delete(partition);
         this.#isStale = true;
@@ -368,7 +374,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
       entry.attempts -= 1;
       if (run.claim.held) run.requeue(entry, REDELIVERY_DELAY_MS);
       settled();
-      if (!isFatal(error)) return;
+      if (!isFatal(error)) return warnIfLasting(this.#parts.description, "deliver or dead-letter a message", error);
       this.#wake();
       this.#buffer.fail(error);
     }
@@ -468,9 +474,4 @@ export class TopicConsumer<T> implements AsyncDisposable {
     this.#wakeups += 1;
     this.#resume?.();
   }
-}
-
-/** Returns true if neither a retry nor a new session can fix the error. */
-function isFatal(error: unknown): boolean {
-  return hasCode(error, "CLOSED", "PERMISSION_DENIED", "INVALID_ARGUMENT", "MISMATCH");
 }

@@ -22,6 +22,7 @@
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
 import { bytes, type Codec, codecFor, decodeWith, encodeWith } from "../../kv/codec.ts";
 import { describeNamed, identifier, keyPart, namePrefix, textOfPart } from "../../kv/names.ts";
 import { prefixRange, rangeRequest } from "../../kv/requests.ts";
@@ -33,8 +34,10 @@ import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import { type MessageCapabilities, STORE_TOPIC } from "../capabilities.ts";
 import { mismatch } from "../errors.ts";
 import type { MessageTopic } from "../interfaces.ts";
+import { checkKeyLengths } from "../key-lengths.ts";
 import { type PartitionCount, sharedPartitionCount } from "../partition-count.ts";
 import type { RelaySource } from "../relay/source.ts";
+import { warnIfLasting } from "../retried-errors.ts";
 import { TopicLayout } from "./layout.ts";
 import { PUBLISH, type Published, Publisher, type PublishOptions } from "./publisher.ts";
 import { type Retention, Trimmer } from "./retention.ts";
@@ -133,7 +136,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     }
     const payload = encodeWith(this.#codec, value);
     using ctx = clusterContext(this.#sessions.store, options);
-    if (!this.#partitionCount.isVerified) await this.#partitionCount.verify(ctx);
+    if (!this.#partitionCount.isVerified) await this.#verify(ctx);
     const published = await this.#publisher.publish(payload, options, ctx);
     this.#trimIfDue();
     return published;
@@ -151,7 +154,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     }
     const payloads = values.map((value) => encodeWith(this.#codec, value));
     using ctx = clusterContext(this.#sessions.store, options);
-    if (!this.#partitionCount.isVerified) await this.#partitionCount.verify(ctx);
+    if (!this.#partitionCount.isVerified) await this.#verify(ctx);
     const published = await this.#publisher.publishInOrder(payloads, options, ctx);
     this.#trimIfDue();
     return published;
@@ -170,7 +173,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
         destination: { ...this.#destination, group: name },
         description: `${describeNamed("group", name)} of ${this.#description}`,
         decode: (payload) => decodeWith(this.#codec, payload),
-        ensurePartitionCount: (ctx) => this.#partitionCount.verify(ctx),
+        ensurePartitionCount: (ctx) => this.#verify(ctx, name),
         trimIfDue: () => this.#trimIfDue(),
       },
       options,
@@ -210,10 +213,19 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     return await this.#retentionState.trimmer.trim(ctx);
   }
 
-  /** Starts a background trim at most once per `trimMs`. Errors are ignored, because the next trim repeats the work. */
+  /** Checks the length of the names and the partition count, before the first write. */
+  async #verify(ctx: OperationContext, group?: string): Promise<void> {
+    const checking = checkKeyLengths(this.#sessions.store, this.#layout.prefix, [{ "group name": group }], ctx);
+    if (checking !== undefined) await checking;
+    await this.#partitionCount.verify(ctx);
+  }
+
+  /** Starts a background trim at most once per `trimMs`. After an error, the next trim repeats the work. */
   #trimIfDue(): void {
     const { clock } = this.#writers.store;
     if (!this.#retentionState.trimmer.isNeeded || clock.now() - this.#retentionState.startedAt < this.#trimMs) return;
-    this.trim({ timeoutMs: Number.POSITIVE_INFINITY }).catch(() => undefined);
+    this.trim({ timeoutMs: Number.POSITIVE_INFINITY }).catch((error: unknown) =>
+      warnIfLasting(this.#description, "apply retention", error),
+    );
   }
 }

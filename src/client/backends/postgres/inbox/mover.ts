@@ -189,8 +189,10 @@ export class Mover implements TaskInbox {
     const prepared: PreparedRow[] = [];
     for (const row of rows) {
       try {
-        prepared.push(await prepare(row, typeOf));
+        // The check of a long ID or key asks the server.
+        prepared.push(await ctx.race(prepare(row, typeOf)));
       } catch (error) {
+        if (!isCausedByRow(error)) throw error;
         await this.#postpone(row, error, ctx);
       }
     }

@@ -3,12 +3,10 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { textOf } from "../../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { ORDERED_ID_LENGTH } from "../../../kv/ordered-ids.ts";
 import type { StagedWrite, Staging } from "../../../kv/staging.ts";
 import { decodeOutbox, encodeOutbox } from "../../../transactions/store/staged-writes.ts";
 import type { TaskType } from "../../../work/tasks/task-type.ts";
 import { MAX_ROW_BYTES } from "../sql/inbox.ts";
-import { MAX_KEY_BYTES } from "../store/wire.ts";
 import type { InboxRow } from "./table.ts";
 
 /** A row with its writes. */
@@ -30,7 +28,6 @@ export function encodeWrites(write: StagedWrite, call: string): ByteString {
       `${call}: it would store ${encoded.length} bytes, limit is ${MAX_ROW_BYTES}; store the payload separately and pass a reference`,
     );
   }
-  checkKeys(write, call);
   return encoded;
 }
 
@@ -59,7 +56,6 @@ export async function prepare(
   }
   const [only] = prepared;
   if (only === undefined || prepared.length > 1) throw invalidArgument("the column writes is malformed");
-  checkKeys(only.write, "submit");
   return only;
 }
 
@@ -70,14 +66,4 @@ function decodeWrites(value: ByteString): readonly StagedWrite[] {
     // Its error describes an outbox.
     return [];
   }
-}
-
-/** The server accepts a longer key if it compresses well, but that is known only when the row is moved. */
-function checkKeys({ puts, append, wakeKeys }: StagedWrite, call: string): void {
-  const appended = append === null ? 0 : append.prefix.length + ORDERED_ID_LENGTH + append.suffix.length;
-  const longest = Math.max(appended, ...puts.map(({ key }) => key.length), ...wakeKeys.map((key) => key.length));
-  if (longest <= MAX_KEY_BYTES) return;
-  throw invalidArgument(
-    `${call}: it would store a key of ${longest} bytes, limit is ${MAX_KEY_BYTES}; use a shorter name, id or key, such as a hash`,
-  );
 }

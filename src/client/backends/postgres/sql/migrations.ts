@@ -1,8 +1,10 @@
 /** The versions of the schema. A released migration never changes: add another. */
+
 import { adminFunctions } from "./admin.ts";
 import { guardFunctions } from "./guard.ts";
 import { historyFunctions } from "./history.ts";
 import { inboxSql } from "./inbox.ts";
+import { keyLimitFunctions } from "./key-limit.ts";
 import { leasedKeyFunctions } from "./leased-keys.ts";
 import { leaseFunctions } from "./leases.ts";
 import type { Schema } from "./schema.ts";
@@ -22,6 +24,7 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
     guardFunctions,
     inboxSql,
     adminFunctions,
+    keyLimitFunctions,
   ],
 ];
 

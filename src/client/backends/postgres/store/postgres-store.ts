@@ -1,4 +1,5 @@
 /** The `Store` on PostgreSQL. `docs/internals/postgres.md` explains the design. */
+
 import type { Clock, Random } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
 import { checkOptions, type Spec } from "../../../../shared/arguments/check.ts";
@@ -33,6 +34,7 @@ import { formatKey } from "../../../connection/remote/remote-store.ts";
 import type {
   CallOptions,
   DatabaseStatus,
+  KeyLimit,
   LeaseGrant,
   LeaseRenewal,
   LeaseState,
@@ -52,6 +54,7 @@ import type { Dialler } from "../connection/target.ts";
 import type { Schema } from "../sql/schema.ts";
 import { checkTxn } from "./check-txn.ts";
 import { Guards } from "./guards.ts";
+import { keyLimitOf } from "./key-limit.ts";
 import { Maintenance } from "./maintenance.ts";
 import { Notifications } from "./notifications.ts";
 import { Plan } from "./plan.ts";
@@ -97,6 +100,7 @@ export class PostgresStore implements ObservedStore {
   readonly progress: ProgressMonitor;
   readonly database: Database;
   readonly guards: Guards;
+  readonly keyLimit: KeyLimit = keyLimitOf(this);
   /** Set by the client, whose task types it needs. */
   inbox: TaskInbox | undefined;
   readonly #settings: PostgresStoreSettings;
