@@ -5,6 +5,8 @@ export type PrimitiveName = "lock" | "readWriteLock" | "semaphore" | "election" 
 export interface Capabilities {
   /** The kind of backend. `"quorate"` stands for the full client: embedded, or on a cluster, etcd or PostgreSQL. */
   readonly backend: "quorate" | "redis" | "zookeeper" | "consul" | "kubernetes";
+  /** `"postgres"` if the full client runs on PostgreSQL, and otherwise absent. */
+  readonly database?: string;
   /** The primitives that the client has. */
   readonly primitives: readonly PrimitiveName[];
   /** Whether waiters in different processes acquire a lock in order of arrival. */

@@ -62,7 +62,7 @@ export async function connectWithTimeout<T extends { close(ctx: OperationContext
     opening?.then((late) => late.close(ctx)).catch(() => undefined);
     const timedOut = hasCode(error, "TIMEOUT");
     if (error instanceof QuorateError && !timedOut) throw error;
-    const cause = timedOut ? noted : error;
+    const cause = timedOut ? (noted ?? ctx.lastFailure ?? undefined) : error;
     const why = cause === undefined ? `no response within ${connectTimeoutMs} ms` : messageOf(cause);
     const remedy = `check the address and that the server is running${timedOut ? ", or raise connectTimeoutMs" : ""}`;
     throw unavailable(`cannot connect to ${target}: ${why}; ${remedy}`, cause);

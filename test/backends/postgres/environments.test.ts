@@ -1,9 +1,11 @@
 /** Tests the store with the roles, settings, pools and limits that applications' databases have. */
+
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import pg from "pg";
+import { putRequest } from "../../../src/client/kv/requests.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { Pgbouncer } from "../../support/pgbouncer.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";
@@ -16,7 +18,7 @@ describe("PostgreSQL environments", { skip: missingPostgres("pgbouncer"), concur
   let server: PostgresServer;
   let pooler: Pgbouncer<"transaction" | "session">;
   before(async () => {
-    server = await PostgresServer.start({ hba: ["host all secured 127.0.0.1/32 scram-sha-256"] });
+    server = await PostgresServer.start({ hba: ["host all secured,rotated 127.0.0.1/32 scram-sha-256"] });
     await server.query(
       "CREATE ROLE secured LOGIN PASSWORD 'p@ss/s3cret'; GRANT CREATE ON DATABASE postgres TO secured",
     );
@@ -118,6 +120,54 @@ describe("PostgreSQL environments", { skip: missingPostgres("pgbouncer"), concur
       only.release();
       await pool.end();
     }
+  });
+
+  test("a worker continues after a password rotation, if the pool's password is a function", async () => {
+    let password = "first";
+    await server.query("CREATE ROLE rotated LOGIN PASSWORD 'first'; GRANT CREATE ON DATABASE postgres TO rotated");
+    const login = { host: "127.0.0.1", port: server.port, user: "rotated", database: "postgres" };
+    await using q = await open(new pg.Pool({ ...login, password: async () => password }));
+    const type = q.tasks.define("double", (n: number) => 2 * n);
+    type.start();
+    assert.equal(await (await type.submit(1)).result(LIMIT), 2);
+    await server.query("ALTER ROLE rotated PASSWORD 'second'");
+    password = "second";
+    await server.query("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = 'rotated'");
+    assert.equal(await (await until(() => type.submit(2, { id: "after" }))).result(LIMIT), 4);
+  });
+
+  test("the capabilities name the database", async () => {
+    await using q = await open(server.connectionString);
+    assert.deepEqual([q.capabilities.backend, q.capabilities.database], ["quorate", "postgres"]);
+  });
+
+  test("the store works in a database that publishes all tables", async () => {
+    await server.query("CREATE DATABASE published");
+    const pool = new pg.Pool({ connectionString: server.connectionString.replace(/postgres$/, "published") });
+    await pool.query("CREATE PUBLICATION everything FOR ALL TABLES");
+    await pool.end();
+    await using q = await open(pool);
+    assert.equal(await exercise(q), 42);
+    await q.store.compact((await q.store.put(putRequest("k", "v"))).header.revision);
+  });
+
+  test("in a LATIN1 database, tasks can have any ID, and a missing one is unknown", async () => {
+    await server.query("CREATE DATABASE latin TEMPLATE template0 ENCODING 'LATIN1' LOCALE 'C'");
+    await using q = await open(server.connectionString.replace(/postgres$/, "latin"));
+    const type = q.tasks.define("echo", (text: string) => text);
+    type.start();
+    assert.equal(await (await type.submit("界", { id: "界" })).result(LIMIT), "界");
+    await assert.rejects(type.handle("無").result(LIMIT), { code: "TASK_UNKNOWN" });
+  });
+
+  test("a connection attempt that times out names the error that it retried", async () => {
+    const schema = randomUUID();
+    await (await open(server.connectionString, { schema })).close();
+    await server.query(`DELETE FROM "${schema}".server_start;
+      CREATE FUNCTION "${schema}".refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'maintenance'; END $$;
+      CREATE TRIGGER refuse BEFORE INSERT ON "${schema}".server_start EXECUTE FUNCTION "${schema}".refuse()`);
+    const refusal = { code: "UNAVAILABLE", message: /cannot connect.*maintenance/ };
+    await until(() => assert.rejects(open(server.connectionString, { schema, connectTimeoutMs: 1_500 }), refusal));
   });
 
   test("wrong passwords, databases and host lists fail with a remedy", async () => {

@@ -27,7 +27,11 @@ export class PostgresQuorate extends Quorate {
     store.inbox = mover;
     this.#mover = mover;
     this.#enqueuer = new Enqueuer(store, table, mover);
-    this.capabilities = { ...storeCapabilities(options.sessionTtlMs ?? DEFAULT_TTL_MS), ...durability };
+    this.capabilities = {
+      ...storeCapabilities(options.sessionTtlMs ?? DEFAULT_TTL_MS),
+      database: "postgres",
+      ...durability,
+    };
     followDurability(store.database, store.clock, (found) => Object.assign(this.capabilities, found));
   }
 

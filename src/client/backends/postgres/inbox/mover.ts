@@ -85,15 +85,16 @@ export class Mover implements TaskInbox {
     const storable = type.includes("\0") ? [] : ids.filter((id) => !id.includes("\0"));
     const label = "the search for a task in the inbox";
     using ctx = new OperationContext(store.clock, { ...options, timeoutMs, label }, lifetime);
-    const moveAll = async (): Promise<void> => {
+    const moveAll = async (wanted: readonly string[]): Promise<void> => {
       for (let afterId = "0"; ; ) {
-        const rows = await table.readTasks(type, storable, afterId, ctx);
-        const last = rows.at(-1);
-        if (last === undefined) return;
+        const rows = await table.readTasks(type, wanted, afterId, ctx);
+        if (rows === null && wanted.length > 1) for (const id of wanted) await moveAll([id]);
+        const last = rows?.at(-1);
+        if (rows === null || last === undefined) return;
         if (await this.#move(await this.#prepare(rows, ctx), ctx)) afterId = last.id;
       }
     };
-    await ctx.raceKeepingAlive(outsideTrace(moveAll));
+    await ctx.raceKeepingAlive(outsideTrace(() => moveAll(storable)));
   }
 
   /** Moves a batch of each route, in a pass that starts after this call. Resolves to whether more rows may be waiting. */

@@ -1,13 +1,16 @@
 /** Calls the procedures of `sql/inbox.ts` on the store's connections. */
+
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import type { ByteString, TxnRequest, TxnResult } from "../../../../shared/wire/kv.ts";
 import type { Reply } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Database, Statement } from "../connection/database.ts";
+import { sqlStateOf } from "../connection/errors.ts";
 import { Plan } from "../store/plan.ts";
 import { txnResult } from "../store/results.ts";
 import { numberArray, type Reader } from "../store/wire.ts";
 
+const UNTRANSLATABLE_CHARACTER = "22P05";
 const MOVE: Statement = { name: "move_inbox", isProcedure: true, isWrite: true };
 
 /** A task type or queue. */
@@ -54,9 +57,19 @@ export class InboxTable {
     return rowsOf(await this.#call("read_inbox", [route, maxRows], ctx));
   }
 
-  /** Returns the first rows of these tasks after the row `afterId`. */
-  async readTasks(type: string, ids: readonly string[], afterId: string, ctx: OperationContext): Promise<InboxRow[]> {
-    return rowsOf(await this.#call("read_inbox_tasks", [type, ids, afterId], ctx));
+  /** Returns the first rows of these tasks after the row `afterId`, or null if the database's encoding lacks a name. */
+  async readTasks(
+    type: string,
+    ids: readonly string[],
+    afterId: string,
+    ctx: OperationContext,
+  ): Promise<InboxRow[] | null> {
+    try {
+      return rowsOf(await this.#call("read_inbox_tasks", [type, ids, afterId], ctx));
+    } catch (error) {
+      if (error instanceof QuorateError && sqlStateOf(error.cause) === UNTRANSLATABLE_CHARACTER) return null;
+      throw error;
+    }
   }
 
   /** Calls the function `duplicate_of` with a new snapshot. */

@@ -7,6 +7,7 @@ import { inboxSql } from "./inbox.ts";
 import { keyLimitFunctions } from "./key-limit.ts";
 import { leasedKeyFunctions } from "./leased-keys.ts";
 import { leaseFunctions } from "./leases.ts";
+import { replicaIdentities } from "./publications.ts";
 import type { Schema } from "./schema.ts";
 import { sharedFunctions, tables } from "./tables.ts";
 import { readFunctions, writeFunctions } from "./transactions.ts";
@@ -15,6 +16,7 @@ import { readFunctions, writeFunctions } from "./transactions.ts";
 const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
   [
     tables,
+    replicaIdentities,
     sharedFunctions,
     leasedKeyFunctions,
     readFunctions,
