@@ -1,8 +1,12 @@
-/** Compares a large backlog with a small one: CPU time per task, the workers' memory, and the dashboard's requests. */
+/**
+ * Compares a large backlog with a small one: CPU time per task, a worker's memory, and the dashboard's requests. The worker
+ * is one client in a process of its own, as it would be deployed.
+ */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { build } from "esbuild";
 import { connect } from "../../src/client/backends/postgres/index.ts";
+import { MAX_WRITES_PER_LEASE } from "../../src/client/session/ttl-leases.ts";
 import { getOverview } from "../../src/dashboard/routes/overview.ts";
 import { getTaskType, listTasks, listTaskTypes } from "../../src/dashboard/routes/tasks.ts";
 import { median } from "../median.ts";
@@ -25,6 +29,7 @@ interface Drained {
   readonly clientUs: number;
   readonly serverUs: number;
   readonly rssMib: number;
+  readonly youngMib: number;
 }
 
 interface PageTime {
@@ -53,19 +58,21 @@ export async function measureBacklog(
   }
   const row = (tasks: number, drained: readonly Drained[]): string[] => [
     `${formatNumber(tasks)} waiting tasks`,
-    ...(["clientUs", "serverUs", "rssMib"] as const).map((field) =>
+    ...(["clientUs", "serverUs", "rssMib", "youngMib"] as const).map((field) =>
       formatNumber(median(drained.map((run) => run[field]))),
     ),
   ];
   const cpuOf = (drained: readonly Drained[]): number => median(drained.map((run) => run.clientUs + run.serverUs));
   const ratio = cpuOf(runs.large) / cpuOf(runs.small);
   const rssMib = Math.max(...runs.large.map((run) => run.rssMib));
-  const header = ["backlog", "client µs", "server µs", "RSS MiB"];
+  const header = ["backlog", "client µs", "server µs", "RSS MiB", "young generation MiB"];
   console.log(`\n${table([header, row(SMALL_BACKLOG, runs.small), row(waiting, runs.large)])}`);
   console.log(`CPU per task: ${ratio.toFixed(2)} times; target ≤ ${MAX_CPU_RATIO}`);
   const limited = await drain(large, [SMALL_YOUNG_GENERATION]);
   console.log(`RSS with ${SMALL_YOUNG_GENERATION}: ${formatNumber(limited.rssMib)} MiB`);
-  const pages = await timePages(large, rounds);
+  const pages = await timePages(large, rounds, "");
+  await addDoneTasks(large, waiting);
+  pages.push(...(await timePages(large, rounds, ", with as many done")));
   const rows = pages.map(({ page, ms, serverMs }) => [page, formatNumber(ms), formatNumber(serverMs)]);
   console.log(`\n${table([["dashboard page", "ms", "server CPU ms"], ...rows])}`);
   return [
@@ -88,16 +95,32 @@ async function fill(database: Database, tasks: number): Promise<void> {
   await database.sql("CHECKPOINT");
 }
 
+/** Copies a done task's record to IDs before all others. Processing that many tasks would take much longer. */
+async function addDoneTasks(database: Database, tasks: number): Promise<void> {
+  const records = `task/${QUEUE}//t/`;
+  await database.sql(`
+    INSERT INTO quorate.lease SELECT id, 86400, now() + '1 day' FROM generate_series(1, 1 + ${tasks} / ${MAX_WRITES_PER_LEASE}) id;
+    INSERT INTO quorate.kv
+    SELECT convert_to('${records}' || lpad(n::text, 27, '0'), 'UTF8'), create_revision, mod_revision, version,
+      1 + n / ${MAX_WRITES_PER_LEASE}, value
+    FROM (SELECT * FROM quorate.kv WHERE key > '${records}' AND lease <> 0 ORDER BY key LIMIT 1) done,
+      generate_series(1, ${tasks}) n`);
+  await database.sql("VACUUM ANALYZE");
+}
+
 async function drain(database: Database, flags: readonly string[] = []): Promise<Drained> {
   const serverMs = database.serverCpuMs();
   const args = [...flags, WORKER, database.url, `${SMALL_BACKLOG}`];
   const { stdout } = await promisify(execFile)(process.execPath, args);
-  const { handled, cpuUs, rssMib } = JSON.parse(stdout) as Record<"handled" | "cpuUs" | "rssMib", number>;
-  return { clientUs: cpuUs / handled, serverUs: (1_000 * (database.serverCpuMs() - serverMs)) / handled, rssMib };
+  const { handled, cpuUs, ...memory } = JSON.parse(stdout) as Record<
+    "handled" | "cpuUs" | "rssMib" | "youngMib",
+    number
+  >;
+  return { clientUs: cpuUs / handled, serverUs: (1_000 * (database.serverCpuMs() - serverMs)) / handled, ...memory };
 }
 
 /** Returns the median time of the requests of each page that shows tasks, without HTTP and the browser. */
-async function timePages(database: Database, rounds: number): Promise<PageTime[]> {
+async function timePages(database: Database, rounds: number, suffix: string): Promise<PageTime[]> {
   await using q = await connect(database.url, TIMEOUTS);
   const context = { q, call: { signal: new AbortController().signal, timeoutMs: 60_000 }, connection: undefined };
   const pages = new Map<string, () => Promise<unknown>>([
@@ -119,7 +142,7 @@ async function timePages(database: Database, rounds: number): Promise<PageTime[]
       await load();
       times.push(performance.now() - startedAt);
     }
-    results.push({ page, ms: median(times), serverMs: (database.serverCpuMs() - serverMs) / rounds });
+    results.push({ page: page + suffix, ms: median(times), serverMs: (database.serverCpuMs() - serverMs) / rounds });
   }
   return results;
 }
