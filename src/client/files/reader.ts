@@ -51,6 +51,7 @@ export class Reader {
     const limit = Math.min(blockCount(end) * BLOCK_BYTES, this.file.size);
     let offset = start - (start % BLOCK_BYTES);
     const failures = new Map<FileStorage, unknown>();
+    const revalidated = new Set<FileStorage>();
     for (;;) {
       for (const storage of this.#storages) {
         const from = offset;
@@ -62,8 +63,14 @@ export class Reader {
         } catch (error) {
           ctx.throwIfDone();
           // After any progress, every storage may be tried again, so that a read resumes after a broken connection.
-          if (offset > from) failures.clear();
-          else failures.set(storage, error);
+          if (offset > from) {
+            failures.clear();
+            revalidated.clear();
+          } else if (!revalidated.has(storage) && (await revalidate(storage, this.file.object, error, ctx))) {
+            revalidated.add(storage);
+          } else {
+            failures.set(storage, error);
+          }
         }
         if (offset >= limit) return;
         if (failures.size === this.#storages.length) throw this.#unreadable(failures);
@@ -102,12 +109,14 @@ export class Reader {
   /** Reads and verifies one storage's list of digests. */
   async storedDigests(storage: FileStorage, ctx: OperationContext): Promise<Uint8Array> {
     const size = blockCount(this.file.size) * DIGEST_BYTES;
-    const digests = new ByteBuffer(size);
-    for await (const chunk of read(storage, sumsOf(this.file.object), {}, ctx)) {
-      digests.append(chunk);
-      if (digests.length > size) break;
-    }
-    return await this.#verified(digests.bytes);
+    return await readWhole(storage, sumsOf(this.file.object), ctx, async (chunks) => {
+      const digests = new ByteBuffer(size);
+      for await (const chunk of chunks) {
+        digests.append(chunk);
+        if (digests.length > size) break;
+      }
+      return await this.#verified(digests.bytes);
+    });
   }
 
   /** Verifies one storage's copy, including its length. */
@@ -116,9 +125,11 @@ export class Reader {
   }
 
   async #computeDigests(storage: FileStorage, ctx: OperationContext): Promise<Uint8Array> {
-    const digests = new ByteBuffer();
-    for await (const block of inBlocks(read(storage, this.file.object, {}, ctx))) digests.append(await sha256(block));
-    return await this.#verified(digests.bytes);
+    return await readWhole(storage, this.file.object, ctx, async (chunks) => {
+      const digests = new ByteBuffer();
+      for await (const block of inBlocks(chunks)) digests.append(await sha256(block));
+      return await this.#verified(digests.bytes);
+    });
   }
 
   async #verified(digests: Uint8Array): Promise<Uint8Array> {
@@ -162,6 +173,28 @@ export class Reader {
       `no storage has an intact copy of ${this.description} (${reasons}): check that these are the storages it was written to, or upload it again`,
     );
   }
+}
+
+/** Passes an object to `verify`, and does so once more if the failure may be due to an outdated cache. */
+async function readWhole<T>(
+  storage: FileStorage,
+  name: string,
+  ctx: OperationContext,
+  verify: (chunks: AsyncIterable<Uint8Array>) => Promise<T>,
+): Promise<T> {
+  try {
+    return await verify(read(storage, name, {}, ctx));
+  } catch (error) {
+    if (!(await revalidate(storage, name, error, ctx))) throw error;
+    return await verify(read(storage, name, {}, ctx));
+  }
+}
+
+/** Has the storage discard its cache of an object that appeared missing or damaged. Returns whether to read it again. */
+async function revalidate(storage: FileStorage, name: string, error: unknown, ctx: OperationContext): Promise<boolean> {
+  if (problemKind(error) === "unreadable" || storage.revalidate === undefined) return false;
+  // If it fails, the next read shows whether the storage is down.
+  return await ctx.race(storage.revalidate(name, { signal: ctx.signal }).catch(() => true));
 }
 
 function read(

@@ -22,6 +22,12 @@ export function monitored(storage: FileStorage, clock: Clock): FileStorage {
       call.progressed();
     },
     read: (name, options) => results(() => begin(`reading ${name}`, options), storage.read(name, options)),
+    async revalidate(name, options) {
+      if (storage.revalidate === undefined) return false;
+      // Finishing is not progress, because it also finishes while the storage is down.
+      using _call = begin(`reading ${name}`, options);
+      return await storage.revalidate(name, options);
+    },
     list: (folder, options) => results(() => begin(`listing ${folder}`, options), storage.list(folder, options)),
     async delete(name, options) {
       using call = begin(`deleting ${name}`, options);

@@ -54,6 +54,11 @@ export interface FileStorage {
    * @throws QuorateError `NOT_FOUND` if it does not exist
    */
   read(name: string, options?: StorageRead): AsyncIterable<Uint8Array>;
+  /**
+   * For a storage that reads through a cache: discards what is cached about an object that appeared missing or damaged.
+   * If it resolves to true, the object is read once more before the problem is reported.
+   */
+  revalidate?(name: string, options?: StorageCall): Promise<boolean>;
   /** Yields a folder's objects in any order, or none if it does not exist. The caller may delete them as they arrive. */
   list(folder: string, options?: StorageCall): AsyncIterable<StoredObject>;
   /** Deletes an object. Succeeds if it does not exist. */

@@ -6,6 +6,7 @@ import { after, before, describe, test } from "node:test";
 import { directory, type FileStorage } from "../../../src/client/backends/files/index.ts";
 import { all, assertBytes, chunked, collect, interrupted, MIB } from "./context.ts";
 import { type GlusterMount, GlusterVolume, missingGluster } from "./gluster.ts";
+import { staleCacheTests } from "./gluster-caches.ts";
 import { assertOutlastsOutages } from "./policy.ts";
 import { filesConformance } from "./suite.ts";
 
@@ -43,6 +44,8 @@ describe("GlusterFS", { skip: missingGluster(), timeout: 900_000 }, () => {
     await writer.write("f/a", chunked(longer), { replace: true });
     assertBytes(await collect(reader.read("f/a")), longer);
   });
+
+  describe("a second mount with outdated caches", () => staleCacheTests(() => volume));
 
   test("an unmounted volume is unavailable, not empty, until it is mounted again", async () => {
     const mount = await volume.mount();

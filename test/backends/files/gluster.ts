@@ -24,6 +24,15 @@ const FUSE: Program = {
   optional: true,
 };
 
+/** Mount flags that make every cache keep its entries for a minute instead of a second, so none expires during a test. */
+export const LONG_CACHES: readonly string[] = [
+  "--entry-timeout=60",
+  "--attribute-timeout=60",
+  "--negative-timeout=60",
+  "--xlator-option=md-cache.md-cache-timeout=60",
+  "--xlator-option=quick-read.cache-timeout=60",
+];
+
 /** Returns the reason to skip the GlusterFS tests, or false if they can run. */
 export function missingGluster(): string | false {
   return missing(FUSE) || missing(GLUSTERFS);
@@ -75,9 +84,7 @@ export class GlusterVolume {
     if (type === "replicate") stack("replicas", "cluster/replicate", `option afr-pending-xattr ${names.join(",")}`);
     if (type !== undefined) stack("spread", "cluster/distribute");
     // Real volumes enable these by default. Write-behind defers write errors until fsync or close.
-    // With the read caches, a second mount can briefly report a stale size, so the volume that has two leaves them out.
-    const caches = type === undefined ? ["write-behind"] : ["write-behind", "open-behind", "quick-read", "md-cache"];
-    for (const cache of caches) stack(cache, `performance/${cache}`);
+    for (const cache of ["write-behind", "open-behind", "quick-read", "md-cache"]) stack(cache, `performance/${cache}`);
     await writeFile(volume.#clientFile, client);
     return volume;
   }
@@ -113,10 +120,10 @@ export class GlusterVolume {
     return this.#brick(index).process.kill();
   }
 
-  /** Starts a new client with its own mount point and caches. */
-  async mount(): Promise<GlusterMount> {
+  /** Starts a new client with its own mount point and caches. `flags` are passed to `glusterfs`. */
+  async mount(flags: readonly string[] = []): Promise<GlusterMount> {
     const path = await realpath(await mkdtemp(join(tmpdir(), "quorate-mount-")));
-    const mount = new GlusterMount(path, this.#clientFile);
+    const mount = new GlusterMount(path, ["-f", this.#clientFile, ...flags]);
     this.#mounts.push(mount);
     await mount.mount();
     return mount;
@@ -130,13 +137,13 @@ export class GlusterVolume {
 
 export class GlusterMount {
   readonly path: string;
-  readonly #volumeFile: string;
+  readonly #flags: readonly string[];
   readonly #client = new ServerProcess({ name: "GlusterFS-client" });
   readonly #cleanUp: () => Promise<unknown>;
 
-  constructor(path: string, volumeFile: string) {
+  constructor(path: string, flags: readonly string[]) {
     this.path = path;
-    this.#volumeFile = volumeFile;
+    this.#flags = flags;
     // The watchdog unmounts when its input closes, which also happens if the test process is killed.
     const watchdog = spawn("sh", ["-c", 'read _; umount -l "$1"; rm -rf --one-file-system "$1"', "sh", path], {
       detached: true,
@@ -151,7 +158,7 @@ export class GlusterMount {
 
   async mount(): Promise<void> {
     const log = join(this.#client.folder, "client.log");
-    this.#client.start("glusterfs", ["-N", "-f", this.#volumeFile, "-l", log, this.path]);
+    this.#client.start("glusterfs", ["-N", ...this.#flags, "-l", log, this.path]);
     const isMounted = async (): Promise<void> => {
       assert.ok((await readFile("/proc/self/mounts", "utf8")).includes(` ${this.path} `), this.#client.log);
       await readdir(this.path);

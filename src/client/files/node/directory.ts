@@ -2,7 +2,7 @@
  * Stores file contents in a local directory or on a mounted volume. An object is the file `<root>/<folder>/<object>`.
  */
 import { randomUUID } from "node:crypto";
-import { constants } from "node:fs";
+import type { Stats } from "node:fs";
 import { type FileHandle, lstat, mkdir, open, opendir, rename, stat, unlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -11,8 +11,17 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { borrowingStorages } from "../buffer-reuse.ts";
 import { checkFolder, checkObjectName, isObjectName } from "../object-names.ts";
 import type { FileStorage, StorageCall, StorageRead, StorageWrite, StoredObject } from "../storage.ts";
+import { confirmOpen, READ_FLAGS, revalidate } from "./gluster-caches.ts";
 import { assertBricksUp, assertOnGlusterFs } from "./mount.ts";
-import { foreignEntry, hasErrno, missingObject, nullIfMissing, retryStale, storageError } from "./system-errors.ts";
+import {
+  asStale,
+  foreignEntry,
+  hasErrno,
+  missingObject,
+  nullIfMissing,
+  retryStale,
+  storageError,
+} from "./system-errors.ts";
 
 /** Options for `directory`. */
 export interface DirectoryOptions {
@@ -107,14 +116,20 @@ class DirectoryStorage implements FileStorage {
     const path = join(this.name, checkObjectName(name));
     let file: FileHandle | undefined;
     const readAt = async (position: number): Promise<Uint8Array> => {
-      file ??= await this.#openObject(path);
-      const buffer = Buffer.allocUnsafeSlow(Math.min(READ_BYTES, end - position));
       try {
+        if (file === undefined) {
+          file = await this.#openObject(path);
+          if (this.#isVolume) await confirmOpen(path);
+        }
+        const buffer = Buffer.allocUnsafeSlow(Math.min(READ_BYTES, end - position));
         return buffer.subarray(0, (await file.read(buffer, 0, buffer.length, position)).bytesRead);
       } catch (error) {
-        await file.close().catch(() => undefined);
+        await file?.close().catch(() => undefined);
         file = undefined;
-        throw error;
+        if (!hasErrno(error, "ESTALE", "ENOENT")) throw error;
+        // Another machine has replaced or deleted the file. GlusterFS reports that with either code.
+        await revalidate(path, signal);
+        throw asStale(error);
       }
     };
     try {
@@ -128,6 +143,10 @@ class DirectoryStorage implements FileStorage {
     } finally {
       await file?.close().catch(() => undefined);
     }
+  }
+
+  async revalidate(name: string, { signal }: StorageCall = {}): Promise<boolean> {
+    return await revalidate(join(this.name, checkObjectName(name)), signal);
   }
 
   async *list(folder: string, { signal }: StorageCall = {}): AsyncGenerator<StoredObject> {
@@ -187,19 +206,24 @@ class DirectoryStorage implements FileStorage {
 
   async #openObject(path: string): Promise<FileHandle> {
     const hasFolder = await this.#hasFolder(dirname(path));
-    const stats = hasFolder ? await lstat(path).catch(this.#missing) : null;
+    const stats = hasFolder ? await this.#find(path) : null;
     if (stats?.isFile() === false) throw foreignEntry(path, "regular file");
-    const file = stats && (await open(path, constants.O_RDONLY | constants.O_NOFOLLOW).catch(this.#missing));
-    if (file !== null) return file;
+    if (stats !== null) return await open(path, READ_FLAGS);
     await assertBricksUp(this.name);
     throw missingObject(path, hasFolder);
   }
 
   async #hasFolder(folder: string): Promise<boolean> {
     await this.#checkMount();
-    const stats = await lstat(folder).catch(this.#missing);
+    const stats = await this.#find(folder);
     if (stats?.isDirectory() === false) throw foreignEntry(folder, "directory");
     return stats !== null;
+  }
+
+  /** Returns null if `path` does not exist, after ruling out that only its absence is cached. */
+  async #find(path: string): Promise<Stats | null> {
+    const find = (): Promise<Stats | null> => lstat(path).catch(this.#missing);
+    return (await find()) ?? ((await revalidate(path)) ? await find() : null);
   }
 
   async #createFolder(folder: string): Promise<void> {

@@ -20,6 +20,11 @@ export async function assertOnGlusterFs(path: string): Promise<void> {
   throw new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, message);
 }
 
+/** Whether `path`, or its closest existing ancestor, is known to be on GlusterFS. */
+export async function isOnGlusterFs(path: string): Promise<boolean> {
+  return process.platform === "linux" && (await mountsOf(path).catch(() => []))[0]?.type === GLUSTERFS;
+}
+
 /**
  * Throws `UNAVAILABLE` if `path` is on a GlusterFS volume that cannot reach some of its files. A replica that is down
  * does not count while its replica set works.

@@ -74,6 +74,11 @@ export function foreignEntry(path: string, expected: string): QuorateError {
   return new QuorateError("STORAGE_FAILED", GrpcStatus.internal, message);
 }
 
+/** Returns an ESTALE error with the message of `cause`, so that `retryStale` retries it. */
+export function asStale(cause: unknown): Error {
+  return Object.assign(new Error((cause as Error).message, { cause }), { code: "ESTALE" });
+}
+
 /**
  * Retries `operation` after ESTALE, which network file systems report when another machine has replaced or deleted a
  * file. A new lookup resolves it.
