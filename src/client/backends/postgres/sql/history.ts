@@ -1,5 +1,6 @@
 /** The functions that read and compact the log, and that start a new history after a failover or a restore. */
 import { PINNED_PLANS, RAISED, type Schema, USE_READ_COMMITTED } from "./schema.ts";
+import { MAX_PREFIX_BYTES } from "./tables.ts";
 
 /** `changes` stops at the first revision after this many bytes. */
 const MAX_CHANGES_BYTES = 2 << 20;
@@ -33,15 +34,23 @@ DECLARE
   bytes bigint := 0;
   lowest bytea;
   highest bytea;
+  lowest_prefix bytea := '';
+  shared int;
 BEGIN
   -- One range around all others rejects most rows, at a fraction of the cost of testing each.
   FOR i IN 1 .. cardinality(keys) LOOP
     lowest := least(lowest, keys[i]);
     highest := greatest(highest, ends[i]);
   END LOOP;
+  -- Prefixes sort like their keys if those are equal up to "//". The index can then reject rows on both sides.
+  shared := position('//'::bytea IN lowest) + 1;
+  IF shared > 1 AND substring(lowest FOR shared) = substring(highest FOR shared) THEN
+    lowest_prefix := ${s}.log_prefix(lowest);
+  END IF;
   RETURN NEXT ${s}.header(head.cluster_id, head.revision, seen) || int8send((SELECT compacted FROM ${s}.meta));
-  FOR entry IN SELECT revision, events FROM ${s}.log WHERE revision > since AND (cardinality(keys) = 0
-      OR ${s}.may_contain(prefix, lowest, highest)
+  FOR entry IN SELECT revision, events FROM ${s}.log WHERE revision > since
+    AND prefix >= lowest_prefix AND prefix < coalesce(highest, decode(repeat('ff', ${MAX_PREFIX_BYTES + 1}), 'hex'))
+    AND (cardinality(keys) = 0 OR ${s}.may_contain(prefix, lowest, highest)
       AND EXISTS (SELECT FROM unnest(keys, ends) w(key, range_end) WHERE ${s}.may_contain(prefix, w.key, w.range_end)))
     ORDER BY revision
   LOOP

@@ -1,6 +1,9 @@
 /** The tables, and the functions that all operations share. `docs/internals/postgres.md` explains the design. */
 import { RAISED, type Schema } from "./schema.ts";
 
+/** The longest result of `log_prefix`. */
+export const MAX_PREFIX_BYTES = 200;
+
 /** These tables turn over much faster than autovacuum's defaults expect. Truncation would lock out readers. */
 const VACUUM = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
   autovacuum_vacuum_cost_delay = 0, vacuum_truncate = false`;
@@ -35,14 +38,16 @@ CREATE TABLE ${s}.lease (id bigint PRIMARY KEY, ttl_seconds bigint NOT NULL, exp
   WITH (${VACUUM});
 CREATE INDEX ON ${s}.lease (expires);
 
--- One row per revision and key prefix. The highest revision is the store's, so the newest row is never deleted.
+-- One row per revision and key prefix, or per event of a small write, which numbers them in "part". The highest revision
+-- is the store's, so the newest row is never deleted.
 CREATE TABLE ${s}.log (
   revision bigint,
   written timestamptz NOT NULL DEFAULT now(),
   event_count int NOT NULL,
+  part int DEFAULT 0,
   prefix bytea,
   events bytea NOT NULL,
-  PRIMARY KEY (revision, prefix)
+  PRIMARY KEY (revision, prefix, part)
 ) WITH (${VACUUM});
 ALTER TABLE ${s}.log ALTER events SET STORAGE EXTERNAL;
 
@@ -60,7 +65,7 @@ RETURN int4send(length(key)) || int4send(length(value)) || int8send(created) || 
 
 -- Groups the keys that are usually watched together: up to the first character after "//", or else 8 bytes.
 CREATE FUNCTION ${s}.log_prefix(key bytea) RETURNS bytea LANGUAGE sql IMMUTABLE
-RETURN substring(key FOR least(200, coalesce(nullif(position('//'::bytea IN key), 0) + 2, 8)));
+RETURN substring(key FOR least(${MAX_PREFIX_BYTES}, coalesce(nullif(position('//'::bytea IN key), 0) + 2, 8)));
 
 CREATE FUNCTION ${s}.may_contain(prefix bytea, key bytea, range_end bytea) RETURNS bool LANGUAGE sql IMMUTABLE
 RETURN prefix < range_end AND prefix >= substring(key FOR length(prefix));

@@ -59,13 +59,13 @@ import { Maintenance } from "./maintenance.ts";
 import { Notifications } from "./notifications.ts";
 import { Plan } from "./plan.ts";
 import { txnResult } from "./results.ts";
+import { smallWriteParameters, smallWriteResult } from "./small-write.ts";
 import { readStatus } from "./status.ts";
 import { Watches } from "./watches.ts";
 
 const READ: Statement = { name: "read", isWrite: false };
 const WRITE: Statement = { name: "write", isProcedure: true, isWrite: true };
-/** Does not wait for a guarded key. */
-const TRY_WRITE: Statement = { ...WRITE };
+const WRITE_SMALL: Statement = { ...WRITE, name: "write_small" };
 const COMPACT: Statement = { name: "compact", isWrite: true };
 const GRANT: Statement = { name: "grant_lease", isWrite: true, isUrgent: true };
 /** If the store has chosen the ID, a lease from a lost response is never used, and expires. */
@@ -155,7 +155,7 @@ export class PostgresStore implements ObservedStore {
   }
 
   tryTxn(request: TxnRequest, options?: CallOptions): Promise<Reply<TxnResult>> {
-    return this.#txn("transaction", request, options, TRY_WRITE);
+    return this.#txn("transaction", request, options, false);
   }
 
   async compact(revision: number, options?: CallOptions): Promise<ResponseHeader> {
@@ -236,32 +236,14 @@ export class PostgresStore implements ObservedStore {
   }
 
   /** Runs one of Quorate's SQL functions as a call of this store, with its timeout and diagnostics. */
-  async call(
+  call(
     what: string,
     statement: Statement,
     values: readonly unknown[],
-    given: ReadOptions = {},
+    options?: ReadOptions,
     onLate?: (response: Response) => void,
   ): Promise<Response> {
-    const options = checkOptions("store", given, is.READ);
-    const ctx = this.#inFlight.begin(what, options.timeoutMs ?? this.#settings.timeoutMs, options);
-    const startedAt = this.clock.now();
-    let error: unknown = null;
-    const send = (): Promise<Response> => this.database.call(statement, values, ctx, onLate);
-    try {
-      return await send().catch((first: unknown) => this.guards.retry(first, send, ctx, statement !== TRY_WRITE));
-    } catch (caught) {
-      error = caught;
-      throw caught;
-    } finally {
-      ctx.release();
-      publishDiagnostic(this, "quorate:call", () => ({
-        store: this,
-        what,
-        tookMs: this.clock.now() - startedAt,
-        error,
-      }));
-    }
+    return this.#run(what, options, (ctx) => this.database.call(statement, values, ctx, onLate));
   }
 
   async close(): Promise<void> {
@@ -277,6 +259,33 @@ export class PostgresStore implements ObservedStore {
     return this.close();
   }
 
+  async #run<Result>(
+    what: string,
+    given: ReadOptions = {},
+    attempt: (ctx: OperationContext) => Promise<Result>,
+    waitsForGuards = true,
+  ): Promise<Result> {
+    const options = checkOptions("store", given, is.READ);
+    const ctx = this.#inFlight.begin(what, options.timeoutMs ?? this.#settings.timeoutMs, options);
+    const startedAt = this.clock.now();
+    let error: unknown = null;
+    const send = (): Promise<Result> => attempt(ctx);
+    try {
+      return await send().catch((first: unknown) => this.guards.retry(first, send, ctx, waitsForGuards));
+    } catch (caught) {
+      error = caught;
+      throw caught;
+    } finally {
+      ctx.release();
+      publishDiagnostic(this, "quorate:call", () => ({
+        store: this,
+        what,
+        tookMs: this.clock.now() - startedAt,
+        error,
+      }));
+    }
+  }
+
   async #single<Result>(what: string, op: RequestOp, options: ReadOptions | undefined): Promise<Reply<Result>> {
     const { responses, header } = await this.#txn(what, { compare: [], success: [op], failure: [] }, options);
     return { ...(responses[0]?.result as Result), header };
@@ -286,11 +295,21 @@ export class PostgresStore implements ObservedStore {
     what: string,
     request: TxnRequest,
     options: ReadOptions | undefined,
-    write = WRITE,
+    waitsForGuards = true,
   ): Promise<Reply<TxnResult>> {
     checkTxn(request, what, this.#settings.maxRequestBytes);
-    const plan = new Plan(request, !isRead(request));
-    const { header, body } = await this.call(what, plan.isWrite ? write : READ, plan.parameters(), options);
-    return { ...txnResult(plan, body, header.revision), header };
+    let small = smallWriteParameters(request);
+    const attempt = async (ctx: OperationContext): Promise<Reply<TxnResult>> => {
+      if (small !== null) {
+        const { header } = await this.database.call(WRITE_SMALL, small, ctx);
+        if (header.revision > 0) return { ...smallWriteResult(request, header.revision), header };
+        small = null;
+        ctx.throwIfDone();
+      }
+      const plan = new Plan(request, !isRead(request));
+      const { header, body } = await this.database.call(plan.isWrite ? WRITE : READ, plan.parameters(), ctx);
+      return { ...txnResult(plan, body, header.revision), header };
+    };
+    return await this.#run(what, options, attempt, waitsForGuards);
   }
 }
