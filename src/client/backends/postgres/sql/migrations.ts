@@ -9,7 +9,7 @@ import { leasedKeyFunctions } from "./leased-keys.ts";
 import { leaseFunctions } from "./leases.ts";
 import { replicaIdentities } from "./publications.ts";
 import type { Schema } from "./schema.ts";
-import { smallWriteFunctions } from "./small-write.ts";
+import { smallWriteProcedure } from "./small-write.ts";
 import { sharedFunctions, tables } from "./tables.ts";
 import { readFunctions, writeFunctions } from "./transactions.ts";
 
@@ -22,7 +22,7 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
     leasedKeyFunctions,
     readFunctions,
     writeFunctions,
-    smallWriteFunctions,
+    smallWriteProcedure,
     leaseFunctions,
     historyFunctions,
     guardFunctions,

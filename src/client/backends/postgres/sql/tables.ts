@@ -56,6 +56,15 @@ INSERT INTO ${s}.log (revision, event_count, prefix, events) VALUES (1, 0, '', '
 `;
 }
 
+/** Returns the statements of `head`, which set the variables `cluster_id` and `revision`. */
+export function readHead(s: string): string {
+  return `SELECT s.cluster_id, (SELECT l.revision FROM ${s}.log l ORDER BY l.revision DESC LIMIT 1) INTO cluster_id, revision
+  FROM ${s}.server_start s WHERE s.started = pg_postmaster_start_time() AND s.file = pg_relation_filepath(s.tableoid);
+  IF NOT FOUND OR revision < seen THEN
+    RAISE 'the server has restarted or was replaced' USING ERRCODE = '${RAISED.needsRecovery}';
+  END IF;`;
+}
+
 export function sharedFunctions({ id: s, writeLock }: Schema): string {
   return `
 CREATE FUNCTION ${s}.encode_kv(key bytea, created bigint, modified bigint, version bigint, lease bigint, value bytea)
@@ -73,11 +82,7 @@ RETURN prefix < range_end AND prefix >= substring(key FOR length(prefix));
 -- Returns the cluster ID and the revision. "seen" is the highest revision that the client knows to be durable.
 CREATE FUNCTION ${s}.head(seen bigint, OUT cluster_id bigint, OUT revision bigint) LANGUAGE plpgsql STABLE AS $$
 BEGIN
-  SELECT s.cluster_id, (SELECT l.revision FROM ${s}.log l ORDER BY l.revision DESC LIMIT 1) INTO cluster_id, revision
-  FROM ${s}.server_start s WHERE s.started = pg_postmaster_start_time() AND s.file = pg_relation_filepath(s.tableoid);
-  IF NOT FOUND OR revision < seen THEN
-    RAISE 'the server has restarted or was replaced' USING ERRCODE = '${RAISED.needsRecovery}';
-  END IF;
+  ${readHead(s)}
 END $$;
 
 -- Makes this transaction's commit wait for the disk and for synchronous standbys, whatever the session's setting.
