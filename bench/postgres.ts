@@ -1,7 +1,7 @@
 /**
  * Compares tasks on `quorate/postgres` with BullMQ, graphile-worker and pg-boss, on one PostgreSQL server.
  *
- *   npm run bench -- postgres [--only process,process-5ms,submit,latency,million] [--rounds 3] [--tasks 10000] [--check]
+ *   npm run bench -- postgres [--only process,process-5ms,submit,latency,million] [--rounds 3] [--tasks 20000] [--check]
  *
  * Runs alternate between the libraries, so that background load affects all of them equally. `million` runs only if
  * `--only` names it, with `--waiting` tasks.
@@ -25,7 +25,7 @@ const { values } = parseArgs({
   options: {
     only: { type: "string", default: ids.join(",") },
     rounds: { type: "string", default: "3" },
-    tasks: { type: "string", default: "10000" },
+    tasks: { type: "string", default: "20000" },
     waiting: { type: "string", default: "1000000" },
     check: { type: "boolean", default: false },
   },

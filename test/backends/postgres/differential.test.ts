@@ -6,6 +6,7 @@ import fc from "fast-check";
 import { connect } from "../../../src/client/backends/postgres/index.ts";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
+import { comparison, getOp, putOp } from "../../../src/client/kv/requests.ts";
 import * as arbitrary from "../../../src/server/state-machine/testing/arbitraries.ts";
 import { nodeClock } from "../../../src/shared/node/clock.ts";
 import { nodeRandom } from "../../../src/shared/node/random.ts";
@@ -22,6 +23,25 @@ const call = fc.oneof(
   { weight: 2, arbitrary: fc.tuple(fc.constant("grantLease"), fc.constant(600), lease) },
   { weight: 1, arbitrary: fc.tuple(fc.constant("revokeLease"), lease) },
 );
+
+/** Keys whose log prefixes do not all sort as the keys do. */
+const KEYS = ["a/b", "a/b/", "a/b//", "a/b//c", "a/b//c1", "a/b//c2", "a/b//d", "a/b0//c", "a/bc/d/e/f", "\xff"];
+const key = fc.constantFrom(...KEYS);
+const revisionTest = fc
+  .tuple(key, fc.constantFrom("createRevision", "modRevision"), fc.constantFrom(0, 0, 2, 3, 4))
+  .map(([name, field, revision]) => comparison(name, { [field]: revision }));
+const puts = fc
+  .uniqueArray(fc.tuple(key, fc.string(), fc.constantFrom(0n, 0n, 0n, 1n, -3n)), {
+    selector: ([name]) => name,
+    maxLength: 4,
+  })
+  .map((all) => all.map((put) => putOp(...put)));
+const conditions = fc.array(revisionTest, { maxLength: 1 });
+/** The transactions that `write_small` tries first. */
+const smallWrite = fc.tuple(conditions, conditions, puts).map(([outer, inner, [first, ...rest]]) => {
+  const nested = { type: "txn", request: { compare: inner, success: rest, failure: [] } };
+  return ["txn", { compare: outer, success: first ? [nested, first] : [nested], failure: [getOp("a/b")] }];
+});
 
 /** Removes what legitimately differs between the stores, and the classes of their records. */
 function comparable(value) {
@@ -54,10 +74,10 @@ function isPortable([, request]) {
   return !/"revision":-|"result":(-|[4-9])|"target":(-|[5-9])/.test(text);
 }
 
-async function history(store, until) {
+async function history(store, until, range = { key: "\0", rangeEnd: "\0" }) {
   const batches = [];
-  const all = { key: "\0", rangeEnd: "\0", startRevision: 2, prevKv: true, without: [], progress: false };
-  for await (const batch of store.watch(all)) {
+  const request = { ...range, startRevision: 2, prevKv: true, without: [], progress: false };
+  for await (const batch of store.watch(request)) {
     batches.push(comparable(batch));
     if (batch.revision >= until) break;
   }
@@ -88,5 +108,28 @@ describe("the PostgreSQL store", { skip: missing(POSTGRES) }, () => {
       },
     );
     await fc.assert(property, { numRuns: Number(process.env["QUORATE_TEST_RUNS"] ?? 15), endOnFailure: true });
+  });
+
+  test("applies small writes, and reports them to a watch of any range, as a member does", async () => {
+    const property = fc.asyncProperty(fc.array(smallWrite, { minLength: 60, maxLength: 80 }), async (calls) => {
+      await using q = await connect(server.connectionString, { schema: randomUUID(), connectTimeoutMs: 60_000 });
+      await using model = new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() });
+      using _keepAlive = setInterval(() => undefined, 1_000);
+      // The last write ends the history of every range.
+      const last = { compare: [], success: KEYS.map((name) => putOp(name, "last")), failure: [] };
+      let revision = 0;
+      for (const request of [["grantLease", 600, -3n], ...calls, ["txn", last]]) {
+        const [actual, expected] = await Promise.all([outcomeOf(q.store, request), outcomeOf(model, request)]);
+        assert.deepEqual({ request, outcome: actual }, { request, outcome: expected });
+        revision = expected.revision;
+      }
+      for (const [at, start] of KEYS.entries()) {
+        for (const rangeEnd of ["", "\0", ...KEYS.slice(at + 1)]) {
+          const range = { key: start, rangeEnd };
+          assert.deepEqual(await history(q.store, revision, range), await history(model, revision, range));
+        }
+      }
+    });
+    await fc.assert(property, { numRuns: 2, endOnFailure: true });
   });
 });
