@@ -260,11 +260,11 @@ export {
   type ScheduleOptions,
   Schedules,
 } from "./client/work/schedules/schedules.ts";
-export type { TaskContext, TaskGuard } from "./client/work/tasks/attempt.ts";
+export type { TaskContext, TaskGuard } from "./client/work/tasks/attempt-context.ts";
 export type { CancelAllOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
 export type { Join, TaskOutcome, TaskReference } from "./client/work/tasks/dependencies.ts";
 export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/events.ts";
-export type { FailedTasksOptions } from "./client/work/tasks/failed.ts";
+export type { FailedTasksOptions, TaskRetryOptions } from "./client/work/tasks/failed.ts";
 export { type TaskDetails, TaskHandle, type TaskStatus } from "./client/work/tasks/handle.ts";
 export type { TaskListOptions, TaskState, TaskSummary } from "./client/work/tasks/list.ts";
 export type {
@@ -276,12 +276,24 @@ export type {
 } from "./client/work/tasks/options.ts";
 export type { TaskPage, TaskPageOptions } from "./client/work/tasks/page.ts";
 export type { TaskPageEntry } from "./client/work/tasks/page-details.ts";
+export type { StepKind, TaskWait } from "./client/work/tasks/record.ts";
 export type { RescheduleOptions } from "./client/work/tasks/reschedule.ts";
 export type { StandardSchema, StandardSchemaResult } from "./client/work/tasks/schema.ts";
+export type {
+  ChildOptions,
+  ChildTaskType,
+  DurableContext,
+  TaskReceiveOptions,
+  TaskStepContext,
+} from "./client/work/tasks/steps/context.ts";
+export type { TaskMessageOptions, TaskMessageSent } from "./client/work/tasks/steps/mailbox.ts";
+export type { StepSelector } from "./client/work/tasks/steps/restore.ts";
+export type { PendingMessage, TaskStep, TaskTimeline } from "./client/work/tasks/steps/timeline.ts";
 export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
 export type { AttemptFailure, TaskError } from "./client/work/tasks/task-error.ts";
 export { TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/task-worker.ts";
 export {
+  type DurableHandler,
   type TaskCounts,
   TaskDefinition,
   type TaskHandler,

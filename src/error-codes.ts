@@ -119,6 +119,7 @@ export type KnownErrorCode =
   | "TAKEN"
   | "TASK_CANCELLED"
   | "TASK_FAILED"
+  | "TASK_FINISHED"
   | "TASK_UNKNOWN"
   | "TIMEOUT"
   | "TIMEOUT_CONNECTION_LOST"

@@ -53,6 +53,11 @@ export function deleteOp(key: ByteString, rangeEnd: ByteString = ""): RequestOp 
   return { type: "deleteRange", request: deleteRequest(key, rangeEnd) };
 }
 
+/** Deletes all keys that start with `prefix`. */
+export function deletePrefixOp(prefix: ByteString): RequestOp {
+  return deleteOp(prefix, prefixEnd(prefix));
+}
+
 /** A comparison operator. */
 export type Relation = "=" | "!=" | "<" | ">";
 

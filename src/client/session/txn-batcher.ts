@@ -405,7 +405,7 @@ function grouped(writes: readonly RequestOp[]): readonly RequestOp[] {
 }
 
 /** Returns true if any of `keys` is in one of the ranges. */
-function containsAnyKey(ranges: readonly DeleteRangeRequest[], keys: Iterable<ByteString>): boolean {
+export function containsAnyKey(ranges: readonly DeleteRangeRequest[], keys: Iterable<ByteString>): boolean {
   if (ranges.length === 0) return false;
   for (const key of keys) if (ranges.some((range) => key >= range.key && key < range.rangeEnd)) return true;
   return false;

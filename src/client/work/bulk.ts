@@ -1,11 +1,11 @@
 /** Reads and writes for operations on a whole backlog. Each request is bounded, however large the backlog is. */
 import { badValue, type Rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import type { ByteString, KeyValue, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
+import type { ByteString, DeleteRangeRequest, KeyValue, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import { getOp, prefixEnd, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
-import { footprintOf } from "../session/txn-batcher.ts";
+import { containsAnyKey, footprintOf } from "../session/txn-batcher.ts";
 
 /** Options of a call that changes many messages or tasks. Unknown options are rejected. */
 export interface BulkOptions extends CallOptions {
@@ -87,11 +87,7 @@ export async function* commitEach<Write extends ConditionalWrite>(
   ctx: OperationContext,
 ): AsyncGenerator<readonly [Write, boolean], void, undefined> {
   for (let from = 0; from < writes.length; ) {
-    let bytes = 0;
-    const batch = writes.slice(from, from + WRITES_PER_TXN).filter(({ request }, at) => {
-      bytes += footprintOf(request).bytes;
-      return at === 0 || bytes <= BYTES_PER_TXN;
-    });
+    const batch = fittingWrites(writes.slice(from, from + WRITES_PER_TXN));
     from += batch.length;
     const success = [
       ...batch.map(({ request }): RequestOp => ({ type: "txn", request })),
@@ -105,6 +101,22 @@ export async function* commitEach<Write extends ConditionalWrite>(
       yield [write, response?.type === "txn" && response.result.succeeded];
     }
   }
+}
+
+/** Returns the first writes that fit in one transaction, in which none may write in a range that another deletes. */
+function fittingWrites<Write extends ConditionalWrite>(writes: readonly Write[]): readonly Write[] {
+  const written: ByteString[] = [];
+  const deleted: DeleteRangeRequest[] = [];
+  let total = 0;
+  for (const [at, { request }] of writes.entries()) {
+    const { bytes, keys, ranges } = footprintOf(request);
+    total += bytes;
+    const overlaps = containsAnyKey(deleted, keys) || containsAnyKey(ranges, written);
+    if (at > 0 && (total > BYTES_PER_TXN || overlaps)) return writes.slice(0, at);
+    written.push(...keys);
+    deleted.push(...ranges);
+  }
+  return writes;
 }
 
 /** Like `commitEach`, but returns the number of writes whose conditions held. */

@@ -49,3 +49,8 @@ export function messagesLost(group: string, count: number, partition: number, of
 export function mismatch(message: string): QuorateError {
   return new QuorateError("MISMATCH", GrpcStatus.failedPrecondition, message);
 }
+
+export function conditionFailed(description: string): QuorateError {
+  const message = `${description} has changed since it was read: read it again`;
+  return new QuorateError("CONFLICT", GrpcStatus.aborted, message, { retryable: true });
+}

@@ -5,7 +5,7 @@ import type { MultiHold } from "../../coordination/multi-lock.ts";
 import type { Delivery } from "../../work/queue/delivery.ts";
 import type { Queue } from "../../work/queue/queue.ts";
 import type { SendOptions, Sent } from "../../work/queue/sender.ts";
-import type { TaskContext } from "../../work/tasks/attempt.ts";
+import type { TaskContext } from "../../work/tasks/attempt-context.ts";
 import type { TaskHandle } from "../../work/tasks/handle.ts";
 import type { SubmitOptions } from "../../work/tasks/options.ts";
 import type { TaskType } from "../../work/tasks/task-type.ts";

@@ -20,7 +20,7 @@ import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isCreatedAt, putOp } from "../../kv/requests.ts";
 import type { WriteResult } from "../../session/txn-batcher.ts";
-import { fenced } from "../errors.ts";
+import { conditionFailed, fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
 import { warnIfLasting } from "../retried-errors.ts";
@@ -66,7 +66,7 @@ export interface DeliveryParts {
 export class Delivery<T = unknown> {
   readonly value: T;
   readonly attempt: number;
-  readonly #parts: DeliveryParts;
+  #parts: DeliveryParts;
   #unsubscribe: () => void = () => undefined;
   #controller: AbortController | null = null;
   /** Lazily creates the error that explains why the message is no longer held. Null until the attempt ends. */
@@ -224,10 +224,22 @@ export class Delivery<T = unknown> {
     await this.ackWith(toRequests(operations, "message.ack", "operations"));
   }
 
-  /** @internal Like `ack`, for operations that need no validation. */
-  ackWith(requests: readonly RequestOp[]): Promise<void> {
+  /**
+   * @internal Like `ack`, for operations that need no validation.
+   * @throws QuorateError `CONFLICT` if one of `conditions` fails; the message may still be held
+   */
+  ackWith(requests: readonly RequestOp[], conditions?: readonly Compare[]): Promise<void> {
     const { layout, message } = this.#parts;
-    return this.#settle([...cleanupOps(layout, message.stored.envelope, message.messageId), ...requests]);
+    return this.#settle([...cleanupOps(layout, message.stored.envelope, message.messageId), ...requests], conditions);
+  }
+
+  /** @internal Like `write`, and also moves the message to a partition that shares the claim. Settle it only afterwards. */
+  async moveTo(partition: number, operations: readonly RequestOp[]): Promise<void> {
+    const { layout, message } = this.#parts;
+    const stored = { ...message.stored, envelope: { ...message.stored.envelope, l: partition } };
+    const key = layout.message(partition, stored.envelope.p, message.messageId);
+    await this.write([deleteOp(message.key), putOp(key, encodeStored(stored)), ...operations]);
+    this.#parts = { ...this.#parts, message: { ...message, key, stored } };
   }
 
   /** Releases the message for redelivery. Later messages with the same key wait for it. */
@@ -297,11 +309,15 @@ export class Delivery<T = unknown> {
    * @internal Takes the message out of the queue without counting an attempt. `storeOps` receives the stored message,
    * and returns the operations that put it elsewhere. Not for a message in a message group.
    */
-  async moveOut(storeOps: (value: ByteString) => readonly RequestOp[]): Promise<void> {
+  async moveOut(
+    storeOps: (value: ByteString) => readonly RequestOp[],
+    wakeKeys?: readonly ByteString[],
+  ): Promise<void> {
     this.#beginSettlement();
     const { key, stored } = this.#parts.message;
     const uncount = this.#parts.count.uncountOps();
-    await this.#commitSettlement("removed", [deleteOp(key), ...uncount, ...storeOps(encodeStored(stored))]);
+    const success = [deleteOp(key), ...uncount, ...storeOps(encodeStored(stored))];
+    await this.#commitSettlement("removed", success, [], wakeKeys);
   }
 
   /** @internal Where the message is in the queue. */
@@ -355,12 +371,12 @@ export class Delivery<T = unknown> {
     return `the message ${this.#parts.message.messageId}`;
   }
 
-  #settle(success: readonly RequestOp[]): Promise<void> {
+  #settle(success: readonly RequestOp[], conditions: readonly Compare[] = []): Promise<void> {
     this.#beginSettlement();
     const { message, inGroup } = this.#parts;
     // A message's own claim proves that the message exists, because both are deleted together. A group's claim does
     // not.
-    const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : [];
+    const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : conditions;
     return this.#commitSettlement("removed", [deleteOp(message.key), ...success], compare);
   }
 
@@ -396,15 +412,16 @@ export class Delivery<T = unknown> {
     settlement: Settlement,
     success: readonly RequestOp[],
     compare: readonly Compare[] = [],
+    otherWakeKeys: readonly ByteString[] = [],
   ): Promise<void> {
     const { claim, layout, message, inGroup, onEnd } = this.#parts;
-    const wakeKeys = inGroup || settlement === "removed" ? [] : [layout.wake(message.stored.envelope.l)];
+    const wakeKeys = inGroup || settlement === "removed" ? otherWakeKeys : [layout.wake(message.stored.envelope.l)];
     const request = { compare, success: inGroup ? success : [claim.releaseOp, ...success], failure: [] };
     try {
       const { succeeded } = await claim.write({ request, wakeKeys });
       // For a grouped message, the failure may mean only that the message is gone, so the claim is kept. If the group's
       // claim is lost too, the next write detects that.
-      if (!succeeded) throw inGroup ? fenced(this.#description) : claim.markLost();
+      if (!succeeded) throw inGroup ? fenced(this.#description) : conditionFailed(this.#description);
     } catch (error) {
       const isRefused = claim.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN");
       if (isRefused && this.#endReason === null) {

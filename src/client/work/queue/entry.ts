@@ -4,7 +4,7 @@ import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts"
 import { deleteOp, getOp, isAbsent, prefixEnd } from "../../kv/requests.ts";
 import type { WakeHint } from "../../session/txn-batcher.ts";
 import type { Envelope } from "./envelope.ts";
-import type { Layout } from "./layout.ts";
+import { isHidden, type Layout } from "./layout.ts";
 
 /** The key at which a message is enqueued, with the comparisons and notifications for that write. */
 export interface QueueEntry {
@@ -47,8 +47,9 @@ export function entryOf(
   if (groupKey === null) {
     const key = layout.message(partition, priority, messageId);
     const wakeKey = layout.wake(partition);
-    const wakeHint = { key: wakeKey, messageName: key.slice(layout.ready(partition).length) };
-    return { key, compare: [], wakeKeys: [wakeKey], wakeHint: wakeHint, readLast: null };
+    const messageName = key.slice(layout.ready(partition).length);
+    const wakeHint = isHidden(partition) ? null : { key: wakeKey, messageName };
+    return { key, compare: [], wakeKeys: [wakeKey], wakeHint, readLast: null };
   }
   const groupPrefix = layout.group(partition, groupKey);
   const end = prefixEnd(groupPrefix);

@@ -6,16 +6,42 @@ import { murmur3 } from "../../placement/murmur3.ts";
 
 export const LOWEST_PRIORITY = 9;
 
+/**
+ * Each partition of a task type has a hidden one, which holds the messages that workers of earlier releases must not
+ * run. They never list it, but leave a message in it when they move one, because they copy its partition number. Both
+ * partitions share their claims and their wake-up key.
+ */
+const HIDDEN = 0x80;
+
+export function hiddenPartition(partition: number): number {
+  return partition | HIDDEN;
+}
+
+export function visiblePartition(partition: number): number {
+  return partition & ~HIDDEN;
+}
+
+export function isHidden(partition: number): boolean {
+  return partition >= HIDDEN;
+}
+
 export class Layout {
   readonly prefix: ByteString;
   readonly partitions: number;
+  readonly #hasHidden: boolean;
   /** Cached prefixes, by partition. */
   readonly #ready: ByteString[] = [];
   readonly #claims: ByteString[] = [];
 
-  constructor(prefix: ByteString, partitions: number) {
+  constructor(prefix: ByteString, partitions: number, hasHidden = false) {
     this.prefix = prefix;
     this.partitions = partitions;
+    this.#hasHidden = hasHidden;
+  }
+
+  /** Returns the partition and, if it has one, its hidden partition. */
+  withHidden(partition: number): readonly number[] {
+    return this.#hasHidden ? [partition, hiddenPartition(partition)] : [partition];
   }
 
   /** The key of a ready message. Keys sort by priority number, then by message ID. */
@@ -31,8 +57,9 @@ export class Layout {
     return `${this.claims(partition)}${messageId}`;
   }
   claims(partition: number): ByteString {
-    this.#claims[partition] ??= `${this.prefix}c/${hex(partition, 2)}/`;
-    return this.#claims[partition];
+    const visible = visiblePartition(partition);
+    this.#claims[visible] ??= `${this.prefix}c/${hex(visible, 2)}/`;
+    return this.#claims[visible];
   }
   /** The prefix of the messages in a message group. */
   group(partition: number, groupKey: ByteString): ByteString {
@@ -95,7 +122,7 @@ export class Layout {
    * partition.
    */
   wake(partition: number): ByteString {
-    return `${this.wakes}${hex(partition, 2)}`;
+    return `${this.wakes}${hex(visiblePartition(partition), 2)}`;
   }
   get wakes(): ByteString {
     return `${this.prefix}w/`;

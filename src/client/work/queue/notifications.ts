@@ -2,7 +2,7 @@
 import type { Store } from "../../connection/store.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { prefixRange } from "../../kv/requests.ts";
-import type { Layout } from "./layout.ts";
+import { isHidden, type Layout, visiblePartition } from "./layout.ts";
 import type { Partitions } from "./partitions.ts";
 import type { PauseState } from "./pause.ts";
 
@@ -32,7 +32,9 @@ export async function watchWakeUps(
           pause.observe(type === "put");
           partitions.wakeAll(now);
         } else {
-          partitions.wake(Number.parseInt(kv.key.slice(layout.wakes.length), 16), kv.modRevision, now, kv.value);
+          // Only earlier releases put the wake-up key of a hidden partition.
+          const partition = Number.parseInt(kv.key.slice(layout.wakes.length), 16);
+          partitions.wake(visiblePartition(partition), kv.modRevision, now, isHidden(partition) ? "" : kv.value);
         }
       }
       onChange();

@@ -53,7 +53,15 @@ import { Layout } from "./layout.ts";
 import type { StagedExtras } from "./new-message.ts";
 import { PROCESSING, Processor, type ProcessorOptions } from "./processor.ts";
 import { purgeQueue, type QueuePurgeOptions } from "./purge.ts";
-import { type ExtraOps, type MessageLocation, SEND, Sender, type SendOptions, type Sent } from "./sender.ts";
+import {
+  type ExtraOps,
+  type MessageLocation,
+  type OwnerSendOptions,
+  SEND,
+  Sender,
+  type SendOptions,
+  type Sent,
+} from "./sender.ts";
 
 /** Queue settings. Use the same values in every client of the queue. */
 export interface QueueOptions {
@@ -88,6 +96,8 @@ export interface QueueOwner {
    * The key prefixes under which the owner keeps messages that it has not enqueued yet. They count towards `maxLength`.
    */
   readonly backlogPrefixes: readonly ByteString[];
+  /** See `layout.ts`. */
+  readonly hasHiddenPartitions?: boolean;
 }
 
 /** Message counts of a queue, by state. */
@@ -163,7 +173,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     this.#attempts = attempts;
     this.#lastAttempt = lastAttempt;
     this.#rulesOf = owner?.rulesOf;
-    this.layout = new Layout(namePrefix(kind, name), partitions);
+    this.layout = new Layout(namePrefix(kind, name), partitions, owner?.hasHiddenPartitions);
     this.#sender = new Sender(this.layout, senderSessions, this.#description, { maxLength, dedupeMs, backlogPrefixes });
     this.#partitionCount =
       owner === undefined ? sharedPartitionCount(sessions.store, this.#partitionCountOptions()) : null;
@@ -238,7 +248,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   /** @internal Like `send`, but commits additional operations in the same transaction. */
   async sendWith(
     value: In,
-    options: SendOptions,
+    options: OwnerSendOptions,
     extraOps: (location: MessageLocation) => ExtraOps,
   ): Promise<Required<Sent>> {
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));

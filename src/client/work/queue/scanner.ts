@@ -17,7 +17,7 @@ import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import type { Starts } from "../starts.ts";
 import { encodeRegistration } from "../workers.ts";
 import { type Candidate, type Claimed, Claimer, type MessageCandidate } from "./claimer.ts";
-import { type Layout, LOWEST_PRIORITY, messageIdOf } from "./layout.ts";
+import { type Layout, LOWEST_PRIORITY, messageIdOf, visiblePartition } from "./layout.ts";
 import type { Partitions } from "./partitions.ts";
 import type { PauseState } from "./pause.ts";
 import { promoteAll } from "./promotion.ts";
@@ -202,25 +202,24 @@ export class Scanner {
     const layout = this.#layout;
     const maxCount = want + COUNT_MARGIN + Math.max(0, ...this.#claimCounts.values());
     const ranges = partitions.flatMap((partition) => [
-      getPrefixOp(layout.ready(partition), { keysOnly: true, limit: 1, maxCount }),
       getPrefixOp(layout.claims(partition), { countOnly: true }),
       getPrefixOp(layout.groupMarkers(partition), { countOnly: true, maxCount }),
+      ...this.#listReadyOps(partition, { limit: 1, maxCount }),
     ]);
     const { responses, revision } = await this.#read(ranges, ctx);
     const backlogs: Backlog[] = [];
     for (const [index, partition] of partitions.entries()) {
-      const ready = rangeAt(responses, 3 * index);
-      const claims = rangeAt(responses, 3 * index + 1).count;
-      const groups = rangeAt(responses, 3 * index + 2).count;
+      const at = (index * ranges.length) / partitions.length;
+      const claims = rangeAt(responses, at).count;
+      const groups = rangeAt(responses, at + 1).count;
+      const lists = layout.withHidden(partition).map((_, offset) => rangeAt(responses, at + 2 + offset));
+      const ready = lists.reduce((sum, { count }) => sum + count, 0);
       // A count that stopped at its bound cannot show that everything is claimed.
-      const unclaimed = Math.max(
-        ready.count + groups - claims,
-        Number(ready.count === maxCount || groups === maxCount),
-      );
-      const first = Number(ready.kvs[0]?.key[layout.ready(partition).length]);
+      const unclaimed = Math.max(ready + groups - claims, Number(ready >= maxCount || groups === maxCount));
+      const firsts = lists.map(({ kvs }) => Number(kvs[0]?.key[layout.ready(partition).length]));
+      const priority = Math.min(LOWEST_PRIORITY, ...firsts.filter((first) => !Number.isNaN(first)));
       this.#claimCounts.set(partition, claims);
-      if (unclaimed > 0)
-        backlogs.push({ partition, unclaimed, priority: Number.isNaN(first) ? LOWEST_PRIORITY : first });
+      if (unclaimed > 0) backlogs.push({ partition, unclaimed, priority });
       else this.#partitions.markScanned(partition, revision);
     }
     return backlogs;
@@ -245,13 +244,9 @@ export class Scanner {
     const limit = Math.max(MIN_KEYS, perPartition) + this.#extraKeys + skip;
     this.#claimedSinceScan = 0;
     const ranges = partitions.flatMap((partition) => [
-      getPrefixOp(layout.ready(partition), {
-        keysOnly: true,
-        limit: limit + (this.#claimCounts.get(partition) ?? 0),
-        maxCount: 0,
-      }),
       getPrefixOp(layout.claims(partition), { keysOnly: true }),
       this.#listGroupsOp(partition),
+      ...this.#listReadyOps(partition, { limit: limit + (this.#claimCounts.get(partition) ?? 0), maxCount: 0 }),
     ]);
     const others = this.#partitions.dirtyExcept(partitions);
     const { responses, revision } = await this.#read([...ranges, ...this.#urgent.countOps(others)], ctx);
@@ -267,27 +262,32 @@ export class Scanner {
     // priorities have to wait for the next scan.
     let priorityCutoff = "\xff";
     const progress = partitions.map((partition, index) => {
-      const ready = rangeAt(responses, 3 * index);
-      const claims = new Set(namesAt(responses, 3 * index + 1, layout.claims(partition)));
-      const markers = rangeAt(responses, 3 * index + 2);
+      const at = (index * ranges.length) / partitions.length;
+      const claims = new Set(namesAt(responses, at, layout.claims(partition)));
+      const markers = rangeAt(responses, at + 1);
       this.#claimCounts.set(partition, claims.size);
       const from = layout.ready(partition).length;
       let unclaimed = 0;
-      for (const [position, kv] of ready.kvs.entries()) {
-        if (claims.size > 0 && claims.has(messageIdOf(kv.key))) continue;
-        messages.push({ type: "message", partition, kv, order: kv.key.slice(from), position });
-        unclaimed += 1;
+      let hasMore = false;
+      for (const [offset, listed] of layout.withHidden(partition).entries()) {
+        const { kvs, more } = rangeAt(responses, at + 2 + offset);
+        for (const [position, kv] of kvs.entries()) {
+          if (claims.size > 0 && claims.has(messageIdOf(kv.key))) continue;
+          messages.push({ type: "message", partition: listed, kv, order: kv.key.slice(from), position });
+          unclaimed += 1;
+        }
+        const lastPriority = more ? kvs.at(-1)?.key[from] : undefined;
+        if (lastPriority !== undefined && lastPriority < priorityCutoff) priorityCutoff = lastPriority;
+        hasMore ||= more;
       }
-      const lastPriority = ready.more ? ready.kvs.at(-1)?.key[from] : undefined;
-      if (lastPriority !== undefined && lastPriority < priorityCutoff) priorityCutoff = lastPriority;
       const markerPrefixLength = layout.groupMarkers(partition).length;
       const groupKeys = markers.kvs
         .map(({ key }) => key.slice(markerPrefixLength))
         .filter((groupKey) => !claims.has(`@${groupKey}`));
       for (const groupKey of groupKeys) groups.push({ type: "group", partition, groupKey });
       needsDeeperScan ||=
-        (ready.more && unclaimed < Math.min(want, perPartition)) || (markers.more && groupKeys.length === 0);
-      const isComplete = !ready.more && !markers.more && !this.#groupCursors.has(partition);
+        (hasMore && unclaimed < Math.min(want, perPartition)) || (markers.more && groupKeys.length === 0);
+      const isComplete = !hasMore && !markers.more && !this.#groupCursors.has(partition);
       const lastMarker = markers.kvs.at(-1)?.key;
       if (markers.more && lastMarker !== undefined) this.#groupCursors.set(partition, `${lastMarker}\0`);
       else this.#groupCursors.delete(partition);
@@ -315,6 +315,11 @@ export class Scanner {
     return this.#listing;
   }
 
+  #listReadyOps(partition: number, limits: { readonly limit: number; readonly maxCount: number }): RequestOp[] {
+    const layout = this.#layout;
+    return layout.withHidden(partition).map((each) => getPrefixOp(layout.ready(each), { keysOnly: true, ...limits }));
+  }
+
   #listGroupsOp(partition: number): RequestOp {
     const { key, rangeEnd } = prefixRange(this.#layout.groupMarkers(partition));
     const limit = MAX_GROUPS + this.#extraKeys;
@@ -338,7 +343,8 @@ export class Scanner {
       if (next === undefined) break;
       chosen.push(next);
     }
-    for (const { partition } of chosen) {
+    for (const candidate of chosen) {
+      const partition = visiblePartition(candidate.partition);
       const state = partitions.get(partition);
       if (state === undefined) continue;
       state.remaining -= 1;

@@ -33,7 +33,7 @@ import { Capacity } from "./capacity.ts";
 import { entryOf } from "./entry.ts";
 import { encodeStored } from "./envelope.ts";
 import { Handoff } from "./handoff.ts";
-import { type Layout, LOWEST_PRIORITY, sequenceOf } from "./layout.ts";
+import { hiddenPartition, type Layout, LOWEST_PRIORITY, sequenceOf } from "./layout.ts";
 import { type ExtraOps, type MessageLocation, newMessage, type StagedExtras, stagedWriteOf } from "./new-message.ts";
 
 /** Options of `Queue.send` and `Queue.sendAll`. */
@@ -54,6 +54,12 @@ export interface SendOptions extends CallOptions {
   readonly affinity?: string;
   /** Delays the message, and replaces an earlier one with the same debounce key that is not due yet. Not with `id`. */
   readonly debounce?: DebounceOptions;
+}
+
+/** The options that the owner of a queue may add. */
+export interface OwnerSendOptions extends SendOptions {
+  /** Stores the message in a hidden partition; see `layout.ts`. */
+  readonly isHidden?: boolean;
 }
 
 export const SEND: Spec<SendOptions> = {
@@ -283,7 +289,8 @@ export class Sender {
     messageId: ByteString,
     chunks: Chunks,
   ): Promise<Required<Sent>> {
-    const partition = this.#choosePartition(groupKey ?? options.affinity ?? null);
+    const chosen = this.#choosePartition(groupKey ?? options.affinity ?? null);
+    const partition = options.isHidden === true ? hiddenPartition(chosen) : chosen;
     const at = this.#sessions.store.clock.wallClock();
     const { location, envelope, value } = newMessage(
       { lane: partition, priority, token: messageId },
@@ -398,7 +405,7 @@ interface PendingSend {
   readonly batcher: TxnBatcher;
   readonly ctx: OperationContext;
   readonly payload: ByteString;
-  readonly options: SendOptions;
+  readonly options: OwnerSendOptions;
   readonly priority: number;
   readonly dedupeKey: ByteString | null;
   readonly groupKey: ByteString | null;

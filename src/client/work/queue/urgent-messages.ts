@@ -22,9 +22,9 @@ export class UrgentMessages {
     this.#layout = layout;
   }
 
-  /** Returns one read for each partition, to include in a scan. */
+  /** Returns the reads to include in a scan. */
   countOps(partitions: readonly number[]): readonly RequestOp[] {
-    return partitions.map((partition) => this.#readOp(partition, { countOnly: true, maxCount: 1 }));
+    return this.#withHidden(partitions).map((partition) => this.#readOp(partition, { countOnly: true, maxCount: 1 }));
   }
 
   /**
@@ -39,7 +39,9 @@ export class UrgentMessages {
   ): Promise<readonly MessageCandidate[]> {
     const layout = this.#layout;
     // The counts do not cover the priorities between the previous one and a less urgent one.
-    const found = partitions.filter((_, at) => priority > this.#priority || rangeAt(counts, at).count > 0);
+    const found = this.#withHidden(partitions).filter(
+      (_, at) => priority > this.#priority || rangeAt(counts, at).count > 0,
+    );
     this.#priority = priority;
     if (found.length === 0 || priority === 0) return [];
     const responses = await read(
@@ -60,6 +62,10 @@ export class UrgentMessages {
         .kvs.map((kv, position) => ({ type: "message", partition, kv, order: kv.key.slice(from), position }) as const)
         .filter(({ kv }) => !claims.has(messageIdOf(kv.key)));
     });
+  }
+
+  #withHidden(partitions: readonly number[]): readonly number[] {
+    return partitions.flatMap((partition) => this.#layout.withHidden(partition));
   }
 
   #readOp(partition: number, options: Parameters<typeof getOp>[1]): RequestOp {

@@ -4,6 +4,7 @@
  *     started ──returns───────────▶ done; the result is committed with the acknowledgement
  *        ├──────throws, times out─▶ retried later, or failed
  *        ├──────snoozes───────────▶ runs again later, not counted
+ *        ├──────waits─────────────▶ suspended until a wait ends, not counted
  *        ├──────is interrupted────▶ handed back, not counted
  *        ├──────is cancelled──────▶ cancelled
  *        └──────(session lost)────▶ another worker resumes from the last checkpoint
@@ -15,59 +16,15 @@ import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import { byteStringOf, type Encoded } from "../../kv/codec.ts";
 import { deleteOp, putOp, putRequest } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
+import type { TaskGuard } from "./attempt-context.ts";
 import { cancels } from "./cancel.ts";
 import type { TaskOutcome } from "./dependencies.ts";
-import { taskCancelled, taskTimeout } from "./errors.ts";
-import type { Job, TaskKeys } from "./record.ts";
+import { taskCancelled, taskSuspended, taskTimeout } from "./errors.ts";
+import type { TaskKeys } from "./keys.ts";
+import type { Job, Suspension } from "./record.ts";
+import type { DurableContext } from "./steps/context.ts";
+import { type StepHost, StepRunner, type StepRunnerParts } from "./steps/step-runner.ts";
 import type { TaskCodec } from "./task-codec.ts";
-
-/** Fenced writes of text or bytes, which succeed only while this worker holds the task. */
-export interface TaskGuard {
-  /**
-   * Writes a key.
-   * @throws QuorateError `FENCED` if the worker no longer holds the task; nothing is written
-   */
-  put(key: string, value: Encoded): Promise<void>;
-  /**
-   * Deletes a key.
-   * @throws QuorateError `FENCED` if the worker no longer holds the task
-   */
-  delete(key: string): Promise<void>;
-}
-
-/** The context passed to a task handler. Its methods can be destructured. */
-export interface TaskContext<State = unknown> {
-  readonly id: string;
-  /** Attempt number, starting at 1. */
-  readonly attempt: number;
-  /** Fencing token, greater than that of every previous holder of the task. */
-  readonly fence: bigint;
-  /** Aborted when the task is cancelled, times out, is handed back or is lost. Pass it to the calls you make. */
-  readonly signal: AbortSignal;
-  /** The latest checkpoint of this or an earlier attempt, or null if there is none. */
-  readonly state: State | null;
-  /** Returns the outcomes of the tasks listed in `after`, in the same order. */
-  dependencies(this: void): Promise<readonly TaskOutcome[]>;
-  /**
-   * Saves state for the next attempt. State over 1.3 MB is skipped with a warning.
-   * @throws QuorateError `FENCED`
-   */
-  checkpoint(this: void, state: State): Promise<void>;
-  /**
-   * Reports progress to `TaskHandle.progress`.
-   * @throws QuorateError `FENCED`
-   */
-  progress(this: void, value: unknown): Promise<void>;
-  /** Resets the heartbeat timeout, as `checkpoint` and `progress` also do. */
-  heartbeat(this: void): void;
-  readonly guard: TaskGuard;
-  /**
-   * Adds a write that commits atomically with the result, exactly once. It is discarded if the attempt fails.
-   * @throws QuorateError `INVALID_ARGUMENT` for a repeated key or more than 48 effects (etcd allows 128 operations per
-   * transaction)
-   */
-  effect(this: void, key: string, value: Encoded): void;
-}
 
 /** The timeouts of an attempt, in ms on the worker's clock. */
 export interface AttemptLimits {
@@ -90,9 +47,11 @@ export interface AttemptParts<State> {
   /** The last checkpoint in its stored form, or null if there is none. */
   readonly state: State | null;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
+  /** Called when the handler first uses a step. */
+  readonly task: { stepParts(): StepRunnerParts };
 }
 
-export class Attempt<State> implements TaskContext<State>, Disposable {
+export class Attempt<State> implements DurableContext<State>, StepHost, Disposable {
   readonly id: string;
   readonly attempt: number;
   readonly fence: bigint;
@@ -111,25 +70,33 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   #state: State | null;
   #hasSavedState = false;
   #isInterrupted = false;
+  /** Whether the outcome is decided. A handler that ignores its signal may still be running. */
+  #isOver = false;
   #lastWrite: Promise<void> = Promise.resolve();
   #runTimer: Scheduled | null = null;
   #heartbeatTimer: Scheduled | null = null;
+  readonly #task: AttemptParts<State>["task"];
+  #steps: StepRunner | null = null;
+  #suspension: Suspension | null = null;
+  #hasNotice = false;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
 
-  constructor({ codec, delivery, keys, clock, limits, state, dependencies }: AttemptParts<State>) {
+  constructor({ codec, delivery, keys, clock, limits, state, dependencies, task }: AttemptParts<State>) {
     this.#codec = codec;
     this.#delivery = delivery;
     this.#keys = keys;
     this.#clock = clock;
     this.#limits = limits;
     this.#state = state;
-    this.dependencies = dependencies;
+    this.#task = task;
+    this.dependencies = () => this.#tracked(dependencies());
     this.id = delivery.value.id;
     this.attempt = delivery.attempt;
     this.fence = delivery.fence;
     this.guard = {
-      put: (key, value) => delivery.write([putOp(byteStringOf(key, "a key"), byteStringOf(value, "a value"))]),
-      delete: (key) => delivery.write([deleteOp(byteStringOf(key, "a key"))]),
+      put: (key, value) =>
+        this.#tracked(delivery.write([putOp(byteStringOf(key, "a key"), byteStringOf(value, "a value"))])),
+      delete: (key) => this.#tracked(delivery.write([deleteOp(byteStringOf(key, "a key"))])),
     };
     delivery.onLost((reason) => this.abort(reason));
     const { runMs } = limits;
@@ -151,6 +118,54 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     return this.#delivery;
   }
 
+  get step(): DurableContext["step"] {
+    return this.#stepRunner.step as DurableContext["step"];
+  }
+  get sleep(): DurableContext["sleep"] {
+    return this.#stepRunner.sleep as DurableContext["sleep"];
+  }
+  get receive(): DurableContext["receive"] {
+    return this.#stepRunner.receive as DurableContext["receive"];
+  }
+  get call(): DurableContext["call"] {
+    return this.#stepRunner.call as DurableContext["call"];
+  }
+
+  /** Null unless the handler has used a step. */
+  get steps(): StepRunner | null {
+    return this.#steps;
+  }
+
+  get #stepRunner(): StepRunner {
+    if (this.#steps !== null) return this.#steps;
+    this.#steps = new StepRunner(this.#task.stepParts(), this);
+    if (this.#isOver) void this.#steps.close();
+    if (this.#hasNotice) this.#steps.scheduler.notify();
+    return this.#steps;
+  }
+
+  /** Reports that a message or the outcome of a child has arrived. */
+  notify(): void {
+    this.#hasNotice = true;
+    this.#steps?.scheduler.notify();
+  }
+
+  /** Keeps the task from being suspended while the handler waits for the store. */
+  #tracked<T>(request: Promise<T>): Promise<T> {
+    this.#steps?.scheduler.track(request);
+    return request;
+  }
+
+  /** Set if the attempt has ended because its handler waits. */
+  get suspension(): Suspension | null {
+    return this.#suspension;
+  }
+
+  suspend(suspension: Suspension): void {
+    if (this.#reason === null) this.#suspension = suspension;
+    this.abort(taskSuspended(this.id));
+  }
+
   /** Why the attempt was aborted, or null if it was not. */
   get reason(): QuorateError | null {
     return this.#reason;
@@ -161,8 +176,28 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     return new Promise((resolve, reject) => {
       if (this.#reason !== null) return reject(this.#reason);
       this.#onAbort = reject;
-      Promise.resolve(handler()).then(resolve, reject);
+      const onReturn = (result: unknown): void => {
+        this.#steps?.onReturn();
+        resolve(result);
+      };
+      Promise.resolve(handler()).then(onReturn, reject);
     });
+  }
+
+  /**
+   * Ends the handler's use of steps. Returns a promise only if it has used any.
+   * @param hasThrown waits for the running steps, so that the next attempt neither overlaps nor repeats them
+   */
+  closeSteps(hasThrown: boolean): Promise<void> | undefined {
+    const steps = this.#steps;
+    this.#isOver = true;
+    if (steps === null) return undefined;
+    const close = (): Promise<void> => steps.close();
+    if (!hasThrown || this.#reason !== null) return close();
+    return new Promise((resolve) => {
+      this.#onAbort = resolve;
+      void steps.drain().then(resolve);
+    }).then(close);
   }
 
   /**
@@ -211,7 +246,7 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
     this.heartbeat();
     if (value === null) return;
     this.#hasSavedState = true;
-    await this.#writeInOrder(putOp(key, value));
+    await this.#tracked(this.#writeInOrder(putOp(key, value)));
   }
 
   /**
@@ -276,6 +311,9 @@ export class Attempt<State> implements TaskContext<State>, Disposable {
   abort(reason: QuorateError): void {
     if (this.#reason === null) {
       this.#reason = reason;
+      this.#isOver = true;
+      // Before the signal, whose listeners must not start a step.
+      void this.#steps?.close();
       this.#controller?.abort(reason);
       this.#onAbort?.(reason);
     }

@@ -2,14 +2,23 @@
  * Cancels tasks. A task that no worker holds finishes at once. For any other, a request is written, which the worker
  * applies. The request holds the task's message ID, so that a worker whose watch lags does not apply it to a later task
  * with the same task ID.
+ *
+ * A task with steps always gets a request first, because its children are cancelled in other transactions. If the client
+ * stops in between, a worker does the rest (`steps/resumer.ts`).
  */
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { putOp } from "../../kv/requests.ts";
+import { batchesOf } from "../bulk.ts";
+import { isHidden } from "../queue/layout.ts";
 import { taskUnknown } from "./errors.ts";
 import { finishWrites, readOpenHistory } from "./history.ts";
+import type { OpenRecord, TaskReference } from "./record.ts";
 import { clearOps } from "./remove.ts";
-import { changeTasks, type StoredTask } from "./stored-task.ts";
+import { archiveUnclaimed, discardOps } from "./steps/archive.ts";
+import { stepsIn, unfinishedChildren } from "./steps/format.ts";
+import { childOutcome, reportWrites } from "./steps/outcomes.ts";
+import { changeTasks, type StoredTask, TASKS_PER_CHANGE, type TaskChange } from "./stored-task.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /**
@@ -23,15 +32,43 @@ export async function cancelTask(typeContext: TaskTypeContext, id: string, ctx: 
 }
 
 /** Cancels those of the unfinished tasks that `isSelected` accepts. */
-export function cancelTasks(
+export async function cancelTasks(
   typeContext: TaskTypeContext,
   ids: readonly string[],
   isSelected: (task: StoredTask) => boolean,
   ctx: OperationContext,
 ): ReturnType<typeof changeTasks> {
-  return changeTasks(typeContext, ids, (task) => (isSelected(task) ? cancelOps(typeContext, task, ctx) : null), ctx, {
-    onLeaseLost: () => typeContext.resultLeases.retire(),
-  });
+  const options = { onLeaseLost: () => typeContext.resultLeases.retire() };
+  const withSteps = new Set<string>();
+  const begin: TaskChange = (task) => {
+    const { id, record, state, cancellation } = task;
+    if (record.state !== "open" || !isSelected(task)) return null;
+    const needsRequest = isHidden(record.lane) && cancellation === undefined;
+    if (state !== "running" && !needsRequest) return finishOps(typeContext, task, record, ctx);
+    if (state !== "running") withSteps.add(id);
+    return [putOp(typeContext.keys.cancellation(id), record.token)];
+  };
+  const counts = await changeTasks(typeContext, ids, begin, ctx, options);
+  const finish: TaskChange = (task) =>
+    task.record.state === "open" && task.state !== "running" && task.cancellation !== undefined
+      ? finishOps(typeContext, task, task.record, ctx)
+      : null;
+  await changeTasks(typeContext, [...withSteps], finish, ctx, options);
+  return counts;
+}
+
+/** Cancels tasks of any types, and their children. Those that no longer exist are skipped. */
+export async function cancelChildren(
+  typeContext: TaskTypeContext,
+  children: readonly TaskReference[],
+  ctx: OperationContext,
+): Promise<void> {
+  for (const [type, ofType] of Map.groupBy(children, (child) => child.type)) {
+    for (const batch of batchesOf(ofType, TASKS_PER_CHANGE)) {
+      const ids = batch.map(({ id }) => id);
+      await cancelTasks(type === typeContext.type ? typeContext : typeContext.otherType(type), ids, () => true, ctx);
+    }
+  }
 }
 
 /** Whether the value of a cancellation request refers to this message. Clients of earlier releases leave it empty. */
@@ -39,19 +76,31 @@ export function cancels(request: ByteString | undefined, messageId: ByteString):
   return request === messageId || request === "";
 }
 
-async function cancelOps(
+async function finishOps(
   typeContext: TaskTypeContext,
   task: StoredTask,
+  record: OpenRecord,
   ctx: OperationContext,
-): Promise<readonly RequestOp[] | null> {
+): Promise<readonly RequestOp[]> {
   const { store, keys, resultLeases } = typeContext;
-  const { id, record } = task;
-  if (record.state !== "open") return null;
-  const { token } = record;
-  if (task.state === "running") return [putOp(keys.cancellation(id), token)];
+  const { id, unchanged } = task;
+  const { token, parent } = record;
   const lease = await resultLeases.lease(ctx);
   const open = await readOpenHistory(typeContext, id, record, ctx, { skipLargeInput: true });
-  const history = { ...open, finishedAt: store.clock.wallClock() };
-  const { commit } = finishWrites(keys, { id, token }, { state: "cancelled" }, history, lease);
-  return [...clearOps(typeContext, task), ...commit];
+  const archive = isHidden(record.lane) ? await archiveUnclaimed(typeContext, id, false, lease, ctx) : null;
+  if (archive !== null) {
+    await cancelChildren(typeContext, unfinishedChildren(stepsIn(archive.data), archive.data), ctx);
+    for (const chunk of archive.chunks) {
+      await ctx.race(store.txn({ compare: unchanged, success: [chunk], failure: [] }, ctx.callOptions()));
+    }
+  }
+  const finishedAt = store.clock.wallClock();
+  const history = { ...open, parent, finishedAt, stepBytes: archive?.stepBytes };
+  const cancelled = { state: "cancelled" } as const;
+  return [
+    ...clearOps(typeContext, task),
+    ...finishWrites(keys, { id, token }, cancelled, history, lease).commit,
+    ...(archive?.commit ?? discardOps(keys, id)),
+    ...reportWrites(parent, id, () => childOutcome(id, cancelled, finishedAt)).commit,
+  ];
 }

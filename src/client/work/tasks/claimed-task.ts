@@ -3,15 +3,31 @@
 import type { ByteString, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
-import { deleteOp, putOp, rangeRequest } from "../../kv/requests.ts";
+import { deleteOp, getOp, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { AttemptRules } from "../queue/attempt-count.ts";
 import type { Delivery } from "../queue/delivery.ts";
+import { isHidden } from "../queue/layout.ts";
 import type { MessageLocation } from "../queue/sender.ts";
-import type { FinishedRecord } from "./completion-watcher.ts";
+import { cancelChildren, cancels } from "./cancel.ts";
 import type { TaskReference } from "./dependencies.ts";
 import { finishWrites, historyOfJob } from "./history.ts";
+import { encodeLimitKey } from "./keys.ts";
 import { releaseOps } from "./location.ts";
-import { encodeLimitKey, encodeOpen, type History, type Job, type OpenRecord } from "./record.ts";
+import type { FinishedRecord } from "./record.ts";
+import {
+  decodeRecord,
+  dueAtOf,
+  encodeOpen,
+  type History,
+  type Job,
+  type OpenRecord,
+  type Suspension,
+} from "./record.ts";
+import { stepsIn, unfinishedChildren } from "./steps/format.ts";
+import { childOutcome, reportWrites } from "./steps/outcomes.ts";
+import { StepLog } from "./steps/step-log.ts";
+import type { StepRunnerParts } from "./steps/step-runner.ts";
+import { suspendTask } from "./steps/suspend.ts";
 import { attemptsOf, parseCheckpoint } from "./task-codec.ts";
 import { toTaskError, withFailure } from "./task-error.ts";
 import type { TaskTypeContext } from "./type-context.ts";
@@ -35,6 +51,11 @@ export class ClaimedTask {
   readonly #typeContext: TaskTypeContext;
   /** Why the previous attempt failed. Valid after `load`. */
   #lastReason: string | undefined;
+  /** Null until the task's steps are loaded or used. */
+  #log: StepLog | null = null;
+  #resumedAt = 0;
+  /** Whether `load` has found a cancellation request. It looks only if the task has steps. */
+  isCancelled = false;
   #history: { -readonly [Name in keyof History]: History[Name] };
 
   constructor(typeContext: TaskTypeContext, delivery: Delivery<Job>, defaultAttempts: number) {
@@ -58,19 +79,65 @@ export class ClaimedTask {
     return this.delivery.hasRunBefore || this.maxAttempts === 1;
   }
 
-  /** Reads dependencies and earlier errors, and returns the last checkpoint. Most first attempts need no request. */
+  /** The number of this attempt for the attempt limit, which starts again with each step that succeeds. */
+  get attemptsUsed(): number {
+    return this.delivery.attempt + 1 - (this.#log?.lastProgress ?? 1);
+  }
+
+  stepParts(): StepRunnerParts {
+    return { typeContext: this.#typeContext, delivery: this.delivery, log: this.#stepLog, resumedAt: this.#resumedAt };
+  }
+
+  get #stepLog(): StepLog {
+    const putRecord = (location: MessageLocation): RequestOp => this.#putRecord(location, this.#lastReason);
+    this.#log ??= new StepLog(this.#typeContext.keys, this.delivery, putRecord);
+    return this.#log;
+  }
+
+  get #hasSteps(): boolean {
+    return isHidden(this.delivery.location.lane);
+  }
+
+  /** Reads dependencies, earlier errors and steps, and returns the last checkpoint. Most first attempts need no request. */
   async load(): Promise<unknown> {
     const { keys } = this.#typeContext;
     const { attempt, value } = this.delivery;
     if (value.joins === true) {
       this.#history.after = ((await this.#read(keys.after(value.id))) as readonly TaskReference[] | null) ?? [];
     }
-    if (attempt > 1) {
-      const record = (await this.#read(keys.record(value.id))) as OpenRecord | null;
-      this.#history.errors = record?.errors;
-      this.#lastReason = record?.reason;
-    }
+    if (this.#hasSteps) return await this.#loadWithSteps();
+    if (attempt > 1) this.#useRecord((await this.#read(keys.record(value.id))) as OpenRecord | null);
     return this.mayHaveState ? await this.#read(keys.checkpoint(value.id), parseCheckpoint) : null;
+  }
+
+  async #loadWithSteps(): Promise<unknown> {
+    const { keys } = this.#typeContext;
+    const { claim, messageId, value } = this.delivery;
+    const reads = [keys.record(value.id), keys.cancellation(value.id), keys.checkpoint(value.id)].map((key) =>
+      getOp(key),
+    );
+    const [responses] = await Promise.all([claim.readAll(reads), this.#loadSteps()]);
+    const [record, cancellation, checkpoint] = reads.map((_, at) => rangeAt(responses, at).kvs[0]);
+    this.isCancelled = cancels(cancellation?.value, messageId);
+    const open = record && decodeRecord(record.key, record.value);
+    if (open?.state === "open") this.#useRecord(open);
+    return checkpoint === undefined ? null : parseCheckpoint(checkpoint.key, checkpoint.value);
+  }
+
+  async #loadSteps(): Promise<void> {
+    try {
+      await this.#stepLog.read("");
+    } catch (error) {
+      // An empty log would be archived in place of the stored one.
+      this.#log = null;
+      throw error;
+    }
+  }
+
+  #useRecord(record: OpenRecord | null): void {
+    this.#history.errors = record?.errors;
+    this.#lastReason = record?.reason;
+    if (record?.waits !== undefined) this.#resumedAt = dueAtOf(record) ?? 0;
   }
 
   recordStart(): void {
@@ -111,9 +178,16 @@ export class ClaimedTask {
     ]);
   }
 
+  async suspend(suspension: Suspension): Promise<void> {
+    const seenRevision = this.#stepLog.seenRevision ?? 0;
+    await suspendTask(this.#typeContext, this.delivery, { suspension, seenRevision }, (fields) =>
+      this.#putRecord(fields, this.#stepLog.lastProgress < this.delivery.attempt ? this.#lastReason : undefined),
+    );
+  }
+
   #putRecord(location: MessageLocation, reason: string | undefined): RequestOp {
-    const { id, key } = this.delivery.value;
-    const fields = { ...location, ...(reason === undefined ? {} : { reason }), errors: this.#history.errors };
+    const { id, key, parent } = this.delivery.value;
+    const fields = { ...location, ...(reason === undefined ? {} : { reason }), errors: this.#history.errors, parent };
     return putOp(this.#typeContext.keys.record(id), encodeOpen(fields, key));
   }
 
@@ -124,30 +198,56 @@ export class ClaimedTask {
   ): Promise<void> {
     const { delivery } = this;
     const { store, keys, resultLeases } = this.#typeContext;
-    const { id, key, queueMs, joins } = delivery.value;
+    const { id, key, queueMs, joins, parent } = delivery.value;
     const obsoleteKeys = [keys.cancellation(id)];
     if (!isClean) obsoleteKeys.push(keys.checkpoint(id), keys.progress(id));
     if (key !== undefined) obsoleteKeys.push(keys.slot(encodeLimitKey(key), id));
     if (queueMs !== undefined) obsoleteKeys.push(keys.queueTimeout(id));
     if (joins === true) obsoleteKeys.push(keys.after(id));
-    this.#history.finishedAt = store.clock.wallClock();
+    const isFailed = record.state === "failed";
+    if (this.#log === null && this.#hasSteps) await this.#loadSteps();
+    if (record.state === "cancelled" && this.#log !== null) await this.#cancelChildren(this.#log);
+    // A task without steps may have been sent messages, which a retry needs.
+    const log = isFailed ? this.#stepLog : this.#log;
+    const finishedAt = store.clock.wallClock();
+    this.#history.finishedAt = finishedAt;
+    const report = reportWrites(parent, id, () =>
+      childOutcome(id, record, finishedAt, { result, cause: this.#history.errors?.at(-1)?.error }),
+    );
     const write = async (lease: LeaseId): Promise<void> => {
+      const archive = log === null ? null : await log.archive(isFailed, lease);
+      if (archive !== null) this.#history.stepBytes = archive.stepBytes;
       const { chunks, commit } = finishWrites(keys, { id, token: delivery.token }, record, this.#history, lease);
-      for (const chunk of chunks) await delivery.write([chunk]);
-      await delivery.ackWith([
+      for (const chunk of [...chunks, ...report.chunks, ...(archive?.chunks ?? [])]) await delivery.write([chunk]);
+      const operations = [
         ...commit,
         ...(result === null ? [] : [putOp(keys.result(id), result, lease)]),
         ...obsoleteKeys.map((obsoleteKey) => deleteOp(obsoleteKey)),
         ...effects,
-      ]);
+        ...report.commit,
+        ...(archive?.commit ?? []),
+      ];
+      await delivery.ackWith(operations, archive?.unchanged);
     };
-    try {
-      await write(resultLeases.tryLease() ?? (await this.#lease()));
-    } catch (error) {
-      if (!hasCode(error, "LEASE_NOT_FOUND") || !delivery.held) throw error;
-      resultLeases.retire();
-      await write(await this.#lease());
+    for (let hasLostLease = false; ; ) {
+      try {
+        return await write(resultLeases.tryLease() ?? (await this.#lease()));
+      } catch (error) {
+        if (hasCode(error, "CONFLICT")) {
+          // Either a message has arrived, or the claim is lost and this write throws.
+          await delivery.write([]);
+          continue;
+        }
+        if (!hasCode(error, "LEASE_NOT_FOUND") || !delivery.held || hasLostLease) throw error;
+        hasLostLease = true;
+        resultLeases.retire();
+      }
     }
+  }
+
+  async #cancelChildren({ data }: StepLog): Promise<void> {
+    using ctx = new OperationContext(this.#typeContext.store.clock, { signal: this.delivery.signal });
+    await cancelChildren(this.#typeContext, unfinishedChildren(stepsIn(data), data), ctx);
   }
 
   async #lease(): Promise<LeaseId> {

@@ -17,10 +17,8 @@ import { hasCode, isRetryable, OperationContext } from "../../context/operation-
 import { namePrefix } from "../../kv/names.ts";
 import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
 import { taskUnknown } from "./errors.ts";
-import { decodeRecord, type OpenRecord, TaskKeys, type TaskRecord } from "./record.ts";
-
-/** The record of a finished task. */
-export type FinishedRecord = Exclude<TaskRecord, OpenRecord>;
+import { TaskKeys } from "./keys.ts";
+import { decodeRecord, type FinishedRecord } from "./record.ts";
 
 /** Receives the outcome of one task. It stays registered until it is removed. */
 export interface Waiter {

@@ -3,6 +3,7 @@ import { type RangeReader, scanAndWatch } from "../../kv/scan-and-watch.ts";
 import type { DependencyResolver } from "./dependency-resolver.ts";
 import type { KeyLimiter } from "./key-limiter.ts";
 import type { KeyedPromoter } from "./keyed-promoter.ts";
+import type { Resumer } from "./steps/resumer.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Receivers of the control signals that all workers of a task type watch. */
@@ -10,6 +11,9 @@ export interface SignalHandlers {
   readonly resolver: DependencyResolver;
   readonly limiter: KeyLimiter;
   readonly promoter: KeyedPromoter;
+  readonly resumer: Resumer;
+  /** Called when a message or the outcome of a child has arrived for a task. */
+  readonly onNotice: (id: string) => void;
   /**
    * Called with the request's value when a task's cancellation is requested, and with null when the request is deleted
    * because the task has finished.
@@ -23,13 +27,14 @@ export interface SignalHandlers {
  */
 export async function watchControlKeys(
   { store, keys }: TaskTypeContext,
-  { resolver, limiter, promoter, onCancellation }: SignalHandlers,
+  { resolver, limiter, promoter, resumer, onCancellation, onNotice }: SignalHandlers,
   signal: AbortSignal,
 ): Promise<void> {
   const cancelled = new Set<string>();
   const onReset = (): void => {
     resolver.reset();
     limiter.reset();
+    resumer.reset();
     for (const id of cancelled) onCancellation(id, null);
     cancelled.clear();
   };
@@ -40,6 +45,11 @@ export async function watchControlKeys(
         if (type === "put") cancelled.add(control.id);
         else cancelled.delete(control.id);
         onCancellation(control.id, type === "put" ? kv.value : null);
+        resumer.onNotice(control.id, kv, type === "put");
+        break;
+      case "notice":
+        resumer.onNotice(control.id, kv, type === "put");
+        if (type === "put") onNotice(control.id);
         break;
       case "blocked":
         if (type === "put") resolver.onBlocked(control.id, kv);

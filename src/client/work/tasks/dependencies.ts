@@ -21,15 +21,18 @@ import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
-import type { FinishedRecord } from "./completion-watcher.ts";
+import { TaskKeys } from "./keys.ts";
 import { readResult } from "./outcome.ts";
-import { decodeRecord, encodeJson, TaskKeys, type TaskLocation, type TaskRecord } from "./record.ts";
+import {
+  decodeRecord,
+  encodeJson,
+  type FinishedRecord,
+  type TaskLocation,
+  type TaskRecord,
+  type TaskReference,
+} from "./record.ts";
 
-/** Identifies a submitted task. A `TaskHandle` can be used as a reference. */
-export interface TaskReference {
-  readonly type: string;
-  readonly id: string;
-}
+export type { TaskReference };
 
 /**
  * When a task with dependencies starts. With `all`, it starts after all dependencies have succeeded, and fails as soon

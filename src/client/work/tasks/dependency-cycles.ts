@@ -6,8 +6,8 @@ import { OperationContext } from "../../context/operation-context.ts";
 import { namePrefix } from "../../kv/names.ts";
 import { getOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { decodeBlocked, type TaskReference } from "./dependencies.ts";
+import { TaskKeys } from "./keys.ts";
 import type { SubmitOptions } from "./options.ts";
-import { TaskKeys } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 const DEPENDENCIES_PER_READ = 16;

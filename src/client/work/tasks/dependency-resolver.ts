@@ -14,9 +14,10 @@ import { hasCode, type OperationContext } from "../../context/operation-context.
 import { isRefusal } from "../../session/errors.ts";
 import { LOWEST_PRIORITY } from "../queue/layout.ts";
 import { CheckLoop } from "./check-loop.ts";
-import type { CompletionWatcher, FinishedRecord, Waiter } from "./completion-watcher.ts";
+import type { CompletionWatcher, Waiter } from "./completion-watcher.ts";
 import { decodeBlocked, failureReason, readRecords, type TaskReference } from "./dependencies.ts";
 import { isPermanentError } from "./errors.ts";
+import type { FinishedRecord } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 import { unblock } from "./unblock.ts";
 

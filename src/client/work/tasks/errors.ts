@@ -30,6 +30,17 @@ export function taskCancelled(id: string): QuorateError {
   return new QuorateError("TASK_CANCELLED", GrpcStatus.cancelled, `the task ${id} was cancelled`);
 }
 
+export function taskFinished(id: string, state: string): QuorateError {
+  const remedy = state === "failed" ? "; retry() it first" : "";
+  const message = `the task ${id} is ${state} and can receive no message${remedy}`;
+  return new QuorateError("TASK_FINISHED", GrpcStatus.failedPrecondition, message);
+}
+
+/** The reason of the signal of a suspended task. */
+export function taskSuspended(id: string): QuorateError {
+  return new QuorateError("ABORTED", GrpcStatus.cancelled, `the task ${id} is suspended until one of its waits ends`);
+}
+
 export function taskUnknown(id: string): QuorateError {
   return new QuorateError(
     "TASK_UNKNOWN",

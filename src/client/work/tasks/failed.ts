@@ -8,10 +8,13 @@ import { comparison, deleteOp, getOp, prefixEnd, rangeAt } from "../../kv/reques
 import { clusterContext } from "../../session/cluster-context.ts";
 import { BULK } from "../bulk.ts";
 import { purgeTasks } from "./bulk-changes.ts";
+import { cancelChildren } from "./cancel.ts";
 import { taskUnknown } from "./errors.ts";
 import { decodeHistory, readInput } from "./history.ts";
 import { pageOfTasks } from "./page.ts";
 import { decodeRecord, type History, type Job } from "./record.ts";
+import { readArchive } from "./steps/archive.ts";
+import { prepareRetry, restoreSteps, type StepSelector, stepSelector } from "./steps/restore.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Options that select the tasks for `retryFailed` and `removeFailed`. */
@@ -24,6 +27,7 @@ export interface FailedTasksOptions extends CallOptions {
 
 const FAILED: Spec<FailedTasksOptions> = { ...BULK, prefix: is.text };
 const BATCH = 64;
+const SMALL_BYTES = 256 << 10;
 
 interface FailedTask {
   readonly id: string;
@@ -32,7 +36,19 @@ interface FailedTask {
   readonly deleteHistory: readonly RequestOp[];
 }
 
-export async function retryTask(typeContext: TaskTypeContext, id: string, call: CallOptions): Promise<boolean> {
+/** Options of `TaskHandle.retry`. */
+export interface TaskRetryOptions extends CallOptions {
+  /** Repeats this step and those that started after it had finished; default: only the step that failed. */
+  readonly from?: StepSelector;
+}
+
+export const RETRY: Spec<TaskRetryOptions> = { ...is.CALL, from: stepSelector };
+
+export async function retryTask(
+  typeContext: TaskTypeContext,
+  id: string,
+  { from, ...call }: TaskRetryOptions,
+): Promise<boolean> {
   using ctx = clusterContext(typeContext.store, call);
   const task = await readFailed(typeContext, id, ctx);
   if (task === "absent") throw taskUnknown(id);
@@ -40,7 +56,7 @@ export async function retryTask(typeContext: TaskTypeContext, id: string, call: 
   if (task.history.input === undefined && task.history.chunks === undefined) {
     throw invalidArgument(`the input of task ${id} was not retained: remove() the task and submit it again`);
   }
-  return await resubmit(typeContext, task, call, ctx);
+  return await resubmit(typeContext, task, call, ctx, from);
 }
 
 /**
@@ -60,8 +76,8 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
     for (const task of await Promise.all(page.tasks.map(({ id }) => readFailed(typeContext, id, ctx)))) {
       if (typeof task === "string") continue;
       if (task.history.after?.some(({ type }) => type === typeContext.type)) dependents.add(task.id);
-      else if ((task.history.chunks?.count ?? 0) <= 1) small.push(task);
-      // Tasks with large inputs are resubmitted one at a time, to bound memory use.
+      else if ((task.history.chunks?.count ?? 0) <= 1 && (task.history.stepBytes ?? 0) <= SMALL_BYTES) small.push(task);
+      // Tasks with large inputs or steps are resubmitted one at a time, to bound memory use.
       else if (await resubmit(typeContext, task, call, ctx)) retried++;
     }
     retried += await countTrue(small.map((task) => resubmit(typeContext, task, call, ctx)));
@@ -117,12 +133,20 @@ async function resubmit(
   task: FailedTask,
   call: CallOptions,
   ctx: OperationContext,
+  from?: StepSelector,
 ): Promise<boolean> {
   const { id, history } = task;
   const retained = await readInput(typeContext, history, ctx);
-  if (retained === null) return false;
-  const { priority, key, attempts, trace, after = [], blocked = false } = history;
-  const job: Job = { id, input: retained.input, key, attempts, trace, joins: after.length > 0 ? true : undefined };
+  const data = await readArchive(typeContext, id, history, ctx);
+  if (retained === null || data === null) return false;
+  const orphans = prepareRetry(id, data, from);
+  const steps =
+    data.size === 0 ? { compare: [task.unchanged], success: [] } : await restoreSteps(typeContext, task, data, ctx);
+  if (steps === null) return false;
+  await cancelChildren(typeContext, orphans, ctx);
+  const { priority, key, attempts, trace, parent, run, after = [], blocked = false } = history;
+  const [joins, hasSteps] = [after.length > 0 || undefined, data.size > 0 || undefined];
+  const job: Job = { id, input: retained.input, key, attempts, trace, joins, parent, run, hasSteps };
   // Require the dependencies to succeed only if one of them caused this task's failure. Otherwise they were already
   // satisfied, and they may have expired or been retried since.
   const join = blocked ? "all" : "settled";
@@ -131,7 +155,7 @@ async function resubmit(
   const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
   const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
   return await typeContext.enqueue(job, options, {
-    compare: [task.unchanged],
-    success: task.deleteHistory,
+    compare: steps.compare,
+    success: [...task.deleteHistory, ...steps.success],
   });
 }

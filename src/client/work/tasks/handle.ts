@@ -7,49 +7,58 @@ import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
-import { comparison, getOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { comparison, getOp, rangeAt } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { attemptCountOf } from "../queue/attempt-count.ts";
 import { cancelTask } from "./cancel.ts";
 import type { TaskReference } from "./dependencies.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "./errors.ts";
-import { retryTask } from "./failed.ts";
-import { decodeHistory, readInput, readOpenHistory } from "./history.ts";
+import { RETRY, retryTask, type TaskRetryOptions } from "./failed.ts";
+import { readFinishedHistory, readInput, readOpenHistory } from "./history.ts";
 import { blockingKeys } from "./location.ts";
 import { readResult } from "./outcome.ts";
-import { decodeRecord, type History, type TaskRecord } from "./record.ts";
+import { decodeRecord, dueAtOf, type History, type TaskRecord, type TaskWait } from "./record.ts";
 import { removeTask } from "./remove.ts";
 import { type RescheduleOptions, rescheduleTask } from "./reschedule.ts";
+import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "./steps/mailbox.ts";
+import { readTimeline, type TaskTimeline } from "./steps/timeline.ts";
 import type { AttemptFailure } from "./task-error.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /**
  * A task's state. A `blocked` task is waiting for dependencies or per-key limits. A `waiting` task is waiting for a
- * worker, or for a delay or retry backoff to end. `reason` describes why the last attempt failed.
+ * worker, for a delay or retry backoff to end, or for what `waitingFor` lists (at most 16 waits). `reason` describes why the last attempt failed.
  */
 export type TaskStatus<Out> =
   | { readonly state: "blocked"; readonly by: "dependencies" | "limits" }
-  | { readonly state: "waiting"; readonly attempts: number; readonly progress: unknown; readonly reason?: string }
+  | {
+      readonly state: "waiting";
+      readonly attempts: number;
+      readonly progress: unknown;
+      readonly reason?: string;
+      readonly waitingFor?: readonly TaskWait[];
+    }
   | { readonly state: "running"; readonly attempts: number; readonly progress: unknown; readonly reason?: string }
   | { readonly state: "done"; readonly attempts: number; readonly result: Out }
   | { readonly state: "failed"; readonly attempts: number; readonly reason: string }
   | { readonly state: "cancelled" };
 
 /** A task's status with its history. Times are Unix milliseconds by the clock of the client that recorded them. */
-export type TaskDetails<Out, In = unknown> = TaskStatus<Out> & {
-  /** Absent if the task is done or cancelled and its input exceeded 4 KiB of JSON. */
-  readonly input?: In;
-  readonly submittedAt?: number;
-  /** When a waiting task's delay or backoff ends. */
-  readonly dueAt?: number;
-  /** When the last finished attempt started. */
-  readonly startedAt?: number;
-  readonly finishedAt?: number;
-  /** Failed attempts, oldest first. An attempt whose worker crashed has no entry. */
-  readonly errors: readonly AttemptFailure[];
-  /** The task's dependencies. */
-  readonly after: readonly TaskReference[];
-};
+export type TaskDetails<Out, In = unknown> = TaskStatus<Out> &
+  TaskTimeline & {
+    /** Absent if the task is done or cancelled and its input exceeded 4 KiB of JSON. */
+    readonly input?: In;
+    readonly submittedAt?: number;
+    /** When a waiting task's delay, backoff or first wait ends. */
+    readonly dueAt?: number;
+    /** When the last finished attempt started. */
+    readonly startedAt?: number;
+    readonly finishedAt?: number;
+    /** Failed attempts, oldest first. An attempt whose worker crashed has no entry. */
+    readonly errors: readonly AttemptFailure[];
+    /** The task's dependencies. */
+    readonly after: readonly TaskReference[];
+  };
 
 const STATUS = { ...is.READ, details: is.boolean };
 
@@ -91,7 +100,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   }
 
   /**
-   * Returns the task's status with its input, timestamps, errors and dependencies.
+   * Returns the task's status with its input, timestamps, errors, dependencies and steps.
    * @throws QuorateError `TASK_UNKNOWN`
    */
   // The type parameter keeps handles with different input types assignable to each other.
@@ -114,13 +123,24 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   }
 
   /**
-   * Submits a failed task again with the same ID and input. Its attempts and errors are reset.
+   * Submits a failed task again with the same ID and input. Its attempts and errors are reset, and its finished steps
+   * are kept.
    * @returns false if the task is not in the `failed` state
-   * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if its input was not retained
+   * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if its input was not retained, or it has no step `from`
    */
-  async retry(options?: CallOptions): Promise<boolean> {
-    const call = checkOptions("task.retry", options, is.CALL);
-    return await this.#orFromInbox(call, () => retryTask(this.#typeContext, this.id, call));
+  async retry(options?: TaskRetryOptions): Promise<boolean> {
+    const checked = checkOptions("task.retry", options, RETRY);
+    const { from: _, ...call } = checked;
+    return await this.#orFromInbox(call, () => retryTask(this.#typeContext, this.id, checked));
+  }
+
+  /**
+   * Sends a message that the handler takes with `receive(name)`. It is kept until then, or until the task finishes.
+   * @throws QuorateError `TASK_UNKNOWN`, `TASK_FINISHED`; `INVALID_ARGUMENT` if a limit is exceeded; `OUTCOME_UNKNOWN`,
+   * after which you should send it again with the same `id`
+   */
+  send(name: string, value?: unknown, options?: TaskMessageOptions): Promise<TaskMessageSent> {
+    return sendMessage(this.#typeContext, this.id, { name, value, options }, (ctx, run) => this.#orFromInbox(ctx, run));
   }
 
   /**
@@ -137,7 +157,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     using ctx = new OperationContext(this.#typeContext.store.clock, options);
     const history = await this.#history(record, ctx);
     const { submittedAt, startedAt, finishedAt, errors = [], after = [] } = history;
-    const dueAt = record.state === "open" && status.state === "waiting" ? record.dueMs : undefined;
+    const dueAt = record.state === "open" && status.state === "waiting" ? dueAtOf(record) : undefined;
     const times = Object.entries({ submittedAt, dueAt, startedAt, finishedAt }).filter(([, at]) => at !== undefined);
     const retained = await readInput(this.#typeContext, history, ctx);
     return {
@@ -146,15 +166,13 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
       ...Object.fromEntries(times),
       errors,
       after,
+      ...(await readTimeline(this.#typeContext, this.id, record, history, ctx)),
     };
   }
 
   async #history(record: TaskRecord, ctx: OperationContext): Promise<History> {
     if (record.state === "open") return await readOpenHistory(this.#typeContext, this.id, record, ctx);
-    if (record.state === "done" && record.history !== undefined) return record.history;
-    const { store, keys } = this.#typeContext;
-    const { kvs } = await ctx.race(store.range(rangeRequest(keys.history(record.state, this.id)), ctx.callOptions()));
-    return decodeHistory(kvs[0]);
+    return await readFinishedHistory(this.#typeContext, this.id, record, ctx);
   }
 
   /** Returns null if the record has changed since it was read. */
@@ -189,6 +207,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
       attempts: Math.max(attemptCountOf(attemptCount), claim === undefined ? 0 : 1),
       progress: progress === undefined ? null : await codec.inspect(decodeJson(progress.key, progress.value)),
       ...(record.reason === undefined ? {} : { reason: record.reason }),
+      ...(record.waits === undefined || claim !== undefined ? {} : { waitingFor: record.waits }),
     };
   }
 
@@ -220,7 +239,8 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   }
 
   /**
-   * Cancels the task: immediately if it is not running, otherwise by aborting the handler's signal.
+   * Cancels the task: immediately if it is not running, otherwise by aborting the handler's signal. Its unfinished
+   * children are cancelled too.
    * @returns false if the task had already finished
    */
   async cancel(options?: CallOptions): Promise<boolean> {
@@ -231,7 +251,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   /**
    * Changes the delay or priority of a task that is blocked or waiting, even for a retry. Its dependencies and per-key
    * limits still apply.
-   * @returns false if the task is running, is being cancelled or has finished
+   * @returns false if the task is running, is being cancelled or has finished, or for `delayMs` if it is suspended
    * @throws QuorateError `TASK_UNKNOWN`
    */
   async reschedule(options: RescheduleOptions): Promise<boolean> {

@@ -10,21 +10,14 @@ import type { ByteString, KeyValue, LeaseId, RequestOp } from "../../../shared/w
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { hex } from "../../kv/ordered-ids.ts";
-import { getOp, putOp, rangeAt } from "../../kv/requests.ts";
+import { getOp, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { readChunks } from "../chunks.ts";
 import { decodeStored } from "../queue/envelope.ts";
-import type { FinishedRecord } from "./completion-watcher.ts";
 import { decodeBlocked, type TaskReference } from "./dependencies.ts";
+import { type TaskKeys } from "./keys.ts";
 import { possibleKeys } from "./location.ts";
-import {
-  encodeJson,
-  type History,
-  type Job,
-  MAX_INLINE_BYTES,
-  type OpenRecord,
-  type TaskKeys,
-  type TaskLocation,
-} from "./record.ts";
+import type { FinishedRecord } from "./record.ts";
+import { encodeJson, type History, type Job, MAX_INLINE_BYTES, type OpenRecord, type TaskLocation } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /**
@@ -61,7 +54,10 @@ export function finishWrites(
     }
     history = { ...history, input: undefined, chunks: isFailed ? { token, count: chunks.length } : undefined };
   }
-  if (!isFailed && history.trace !== undefined) history = { ...history, trace: undefined };
+  if (isFailed) history = { ...history, run: history.run ?? token };
+  else if (history.trace !== undefined || history.run !== undefined) {
+    history = { ...history, trace: undefined, run: undefined };
+  }
   if (!isFailed && after !== undefined) {
     let bytes = 0;
     const fits = (reference: TaskReference): boolean => {
@@ -77,18 +73,40 @@ export function finishWrites(
   }
   const commit = [
     putOp(keys.record(id), encodeJson(record), lease),
-    putOp(keys.history(record.state, id), encodeJson(history), lease),
+    putOp(keys.history(record.state, id), encodeHistory(history, isFailed), lease),
   ];
   return { chunks, commit };
 }
 
 /** The part of a history that comes from the task's message. */
-export function historyOfJob({ input, key, attempts, trace }: Job, submittedAt: number, priority: number): History {
-  return { input: input === undefined ? "" : JSON.stringify(input), submittedAt, priority, key, attempts, trace };
+export function historyOfJob(job: Job, submittedAt: number, priority: number): History {
+  const { key, attempts, trace, parent, run } = job;
+  const input = job.input === undefined ? "" : JSON.stringify(job.input);
+  return { input, submittedAt, priority, key, attempts, trace, parent, run };
+}
+
+/** A client of an earlier release would retry a task without its steps or its parent, so it must not find the input. */
+function encodeHistory(history: History, isFailed: boolean): ByteString {
+  if (!isFailed || (history.stepBytes === undefined && history.parent === undefined)) return encodeJson(history);
+  const { input, chunks, ...others } = history;
+  return encodeJson({ ...others, hidden: { input, chunks } });
 }
 
 export function decodeHistory(kv: KeyValue | undefined): History {
-  return (kv === undefined ? null : (decodeJson(kv.key, kv.value) as History | null)) ?? {};
+  const stored = kv && (decodeJson(kv.key, kv.value) as (History & { readonly hidden?: History }) | null);
+  const { hidden, ...history } = stored ?? {};
+  return { ...history, ...hidden };
+}
+
+export async function readFinishedHistory(
+  { store, keys }: TaskTypeContext,
+  id: string,
+  record: FinishedRecord,
+  ctx: OperationContext,
+): Promise<History> {
+  if (record.state === "done" && record.history !== undefined) return record.history;
+  const { kvs } = await ctx.race(store.range(rangeRequest(keys.history(record.state, id)), ctx.callOptions()));
+  return decodeHistory(kvs[0]);
 }
 
 /** Reads an unfinished task's history, omitting what is malformed or was deleted meanwhile. */

@@ -10,7 +10,8 @@
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import { comparison, isAbsent, putOp } from "../../kv/requests.ts";
 import { DEFAULT_PRIORITY } from "../queue/sender.ts";
-import { encodeLimitKey, type TaskLocation } from "./record.ts";
+import { encodeLimitKey } from "./keys.ts";
+import { type TaskLocation } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 type Keys = Pick<TaskTypeContext, "keys" | "layout">;
@@ -51,20 +52,27 @@ export function blockingKeys(
   return [dependencies, ...backlog];
 }
 
-/** Returns where a message goes if it has no pending dependencies and no slot, and which keys notify the workers. */
-export function releaseTarget(
-  { keys, layout, store }: Keys & Pick<TaskTypeContext, "store">,
-  { lane, priority, token, dueMs = 0, key }: TaskLocation,
-): { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] } {
-  const isDelayed = dueMs > store.clock.wallClock();
-  if (key === undefined) {
-    const target = isDelayed ? layout.delayed(dueMs, token) : layout.message(lane, priority, token);
-    return { key: target, wakeKeys: [layout.wake(lane)] };
-  }
+/** Where to put a message, and the keys that notify the workers. */
+interface Target {
+  readonly key: ByteString;
+  readonly wakeKeys: readonly ByteString[];
+}
+
+/** Returns where a message goes if it has no pending dependencies and no slot. */
+export function releaseTarget(typeContext: Keys & Pick<TaskTypeContext, "store">, location: TaskLocation): Target {
+  const { keys, layout, store } = typeContext;
+  const { lane, priority, token, dueMs = 0, key } = location;
+  if (dueMs > store.clock.wallClock()) return delayTarget(typeContext, location, dueMs);
+  if (key === undefined) return { key: layout.message(lane, priority, token), wakeKeys: [layout.wake(lane)] };
   const limitKey = encodeLimitKey(key);
-  return isDelayed
-    ? { key: keys.delayedKeyed(dueMs, limitKey, token), wakeKeys: [keys.delayMarker] }
-    : { key: keys.keyedMessage(limitKey, priority, token), wakeKeys: [keys.backlogMarker(limitKey)] };
+  return { key: keys.keyedMessage(limitKey, priority, token), wakeKeys: [keys.backlogMarker(limitKey)] };
+}
+
+/** Returns where a message without a slot waits until `dueMs`. */
+export function delayTarget({ keys, layout }: Keys, { lane, token, key }: TaskLocation, dueMs: number): Target {
+  return key === undefined
+    ? { key: layout.delayed(dueMs, token), wakeKeys: [layout.wake(lane)] }
+    : { key: keys.delayedKeyed(dueMs, encodeLimitKey(key), token), wakeKeys: [keys.delayMarker] };
 }
 
 /** Returns the writes that store `message` at its `releaseTarget`. */

@@ -1,9 +1,9 @@
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { rangeRequest } from "../../kv/requests.ts";
-import type { FinishedRecord } from "./completion-watcher.ts";
 import { taskUnknown } from "./errors.ts";
-import { type TaskKeys } from "./record.ts";
+import { type TaskKeys } from "./keys.ts";
+import type { FinishedRecord } from "./record.ts";
 
 /**
  * Returns a task's result from its record, or from its separate key if it is large.

@@ -3,7 +3,7 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
 import { decodeHistory, readInput, readOpenHistory } from "./history.ts";
 import type { TaskSummary } from "./list.ts";
-import { decodeRecord, type History } from "./record.ts";
+import { decodeRecord, dueAtOf, type History } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** A task of a page. The additional fields need `details: true`, and are those of `TaskHandle.status`. */
@@ -49,7 +49,7 @@ async function entryOf(typeContext: TaskTypeContext, task: TaskSummary, ctx: Ope
       ? await readOpenHistory(typeContext, id, record, ctx, { skipLargeInput: true })
       : ((record.state === "done" ? record.history : undefined) ?? decodeHistory(separate));
   const { submittedAt, startedAt, finishedAt, chunks } = history;
-  const dueAt = record.state === "open" && state === "waiting" ? record.dueMs : undefined;
+  const dueAt = record.state === "open" && state === "waiting" ? dueAtOf(record) : undefined;
   const times = Object.entries({ submittedAt, dueAt, ...(isFinished && { startedAt, finishedAt }) });
   const retained = (chunks?.count ?? 0) > 1 ? null : await readInput(typeContext, history, ctx);
   return {

@@ -15,7 +15,8 @@ import type { StagedPut } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
-import { encodeJson, type TaskKeys } from "./record.ts";
+import { type TaskKeys } from "./keys.ts";
+import { encodeJson } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Maximum number of distinct timeouts that get shared leases. Applications typically use only a few. */

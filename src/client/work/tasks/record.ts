@@ -1,18 +1,43 @@
-/**
- * The stored state of a task, and its key layout. The keys are under `task/<type>//`, together with those of the type's
- * queue.
- */
+/** The stored state of a task. `keys.ts` has the key layout. */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
-import { keyPart } from "../../kv/names.ts";
-import { encodeKeyTime } from "../../kv/ordered-ids.ts";
 import type { Carrier } from "../../telemetry/tracing.ts";
-import { DEFAULT_PRIORITY, type MessageLocation } from "../queue/sender.ts";
+import { hiddenPartition, isHidden, visiblePartition } from "../queue/layout.ts";
+import type { MessageLocation } from "../queue/sender.ts";
 import type { AttemptFailure } from "./task-error.ts";
+
+/** Identifies a submitted task. A `TaskHandle` can be used as a reference. */
+export interface TaskReference {
+  readonly type: string;
+  readonly id: string;
+}
+
+/** The method of `DurableContext` that has created a step. */
+export type StepKind = "step" | "sleep" | "receive" | "call";
+
+/** What a suspended task waits for. */
+export interface TaskWait {
+  readonly kind: StepKind;
+  readonly name: string;
+  /** When a sleep ends or a receive times out, in Unix milliseconds. */
+  readonly dueAt?: number;
+  readonly child?: TaskReference;
+}
+
+export interface Suspension {
+  /** When the first wait is due, or `NEVER`. */
+  readonly dueMs: number;
+  readonly waits: readonly TaskWait[];
+}
+
+/** The due time of a task that only a message or a child can resume. It fits in a key. */
+export const NEVER = 0xffff_0000_0000;
+/** A record lists at most this many waits, because every client that awaits a result receives it. */
+export const MAX_LISTED_WAITS = 16;
 
 /** The message of a task. `id` must be serialized first; see `sources.ts`. */
 export interface Job {
@@ -32,6 +57,12 @@ export interface Job {
   readonly attempts?: number | undefined;
   /** The OpenTelemetry context of the submission. */
   readonly trace?: Carrier | undefined;
+  /** The task that has called this one, and gets its outcome. */
+  readonly parent?: TaskReference | undefined;
+  /** After a retry: the ID of the first message, from which the keys of the steps are derived. */
+  readonly run?: string | undefined;
+  /** Set if a retry has restored steps or messages. */
+  readonly hasSteps?: true | undefined;
 }
 
 /**
@@ -54,6 +85,11 @@ export interface History {
   readonly attempts?: number | undefined;
   /** Retained for failed tasks, so that a retry continues the trace. */
   readonly trace?: Carrier | undefined;
+  readonly parent?: TaskReference | undefined;
+  /** Retained for failed tasks; see `Job`. */
+  readonly run?: string | undefined;
+  /** The size of the archive of its steps and messages; see `steps/archive.ts`. */
+  readonly stepBytes?: number | undefined;
 }
 
 /**
@@ -74,7 +110,16 @@ export interface OpenRecord {
   /** Why the last attempt failed. */
   readonly reason?: string;
   readonly errors?: readonly AttemptFailure[] | undefined;
+  readonly parent?: TaskReference | undefined;
+  /** Set when the task is suspended. It remains if the task is resumed by its due time. */
+  readonly waits?: readonly TaskWait[];
 }
+
+/**
+ * The stored form of a record whose message is in a hidden partition. Clients of earlier releases find its claim but not
+ * its message, so they leave a cancellation to the workers.
+ */
+type HiddenRecord = OpenRecord & { readonly hidden: { readonly dueMs?: number } };
 
 /** The fields of an open record that determine the keys of its message. */
 export interface TaskLocation extends MessageLocation {
@@ -99,16 +144,8 @@ export type TaskRecord =
   | { readonly state: "failed"; readonly reason: string; readonly attempts: number }
   | { readonly state: "cancelled" };
 
-/** A parsed control key. Control keys are small, and all workers of the type watch them. */
-export type Signal =
-  /** A client has requested the task's cancellation. */
-  | { readonly type: "cancellation"; readonly id: string }
-  /** The task is waiting for its dependencies. */
-  | { readonly type: "blocked"; readonly id: string }
-  /** A task with a limit key was delayed. */
-  | { readonly type: "delay" }
-  /** State of a per-key limit: the backlog marker (n), a concurrency slot (l) or the rate window (f). */
-  | { readonly type: "key"; readonly kind: "n" | "l" | "f"; readonly part: ByteString };
+/** The record of a finished task. */
+export type FinishedRecord = Exclude<TaskRecord, OpenRecord>;
 
 /**
  * Maximum size of a result that is stored in the record. It is small because a client that awaits any task receives the
@@ -121,151 +158,18 @@ export const MAX_INLINE_BYTES = 1_024;
  */
 export const MAX_VALUE_BYTES = 1_300_000;
 
-export class TaskKeys {
-  readonly #prefix: ByteString;
-
-  constructor(prefix: ByteString) {
-    this.#prefix = prefix;
-  }
-
-  get records(): ByteString {
-    return `${this.#prefix}t/`;
-  }
-  record(id: string): ByteString {
-    return `${this.records}${encodeId(id)}`;
-  }
-  histories(state: "done" | "failed" | "cancelled"): ByteString {
-    return `${this.#prefix}n/${state}/`;
-  }
-  history(state: "done" | "failed" | "cancelled", id: string): ByteString {
-    return `${this.histories(state)}${encodeId(id)}`;
-  }
-  inputChunks(messageId: ByteString): ByteString {
-    return `${this.#prefix}y/${messageId}/`;
-  }
-  /** The queue's ready messages, in all partitions. */
-  get readyMessages(): ByteString {
-    return `${this.#prefix}m/`;
-  }
-  /** The queue's claims, in all partitions. */
-  get claims(): ByteString {
-    return `${this.#prefix}c/`;
-  }
-  /** A result that is too large for the record. */
-  result(id: string): ByteString {
-    return `${this.#prefix}r/${encodeId(id)}`;
-  }
-  progress(id: string): ByteString {
-    return `${this.#prefix}p/${encodeId(id)}`;
-  }
-  checkpoint(id: string): ByteString {
-    return `${this.#prefix}h/${encodeId(id)}`;
-  }
-  /** A key on a lease that exists until the task's queue timeout expires. */
-  queueTimeout(id: string): ByteString {
-    return `${this.#prefix}q/${encodeId(id)}`;
-  }
-  /** The dependencies of a task that has been released. */
-  after(id: string): ByteString {
-    return `${this.#prefix}e/${encodeId(id)}`;
-  }
-  /** The message of a task that is waiting for its dependencies. */
-  blockedMessage(id: string): ByteString {
-    return `${this.blockedMessages}${encodeId(id)}`;
-  }
-  get blockedMessages(): ByteString {
-    return `${this.#prefix}j/`;
-  }
-  /** Prefix of a limit key's backlog: the messages of the tasks that are waiting for its limits. */
-  keyed(limitKey: ByteString): ByteString {
-    return `${this.allKeyed}${limitKey}/`;
-  }
-  /**
-   * A message in a limit key's backlog. The keys sort by priority, then by message ID. The default priority has no
-   * infix: message IDs start with a digit, which sorts between "!" and "~".
-   */
-  keyedMessage(limitKey: ByteString, priority: number, messageId: ByteString): ByteString {
-    const infix = priority === DEFAULT_PRIORITY ? "" : `${priority < DEFAULT_PRIORITY ? "!" : "~"}${priority}.`;
-    return `${this.keyed(limitKey)}${infix}${messageId}`;
-  }
-  get allKeyed(): ByteString {
-    return `${this.#prefix}v/`;
-  }
-  /** A message that enters its limit key's backlog at `dueMs`. */
-  delayedKeyed(dueMs: number, limitKey: ByteString, messageId: ByteString): ByteString {
-    return `${this.allDelayedKeyed}${encodeKeyTime(dueMs)}/${limitKey}/${messageId}`;
-  }
-  get allDelayedKeyed(): ByteString {
-    return `${this.#prefix}l/`;
-  }
-
-  get signals(): ByteString {
-    return `${this.#prefix}g/`;
-  }
-  cancellation(id: string): ByteString {
-    return `${this.signals}z/${encodeId(id)}`;
-  }
-  /** The dependencies of a task that is still blocked. */
-  blocked(id: string): ByteString {
-    return `${this.signals}j/${encodeId(id)}`;
-  }
-  /** The backlog marker, which signals that tasks may be waiting for this key's limits. */
-  backlogMarker(limitKey: ByteString): ByteString {
-    return `${this.signals}n/${limitKey}`;
-  }
-  /** Put with each `delayedKeyed` message, so that the workers set their timers. */
-  get delayMarker(): ByteString {
-    return `${this.signals}d`;
-  }
-  /** The slot of an admitted task; see `key-limiter.ts`. */
-  slot(limitKey: ByteString, id: string): ByteString {
-    return `${this.slots(limitKey)}${encodeId(id)}`;
-  }
-  slots(limitKey: ByteString): ByteString {
-    return `${this.signals}l/${limitKey}/`;
-  }
-  /**
-   * The number of starts for the key in the current rate window. Its lease expires at the end of the window.
-   */
-  window(limitKey: ByteString): ByteString {
-    return `${this.signals}f/${limitKey}`;
-  }
-
-  /** Parses a key under `signals`. Returns null if this version does not recognize it. */
-  parseSignal(key: ByteString): Signal | null {
-    const [kind, name = ""] = key.slice(this.signals.length).split("/");
-    switch (kind) {
-      case "z":
-        return { type: "cancellation", id: decodeURIComponent(name) };
-      case "j":
-        return { type: "blocked", id: decodeURIComponent(name) };
-      case "d":
-        return { type: "delay" };
-      case "n":
-      case "l":
-      case "f":
-        return { type: "key", kind, part: name };
-      default:
-        return null;
-    }
-  }
-}
-
-function encodeId(id: string): ByteString {
-  return keyPart(id, "a task's id");
-}
-
-/**
- * Encodes a task's limit key for use in a store key.
- * @throws QuorateError `INVALID_ARGUMENT`
- */
-export function encodeLimitKey(key: string): ByteString {
-  return keyPart(key, "a task's key");
-}
-
 /** Encodes the record of an unfinished task. */
 export function encodeOpen(fields: Omit<OpenRecord, "state" | "key">, key: string | undefined): ByteString {
-  return encodeJson({ state: "open", ...fields, ...(key === undefined ? {} : { key }) } satisfies OpenRecord);
+  const record: OpenRecord = { state: "open", ...fields, ...(key === undefined ? {} : { key }) };
+  if (!isHidden(record.lane)) return encodeJson(record);
+  const { dueMs, ...others } = record;
+  const hidden = dueMs === undefined ? {} : { dueMs };
+  return encodeJson({ ...others, lane: visiblePartition(record.lane), hidden } satisfies HiddenRecord);
+}
+
+/** Returns when a waiting task's delay, backoff or first wait ends, if it has such a time. */
+export function dueAtOf({ dueMs }: OpenRecord): number | undefined {
+  return dueMs === undefined || dueMs >= NEVER ? undefined : dueMs;
 }
 
 /**
@@ -299,7 +203,11 @@ export function fittingPrefix(messages: readonly KeyValue[]): readonly KeyValue[
 export function decodeRecord(key: ByteString, value: ByteString): TaskRecord {
   const record = decodeJson(key, value) as Partial<TaskRecord> | null;
   switch (record?.state) {
-    case "open":
+    case "open": {
+      if (!("hidden" in record)) return record as OpenRecord;
+      const { hidden, ...others } = record as HiddenRecord;
+      return { ...others, ...hidden, lane: hiddenPartition(others.lane) };
+    }
     case "done":
     case "failed":
     case "cancelled":

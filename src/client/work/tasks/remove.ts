@@ -1,8 +1,10 @@
 /** Deletes the keys of a task. */
-import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
+import type { RequestOp } from "../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
-import { deleteOp, prefixEnd } from "../../kv/requests.ts";
+import { deleteOp, deletePrefixOp } from "../../kv/requests.ts";
 import { decodeHistory } from "./history.ts";
+import { discardOps } from "./steps/archive.ts";
+import { childOutcome, reportWrites } from "./steps/outcomes.ts";
 import { changeTasks, type StoredTask, type TaskChange } from "./stored-task.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -14,16 +16,19 @@ export async function removeTask(typeContext: TaskTypeContext, id: string, ctx: 
 
 /** Returns the deletions of all keys of a task that no worker holds. */
 export function removeOps(typeContext: TaskTypeContext, task: StoredTask): readonly RequestOp[] {
-  const { keys } = typeContext;
+  const { store, keys } = typeContext;
   const { id, record } = task;
-  const ops = [deleteOp(keys.record(id)), ...clearOps(typeContext, task)];
-  if (record.state === "open") return ops;
+  const ops = [deleteOp(keys.record(id)), ...clearOps(typeContext, task), ...discardOps(keys, id)];
+  if (record.state === "open") {
+    return [...ops, ...reportWrites(record.parent, id, () => childOutcome(id, null, store.clock.wallClock())).commit];
+  }
   const { chunks } = decodeHistory(task.history);
   return [
     ...ops,
     deleteOp(keys.result(id)),
+    deletePrefixOp(keys.archive(id)),
     deleteOp(keys.history(record.state, id)),
-    ...(chunks === undefined ? [] : [deletePrefix(keys.inputChunks(chunks.token))]),
+    ...(chunks === undefined ? [] : [deletePrefixOp(keys.inputChunks(chunks.token))]),
   ];
 }
 
@@ -37,9 +42,5 @@ export function clearOps({ keys, layout }: TaskTypeContext, task: StoredTask): r
   const single = [...found, keys.queueTimeout(id), keys.checkpoint(id), keys.progress(id), keys.after(id)];
   const ops = single.map((key) => deleteOp(key));
   if (record.state !== "open") return ops;
-  return [...ops, deleteOp(layout.attempts(record.token)), deletePrefix(layout.chunks(record.token))];
-}
-
-function deletePrefix(prefix: ByteString): RequestOp {
-  return deleteOp(prefix, prefixEnd(prefix));
+  return [...ops, deleteOp(layout.attempts(record.token)), deletePrefixOp(layout.chunks(record.token))];
 }

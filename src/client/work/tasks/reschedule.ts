@@ -15,7 +15,7 @@ import { decodeBlocked, encodeBlocked } from "./dependencies.ts";
 import { taskUnknown } from "./errors.ts";
 import { releaseTarget } from "./location.ts";
 import { queueTimeoutsOf } from "./queue-timeouts.ts";
-import { encodeJson, type Job, type OpenRecord } from "./record.ts";
+import { encodeOpen, type Job, type OpenRecord } from "./record.ts";
 import { changeTasks, type StoredTask, type TaskChange } from "./stored-task.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -44,6 +44,8 @@ export async function rescheduleTask(
     const { record, message } = task;
     if (record.state !== "open" || message === undefined) return null;
     if (task.state === "running" || task.cancellation !== undefined) return null;
+    // The waits of a suspended task decide when it resumes.
+    if (record.waits !== undefined && delayMs !== undefined) return null;
     const { dueMs: oldDueMs, ...rest } = record;
     const dueMs = delayMs === undefined ? oldDueMs : delayMs > 0 ? store.clock.wallClock() + delayMs : undefined;
     const next = { ...rest, priority: priority ?? record.priority, ...(dueMs === undefined ? {} : { dueMs }) };
@@ -67,7 +69,7 @@ function moveOps(
   const { recordKv, blocked, slot } = task;
   const { envelope, payload } = decodeStored(message.key, message.value);
   const value = encodeStored({ envelope: { ...envelope, p: next.priority }, payload });
-  const putRecord = putOp(recordKv.key, encodeJson(next));
+  const putRecord = putOp(recordKv.key, encodeOpen(next, next.key));
   if (blocked !== undefined) {
     const { after, join } = decodeBlocked(blocked.key, blocked.value);
     return [putRecord, putOp(message.key, value), putOp(blocked.key, encodeBlocked({ ...next, after, join }))];

@@ -83,9 +83,13 @@ async function taskOfClaim(
 ): Promise<ListedTask | null> {
   const { store, keys, layout } = typeContext;
   const partition = Number.parseInt(key.slice(keys.claims.length), 16);
-  const success = Array.from({ length: LOWEST_PRIORITY + 1 }, (_, priority) =>
-    getOp(layout.message(partition, priority, messageIdOf(key))),
-  );
+  const success = layout
+    .withHidden(partition)
+    .flatMap((each) =>
+      Array.from({ length: LOWEST_PRIORITY + 1 }, (_, priority) =>
+        getOp(layout.message(each, priority, messageIdOf(key))),
+      ),
+    );
   const { responses } = await store.txn({ compare: [], success, failure: [] }, nextRead());
   const [message] = success.flatMap((_, at) => rangeAt(responses, at).kvs);
   return message === undefined ? null : await taskOfMessage(typeContext, message, nextRead);

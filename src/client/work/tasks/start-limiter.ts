@@ -16,10 +16,11 @@ import { decodeLenient } from "../queue/envelope.ts";
 import { LOWEST_PRIORITY } from "../queue/layout.ts";
 import { CheckLoop } from "./check-loop.ts";
 import { isPermanentError } from "./errors.ts";
+import { encodeLimitKey } from "./keys.ts";
 import { releaseOps } from "./location.ts";
 import type { KeyLimits } from "./options.ts";
 import { commitCounted, countOf, isReservedIn, RATE_HEADER, type RateWindow, withRateMark } from "./rate-window.ts";
-import { encodeLimitKey, type Job } from "./record.ts";
+import { type Job } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 const BATCH_SIZE = 48;

@@ -3,9 +3,10 @@ import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/w
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { comparison, getOp, rangeAt } from "../../kv/requests.ts";
 import { batchesOf, commitEach } from "../bulk.ts";
+import { encodeLimitKey } from "./keys.ts";
 import type { TaskState } from "./list.ts";
 import { type MessageKey, possibleKeys } from "./location.ts";
-import { decodeRecord, encodeLimitKey, type TaskRecord } from "./record.ts";
+import { decodeRecord, type TaskRecord } from "./record.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** The most tasks that `changeTasks` accepts. Their records fit in one response. */

@@ -10,11 +10,11 @@ import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
-import { type Carrier, needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
+import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import { type DebouncedOptions, rejectDebounceInTransaction, withUsableDebounce } from "../debounce.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
 import type { Queue } from "../queue/queue.ts";
-import { type ExtraOps, type MessageLocation, type SendOptions } from "../queue/sender.ts";
+import { type ExtraOps, type MessageLocation, type OwnerSendOptions } from "../queue/sender.ts";
 import { type Enqueue, submitDebounced } from "./debounced-submit.ts";
 import { encodeBlocked } from "./dependencies.ts";
 import { namesItself, requireDuplicate, warnAboutCycle } from "./dependency-cycles.ts";
@@ -23,7 +23,7 @@ import { TASK_HEADER } from "./key-limiter.ts";
 import { releaseTarget } from "./location.ts";
 import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./options.ts";
 import { type QueueTimeouts, queueTimeoutsOf } from "./queue-timeouts.ts";
-import { encodeOpen, type Job } from "./record.ts";
+import { encodeOpen, type Job, type TaskReference } from "./record.ts";
 import { parseInput } from "./schema.ts";
 import { attemptsOf } from "./task-codec.ts";
 import type { TaskTypeContext } from "./type-context.ts";
@@ -73,6 +73,12 @@ export class Submitter<In, Out> {
     if (options.id !== undefined && options.after !== undefined && !task.duplicate && "success" in extraOps)
       await warnAboutCycle(this.#typeContext, task.id, options);
     return task;
+  }
+
+  /** Submits a task whose outcome is reported to `parent`. Returns false if its ID is in use or a comparison failed. */
+  async submitChild(input: In, options: SubmitOptions, parent: TaskReference, extraOps: ExtraOps): Promise<boolean> {
+    const stored = await this.storeInput(input, "task.call");
+    return !(await this.#submit(stored, options, extraOps, { parent })).duplicate;
   }
 
   async submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out, In>[]> {
@@ -133,10 +139,12 @@ export class Submitter<In, Out> {
     input: unknown,
     options: SubmitOptions,
     extraOps: CommitWith,
-    trace?: Carrier,
+    origin: Pick<Job, "trace" | "parent"> = {},
   ): Promise<TaskHandle<Out, In>> {
     if (needsSendSpan(this.#destination)) {
-      return await traceSend(this.#destination, {}, ({ headers }) => this.#submit(input, options, extraOps, headers));
+      return await traceSend(this.#destination, {}, ({ headers }) =>
+        this.#submit(input, options, extraOps, { ...origin, trace: headers }),
+      );
     }
     const { id = this.#orderedIds.next(), queueMs, key, after = [], delayMs = 0 } = options;
     if (namesItself(this.#typeContext, options)) {
@@ -145,7 +153,8 @@ export class Submitter<In, Out> {
     }
     // JSON cannot represent Infinity.
     const attempts = options.attempts && Math.min(options.attempts, Number.MAX_SAFE_INTEGER);
-    const job: Job = { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined };
+    const { trace, parent } = origin;
+    const job: Job = { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined, parent };
     if (!("success" in extraOps))
       return new TaskHandle(this.#typeContext, id, await this.#stage(job, options, extraOps));
     const { debounce } = options;
@@ -205,7 +214,7 @@ export class Submitter<In, Out> {
 /** Returns the writes that accompany a task's message, and where that message waits if it cannot be enqueued yet. */
 function taskWrites(
   typeContext: TaskTypeContext,
-  { id, key, attempts }: Job,
+  { id, key, attempts, parent }: Job,
   { after = [], join = "all" }: SubmitOptions,
   location: MessageLocation,
   extraOps: ExtraOps,
@@ -215,7 +224,7 @@ function taskWrites(
     compare: extraOps.compare ?? [],
     hasOneAttempt: attemptsOf({ attempts }) === 1,
     success: [
-      putOp(keys.record(id), encodeOpen(location, key)),
+      putOp(keys.record(id), encodeOpen({ ...location, parent }, key)),
       ...(after.length === 0 ? [] : [putOp(keys.blocked(id), encodeBlocked({ ...location, after, join, key }))]),
       ...extraOps.success,
     ],
@@ -227,8 +236,12 @@ function taskWrites(
   };
 }
 
-function sendOptions({ id, key }: Job, { priority, delayMs, affinity, signal, timeoutMs }: SubmitOptions): SendOptions {
+function sendOptions(
+  { id, key, parent, hasSteps }: Job,
+  { priority, delayMs, affinity, signal, timeoutMs }: SubmitOptions,
+): OwnerSendOptions {
   return {
+    ...(parent === undefined && hasSteps === undefined ? {} : { isHidden: true }),
     ...(key === undefined ? {} : { headers: { [TASK_HEADER]: id } }),
     ...(priority === undefined ? {} : { priority }),
     ...(delayMs === undefined ? {} : { delayMs }),

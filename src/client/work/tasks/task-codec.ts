@@ -115,13 +115,13 @@ export class TaskCodec {
    * @param hasSchema turns off the warning about a `Date`, because the schema checks or converts the string
    * @throws QuorateError `INVALID_ARGUMENT`
    */
-  storeInput(input: unknown, call: string, hasSchema: boolean): unknown {
+  storeInput(input: unknown, call: string, hasSchema: boolean, name = "input"): unknown {
     if (input === undefined || input === null) return input;
-    if (this.#codec === undefined) return checkJson(input, call, "input", hasSchema ? undefined : this.#dates);
+    if (this.#codec === undefined) return checkJson(input, call, name, hasSchema ? undefined : this.#dates);
     try {
       return wrap(this.#codec, input);
     } catch (error) {
-      throw invalidArgument(`${call}: input cannot be encoded: ${reasonOf(error)}`);
+      throw invalidArgument(`${call}: ${name} cannot be encoded: ${reasonOf(error)}`);
     }
   }
 
@@ -141,6 +141,21 @@ export class TaskCodec {
     if (encoded.length <= maxBytes) return encoded;
     warnTooLarge(`${this.#description}: ${name}`, encoded.length, maxBytes, "it is stored as null");
     return "null";
+  }
+
+  /**
+   * Encodes the result of a step, with `undefined` as an empty string. It is never replaced by null or truncated, because
+   * later steps depend on it.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
+  encodeStep(value: unknown, name: string): ByteString {
+    if (value === undefined) return "";
+    const stored = this.#storeOutput(value, name, "the step fails");
+    if (stored === UNENCODABLE)
+      throw invalidArgument(`${name} cannot be encoded: return a value that the codec accepts`);
+    const encoded = this.#isWrapped(stored) ? encodeJson(stored) : this.#stringify(stored, name);
+    checkSize(encoded.length, name);
+    return encoded;
   }
 
   /**
@@ -180,8 +195,8 @@ export class TaskCodec {
   }
 
   /** Like `read`, but returns the stored form if it cannot be decoded, so that the task can still be inspected. */
-  inspect(stored: unknown): Promise<unknown> {
-    return this.read(stored, "a value").catch(() => stored);
+  inspect(stored: unknown, type?: string): Promise<unknown> {
+    return this.read(stored, "a value", type).catch(() => stored);
   }
 
   /** Does not touch a value without a codec, because a proxy can throw on any access. */

@@ -7,17 +7,19 @@ import { rangeRequest } from "../../kv/requests.ts";
 import { traceProcess } from "../../telemetry/tracing.ts";
 import type { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../queue/delivery.ts";
-import { Attempt, type TaskContext } from "./attempt.ts";
+import { Attempt } from "./attempt.ts";
 import { cancels } from "./cancel.ts";
 import { ClaimedTask } from "./claimed-task.ts";
 import { outcomesOf, type TaskOutcome } from "./dependencies.ts";
 import { taskFailed, taskTimeout } from "./errors.ts";
 import type { Job } from "./record.ts";
 import { StartLimiter } from "./start-limiter.ts";
+import type { DurableContext } from "./steps/context.ts";
+import type { Resumer } from "./steps/resumer.ts";
 import type { Outcome, TaskSettler } from "./task-settler.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
-export type Handler = (input: never, context: TaskContext<never>) => unknown;
+export type Handler = (input: never, context: DurableContext<never>) => unknown;
 
 /**
  * With a rate limit, the most starts that wait at once for start writes that are sent one at a time. A longer wait
@@ -31,13 +33,21 @@ export class TaskRunner {
   readonly #settler: TaskSettler;
   readonly #prefetch: AdaptivePrefetch;
   readonly #starts: StartLimiter;
+  readonly #resumer: Resumer;
   readonly #running = new PendingMap<Attempt<unknown>, string>();
   /** The values of the cancellation requests, by task ID. */
   readonly #cancellations = new Map<string, string>();
   /** The latest starts that `MAX_SINGLE_STARTS` limits, oldest first. */
   readonly #singleStarts: Promise<unknown>[] = [];
 
-  constructor(parts: TaskWorkerParts, handler: Handler, settler: TaskSettler, prefetch: AdaptivePrefetch) {
+  constructor(
+    parts: TaskWorkerParts,
+    handler: Handler,
+    settler: TaskSettler,
+    prefetch: AdaptivePrefetch,
+    resumer: Resumer,
+  ) {
+    this.#resumer = resumer;
     this.#parts = parts;
     this.#handler = handler;
     this.#settler = settler;
@@ -57,8 +67,13 @@ export class TaskRunner {
     this.#running.get(id)?.cancel(request);
   }
 
-  #isCancelled({ value, messageId }: Delivery<Job>): boolean {
-    return cancels(this.#cancellations.get(value.id), messageId);
+  /** Lets a running handler see what has arrived for its task. */
+  onNotice(id: string): void {
+    this.#running.get(id)?.notify();
+  }
+
+  #isCancelled({ isCancelled, delivery: { value, messageId } }: ClaimedTask): boolean {
+    return isCancelled || cancels(this.#cancellations.get(value.id), messageId);
   }
 
   /** Aborts the running attempts, whose tasks are then handed back. */
@@ -81,6 +96,7 @@ export class TaskRunner {
       await this.#settler.handleError(task, error);
     } finally {
       onHandled();
+      if (task !== null) this.#resumer.onReleased(delivery.value.id);
     }
   }
 
@@ -91,18 +107,19 @@ export class TaskRunner {
     const { store, keys } = typeContext;
     const isLate = !delivery.hasRunBefore && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const state = await task.load();
-    const willStart = !this.#isCancelled(delivery) && !isLate && delivery.attempt <= maxAttempts;
+    const { attemptsUsed } = task;
+    const willStart = !this.#isCancelled(task) && !isLate && attemptsUsed <= maxAttempts;
     const starting = willStart ? this.#start(delivery) : undefined;
     // Only a start that the rate limit denies resolves to false.
     if (starting !== undefined && (await starting) === false) return await this.#settler.applyCancellation(id);
     // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
-    if (this.#isCancelled(delivery)) return await this.#settler.finish(task, { state: "cancelled" });
+    if (this.#isCancelled(task)) return await this.#settler.finish(task, { state: "cancelled" });
     if (isLate) {
       const reason = taskTimeout("queue", queueMs).message;
       return await this.#settler.fail(task, reason, 0, taskFailed(id, reason));
     }
-    if (delivery.attempt > maxAttempts) {
-      const reason = `its worker crashed or stalled in each of ${delivery.attempt - 1} attempts`;
+    if (attemptsUsed > maxAttempts) {
+      const reason = `its worker crashed or stalled in each of ${attemptsUsed - 1} attempts`;
       return await this.#settler.fail(task, reason, delivery.attempt - 1, taskFailed(id, reason));
     }
     // The claim may have been lost, for example if another handler blocked the event loop for longer than the session's
@@ -121,11 +138,16 @@ export class TaskRunner {
       limits,
       state,
       dependencies,
+      task,
     });
     this.#running.set(id, attempt);
+    // It may have arrived after the steps were loaded.
+    if (this.#resumer.hasNotices(id)) attempt.notify();
     task.recordStart();
     try {
       const outcome = await this.#runHandler(delivery, attempt);
+      const closing = attempt.closeSteps(outcome.type === "failed");
+      if (closing !== undefined) await closing;
       onHandled();
       await this.#settler.settle(task, attempt, outcome);
     } finally {
@@ -157,11 +179,17 @@ export class TaskRunner {
   async #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>): Promise<Outcome> {
     const ended = this.#prefetch.startHandler();
     try {
-      const handler = this.#handler as (input: unknown, context: TaskContext) => unknown;
+      const handler = this.#handler as (input: unknown, context: DurableContext) => unknown;
       const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
       const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
       return await traceProcess<Outcome>(destination, message, async () => {
-        const result = await attempt.run(() => handler(attempt.decode(), attempt));
+        let result: unknown;
+        try {
+          result = await attempt.run(() => handler(attempt.decode(), attempt));
+        } catch (error) {
+          if (attempt.suspension === null) throw error;
+          return { type: "suspended", suspension: attempt.suspension };
+        }
         if (snoozeDelayOf(result) !== undefined) throw result;
         return { type: "done", result: attempt.encodeResult(result), returned: result };
       });

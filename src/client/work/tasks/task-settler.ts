@@ -13,15 +13,16 @@ import { handlerRetryDelayMs } from "../handler-retry.ts";
 import type { Attempt } from "./attempt.ts";
 import { cancelTasks } from "./cancel.ts";
 import type { ClaimedTask, FinishOptions } from "./claimed-task.ts";
-import type { FinishedRecord } from "./completion-watcher.ts";
 import { isNonRetryable } from "./errors.ts";
 import type { WorkerEvents } from "./events.ts";
-import { MAX_INLINE_BYTES } from "./record.ts";
+import type { FinishedRecord } from "./record.ts";
+import { MAX_INLINE_BYTES, type Suspension } from "./record.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** The outcome of an attempt. */
 export type Outcome =
   | { readonly type: "done"; readonly result: ByteString; readonly returned: unknown }
+  | { readonly type: "suspended"; readonly suspension: Suspension }
   | { readonly type: "failed"; readonly thrown: unknown };
 
 export class TaskSettler {
@@ -47,6 +48,10 @@ export class TaskSettler {
         result: outcome.returned,
       });
     }
+    if (outcome.type === "suspended") {
+      await attempt.flush();
+      return await task.suspend(outcome.suspension);
+    }
     // Check the abort reason, not the thrown error: a handler that awaits other tasks can throw the same error codes.
     const { reason } = attempt;
     if (hasCode(reason, "TASK_CANCELLED")) return await this.finish(task, { state: "cancelled" });
@@ -59,7 +64,8 @@ export class TaskSettler {
       return await this.applyCancellation(attempt.id);
     }
     task.recordFailure(thrown);
-    if (isNonRetryable(thrown) || delivery.attempt >= maxAttempts) {
+    if (isNonRetryable(thrown) || attempt.steps?.isStoredFailure(thrown) === true || task.attemptsUsed >= maxAttempts) {
+      attempt.steps?.recordFailure(thrown);
       return await this.fail(task, reasonOf(thrown), delivery.attempt, thrown);
     }
     this.counts.retried += 1;
@@ -72,7 +78,7 @@ export class TaskSettler {
     const { attempt } = task.delivery;
     const { id } = task.delivery.value;
     const reason = reasonOf(error);
-    await task.retryIn(handlerRetryDelayMs(retry, attempt, error, store.random), reason);
+    await task.retryIn(handlerRetryDelayMs(retry, task.attemptsUsed, error, store.random), reason);
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
     await this.applyCancellation(id);
   }

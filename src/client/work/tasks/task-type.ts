@@ -12,12 +12,13 @@ import { Queue } from "../queue/queue.ts";
 import { type ExtraOps } from "../queue/sender.ts";
 import { trackWorker } from "../running-workers.ts";
 import { type WorkerInfo, workersOf } from "../workers.ts";
-import type { TaskContext } from "./attempt.ts";
+import type { TaskContext } from "./attempt-context.ts";
 import { type CancelAllOptions, cancelAll, purgeTasks, type TaskPurgeOptions } from "./bulk-changes.ts";
 import { attemptRulesOf } from "./claimed-task.ts";
 import type { CompletionWatcher } from "./completion-watcher.ts";
 import { type FailedTasksOptions, removeFailed, retryFailed } from "./failed.ts";
 import { TaskHandle } from "./handle.ts";
+import { TaskKeys } from "./keys.ts";
 import { listTasks, type TaskListOptions, type TaskState, type TaskSummary } from "./list.ts";
 import {
   type SubmitOptions,
@@ -27,8 +28,10 @@ import {
   type ValidatedTaskOptions,
 } from "./options.ts";
 import { type BoundedCounts, countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./page.ts";
-import { type Job, TaskKeys } from "./record.ts";
+import { type Job } from "./record.ts";
 import { parseInput } from "./schema.ts";
+import type { ChildType } from "./steps/children.ts";
+import type { DurableContext } from "./steps/context.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
 import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./task-codec.ts";
 import { TaskWorker, type TaskWorkerOptions, WORKER } from "./task-worker.ts";
@@ -42,6 +45,12 @@ import type { TaskTypeContext } from "./type-context.ts";
  * @typeParam State the checkpoint state.
  */
 export type TaskHandler<In, Out, State = unknown> = (input: In, context: TaskContext<State>) => Promise<Out> | Out;
+
+/** Runs a task, and may use durable steps. Every `TaskHandler` is one. */
+export type DurableHandler<In, Out, State = unknown> = (
+  input: In,
+  context: DurableContext<State>,
+) => Promise<Out> | Out;
 
 /**
  * Extra retention time for results. Resolving a write's unknown outcome can take a while, and results must outlive that
@@ -63,7 +72,8 @@ export class TaskType<In, Out, Parsed = In> {
    * @internal Use `q.tasks.type()`.
    * @throws QuorateError `INVALID_ARGUMENT`
    */
-  constructor({ sessions, writers, completionWatcherFor, codecs }: TaskServices, name: string, options: TaskOptions) {
+  constructor(services: TaskServices, name: string, options: TaskOptions) {
+    const { sessions, writers, completionWatcherFor, codecs, typeContexts } = services;
     options = separateSchema(name, checkOptions("task type", options, TASK));
     const { keepMs = DAY_MS, attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
     const { store } = sessions;
@@ -75,7 +85,7 @@ export class TaskType<In, Out, Parsed = In> {
     const limits = { attempts: Number.POSITIVE_INFINITY, maxLength };
     const backlogPrefixes = [keys.blockedMessages, keys.allKeyed, keys.allDelayedKeyed];
     const rulesOf = (job: unknown) => attemptRulesOf(job as Job | null, attempts);
-    const owner = { kind: "task", lastAttempt: attempts, rulesOf, backlogPrefixes };
+    const owner = { kind: "task", lastAttempt: attempts, rulesOf, backlogPrefixes, hasHiddenPartitions: true };
     this.#queue = new Queue<Job>(sessions, writers, name, JOB, limits, owner);
     const resultLeases = sharedLeases(store, keys.records, keepMs, RETENTION_MARGIN_MS);
     this.#typeContext = {
@@ -86,11 +96,15 @@ export class TaskType<In, Out, Parsed = In> {
       codec: new TaskCodec(name, options.codec, codecs),
       resultLeases,
       completionWatcherFor,
+      otherType: (type) => typeContexts.get(type) ?? new TaskType(services, type, {}).#typeContext,
       enqueue: (job, submitOptions, extraOps) => this.#submitter.enqueue(job, submitOptions, extraOps),
     };
     this.#submitter = new Submitter(this.#typeContext, this.#queue, options);
     // Without options this may be only a reference to the type, such as the dashboard's.
-    if (Object.keys(options).length > 0) store.inbox?.define(name, options.maxLength);
+    if (Object.keys(options).length > 0) {
+      store.inbox?.define(name, options.maxLength);
+      typeContexts.set(name, this.#typeContext);
+    }
     observeDepth(store, { system: "quorate", kind: "task", name }, this);
   }
 
@@ -142,6 +156,14 @@ export class TaskType<In, Out, Parsed = In> {
     return this.#typeContext.codec;
   }
 
+  /** @internal */
+  get childType(): ChildType {
+    return {
+      typeContext: this.#typeContext,
+      submit: (input, options, parent, extraOps) => this.#submitter.submitChild(input as In, options, parent, extraOps),
+    };
+  }
+
   /** Returns a handle to a task submitted by any process. */
   handle(id: string): TaskHandle<Out, NoInfer<In>> {
     identifier(id, "tasks.handle", "id");
@@ -150,7 +172,7 @@ export class TaskType<In, Out, Parsed = In> {
 
   /** Starts a worker that runs tasks of this type with `handler`. */
   work<State = unknown>(
-    handler: TaskHandler<Parsed, Out, State>,
+    handler: DurableHandler<Parsed, Out, State>,
     options: TaskWorkerOptions = {},
   ): TaskWorker<NoInfer<Out>> {
     is.callback(handler, "task worker", "handler");
@@ -267,5 +289,7 @@ export interface TaskServices {
   readonly sessions: SessionSource;
   readonly writers: SessionSource;
   readonly codecs: CodecsByType;
+  /** The types that were created with options. */
+  readonly typeContexts: Map<string, TaskTypeContext>;
   readonly completionWatcherFor: (type: string) => CompletionWatcher;
 }

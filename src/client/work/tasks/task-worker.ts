@@ -20,6 +20,7 @@ import { type TaskWorkerEvents, WorkerEvents } from "./events.ts";
 import { KeyLimiter } from "./key-limiter.ts";
 import { KeyedPromoter } from "./keyed-promoter.ts";
 import type { Job } from "./record.ts";
+import { Resumer } from "./steps/resumer.ts";
 import { type Handler, TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
@@ -49,6 +50,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   readonly #events: WorkerEvents;
   readonly #settler: TaskSettler;
   readonly #runner: TaskRunner;
+  readonly #resumer: Resumer;
 
   /** @internal Use `TaskType.work()` or `TaskDefinition.start()`. */
   constructor(parts: TaskWorkerParts, handler: Handler, { concurrency = 1 }: TaskWorkerOptions) {
@@ -63,7 +65,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       setPrefetch,
     );
     this.#settler = new TaskSettler(parts, this.#events);
-    this.#runner = new TaskRunner(parts, handler, this.#settler, prefetch);
+    this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
+    this.#runner = new TaskRunner(parts, handler, this.#settler, prefetch, this.#resumer);
     parts.consumer.onClientClose((reason) => this.#runner.interrupt(reason));
     const watching = this.#watchControlKeys();
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
@@ -162,12 +165,15 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const limiter = new KeyLimiter(typeContext, perKey);
     const promoter = new KeyedPromoter(typeContext);
     const onCancellation = (id: string, request: string | null): void => this.#runner.onCancellation(id, request);
+    const onNotice = (id: string): void => this.#runner.onNotice(id);
+    const handlers = { resolver, limiter, promoter, resumer: this.#resumer, onCancellation, onNotice };
     try {
-      await watchControlKeys(typeContext, { resolver, limiter, promoter, onCancellation }, this.#stop.signal);
+      await watchControlKeys(typeContext, handlers, this.#stop.signal);
     } finally {
       resolver.close();
       limiter.close();
       promoter.close();
+      this.#resumer.close();
     }
   }
 }

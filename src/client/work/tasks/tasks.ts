@@ -24,20 +24,20 @@ import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./options.ts";
-import { type TaskCounts, type TaskHandler, type TaskServices, TaskType } from "./task-type.ts";
+import { type DurableHandler, type TaskCounts, type TaskHandler, type TaskServices, TaskType } from "./task-type.ts";
 import type { TaskWorker, TaskWorkerOptions } from "./task-worker.ts";
 
-export type { SubmitOptions, TaskCounts, TaskHandler, TaskOptions };
+export type { DurableHandler, SubmitOptions, TaskCounts, TaskHandler, TaskOptions };
 export { TaskType };
 
 const sharedCompletionWatchers = new SharedState<CompletionWatcher>();
 
 /** A task type with its handler, as returned by `Tasks.define`. */
 export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskType<In, Out, Parsed> {
-  readonly #handler: TaskHandler<Parsed, Out, State>;
+  readonly #handler: DurableHandler<Parsed, Out, State>;
 
   /** @internal Use `q.tasks.define()`. */
-  constructor(services: TaskServices, name: string, handler: TaskHandler<Parsed, Out, State>, options: TaskOptions) {
+  constructor(services: TaskServices, name: string, handler: DurableHandler<Parsed, Out, State>, options: TaskOptions) {
     super(services, name, options);
     this.#handler = handler;
     services.sessions.store.inbox?.define(name, undefined);
@@ -68,24 +68,24 @@ export class Tasks {
     const { store } = sessions;
     const completionWatcherFor = (type: string): CompletionWatcher =>
       sharedCompletionWatchers.get(store, type, () => new CompletionWatcher(store, type));
-    this.#services = { sessions, writers, completionWatcherFor, codecs: new Map() };
+    this.#services = { sessions, writers, completionWatcherFor, codecs: new Map(), typeContexts: new Map() };
   }
 
   /** Defines a task type whose input is validated and typed by `options.schema`. */
   define<In, Out, State = unknown, Parsed = In>(
     name: string,
-    handler: TaskHandler<NoInfer<Parsed>, Out, State>,
+    handler: DurableHandler<NoInfer<Parsed>, Out, State>,
     options: ValidatedTaskOptions<In, Parsed>,
   ): TaskDefinition<In, Out, State, Parsed>;
   /** Defines a task type and its handler. Use the same options in every client. */
   define<In, Out, State = unknown>(
     name: string,
-    handler: TaskHandler<In, Out, State>,
+    handler: DurableHandler<In, Out, State>,
     options?: TaskOptions,
   ): TaskDefinition<In, Out, State>;
   define<In, Out, State = unknown>(
     name: string,
-    handler: TaskHandler<In, Out, State>,
+    handler: DurableHandler<In, Out, State>,
     options: TaskOptions = {},
   ): TaskDefinition<In, Out, State> {
     is.callback(handler, "tasks.define", "handler");

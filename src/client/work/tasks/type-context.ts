@@ -3,8 +3,9 @@ import type { TtlLeases } from "../../session/ttl-leases.ts";
 import type { Layout } from "../queue/layout.ts";
 import type { ExtraOps } from "../queue/sender.ts";
 import type { CompletionWatcher } from "./completion-watcher.ts";
+import type { TaskKeys } from "./keys.ts";
 import type { SubmitOptions } from "./options.ts";
-import type { Job, TaskKeys } from "./record.ts";
+import type { Job } from "./record.ts";
 import type { TaskCodec } from "./task-codec.ts";
 
 /** The keys and services of one task type. */
@@ -18,6 +19,8 @@ export interface TaskTypeContext {
   readonly resultLeases: TtlLeases;
   /** Returns the completion watcher of any task type. All of a client's waiters for that type share it. */
   readonly completionWatcherFor: (type: string) => CompletionWatcher;
+  /** Returns the context of any task type, with the options that this client has given it. */
+  readonly otherType: (type: string) => TaskTypeContext;
   /** Writes a task's message and open record. Returns false if a comparison in `extraOps` failed. */
   readonly enqueue: (job: Job, options: SubmitOptions, extraOps: ExtraOps) => Promise<boolean>;
 }

@@ -1,5 +1,5 @@
 /** The transaction that ends a task's wait for its dependencies. */
-import type { RequestOp } from "../../../shared/wire/kv.ts";
+import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, getOp, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
 import { decodeStored } from "../queue/envelope.ts";
@@ -7,6 +7,7 @@ import { decodeBlocked } from "./dependencies.ts";
 import { finishWrites, readOpenHistory } from "./history.ts";
 import { releaseOps } from "./location.ts";
 import { encodeJson } from "./record.ts";
+import { archiveUnclaimed } from "./steps/archive.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /**
@@ -27,6 +28,7 @@ export async function unblock(
   const blocked = decodeBlocked(kv.key, kv.value);
   const compare = [kv, message].map(({ key, modRevision }) => comparison(key, { modRevision }));
   const ops: RequestOp[] = [deleteOp(blockedKey), deleteOp(messageKey)];
+  let mailbox: readonly Compare[] = [];
   if (failure === null) {
     ops.push(putOp(keys.after(id), encodeJson(blocked.after)), ...releaseOps(typeContext, blocked, message.value));
   } else {
@@ -35,14 +37,20 @@ export async function unblock(
     const { c: count = 0 } = decodeStored(messageKey, message.value).envelope;
     if (count > 0) ops.push(deleteOp(chunks, prefixEnd(chunks)));
     const open = await readOpenHistory(typeContext, id, blocked, ctx);
-    const history = { ...open, blocked: true, finishedAt: store.clock.wallClock() } as const;
-    const writes = finishWrites(keys, { id, token: blocked.token }, record, history, await resultLeases.lease(ctx));
-    for (const chunk of writes.chunks) {
+    const lease = await resultLeases.lease(ctx);
+    const archive = await archiveUnclaimed(typeContext, id, true, lease, ctx);
+    const { stepBytes } = archive;
+    const history = { ...open, blocked: true, finishedAt: store.clock.wallClock(), stepBytes } as const;
+    const writes = finishWrites(keys, { id, token: blocked.token }, record, history, lease);
+    for (const chunk of [...writes.chunks, ...archive.chunks]) {
       await ctx.race(store.txn({ compare, success: [chunk], failure: [] }, ctx.callOptions()));
     }
-    ops.push(deleteOp(keys.cancellation(id)), ...writes.commit);
+    ops.push(deleteOp(keys.cancellation(id)), ...writes.commit, ...archive.commit);
+    mailbox = archive.unchanged;
   }
   ctx.throwIfDone();
   // This write is not bound to `ctx`, so that a failure is reported even if the worker drains before the response.
-  return (await store.txn({ compare, success: ops, failure: [] })).succeeded;
+  const { succeeded } = await store.txn({ compare: [...compare, ...mailbox], success: ops, failure: [] });
+  // A message may have arrived for the task.
+  return succeeded || (mailbox.length > 0 && (await unblock(typeContext, { id, revision, failure }, ctx)));
 }

@@ -1,7 +1,7 @@
 /** Workload operations that submit, await, reschedule, cancel and execute tasks. */
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { snooze } from "../../../client/context/snooze.ts";
-import type { TaskContext } from "../../../client/work/tasks/attempt.ts";
+import type { TaskContext } from "../../../client/work/tasks/attempt-context.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
 import type { TaskWorker } from "../../../client/work/tasks/task-worker.ts";
 import type { TaskDefinition, TaskOptions, TaskType } from "../../../client/work/tasks/tasks.ts";

@@ -1,0 +1,117 @@
+/**
+ * The steps of a finished task. They cannot all be attached to the result's lease in one transaction, so they are copied
+ * into chunks on that lease, and the transaction that finishes the task deletes the originals.
+ */
+import type { ByteString, Compare, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { malformed } from "../../../kv/errors.ts";
+import { hex } from "../../../kv/ordered-ids.ts";
+import { comparison, deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { readChunks } from "../../chunks.ts";
+import type { TaskKeys } from "../keys.ts";
+import type { History } from "../record.ts";
+import type { TaskTypeContext } from "../type-context.ts";
+import { PATHS, type StepData } from "./format.ts";
+import { readerFor, readSteps, type StepSnapshot } from "./read.ts";
+
+const CHUNK_BYTES = 256 << 10;
+/** An archive up to this size is written together with the final record. */
+const MAX_INLINE_BYTES = 32 << 10;
+/** Larger values are not shown in a timeline, and are retained only for a failed task, because a retry needs them. */
+export const MAX_SHOWN_BYTES = 4_096;
+/** A few deletions of single keys batch better than that of a range. */
+const MAX_SINGLE_DELETIONS = 8;
+
+export interface ArchiveWrites {
+  /** For `History.stepBytes`. */
+  readonly stepBytes: number | undefined;
+  /** Must be written before `commit`, each in its own request. */
+  readonly chunks: readonly RequestOp[];
+  readonly commit: readonly RequestOp[];
+  /** Holds unless a message has arrived that a failed task would lose. */
+  readonly unchanged: readonly Compare[];
+}
+
+export function archiveWrites(
+  keys: TaskKeys,
+  id: string,
+  { data, mailboxRevision }: Omit<StepSnapshot, "seenRevision">,
+  isFailed: boolean,
+  lease: LeaseId,
+): ArchiveWrites {
+  const root = keys.steps(id);
+  let packed = "";
+  for (const [path, stored] of data) {
+    const value = isFailed ? stored : abridged(path, stored);
+    if (value !== null) packed += `${path} ${value.length} ${value}`;
+  }
+  const puts: RequestOp[] = [];
+  for (let at = 0; at < packed.length; at += CHUNK_BYTES) {
+    puts.push(putOp(`${keys.archive(id)}${hex(puts.length, 4)}`, packed.slice(at, at + CHUNK_BYTES), lease));
+  }
+  const deletions =
+    data.size > MAX_SINGLE_DELETIONS ? [deletePrefixOp(root)] : [...data.keys()].map((path) => deleteOp(root + path));
+  const isInline = packed.length <= MAX_INLINE_BYTES;
+  return {
+    stepBytes: packed.length === 0 ? undefined : packed.length,
+    chunks: isInline ? [] : puts,
+    commit: isInline ? [...puts, ...deletions] : deletions,
+    unchanged: isFailed ? [comparison(root + PATHS.totals, { modRevision: mailboxRevision })] : [],
+  };
+}
+
+/** Like `archiveWrites`, for a task that no worker holds. Also deletes the task's notices. */
+export async function archiveUnclaimed(
+  typeContext: TaskTypeContext,
+  id: string,
+  isFailed: boolean,
+  lease: LeaseId,
+  ctx: OperationContext,
+): Promise<ArchiveWrites & { readonly data: StepData }> {
+  const { keys } = typeContext;
+  const snapshot = await readSteps(readerFor(typeContext, ctx), keys.steps(id));
+  const writes = archiveWrites(keys, id, snapshot, isFailed, lease);
+  return { ...writes, commit: discardOps(keys, id).concat(writes.commit.filter(isPut)), data: snapshot.data };
+}
+
+/** Returns the deletions of an unfinished task's steps, mailbox and notices. */
+export function discardOps(keys: TaskKeys, id: string): RequestOp[] {
+  return [deletePrefixOp(keys.steps(id)), deletePrefixOp(keys.notices(id))];
+}
+
+/** Returns null if the archive was deleted meanwhile. */
+export async function readArchive(
+  typeContext: TaskTypeContext,
+  id: string,
+  { stepBytes = 0 }: Pick<History, "stepBytes">,
+  ctx: OperationContext,
+): Promise<StepData | null> {
+  const prefix = typeContext.keys.archive(id);
+  let packed: ByteString;
+  try {
+    packed = await readChunks(readerFor(typeContext, ctx), prefix, Math.ceil(stepBytes / CHUNK_BYTES));
+  } catch (error) {
+    if (!hasCode(error, "MALFORMED")) throw error;
+    return null;
+  }
+  const data: StepData = new Map();
+  const header = /(\S+) (\d+) /y;
+  while (header.lastIndex < stepBytes) {
+    const [, path, length] = header.exec(packed) ?? [];
+    if (path === undefined) throw malformed(`the steps at ${prefix}`);
+    data.set(path, packed.slice(header.lastIndex, (header.lastIndex += Number(length))));
+  }
+  return data;
+}
+
+function isPut({ type }: RequestOp): boolean {
+  return type === "put";
+}
+
+/** Returns what the timeline and the deduplication of messages need of a key, or null if they need nothing. */
+function abridged(path: ByteString, stored: ByteString): ByteString | null {
+  if (path.startsWith(PATHS.messageIds)) return stored;
+  if (!path.startsWith(PATHS.steps)) return null;
+  const valueAt = stored.indexOf("\n") + 1;
+  return stored.length - valueAt > MAX_SHOWN_BYTES ? stored.slice(0, valueAt) : stored;
+}

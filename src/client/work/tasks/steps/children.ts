@@ -1,0 +1,101 @@
+/** Submits the child of a `call`, or finds out what became of it after its parent was retried. */
+import { badValue, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
+import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import { isRefusal } from "../../../session/errors.ts";
+import type { Delivery } from "../../queue/delivery.ts";
+import type { ExtraOps } from "../../queue/sender.ts";
+import { readRecords } from "../dependencies.ts";
+import { retryTask } from "../failed.ts";
+import { SUBMIT, type SubmitOptions } from "../options.ts";
+import { readResult } from "../outcome.ts";
+import { encodeJson, type Job, type TaskReference } from "../record.ts";
+import type { TaskTypeContext } from "../type-context.ts";
+import type { ChildOptions } from "./context.ts";
+import { idempotencyKey, PATHS, type Step } from "./format.ts";
+import { childOutcome } from "./outcomes.ts";
+import type { StepLog } from "./step-log.ts";
+import type { Ending } from "./waits.ts";
+
+const { attempts, priority, delayMs, affinity, key } = SUBMIT;
+export const CHILD: Spec<ChildOptions> = { attempts, priority, delayMs, affinity, key };
+
+/** What a `TaskType` provides to the tasks that call it. */
+export interface ChildType {
+  readonly typeContext: TaskTypeContext;
+  /** Returns false if a comparison failed. */
+  submit(input: unknown, options: SubmitOptions, parent: TaskReference, extraOps: ExtraOps): Promise<boolean>;
+}
+
+interface Parent {
+  readonly typeContext: TaskTypeContext;
+  readonly delivery: Delivery<Job>;
+  readonly log: StepLog;
+}
+
+interface Submission {
+  readonly type: ChildType;
+  readonly input: unknown;
+  readonly options: ChildOptions;
+}
+
+/** A call whose child exists. `ending` is set if the child has finished without reporting it. */
+interface Started {
+  readonly step: Step;
+  readonly ending: Omit<Ending, "at"> | null;
+}
+
+export function childTypeOf(given: unknown): ChildType {
+  const type = (given as { readonly childType?: ChildType } | null | undefined)?.childType;
+  if (type !== undefined) return type;
+  throw badValue(given, "task.call", "type", "give a task type from q.tasks.define() or q.tasks.type()");
+}
+
+/** Whether `startChild` has certainly submitted nothing, for a reason that the handler should learn. */
+export function isRejection(error: unknown): boolean {
+  return isRefusal(error) || hasCode(error, "QUEUE_FULL", "NO_SPACE");
+}
+
+export async function startChild(parent: Parent, step: Step, submission: Submission): Promise<Started> {
+  const { child, restoredFrom } = step;
+  if (child === undefined) return await submit(parent, step, submission);
+  const { log, delivery } = parent;
+  const childContext = child.type === submission.type.typeContext.type ? submission.type.typeContext : null;
+  const typeContext = childContext ?? parent.typeContext.otherType(child.type);
+  const { store, keys } = typeContext;
+  const waiting = { ...step, restoredFrom: undefined };
+  if (log.inboxPaths.has(PATHS.outcome(child.id))) return { step: waiting, ending: null };
+  using ctx = new OperationContext(store.clock, { signal: delivery.signal });
+  const [record = null] = await readRecords(store, [child], ctx);
+  if (record?.state === "done") {
+    const value = encodeJson(await readResult(store, keys, child.id, record, ctx.callOptions()));
+    return { step, ending: { fields: { state: "done", value }, consumed: [] } };
+  }
+  // The child may have succeeded and expired, so only a further retry replaces it.
+  if (record === null && restoredFrom === "waiting") {
+    const { error } = childOutcome(child.id, null, 0);
+    return { step, ending: { fields: { state: "failed", error }, consumed: [] } };
+  }
+  if (record === null || record.state === "cancelled") {
+    return await submit(parent, { ...waiting, generation: (step.generation ?? 0) + 1 }, submission);
+  }
+  if (record.state === "failed") await retryTask(typeContext, child.id, {});
+  await log.write({ step: waiting });
+  return { step: waiting, ending: null };
+}
+
+/** The step and the child are written in one transaction, under the parent's claim. */
+async function submit(parent: Parent, started: Step, { type, input, options }: Submission): Promise<Started> {
+  const { typeContext, delivery, log } = parent;
+  const child = { type: type.typeContext.type, id: idempotencyKey(started) };
+  const step = { ...started, child };
+  const reference = { type: typeContext.type, id: delivery.value.id };
+  const isWritten = await log.writeWith(step, (put) =>
+    type.submit(input, { ...options, id: child.id }, reference, { compare: [delivery.condition], success: [put] }),
+  );
+  if (isWritten) return { step, ending: null };
+  // Throws if the claim is lost, which is the usual reason.
+  await delivery.write([]);
+  throw invalidArgument(
+    `task.call: the task ${child.id} of type ${JSON.stringify(child.type)} cannot be submitted: its ID is in use, or its type belongs to another store; take the type from the worker's client`,
+  );
+}

@@ -1,0 +1,55 @@
+/** The public types of durable steps. `docs/internals/steps.md` explains how they work. */
+import type { TaskContext } from "../attempt-context.ts";
+import type { SubmitOptions } from "../options.ts";
+
+/** What the function of a step receives. */
+export interface TaskStepContext {
+  /** An idempotency key for other services. It is unique to this step, and the same in every attempt and `retry()`. */
+  readonly key: string;
+  /** The task's signal. */
+  readonly signal: AbortSignal;
+}
+
+/** Options of `DurableContext.receive`. */
+export interface TaskReceiveOptions {
+  /** How long to wait, in ms from the first time that the handler reaches this call; default: no limit. */
+  readonly timeoutMs?: number;
+}
+
+/** Options of a child task. */
+export type ChildOptions = Pick<SubmitOptions, "attempts" | "priority" | "delayMs" | "affinity" | "key">;
+
+/** A task type, as returned by `q.tasks.define()` or `q.tasks.type()`. */
+export interface ChildTaskType<In, Out> {
+  readonly name: string;
+  submit(input: In): Promise<{ result(): Promise<Out> }>;
+}
+
+/**
+ * The context passed to a task handler. After a wait or a failure the handler restarts from the top, and finished steps
+ * return their stored results. Steps are matched by name, and repeated names by the order of their calls.
+ */
+export interface DurableContext<State = unknown> extends TaskContext<State> {
+  /**
+   * Runs `run` and stores its result, unless the step has finished before. Returns the result as it is stored.
+   * @throws what `run` throws; QuorateError `INVALID_ARGUMENT` if a limit is exceeded
+   */
+  step<T>(this: void, name: string, run: (step: TaskStepContext) => T | PromiseLike<T>): Promise<T>;
+  /** Waits for `ms`, without occupying the worker. */
+  sleep(this: void, name: string, ms: number): Promise<void>;
+  /** Waits for the next message that `TaskHandle.send` has sent under this name, without occupying the worker. */
+  receive<T = unknown>(this: void, name: string, options?: { readonly timeoutMs?: never }): Promise<T>;
+  /** Returns null if no message arrives in time. */
+  receive<T = unknown>(this: void, name: string, options: TaskReceiveOptions): Promise<T | null>;
+  /**
+   * Submits a child task exactly once and waits for its result, without occupying the worker.
+   * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`; `TASK_UNKNOWN` if the child was purged
+   */
+  call<In, Out>(
+    this: void,
+    name: string,
+    type: ChildTaskType<In, Out>,
+    input: NoInfer<In>,
+    options?: ChildOptions,
+  ): Promise<Out>;
+}

@@ -1,0 +1,161 @@
+/**
+ * The stored form of a task's steps and mailbox. Paths are relative to `steps/<id>/`, under the type's prefix.
+ *
+ *     s/<run>:<step ID>      a step; only the task's holder writes these
+ *     in/m/<name>/<number>   a message that has not been received
+ *     in/totals              the number and size of all messages so far; senders compare it
+ *     id/<message ID>        marks a message as sent
+ *     in/c/<child ID>        the outcome of a child, until its step has finished
+ *     in/r/<child ID>        that child's result, if it is large
+ *
+ * Steps, messages and outcomes are one line of JSON, followed by a value in its stored form (`../task-codec.ts`).
+ */
+import { badValue, type Rule } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { decodeJson } from "../../../kv/codec.ts";
+import { malformed } from "../../../kv/errors.ts";
+import { hex } from "../../../kv/ordered-ids.ts";
+import { encodeJson, type StepKind, type TaskReference } from "../record.ts";
+import type { TaskError } from "../task-error.ts";
+
+/** Limits of one task, over its whole life. Every run of the handler reads all its steps. */
+export const MAX_STEPS = 10_000;
+export const MAX_STEP_BYTES: number = 16 << 20;
+export const MAX_MESSAGES = 10_000;
+export const MAX_MAILBOX_BYTES: number = 16 << 20;
+export const MAX_MESSAGE_BYTES: number = 256 << 10;
+/** A name is part of its child's task ID, percent-encoded. */
+const MAX_NAME_BYTES = 128;
+
+export const stepName: Rule = (value, call, name) => {
+  if (
+    typeof value !== "string" ||
+    value === "" ||
+    byteStringOfText(is.text(value, call, name)).length > MAX_NAME_BYTES
+  ) {
+    throw badValue(value, call, name, `give a string of 1 to ${MAX_NAME_BYTES} bytes`);
+  }
+  return value;
+};
+
+/** The keys of one task, by path. */
+export type StepData = Map<ByteString, ByteString>;
+
+export const PATHS = {
+  steps: "s/",
+  /** The inbox and the message IDs. */
+  incoming: "i",
+  inbox: "in/",
+  totals: "in/totals",
+  messageIds: "id/",
+  allMessages: "in/m/",
+  outcomes: "in/c/",
+  messages: (name: string): ByteString => `in/m/${encodeURIComponent(name)}/`,
+  message: (name: string, number: number): ByteString => `${PATHS.messages(name)}${hex(number, 4)}`,
+  numberOf: (messagePath: ByteString): number => Number.parseInt(messagePath.slice(-4), 16),
+  messageId: (id: string): ByteString => `id/${encodeURIComponent(id)}`,
+  outcome: (childId: string): ByteString => `in/c/${encodeURIComponent(childId)}`,
+  largeResult: (childId: string): ByteString => `in/r/${encodeURIComponent(childId)}`,
+  step: (step: StepIdentity): ByteString => `s/${idOf(step)}`,
+} as const;
+
+export interface StepIdentity {
+  /** Tells apart the tasks that have had the same ID. */
+  readonly run: string;
+  readonly kind: StepKind;
+  readonly name: string;
+  /** Counts the calls of this kind with this name, from 1. */
+  readonly occurrence: number;
+}
+
+export interface Step extends StepIdentity {
+  /** A `reset` step was discarded by `retry({ from })`, and only remembers its generation. */
+  readonly state: "waiting" | "done" | "failed" | "timedOut" | "reset";
+  /** How often the step was discarded. Each generation has its own idempotency key. */
+  readonly generation?: number | undefined;
+  /** The positions of the start and the finish among those of all the task's steps. */
+  readonly started: number;
+  readonly finished?: number | undefined;
+  readonly startedAt: number;
+  readonly finishedAt?: number | undefined;
+  /** The attempt in which it succeeded. */
+  readonly attempt?: number | undefined;
+  readonly dueAt?: number | undefined;
+  /** How many messages the task had been sent when this receive began. */
+  readonly seen?: number | undefined;
+  readonly child?: TaskReference | undefined;
+  /** The message that it received, without the value. */
+  readonly message?: (Omit<Message, "value"> & { readonly path: ByteString }) | undefined;
+  readonly error?: TaskError | undefined;
+  /** Set if its error failed the task. */
+  readonly isFatal?: true | undefined;
+  /** The state of a call before `retry()`. Its child may have finished while the task had no inbox. */
+  readonly restoredFrom?: "waiting" | "failed" | undefined;
+  /** Empty for `undefined`. */
+  readonly value: ByteString;
+}
+
+export interface Message {
+  readonly id: string;
+  readonly sentAt: number;
+  readonly value: ByteString;
+}
+
+export interface Totals {
+  readonly messages: number;
+  readonly bytes: number;
+}
+
+export interface ChildOutcome {
+  readonly at: number;
+  /** Set unless the child succeeded. */
+  readonly error?: TaskError | undefined;
+  /** Empty if the result is at `largeResult`. */
+  readonly value: ByteString;
+}
+
+function idOf({ run, kind, name, occurrence }: StepIdentity): string {
+  return `${run}:${kind}:${encodeURIComponent(name)}:${occurrence}`;
+}
+
+/** Returns the idempotency key of a step, which for a call is the ID of its child. */
+export function idempotencyKey(step: StepIdentity & Pick<Step, "generation">): string {
+  return step.generation === undefined ? idOf(step) : `${idOf(step)}:${step.generation}`;
+}
+
+export function encodeItem({ value, ...header }: Step | Message | ChildOutcome): ByteString {
+  return `${encodeJson(header)}\n${value}`;
+}
+
+/** @throws QuorateError `MALFORMED` */
+export function decodeItem<Item extends Step | Message | ChildOutcome>(path: ByteString, stored: ByteString): Item {
+  const end = stored.indexOf("\n");
+  const header = end < 0 ? null : decodeJson(path, stored.slice(0, end));
+  if (typeof header !== "object" || header === null) throw malformed(`a task's step or message at ${path}`);
+  return { ...header, value: stored.slice(end + 1) } as Item;
+}
+
+/** Returns the stored form of an item's value. */
+export function valueOf({ value }: { readonly value: ByteString }): unknown {
+  return value === "" ? undefined : decodeJson("the value of a step", value);
+}
+
+export function totalsOf(stored: ByteString | undefined): Totals {
+  return stored === undefined ? { messages: 0, bytes: 0 } : (decodeJson(PATHS.totals, stored) as Totals);
+}
+
+/** Returns the steps in the order in which they started. */
+export function stepsIn(data: StepData): Step[] {
+  const steps: Step[] = [];
+  for (const [path, stored] of data) if (path.startsWith(PATHS.steps)) steps.push(decodeItem<Step>(path, stored));
+  return steps.sort((a, b) => a.started - b.started);
+}
+
+/** Returns the children that have not reported an outcome. */
+export function unfinishedChildren(steps: readonly Step[], data: StepData): TaskReference[] {
+  return steps.flatMap(({ state, child }) =>
+    state === "waiting" && child !== undefined && !data.has(PATHS.outcome(child.id)) ? [child] : [],
+  );
+}

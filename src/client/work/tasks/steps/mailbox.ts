@@ -1,0 +1,150 @@
+/**
+ * Sends messages to a task. A message is stored together with its ID and a notice for the workers (`resumer.ts`), on
+ * condition that the task is unfinished and the mailbox's totals are unchanged. Those totals number the messages.
+ */
+import { checkOptions, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
+import { Backoff } from "../../../connection/backoff.ts";
+import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
+import type { CallOptions } from "../../../connection/store.ts";
+import { type OperationContext, tryOnceIfZeroTimeout } from "../../../context/operation-context.ts";
+import { identifier } from "../../../kv/names.ts";
+import { comparison, getOp, isCreatedAt, putOp, rangeAt } from "../../../kv/requests.ts";
+import { clusterContext } from "../../../session/cluster-context.ts";
+import { outcomeUnknown } from "../../../session/errors.ts";
+import { SharedState } from "../../../session/shared-state.ts";
+import { taskFinished, taskUnknown } from "../errors.ts";
+import { readFinishedHistory } from "../history.ts";
+import { decodeRecord, encodeJson } from "../record.ts";
+import type { TaskTypeContext } from "../type-context.ts";
+import { readArchive } from "./archive.ts";
+import {
+  encodeItem,
+  MAX_MAILBOX_BYTES,
+  MAX_MESSAGE_BYTES,
+  MAX_MESSAGES,
+  PATHS,
+  stepName,
+  type Totals,
+  totalsOf,
+} from "./format.ts";
+
+/** Options of `TaskHandle.send`. */
+export interface TaskMessageOptions extends CallOptions {
+  /** The message's ID. Further messages to this task with the same ID are ignored; default: a generated ID. */
+  readonly id?: string;
+}
+
+/** The result of `TaskHandle.send`. */
+export interface TaskMessageSent {
+  /** True if the task was already sent a message with this ID, so nothing was written. */
+  readonly duplicate: boolean;
+}
+
+interface Outgoing {
+  readonly taskId: string;
+  readonly name: string;
+  readonly id: string;
+  readonly value: ByteString;
+}
+
+const CALL = "task.send";
+const SEND: Spec<TaskMessageOptions> = { ...is.CALL, id: identifier };
+/** Records start with their state, and "open" sorts after the others. */
+const OPEN_RECORD = '{"state":"o';
+
+/** The last send to each task. A client's sends take turns, which keeps their order and avoids conflicts. */
+const lastSends = new SharedState<Map<string, Promise<unknown>>>();
+
+/** @param findTask runs a function again if the task was unknown because it was still in the store's inbox */
+export async function sendMessage(
+  typeContext: TaskTypeContext,
+  taskId: string,
+  given: { readonly name: string; readonly value: unknown; readonly options: TaskMessageOptions | undefined },
+  findTask: <T>(ctx: OperationContext, run: () => Promise<T>) => Promise<T>,
+): Promise<TaskMessageSent> {
+  const { store, type, codec } = typeContext;
+  const name = stepName(given.name, CALL, "name") as string;
+  const { id = store.random.uint64().toString(36), ...call } = checkOptions(CALL, given.options, SEND);
+  const stored = codec.storeInput(given.value, CALL, false, "value");
+  const value = stored === undefined ? "" : encodeJson(stored);
+  if (value.length > MAX_MESSAGE_BYTES) {
+    throw invalidArgument(
+      `${CALL}: value has ${value.length} bytes, limit is ${MAX_MESSAGE_BYTES}; store the data separately and send a reference`,
+    );
+  }
+  using ctx = clusterContext(store, tryOnceIfZeroTimeout(call));
+  const last = lastSends.get(store, type, () => new Map());
+  const previous = last.get(taskId);
+  const sending = (async () => {
+    if (previous !== undefined) await ctx.race(previous);
+    return await findTask(ctx, () => send(typeContext, { taskId, name, id, value }, ctx));
+  })();
+  const settled = Promise.allSettled([previous, sending]).then(() => {
+    if (last.get(taskId) === settled) last.delete(taskId);
+  });
+  last.set(taskId, settled);
+  return await sending;
+}
+
+async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: OperationContext): Promise<TaskMessageSent> {
+  const backoff = new Backoff(typeContext.store.random, 2, 100);
+  let lostResponse: unknown = null;
+  for (;;) {
+    try {
+      const result = await trySend(typeContext, message, ctx);
+      if (result !== "conflict") return { duplicate: result === "duplicate" && lostResponse === null };
+      await ctx.sleep(backoff.next());
+    } catch (error) {
+      if (isResponseLost(error) && !ctx.isDone) lostResponse = error;
+      else
+        throw lostResponse !== null && ctx.isDone ? outcomeUnknown("the message", error) : (noSpaceOf(error) ?? error);
+    }
+  }
+}
+
+async function trySend(
+  typeContext: TaskTypeContext,
+  { taskId, name, id, value }: Outgoing,
+  ctx: OperationContext,
+): Promise<"sent" | "duplicate" | "conflict"> {
+  const { store, keys } = typeContext;
+  const root = keys.steps(taskId);
+  const [totalsKey, idKey] = [root + PATHS.totals, root + PATHS.messageId(id)];
+  const reads = [keys.record(taskId), totalsKey, idKey].map((key) => getOp(key));
+  const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
+  const [recordKv, totalsKv, idKv] = reads.map((_, at): KeyValue | undefined => rangeAt(responses, at).kvs[0]);
+  if (recordKv === undefined) throw taskUnknown(taskId);
+  if (idKv !== undefined) return "duplicate";
+  const record = decodeRecord(recordKv.key, recordKv.value);
+  if (record.state !== "open") {
+    const history = await readFinishedHistory(typeContext, taskId, record, ctx);
+    if ((await readArchive(typeContext, taskId, history, ctx))?.has(PATHS.messageId(id)) === true) return "duplicate";
+    throw taskFinished(taskId, record.state);
+  }
+  const { messages, bytes } = totalsOf(totalsKv?.value);
+  const totals = checkTotals(taskId, { messages: messages + 1, bytes: bytes + value.length });
+  const compare = [
+    isCreatedAt(recordKv.key, recordKv.createRevision),
+    comparison(recordKv.key, { value: OPEN_RECORD }, ">"),
+    comparison(totalsKey, { modRevision: totalsKv?.modRevision ?? 0 }),
+  ];
+  const success = [
+    putOp(root + PATHS.message(name, messages), encodeItem({ id, sentAt: store.clock.wallClock(), value })),
+    putOp(idKey, ""),
+    putOp(totalsKey, encodeJson(totals)),
+    putOp(keys.messageNotice(taskId, name), ""),
+  ];
+  const request = { compare, success, failure: [] };
+  return (await ctx.raceWrite("the message", () => store.txn(request, ctx.callOptions()))).succeeded
+    ? "sent"
+    : "conflict";
+}
+
+function checkTotals(taskId: string, totals: Totals): Totals {
+  if (totals.messages <= MAX_MESSAGES && totals.bytes <= MAX_MAILBOX_BYTES) return totals;
+  throw invalidArgument(
+    `${CALL}: the task ${taskId} would have ${totals.messages} messages of ${totals.bytes} bytes, limits are ${MAX_MESSAGES} and ${MAX_MAILBOX_BYTES}; continue in a new task, or use a queue`,
+  );
+}

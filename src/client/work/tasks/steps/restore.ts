@@ -1,0 +1,111 @@
+/**
+ * Brings back the steps of a failed task for `retry()`. They may not fit in one transaction, so they are written before
+ * the record, under a notice that excludes other retries and keeps the workers from deleting them.
+ */
+import { invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import type { Compare, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { comparison, deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { MAX_VALUE_BYTES, type TaskReference } from "../record.ts";
+import type { TaskTypeContext } from "../type-context.ts";
+import {
+  type ChildOutcome,
+  decodeItem,
+  encodeItem,
+  PATHS,
+  type Step,
+  type StepData,
+  stepName,
+  stepsIn,
+  unfinishedChildren,
+} from "./format.ts";
+
+/** A step's name, which means its first occurrence, or a step of the timeline. */
+export type StepSelector = string | { readonly name: string; readonly occurrence?: number };
+
+const KEYS_PER_WRITE = 100;
+const MAX_LISTED_NAMES = 20;
+
+export const stepSelector: Rule = (value, call, name) => {
+  if (typeof value !== "object" || value === null) return stepName(value, call, name);
+  const { name: step, occurrence = 1 } = value as Partial<Exclude<StepSelector, string>>;
+  stepName(step, call, `${name}.name`);
+  is.integer(1)(occurrence, call, `${name}.occurrence`);
+  return value;
+};
+
+/**
+ * Changes `data` into what the retried task starts with. Returns the children whose calls were discarded.
+ * @throws QuorateError `INVALID_ARGUMENT` if the task has no such step
+ */
+export function prepareRetry(id: string, data: StepData, from: StepSelector | undefined): TaskReference[] {
+  const steps = stepsIn(data).filter(({ state }) => state !== "reset");
+  const first = from === undefined ? undefined : select(id, steps, from);
+  const lastStart = steps.at(-1)?.started ?? 0;
+  // A step that started before `first` had finished cannot depend on it.
+  const isLater = ({ started }: Step): boolean => first !== undefined && started > (first.finished ?? first.started);
+  const discarded = steps.filter((step) => isLater(step) || (step === first && step.state !== "failed"));
+  const orphans = unfinishedChildren(discarded, data);
+  for (const step of steps) {
+    const { state, finished = 0, isFatal, child, message, value } = step;
+    const put = (changes: Partial<Step>): void =>
+      void data.set(PATHS.step(step), encodeItem({ ...step, attempt: undefined, isFatal: undefined, ...changes }));
+    const unfinished = { finished: undefined, finishedAt: undefined, error: undefined, value: "" };
+    if (isLater(step) || (step === first && state !== "failed")) {
+      put({ ...unfinished, state: "reset", generation: (step.generation ?? 0) + 1 });
+      // The selected step waits for a new message. The later ones receive theirs again.
+      if (message !== undefined && step !== first) {
+        data.set(message.path, encodeItem({ id: message.id, sentAt: message.sentAt, value }));
+      }
+    } else if (state === "failed" && (step === first || isFatal === true || finished > lastStart)) {
+      // It keeps its idempotency key, because it may have had its effect.
+      put(child ? { ...unfinished, state: "waiting", restoredFrom: "failed" } : { ...unfinished, state: "reset" });
+    } else {
+      put(state === "waiting" && child !== undefined ? { restoredFrom: step.restoredFrom ?? "waiting" } : {});
+    }
+  }
+  // Children that have failed are retried with their parent.
+  for (const [path, stored] of data) {
+    if (path.startsWith(PATHS.outcomes) && decodeItem<ChildOutcome>(path, stored).error) data.delete(path);
+  }
+  return orphans;
+}
+
+function select(id: string, steps: readonly Step[], from: StepSelector): Step {
+  const { name, occurrence = 1 } = typeof from === "string" ? { name: from } : from;
+  const found = steps.find((step) => step.name === name && step.occurrence === occurrence);
+  if (found !== undefined) return found;
+  const names = [...new Set(steps.map((step) => JSON.stringify(step.name)))].slice(0, MAX_LISTED_NAMES);
+  const which = `${JSON.stringify(name)}${occurrence > 1 ? ` with occurrence ${occurrence}` : ""}`;
+  const remedy = names.length === 0 ? "it has no steps, so omit from" : `use one of ${names.join(", ")}`;
+  throw invalidArgument(`task.retry: the task ${id} has no step ${which}: ${remedy}`);
+}
+
+/**
+ * Writes the steps. Returns what the transaction that resubmits the task must include, or null if the task has changed
+ * or another retry has begun.
+ */
+export async function restoreSteps(
+  { store, keys }: TaskTypeContext,
+  { id, unchanged }: { readonly id: string; readonly unchanged: Compare },
+  data: StepData,
+  ctx: OperationContext,
+): Promise<{ readonly compare: readonly Compare[]; readonly success: readonly RequestOp[] } | null> {
+  const [root, notice] = [keys.steps(id), keys.restoring(id)];
+  const compare = [unchanged];
+  const write = (success: readonly RequestOp[]): ReturnType<typeof store.txn> =>
+    ctx.race(store.txn({ compare: [...compare], success, failure: [] }, ctx.callOptions()));
+  const { succeeded, header } = await write([deletePrefixOp(root), putOp(notice, "")]);
+  if (!succeeded) return null;
+  compare.push(comparison(notice, { modRevision: header.revision }));
+  for (const pending = [...data]; pending.length > 0; ) {
+    let bytes = 0;
+    const tooMany = pending.findIndex(
+      ([, value], at) => ((bytes += value.length) > MAX_VALUE_BYTES && at > 0) || at === KEYS_PER_WRITE,
+    );
+    const batch = pending.splice(0, tooMany < 0 ? pending.length : tooMany);
+    if (!(await write(batch.map(([path, value]) => putOp(root + path, value)))).succeeded) return null;
+  }
+  return { compare, success: [deleteOp(notice), deletePrefixOp(keys.archive(id))] };
+}

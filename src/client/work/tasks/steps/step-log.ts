@@ -1,0 +1,171 @@
+/**
+ * The holder's copy of a task's steps and inbox, and its fenced writes to them. Writes are applied in order, and
+ * concurrent ones share a request. The first also moves the task's message out of the reach of earlier releases.
+ */
+import type { ByteString, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
+import { deleteOp, putOp } from "../../../kv/requests.ts";
+import type { Delivery } from "../../queue/delivery.ts";
+import { hiddenPartition, isHidden } from "../../queue/layout.ts";
+import type { MessageLocation } from "../../queue/sender.ts";
+import { type TaskKeys } from "../keys.ts";
+import { type Job, MAX_VALUE_BYTES } from "../record.ts";
+import { type ArchiveWrites, archiveWrites } from "./archive.ts";
+import { encodeItem, PATHS, type Step, type StepData, stepsIn } from "./format.ts";
+import { readSteps } from "./read.ts";
+
+const MAX_KEYS_PER_WRITE = 32;
+
+/** A step to store, and the paths to delete with it. */
+export interface StepChange {
+  readonly step: Step;
+  readonly consumed?: readonly ByteString[];
+}
+
+interface PendingChange extends Pick<PromiseWithResolvers<void>, "resolve" | "reject"> {
+  readonly values: ReadonlyMap<ByteString, ByteString | null>;
+}
+
+export class StepLog {
+  /** What the store holds, as far as it was read or written. */
+  readonly data: StepData = new Map();
+  /** The paths in the inbox that no step has taken. */
+  readonly inboxPaths: Set<ByteString> = new Set();
+  readonly run: string;
+  /** Everything that reached the inbox up to this revision is in `data`. Null until the inbox has been read. */
+  seenRevision: number | null = null;
+  /** The latest attempt in which this run of the handler has stored a result, or 0. */
+  #progressedIn = 0;
+  readonly #keys: TaskKeys;
+  readonly #delivery: Delivery<Job>;
+  readonly #root: ByteString;
+  readonly #putRecord: (location: MessageLocation) => RequestOp;
+  /** Paths whose deletion has begun. A read that overlaps it must not bring them back. */
+  readonly #consumed = new Set<ByteString>();
+  #mailboxRevision = 0;
+  #loaded: readonly Step[] | null = null;
+  readonly #pending: PendingChange[] = [];
+  #writing: Promise<void> | null = null;
+  #failure: { readonly error: unknown } | null = null;
+
+  constructor(keys: TaskKeys, delivery: Delivery<Job>, putRecord: (location: MessageLocation) => RequestOp) {
+    this.#keys = keys;
+    this.#delivery = delivery;
+    this.#root = keys.steps(delivery.value.id);
+    this.#putRecord = putRecord;
+    this.run = delivery.value.run ?? delivery.messageId;
+  }
+
+  /**
+   * The steps that earlier runs of the handler stored.
+   * @throws QuorateError `MALFORMED`
+   */
+  get loaded(): readonly Step[] {
+    this.#loaded ??= stepsIn(this.data).filter(({ run }) => run === this.run);
+    return this.#loaded;
+  }
+
+  /** The latest attempt in which a step has succeeded, or 1. Earlier attempts no longer count towards the limit. */
+  get lastProgress(): number {
+    return this.loaded.reduce((last, { attempt = 0 }) => Math.max(last, attempt), Math.max(1, this.#progressedIn));
+  }
+
+  /** Reads the paths that start with `under`. */
+  async read(under: ByteString): Promise<void> {
+    const { claim } = this.#delivery;
+    const { data, mailboxRevision, seenRevision } = await readSteps((range) => claim.read(range), this.#root, under);
+    for (const [path, value] of data) {
+      if (this.#consumed.has(path)) continue;
+      this.data.set(path, value);
+      if (path.startsWith(PATHS.inbox)) this.inboxPaths.add(path);
+    }
+    this.#mailboxRevision = Math.max(this.#mailboxRevision, mailboxRevision);
+    this.seenRevision = Math.max(this.seenRevision ?? 0, seenRevision);
+  }
+
+  /** Resolves when this change and all earlier ones are stored. After one has failed, all later ones fail. */
+  async write(change?: StepChange): Promise<void> {
+    const values = new Map<ByteString, ByteString | null>();
+    if (change !== undefined) values.set(PATHS.step(change.step), encodeItem(change.step));
+    for (const path of change?.consumed ?? []) {
+      values.set(path, null);
+      this.#consumed.add(path);
+      this.inboxPaths.delete(path);
+    }
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    this.#pending.push({ values, resolve, reject });
+    this.#writing ??= this.#writeAll();
+    await promise;
+    this.#progressedIn = Math.max(this.#progressedIn, change?.step.attempt ?? 0);
+  }
+
+  /** Stores a step through another transaction, which `commit` must fence. Returns false if its comparisons fail. */
+  async writeWith(step: Step, commit: (put: RequestOp) => Promise<boolean>): Promise<boolean> {
+    await this.write();
+    const [path, value] = [PATHS.step(step), encodeItem(step)];
+    const isWritten = await commit(putOp(this.#root + path, value));
+    if (isWritten) this.data.set(path, value);
+    return isWritten;
+  }
+
+  /** Resolves when the writes so far are stored or have failed. */
+  async flush(): Promise<void> {
+    if (this.#writing !== null) await this.#writing;
+  }
+
+  /** Adds a step to the archive of a finishing task, without storing it. */
+  annotate(step: Step): void {
+    this.data.set(PATHS.step(step), encodeItem(step));
+  }
+
+  async archive(isFailed: boolean, lease: LeaseId): Promise<ArchiveWrites> {
+    if (isFailed || this.data.has(PATHS.totals)) await this.read(PATHS.incoming);
+    const snapshot = { data: this.data, mailboxRevision: this.#mailboxRevision };
+    return archiveWrites(this.#keys, this.#delivery.value.id, snapshot, isFailed, lease);
+  }
+
+  async #writeAll(): Promise<void> {
+    // Lets the changes of one event share a request.
+    await Promise.resolve();
+    while (this.#pending.length > 0) {
+      const values = new Map<ByteString, ByteString | null>();
+      const batch = this.#pending.splice(0, this.#mergeInto(values));
+      try {
+        if (this.#failure !== null) throw this.#failure.error;
+        await this.#commit(values);
+        for (const { resolve } of batch) resolve();
+      } catch (error) {
+        this.#failure = { error };
+        for (const { reject } of batch) reject(error);
+      }
+    }
+    this.#writing = null;
+  }
+
+  /** Merges as many pending changes as fit in a request, and returns their number. */
+  #mergeInto(merged: Map<ByteString, ByteString | null>): number {
+    let bytes = 0;
+    for (const [at, { values }] of this.#pending.entries()) {
+      for (const value of values.values()) bytes += value?.length ?? 0;
+      if (at > 0 && (bytes > MAX_VALUE_BYTES || merged.size + values.size > MAX_KEYS_PER_WRITE)) return at;
+      for (const [path, value] of values) merged.set(path, value);
+    }
+    return this.#pending.length;
+  }
+
+  async #commit(values: ReadonlyMap<ByteString, ByteString | null>): Promise<void> {
+    const delivery = this.#delivery;
+    const ops = [...values].map(([path, value]) =>
+      value === null ? deleteOp(this.#root + path) : putOp(this.#root + path, value),
+    );
+    if (!isHidden(delivery.location.lane)) {
+      const lane = hiddenPartition(delivery.location.lane);
+      await delivery.moveTo(lane, [this.#putRecord({ ...delivery.location, lane }), ...ops]);
+    } else if (ops.length > 0) {
+      await delivery.write(ops);
+    }
+    for (const [path, value] of values) {
+      if (value === null) this.data.delete(path);
+      else this.data.set(path, value);
+    }
+  }
+}

@@ -1,0 +1,41 @@
+/**
+ * Suspends a task: its message leaves the queue until its earliest wait is due, and its attempt is not counted. The same
+ * transaction looks for a notice that the holder has not seen, or a cancellation, and then makes the message due at once.
+ */
+import type { RequestOp } from "../../../../shared/wire/kv.ts";
+import { comparison, deleteOp, deletePrefixOp, isAbsent, prefixEnd, putOp } from "../../../kv/requests.ts";
+import type { Delivery } from "../../queue/delivery.ts";
+import type { MessageLocation } from "../../queue/sender.ts";
+import { encodeLimitKey } from "../keys.ts";
+import { delayTarget } from "../location.ts";
+import { type Job, MAX_LISTED_WAITS, type Suspension } from "../record.ts";
+import type { TaskTypeContext } from "../type-context.ts";
+
+/** @param seenRevision see `StepLog` */
+export async function suspendTask(
+  typeContext: TaskTypeContext,
+  delivery: Delivery<Job>,
+  { suspension, seenRevision }: { readonly suspension: Suspension; readonly seenRevision: number },
+  putRecord: (location: MessageLocation & Partial<Suspension>) => RequestOp,
+): Promise<void> {
+  const { store, keys } = typeContext;
+  const { location } = delivery;
+  const { id, key } = delivery.value;
+  const notices = keys.notices(id);
+  const compare = [isAbsent(keys.cancellation(id))];
+  if (suspension.waits.some(({ kind }) => kind !== "sleep") || suspension.waits.length === MAX_LISTED_WAITS) {
+    compare.push(comparison(notices, { modRevision: seenRevision + 1 }, "<", prefixEnd(notices)));
+  }
+  const now = store.clock.wallClock();
+  const delayed = delayTarget(typeContext, { ...location, key }, suspension.dueMs);
+  const due = delayTarget(typeContext, { ...location, key }, now);
+  await delivery.moveOut((message) => {
+    const success = [putOp(delayed.key, message), putRecord({ ...location, ...suspension })];
+    const failure = [putOp(due.key, message), putRecord({ ...location, dueMs: now })];
+    return [
+      { type: "txn", request: { compare, success, failure } },
+      deletePrefixOp(notices),
+      ...(key === undefined ? [] : [deleteOp(keys.slot(encodeLimitKey(key), id))]),
+    ];
+  }, delayed.wakeKeys);
+}
