@@ -125,7 +125,7 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     return this.#stepRunner.sleep as DurableContext["sleep"];
   }
   get receive(): DurableContext["receive"] {
-    return this.#stepRunner.receive as DurableContext["receive"];
+    return this.#stepRunner.receive;
   }
   get call(): DurableContext["call"] {
     return this.#stepRunner.call as DurableContext["call"];

@@ -65,7 +65,7 @@ export async function sendMessage(
   findTask: <T>(ctx: OperationContext, run: () => Promise<T>) => Promise<T>,
 ): Promise<TaskMessageSent> {
   const { store, type, codec } = typeContext;
-  const name = stepName(given.name, CALL, "name") as string;
+  const name = stepName(given.name, CALL, "name");
   const { id = store.random.uint64().toString(36), ...call } = checkOptions(CALL, given.options, SEND);
   const stored = codec.storeInput(given.value, CALL, false, "value");
   const value = stored === undefined ? "" : encodeJson(stored);

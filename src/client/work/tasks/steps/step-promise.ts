@@ -16,7 +16,7 @@ const called = new WeakSet<object>();
 
 export class StepPromise<T> extends Promise<T> {
   static {
-    Object.defineProperty(StepPromise.prototype, "constructor", {
+    void Object.defineProperty(StepPromise.prototype, "constructor", {
       get(this: object): PromiseConstructor {
         if (#awaits in this && !this.#isSubscribing) {
           this.#awaits += 1;
@@ -68,7 +68,7 @@ export class StepPromise<T> extends Promise<T> {
     this.#reject(error);
   }
 
-  // biome-ignore lint/suspicious/noThenProperty: this is a promise
+  // oxlint-disable-next-line unicorn/no-thenable -- this is a promise
   override then<Fulfilled = T, Rejected = never>(
     onFulfilled?: ((value: T) => Fulfilled | PromiseLike<Fulfilled>) | null,
     onRejected?: ((error: unknown) => Rejected | PromiseLike<Rejected>) | null,
