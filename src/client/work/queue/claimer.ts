@@ -8,7 +8,7 @@ import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
 import type { Starts } from "../starts.ts";
 import { type ClaimedCount, claimCountOp, firstCountOp, readPriorCount } from "./attempt-count.ts";
 import { Claim } from "./claim.ts";
-import type { StoredMessage } from "./delivery.ts";
+import type { StoredMessage } from "./delivery-parts.ts";
 import { decodeLenient } from "./envelope.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 

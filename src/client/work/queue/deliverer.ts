@@ -13,7 +13,8 @@ import { warnIfLasting } from "../retried-errors.ts";
 import type { Starts } from "../starts.ts";
 import { AttemptCount, type ClaimedCount } from "./attempt-count.ts";
 import { type ConsumerParts, isFatal } from "./consumer-options.ts";
-import { Delivery, type DeliveryParts, type Settlement } from "./delivery.ts";
+import { Delivery } from "./delivery.ts";
+import type { DeliveryParts, Settlement } from "./delivery-parts.ts";
 import type { PauseState } from "./pause.ts";
 
 /** A message that is held under its own claim or that of its group. */

@@ -15,7 +15,6 @@ import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { delay } from "../../../shared/arguments/times.ts";
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
-import type { Store } from "../../connection/store.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isCreatedAt, putOp } from "../../kv/requests.ts";
@@ -24,60 +23,23 @@ import { conditionFailed, fenced } from "../errors.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
 import { warnIfLasting } from "../retried-errors.ts";
-import type { Starts } from "../starts.ts";
-import type { AttemptCount } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
+import type { DeliveryParts, Settlement } from "./delivery-parts.ts";
+import { DeliveryState } from "./delivery-state.ts";
 import { cleanupOps } from "./entry.ts";
-import { type DecodedMessage, encodeStored } from "./envelope.ts";
-import type { Layout } from "./layout.ts";
+import { encodeStored } from "./envelope.ts";
 import type { MessageLocation } from "./sender.ts";
-
-/** A message as read from the store, with its key and ID. */
-export interface StoredMessage {
-  readonly key: ByteString;
-  readonly createRevision: number;
-  readonly messageId: ByteString;
-  readonly stored: DecodedMessage;
-}
-
-/** How an attempt ended: the message was removed from the queue, was requeued, or is to be retried after a delay. */
-export type Settlement = "removed" | "requeued" | { readonly retryInMs: number };
-
-export interface DeliveryParts {
-  readonly store: Store;
-  readonly layout: Layout;
-  /** Describes the queue in warnings. */
-  readonly source: string;
-  readonly claim: Claim;
-  readonly message: StoredMessage;
-  /** Fencing token, greater than that of every earlier attempt. */
-  readonly fence: number;
-  /** A comparison that succeeds only while this attempt holds the message. */
-  readonly condition: Compare;
-  readonly count: AttemptCount;
-  readonly starts: Starts;
-  /** Whether the claim covers the message's whole group, and so outlives this attempt. */
-  readonly inGroup: boolean;
-  readonly visibilityMs: number;
-  readonly onEnd: (settlement: Settlement) => void;
-}
 
 /** A received queue message. Settle it with `ack`, `retry` or `reject`. */
 export class Delivery<T = unknown> {
   readonly value: T;
   readonly attempt: number;
   #parts: DeliveryParts;
-  #unsubscribe: () => void = () => undefined;
-  #controller: AbortController | null = null;
-  /** Lazily creates the error that explains why the message is no longer held. Null until the attempt ends. */
-  #endReason: (() => QuorateError) | null = null;
-  #onLost: ((reason: QuorateError) => void) | null = null;
-  #settling = false;
+  readonly #state: DeliveryState;
   #fence: number;
   #condition: Compare;
   /** The start write, while it is in flight. */
   #starting: Promise<void> | null = null;
-  #visibilityTimer: { cancel(): void } | null = null;
 
   /** @internal Created by the consumer. */
   constructor(parts: DeliveryParts, value: T) {
@@ -86,7 +48,7 @@ export class Delivery<T = unknown> {
     this.attempt = parts.count.attempt;
     this.#fence = parts.fence;
     this.#condition = parts.condition;
-    this.#unsubscribe = parts.claim.onEnd((reason) => this.#lose(() => reason));
+    this.#state = new DeliveryState(parts.claim, parts.message.messageId);
     this.extend();
   }
 
@@ -126,12 +88,10 @@ export class Delivery<T = unknown> {
    * receive the message.
    */
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    if (!this.held && !this.#controller.signal.aborted) this.#controller.abort(this.#reason);
-    return this.#controller.signal;
+    return this.#state.signal;
   }
   get held(): boolean {
-    return this.#parts.claim.held && this.#endReason === null;
+    return this.#state.held;
   }
   /** A comparison for your own transactions that succeeds only while the message is held. */
   get condition(): Compare {
@@ -147,15 +107,14 @@ export class Delivery<T = unknown> {
   }
   /** @internal Whether the application has read `signal`, and so can notice an abort. */
   get isAbortable(): boolean {
-    return this.#controller !== null;
+    return this.#state.isAbortable;
   }
 
   /** Restarts the visibility timeout. */
   extend(): void {
     const { store, visibilityMs } = this.#parts;
-    this.#visibilityTimer?.cancel();
-    if (visibilityMs === Number.POSITIVE_INFINITY || this.#endReason !== null) return;
-    this.#visibilityTimer = store.clock.after(visibilityMs, () => {
+    if (visibilityMs === Number.POSITIVE_INFINITY) return;
+    this.#state.expireIn(store.clock, visibilityMs, () => {
       const requeued = this.#parts.count.hasStarted ? this.#expire() : this.unused();
       requeued.catch((error: unknown) => warnIfLasting(this.#parts.source, "release an expired message", error));
     });
@@ -184,7 +143,7 @@ export class Delivery<T = unknown> {
 
   /** @internal Stores the count of an attempt that started without a write, if it is still running. */
   countLate(): void {
-    if (this.#settling || this.#parts.count.isCounted || !this.held) return;
+    if (this.#state.isSettling || this.#parts.count.isCounted || !this.held) return;
     // The comparison keeps a write that a settlement overtakes from being reported as a lost claim.
     this.#writeCounted([this.#condition], []).catch(() => undefined);
   }
@@ -194,8 +153,7 @@ export class Delivery<T = unknown> {
    * it immediately if the message is no longer held.
    */
   onLost(handle: (reason: QuorateError) => void): void {
-    if (this.held) this.#onLost = handle;
-    else handle(this.#reason);
+    this.#state.onLost(handle);
   }
 
   /**
@@ -204,7 +162,7 @@ export class Delivery<T = unknown> {
    */
   async write(operations: readonly MessageOperation[]): Promise<void> {
     const requests = toRequests(operations, "message.write", "operations");
-    if (!this.held) throw this.#reason;
+    if (!this.held) throw this.#state.reason;
     const { claim, count, inGroup } = this.#parts;
     count.hasWritten = true;
     // A group's claim outlives the attempt, which may end while this write is in flight. Any other write also counts
@@ -212,7 +170,7 @@ export class Delivery<T = unknown> {
     const { succeeded } = await (inGroup
       ? claim.write({ request: { compare: [this.#condition], success: requests, failure: [] } })
       : this.#writeCounted([], requests));
-    if (!succeeded) throw this.#endReason === null ? claim.markLost() : fenced(this.#description);
+    if (!succeeded) throw this.#state.hasEnded ? fenced(this.#state.description) : claim.markLost();
   }
 
   /**
@@ -254,7 +212,7 @@ export class Delivery<T = unknown> {
    */
   async retryWith(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
     delayMs = delay(delayMs, "message.retryWith", "delayMs");
-    this.#beginSettlement();
+    this.#state.beginSettlement();
     await this.#requeue(delayMs, this.#parts.count.countOps(), extraOps);
   }
 
@@ -265,7 +223,7 @@ export class Delivery<T = unknown> {
 
   /** @internal Like `snooze`, with additional operations as in `retryWith`. */
   async snoozeWith(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
-    this.#beginSettlement();
+    this.#state.beginSettlement();
     await this.#requeue(delayMs, this.#parts.count.uncountOps(), extraOps);
   }
 
@@ -289,8 +247,8 @@ export class Delivery<T = unknown> {
 
   /** Used by the consumer to release a prefetched message without counting an attempt. */
   async unused(): Promise<void> {
-    this.#beginSettlement();
-    this.#finish();
+    this.#state.beginSettlement();
+    this.#state.end();
     await this.#release();
   }
 
@@ -299,9 +257,9 @@ export class Delivery<T = unknown> {
    * the message is already being settled. Never rejects.
    */
   async handBack(reason: QuorateError): Promise<void> {
-    if (this.#settling || !this.held) return;
-    this.#beginSettlement();
-    this.#lose(() => reason);
+    if (this.#state.isSettling || !this.held) return;
+    this.#state.beginSettlement();
+    this.#state.lose(() => reason);
     await this.#release().catch(() => undefined);
   }
 
@@ -313,7 +271,7 @@ export class Delivery<T = unknown> {
     storeOps: (value: ByteString) => readonly RequestOp[],
     wakeKeys?: readonly ByteString[],
   ): Promise<void> {
-    this.#beginSettlement();
+    this.#state.beginSettlement();
     const { key, stored } = this.#parts.message;
     const uncount = this.#parts.count.uncountOps();
     const success = [deleteOp(key), ...uncount, ...storeOps(encodeStored(stored))];
@@ -341,7 +299,7 @@ export class Delivery<T = unknown> {
 
   /** Counts the attempt before its handler runs. Releases the message if that fails. */
   async #writeStart(): Promise<void> {
-    if (this.#settling || !this.held) return;
+    if (this.#state.isSettling || !this.held) return;
     const { layout, message, count, inGroup } = this.#parts;
     count.hasStarted = true;
     const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : [];
@@ -356,8 +314,8 @@ export class Delivery<T = unknown> {
     await this.#starting;
     this.#starting = null;
     if (count.isCounted) return this.extend();
-    if (this.#settling) return;
-    this.#finish();
+    if (this.#state.isSettling) return;
+    this.#state.end();
     await this.#parts.claim.drop([layout.wake(message.stored.envelope.l)]);
   }
 
@@ -367,12 +325,8 @@ export class Delivery<T = unknown> {
     await this.#commitSettlement("requeued", this.#parts.count.uncountOps());
   }
 
-  get #description(): string {
-    return `the message ${this.#parts.message.messageId}`;
-  }
-
   #settle(success: readonly RequestOp[], conditions: readonly Compare[] = []): Promise<void> {
-    this.#beginSettlement();
+    this.#state.beginSettlement();
     const { message, inGroup } = this.#parts;
     // A message's own claim proves that the message exists, because both are deleted together. A group's claim does
     // not.
@@ -390,7 +344,7 @@ export class Delivery<T = unknown> {
     if (inGroup) {
       // To preserve order, the whole group waits until this consumer or the group's next holder retries the message.
       if (countOps.length > 0) return await this.#commitSettlement({ retryInMs: delayMs }, countOps);
-      this.#finish();
+      this.#state.end();
       return onEnd({ retryInMs: delayMs });
     }
     const { l: partition, p: priority } = stored.envelope;
@@ -404,7 +358,7 @@ export class Delivery<T = unknown> {
 
   /** Requeues a received message whose visibility timeout has expired. */
   async #expire(): Promise<void> {
-    this.#lose();
+    this.#state.lose();
     await this.#requeue(0, this.#parts.count.countOps(), () => []);
   }
 
@@ -421,49 +375,23 @@ export class Delivery<T = unknown> {
       const { succeeded } = await claim.write({ request, wakeKeys });
       // For a grouped message, the failure may mean only that the message is gone, so the claim is kept. If the group's
       // claim is lost too, the next write detects that.
-      if (!succeeded) throw inGroup ? fenced(this.#description) : conditionFailed(this.#description);
+      if (!succeeded) throw inGroup ? fenced(this.#state.description) : conditionFailed(this.#state.description);
     } catch (error) {
       const isRefused = claim.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN");
-      if (isRefused && this.#endReason === null) {
-        this.#settling = false;
+      if (isRefused && !this.#state.hasEnded) {
+        this.#state.isSettling = false;
         this.extend();
       } else {
         // The application can no longer settle the message. If it still exists, it will be redelivered.
-        this.#finish();
+        this.#state.end();
         if (!inGroup) await claim.drop([layout.wake(message.stored.envelope.l)]);
         onEnd(hasCode(error, "FENCED") ? "removed" : { retryInMs: 0 });
       }
       throw error;
     }
     // Finish first, so that the end of the claim is not reported to `onLost` as a loss.
-    this.#finish();
+    this.#state.end();
     onEnd(settlement);
     if (!inGroup) claim.end();
-  }
-
-  /** @throws QuorateError if the message is no longer held, or a settlement is already in flight */
-  #beginSettlement(): void {
-    if (!this.held) throw this.#reason;
-    if (this.#settling) throw fenced(this.#description);
-    this.#settling = true;
-    this.#visibilityTimer?.cancel();
-  }
-
-  get #reason(): QuorateError {
-    return this.#endReason === null ? fenced(this.#description) : this.#endReason();
-  }
-
-  #lose(reason?: () => QuorateError): void {
-    if (this.#endReason !== null) return;
-    this.#finish(reason);
-    this.#onLost?.(this.#reason);
-  }
-
-  #finish(reason: () => QuorateError = () => fenced(this.#description)): void {
-    if (this.#endReason !== null) return;
-    this.#endReason = reason;
-    this.#unsubscribe();
-    this.#visibilityTimer?.cancel();
-    this.#controller?.abort(reason());
   }
 }

@@ -16,7 +16,7 @@ import type { Claim } from "./claim.ts";
 import type { Claimed, ClaimedGroup, ClaimedMessage } from "./claimer.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
 import type { Deliverer } from "./deliverer.ts";
-import type { StoredMessage } from "./delivery.ts";
+import type { StoredMessage } from "./delivery-parts.ts";
 import { acquireLastAttemptSlot } from "./last-attempts.ts";
 import { type GroupReceiver, runGroup } from "./message-group.ts";
 import type { PauseState } from "./pause.ts";

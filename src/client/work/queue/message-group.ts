@@ -15,7 +15,7 @@ import { OperationContext } from "../../context/operation-context.ts";
 import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, rangeRequest } from "../../kv/requests.ts";
 import { type ClaimedCount, claimCountOp, readPriorCount } from "./attempt-count.ts";
 import type { ClaimedGroup } from "./claimer.ts";
-import type { Settlement, StoredMessage } from "./delivery.ts";
+import type { Settlement, StoredMessage } from "./delivery-parts.ts";
 import { decodeLenient } from "./envelope.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 

@@ -1,16 +1,16 @@
-/** A task that a worker has claimed: collects its history, and commits its outcome. */
+/** A task that a worker has claimed: loads its state, collects its history, and keeps its record current when it is requeued. */
 
-import type { ByteString, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
-import { hasCode, OperationContext } from "../../context/operation-context.ts";
+import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { deleteOp, getOp, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { AttemptRules } from "../queue/attempt-count.ts";
 import type { Delivery } from "../queue/delivery.ts";
 import { isHidden } from "../queue/layout.ts";
 import type { MessageLocation } from "../queue/sender.ts";
-import { cancelChildren, cancels } from "./cancel.ts";
+import { cancels } from "./cancel.ts";
 import type { TaskReference } from "./dependencies.ts";
-import { finishWrites, historyOfJob } from "./history.ts";
+import { type FinishOptions, finishTask } from "./finish.ts";
+import { historyOfJob } from "./history.ts";
 import { encodeLimitKey } from "./keys.ts";
 import { releaseOps } from "./location.ts";
 import type { FinishedRecord } from "./record.ts";
@@ -23,22 +23,12 @@ import {
   type OpenRecord,
   type Suspension,
 } from "./record.ts";
-import { stepsIn, unfinishedChildren } from "./steps/format.ts";
-import { childOutcome, reportWrites } from "./steps/outcomes.ts";
 import { StepLog } from "./steps/step-log.ts";
 import type { StepRunnerParts } from "./steps/step-runner.ts";
 import { suspendTask } from "./steps/suspend.ts";
 import { attemptsOf, parseCheckpoint } from "./task-codec.ts";
 import { toTaskError, withFailure } from "./task-error.ts";
 import type { TaskTypeContext } from "./type-context.ts";
-
-/** Additional writes that are committed with a task's final record. */
-export interface FinishOptions {
-  readonly effects?: readonly RequestOp[];
-  /** True if the task has no checkpoint or progress to delete. */
-  readonly isClean?: boolean;
-  readonly result?: ByteString | null;
-}
 
 /** Returns how a task's attempts are recorded. `job` is null if another program stored that as a message. */
 export function attemptRulesOf(job: Job | null, defaultAttempts: number): AttemptRules {
@@ -192,68 +182,12 @@ export class ClaimedTask {
   }
 
   /** Writes the final record in the transaction that deletes the message. */
-  async finish(
-    record: FinishedRecord,
-    { effects = [], isClean = false, result = null }: FinishOptions = {},
-  ): Promise<void> {
-    const { delivery } = this;
-    const { store, keys, resultLeases } = this.#typeContext;
-    const { id, key, queueMs, joins, parent } = delivery.value;
-    const obsoleteKeys = [keys.cancellation(id)];
-    if (!isClean) obsoleteKeys.push(keys.checkpoint(id), keys.progress(id));
-    if (key !== undefined) obsoleteKeys.push(keys.slot(encodeLimitKey(key), id));
-    if (queueMs !== undefined) obsoleteKeys.push(keys.queueTimeout(id));
-    if (joins === true) obsoleteKeys.push(keys.after(id));
-    const isFailed = record.state === "failed";
+  async finish(record: FinishedRecord, options: FinishOptions = {}): Promise<void> {
     if (this.#log === null && this.#hasSteps) await this.#loadSteps();
-    if (record.state === "cancelled" && this.#log !== null) await this.#cancelChildren(this.#log);
     // A task without steps may have been sent messages, which a retry needs.
-    const log = isFailed ? this.#stepLog : this.#log;
-    const finishedAt = store.clock.wallClock();
-    this.#history.finishedAt = finishedAt;
-    const report = reportWrites(parent, id, () =>
-      childOutcome(id, record, finishedAt, { result, cause: this.#history.errors?.at(-1)?.error }),
-    );
-    const write = async (lease: LeaseId): Promise<void> => {
-      const archive = log === null ? null : await log.archive(isFailed, lease);
-      if (archive !== null) this.#history.stepBytes = archive.stepBytes;
-      const { chunks, commit } = finishWrites(keys, { id, token: delivery.token }, record, this.#history, lease);
-      for (const chunk of [...chunks, ...report.chunks, ...(archive?.chunks ?? [])]) await delivery.write([chunk]);
-      const operations = [
-        ...commit,
-        ...(result === null ? [] : [putOp(keys.result(id), result, lease)]),
-        ...obsoleteKeys.map((obsoleteKey) => deleteOp(obsoleteKey)),
-        ...effects,
-        ...report.commit,
-        ...(archive?.commit ?? []),
-      ];
-      await delivery.ackWith(operations, archive?.unchanged);
-    };
-    for (let hasLostLease = false; ; ) {
-      try {
-        return await write(resultLeases.tryLease() ?? (await this.#lease()));
-      } catch (error) {
-        if (hasCode(error, "CONFLICT")) {
-          // Either a message has arrived, or the claim is lost and this write throws.
-          await delivery.write([]);
-          continue;
-        }
-        if (!hasCode(error, "LEASE_NOT_FOUND") || !delivery.held || hasLostLease) throw error;
-        hasLostLease = true;
-        resultLeases.retire();
-      }
-    }
-  }
-
-  async #cancelChildren({ data }: StepLog): Promise<void> {
-    using ctx = new OperationContext(this.#typeContext.store.clock, { signal: this.delivery.signal });
-    await cancelChildren(this.#typeContext, unfinishedChildren(stepsIn(data), data), ctx);
-  }
-
-  async #lease(): Promise<LeaseId> {
-    const { resultLeases, store } = this.#typeContext;
-    using ctx = new OperationContext(store.clock, { signal: this.delivery.signal });
-    return await resultLeases.lease(ctx);
+    const log = record.state === "failed" ? this.#stepLog : this.#log;
+    const task = { typeContext: this.#typeContext, delivery: this.delivery, history: this.#history, log };
+    await finishTask(task, record, options);
   }
 
   async #read(key: ByteString, parse = decodeJson): Promise<unknown> {
