@@ -7,7 +7,6 @@ import { inboxSql } from "./inbox.ts";
 import { keyLimitFunctions } from "./key-limit.ts";
 import { leasedKeyFunctions } from "./leased-keys.ts";
 import { leaseFunctions } from "./leases.ts";
-import { replicaIdentities } from "./publications.ts";
 import type { Schema } from "./schema.ts";
 import { smallWriteProcedure } from "./small-write.ts";
 import { sharedFunctions, tables } from "./tables.ts";
@@ -17,7 +16,6 @@ import { readFunctions, writeFunctions } from "./transactions.ts";
 const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
   [
     tables,
-    replicaIdentities,
     sharedFunctions,
     leasedKeyFunctions,
     readFunctions,

@@ -19,6 +19,8 @@ CREATE TABLE ${s}.meta (
   history text,
   compacted bigint NOT NULL
 );
+-- In a publication FOR ALL TABLES, a table without a primary key would refuse updates.
+ALTER TABLE ${s}.meta REPLICA IDENTITY FULL;
 
 -- Unlogged, so that a crash or a promotion empties it. Every operation requires a row for the current server start.
 -- "file" is this table's own file, so that a row from a dump does not count.
