@@ -33,9 +33,17 @@ interface Received extends Identified {
   readonly attempt: number;
 }
 
+/** A running attempt: its span, that span's parent, and the attributes that identify its message. */
+export interface Processing {
+  readonly span: Span;
+  readonly parent: Context;
+  readonly attributes: Attributes;
+}
+
+const PROCESSING = Symbol("quorate processing");
 const PRODUCER: SpanKind.PRODUCER = 3;
 const CONSUMER: SpanKind.CONSUMER = 4;
-const ERROR: SpanStatusCode.ERROR = 2;
+export const ERROR: SpanStatusCode.ERROR = 2;
 const SEND_OPERATIONS = { queue: "send", topic: "publish", task: "submit" } as const;
 
 const CARRIER: TextMapGetter<Carrier> & TextMapSetter<Record<string, string>> = {
@@ -95,7 +103,14 @@ export function traceProcess<T>(destination: Destination, message: Received, run
   if (registry().trace === undefined) return run();
   const parent = extract(EMPTY_CONTEXT, message.headers);
   const span = startSpan(destination, "process", parent, { ...identify(message), "quorate.attempt": message.attempt });
-  return endAfter(span, () => runIn(span === undefined ? parent : withSpan(parent, span), run));
+  if (span === undefined) return runIn(parent, run);
+  const attributes = { ...destinationAttributes(destination), ...identify(message) };
+  const context = withSpan(parent, span).setValue(PROCESSING, { span, parent, attributes } satisfies Processing);
+  return endAfter(span, () => runIn(context, run));
+}
+
+export function processingIn(context: Context): Processing | undefined {
+  return context.getValue(PROCESSING) as Processing | undefined;
 }
 
 export function tracedHandler<Message extends Received>(
@@ -147,7 +162,7 @@ function startSpan(
   );
 }
 
-async function endAfter<T>(span: Span | undefined, run: () => Promise<T>): Promise<T> {
+export async function endAfter<T>(span: Span | undefined, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {

@@ -78,6 +78,7 @@ export class Submitter<In, Out> {
   /** Submits a task whose outcome is reported to `parent`. Returns false if its ID is in use or a comparison failed. */
   async submitChild(input: In, options: SubmitOptions, parent: TaskReference, extraOps: ExtraOps): Promise<boolean> {
     const stored = await this.storeInput(input, "task.call");
+    await this.checkKeys(options, {});
     return !(await this.#submit(stored, options, extraOps, { parent })).duplicate;
   }
 

@@ -29,6 +29,7 @@ import {
   type Totals,
   totalsOf,
 } from "./format.ts";
+import { checkMessageKeys } from "./key-check.ts";
 
 /** Options of `TaskHandle.send`. */
 export interface TaskMessageOptions extends CallOptions {
@@ -79,6 +80,7 @@ export async function sendMessage(
   const previous = last.get(taskId);
   const sending = (async () => {
     if (previous !== undefined) await ctx.race(previous);
+    await checkMessageKeys(typeContext, taskId, { name, id }, ctx);
     return await findTask(ctx, () => send(typeContext, { taskId, name, id, value }, ctx));
   })();
   const settled = Promise.allSettled([previous, sending]).then(() => {

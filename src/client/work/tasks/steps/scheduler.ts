@@ -27,7 +27,7 @@ export interface SchedulerParts {
   readonly resumedAt: number;
   /** Returns a write that must precede a suspension, if there is one. */
   readonly prepareSuspension: () => Promise<unknown> | null;
-  readonly onSuspend: (suspension: Suspension) => void;
+  readonly onSuspend: (suspension: Suspension, waits: readonly Step[]) => void;
   readonly onError: (error: unknown) => void;
 }
 
@@ -162,14 +162,15 @@ export class Scheduler {
       wait.end(ending);
     }
     if (endings.length > 0) return;
-    const suspension = suspensionFor(awaited.map(({ step }) => step));
+    const waits = awaited.map(({ step }) => step);
+    const suspension = suspensionFor(waits);
     if (this.#activities.size > 0) {
       if (suspension.dueMs !== NEVER)
         this.#timer = clock.after(Math.min(MAX_TIMER_MS, suspension.dueMs - now), this.schedule);
       return;
     }
     const preparing = prepareSuspension();
-    if (preparing === null) onSuspend(suspension);
+    if (preparing === null) onSuspend(suspension, waits);
     else this.perform(preparing);
   }
 }

@@ -10,8 +10,10 @@ import * as is from "../../../../shared/arguments/rules.ts";
 import { delay } from "../../../../shared/arguments/times.ts";
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { hasCode } from "../../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { isRefusal } from "../../../session/errors.ts";
+import { StepTracer } from "../../../telemetry/step-tracer.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { Job, StepKind, Suspension } from "../record.ts";
 import { toTaskError } from "../task-error.ts";
@@ -19,6 +21,7 @@ import type { TaskTypeContext } from "../type-context.ts";
 import { CHILD, type ChildType, childTypeOf, isRejection, startChild } from "./children.ts";
 import type { ChildOptions, TaskReceiveOptions, TaskStepContext } from "./context.ts";
 import { idempotencyKey, PATHS, type Step, stepName, totalsOf, valueOf } from "./format.ts";
+import { checkStepKeys } from "./key-check.ts";
 import { Scheduler } from "./scheduler.ts";
 import { checkCapacity, errorOf } from "./step-errors.ts";
 import type { StepLog } from "./step-log.ts";
@@ -53,6 +56,7 @@ export class StepRunner {
   readonly scheduler: Scheduler;
   readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
+  readonly #tracer = StepTracer.forActiveHandler();
   readonly #stored: ReadonlyMap<ByteString, Step>;
   readonly #occurrences = new Map<string, number>();
   /** The failures that were handed to the handler, but are not stored. */
@@ -84,8 +88,9 @@ export class StepRunner {
       log,
       resumedAt,
       prepareSuspension: () => this.#storeFailures(),
-      onSuspend: (suspension) => {
+      onSuspend: (suspension, waits) => {
         this.#state = "suspended";
+        this.#tracer?.recordSuspension(waits);
         host.suspend(suspension);
       },
       onError: (error) => this.#onError(error),
@@ -95,7 +100,8 @@ export class StepRunner {
   readonly step = (name: string, run: (step: TaskStepContext) => unknown): Promise<unknown> =>
     this.#call("step", name, {
       check: () => is.callback(run, "task.step", "run"),
-      start: (step, call) => this.#run(step, call, run),
+      start: (step, call) =>
+        this.#run(step, call, (context) => this.#tracer?.run(step, () => run(context)) ?? run(context)),
     });
 
   readonly sleep = (name: string, ms: number): Promise<unknown> =>
@@ -201,7 +207,7 @@ export class StepRunner {
         this.#count += 1;
         const times = { started: ++this.#position, startedAt: typeContext.store.clock.wallClock() };
         const step = { ...identity, state: "waiting", generation: stored?.generation, ...times, value: "" } as const;
-        this.#start(() => actions.start(step, call));
+        this.#startIfKeysFit(step, call, () => actions.start(step, call));
       } else if (stored.finished !== undefined) {
         this.scheduler.deliver(stored.finished, this.#prepare(stored, call));
       } else if (stored.restoredFrom !== undefined) {
@@ -213,6 +219,17 @@ export class StepRunner {
       promise.fail(error);
     }
     return promise;
+  }
+
+  /** A step whose key does not fit fails like one with an invalid name: its failure could not be stored either. */
+  #startIfKeysFit(step: Step, { promise }: Call, start: () => Promise<void>): void {
+    const checking = checkStepKeys(this.#parts.typeContext, this.#parts.delivery.value.id, step);
+    if (checking === undefined) return this.#start(start);
+    const refuse = (error: unknown): void => {
+      if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
+      promise.fail(error);
+    };
+    this.scheduler.perform(checking.then(() => this.#start(start), refuse));
   }
 
   #start(start: () => Promise<void>): void {
@@ -261,7 +278,10 @@ export class StepRunner {
     this.#host.heartbeat();
     this.scheduler.deliver(
       step.finished,
-      log.write({ step, consumed }).then(() => this.#prepare(step, call)),
+      log.write({ step, consumed }).then(() => {
+        if (step.kind !== "step") this.#tracer?.recordWait(step);
+        return this.#prepare(step, call);
+      }),
     );
   }
 
