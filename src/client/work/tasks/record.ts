@@ -119,7 +119,7 @@ export interface OpenRecord {
  * The stored form of a record whose message is in a hidden partition. Clients of earlier releases find its claim but not
  * its message, so they leave a cancellation to the workers.
  */
-type HiddenRecord = OpenRecord & { readonly hidden: { readonly dueMs?: number } };
+type HiddenRecord = OpenRecord & { readonly hidden: Pick<OpenRecord, "dueMs" | "key"> };
 
 /** The fields of an open record that determine the keys of its message. */
 export interface TaskLocation extends MessageLocation {
@@ -162,8 +162,8 @@ export const MAX_VALUE_BYTES = 1_300_000;
 export function encodeOpen(fields: Omit<OpenRecord, "state" | "key">, key: string | undefined): ByteString {
   const record: OpenRecord = { state: "open", ...fields, ...(key === undefined ? {} : { key }) };
   if (!isHidden(record.lane)) return encodeJson(record);
-  const { dueMs, ...others } = record;
-  const hidden = dueMs === undefined ? {} : { dueMs };
+  const { dueMs, key: _, ...others } = record;
+  const hidden = { ...(dueMs === undefined ? {} : { dueMs }), ...(key === undefined ? {} : { key }) };
   return encodeJson({ ...others, lane: visiblePartition(record.lane), hidden } satisfies HiddenRecord);
 }
 
