@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Controller, Inject, Injectable, Scope } from "@nestjs/common";
 import { REQUEST } from "@nestjs/core";
 import { z } from "zod";
-import { ProcessQueue, ProcessTask, Scheduled } from "../../src/nestjs/index.ts";
+import { getTaskToken, ProcessQueue, ProcessTask, QuorateModule, Scheduled } from "../../src/nestjs/index.ts";
 import { createClient, decorate, startApplication } from "./fixture.ts";
 
 const run = async (q, type, input = null) => await (await q.tasks.type(type).submit(input)).result();
@@ -58,6 +58,22 @@ test("the decorator's options apply to the worker and to the task type", async (
   await run(client, "pair", true);
   assert.equal(await first.result(), 1);
   await assert.rejects(run(client, "flaky"), { code: "TASK_FAILED" });
+});
+
+test("a handler uses steps, and calls an injected task type", async (t) => {
+  const client = await createClient(t);
+  let charges = 0;
+  const Orders = handler(ProcessTask("order"), async function (item, task) {
+    await task.step("charge", () => ++charges);
+    return [await task.receive("approval"), await task.call("ship", this.shipping, item)];
+  });
+  Inject(getTaskToken("shipping"))(Orders.prototype, "shipping");
+  const providers = [Orders, handler(ProcessTask("shipping"), (item) => `shipped ${item}`)];
+  const imports = [QuorateModule.registerTask({ name: "shipping" })];
+  await using _app = await startApplication({ imports, providers }, { client });
+  const task = await client.tasks.type("order").submit("book");
+  await task.send("approval", "ada");
+  assert.deepEqual([await task.result(), charges], [["ada", "shipped book"], 1]);
 });
 
 for (const scope of ["REQUEST", "TRANSIENT", "DEFAULT"]) {

@@ -2,11 +2,8 @@
 import { z } from "zod";
 import { structured } from "../../src/client/codec/index.ts";
 import type { Quorate, TaskCompleted, TaskDetails, TaskHandle, TaskType, TaskWorker } from "../../src/core.ts";
+import { typeOf } from "./type-of.ts";
 
-/** True only for identical types, so that neither `any` nor `unknown` passes for a specific type. */
-type Same<A, B> = (<T>(value: T) => T extends A ? 1 : 2) extends <T>(value: T) => T extends B ? 1 : 2 ? true : false;
-
-declare function typeOf<Actual>(value: Actual): { is<Expected>(same: Same<Actual, Expected>): void };
 declare const q: Quorate;
 
 interface Reminder {

@@ -12,13 +12,18 @@
  * ```
  */
 
+import type { TaskContext } from "../work/tasks/attempt-context.ts";
 import type { StandardSchema } from "../work/tasks/schema.ts";
 import type { TaskWorkerOptions } from "../work/tasks/task-worker.ts";
-import type { TaskHandler, TaskOptions } from "../work/tasks/tasks.ts";
+import type { TaskOptions } from "../work/tasks/tasks.ts";
 import type { Quorate } from "./quorate.ts";
 
-/** A task handler with any input, result and checkpoint type. */
-export type AnyTaskHandler = TaskHandler<never, unknown, never>;
+/** A task handler with any input, result and checkpoint type. To use steps, declare its context as `DurableContext`. */
+export type AnyTaskHandler = {
+  // A method's parameters are bivariant, so a handler may ask for more, and programs can still call one with a `TaskContext`.
+  // oxlint-disable-next-line typescript/no-explicit-any -- only `any` is compatible with every checkpoint type in both directions
+  handler(this: void, input: never, context: TaskContext<any>): unknown;
+}["handler"];
 
 /** A task handler together with the task and worker options for its task type. */
 export interface TaskWork extends TaskOptions, TaskWorkerOptions {
