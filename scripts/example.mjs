@@ -14,7 +14,7 @@ const folder = join(root, "examples");
 const [name = "", ...rest] = process.argv.slice(2);
 const file = join(folder, `${name}.ts`);
 if (name === "" || !existsSync(file)) {
-  const names = globSync("{*,recipes/*,fleet/*}.ts", { cwd: folder }).map((found) =>
+  const names = globSync("{*,recipes/*,fleet/*,order/main}.ts", { cwd: folder }).map((found) =>
     relative(".", found).replace(/\.ts$/, ""),
   );
   process.stderr.write(`there is no example "${name}": give one of ${names.sort().join(", ")}\n`);

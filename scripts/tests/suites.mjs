@@ -45,6 +45,7 @@ export const RULES = [
     "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/restart,embedded/shared,sagas/processes}.test.ts",
   ],
   ["integration", "test/dashboard/commands.test.ts"],
+  ["integration", "test/examples/order.test.ts"],
   ["integration", "src/server/persistence/corruption.test.ts"],
   ["integration", "src/simulator/cluster/determinism.test.ts"],
 ];

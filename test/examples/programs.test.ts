@@ -18,9 +18,9 @@ const files = globSync("examples/**/*.ts", { cwd: root })
   .filter((file) => !file.endsWith(".d.ts"))
   .sort();
 
-/** Framework examples need other packages or servers, and words.ts is a module that another example loads. */
+/** Framework examples need other packages or servers, and the others are modules that an example loads. */
 const isRunnable = (file: string): boolean =>
-  !file.startsWith("examples/frameworks/") && file !== "examples/fleet/words.ts";
+  !file.startsWith("examples/frameworks/") && !["examples/fleet/words.ts", "examples/order/handlers.ts"].includes(file);
 
 async function run(file: string, endpoints: string): Promise<string> {
   const name = file.slice("examples/".length, -".ts".length);
