@@ -86,7 +86,9 @@ export class KeyedPromoter {
       this.#timer = null;
       this.notify();
     });
-    this.#timer = { scheduled, dueMs: clock.wallClock() + delayMs };
+    const timer = { scheduled, dueMs: clock.wallClock() + delayMs };
+    scheduled.deferrable?.({ unchangedMs: 0, withinMs: untilDueMs, onDeferred: (ms) => (timer.dueMs += ms) });
+    this.#timer = timer;
   }
 
   #moveOps(messages: readonly KeyValue[]): RequestOp[] {
