@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
@@ -19,7 +19,7 @@ let worker = startWorker();
 
 // Stands in for the payment, shipping and mail services. It performs each request once per idempotency key.
 const receipts = new Map<string, string>();
-const server = createServer(async (request, response) => {
+async function serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
   const key = String(request.headers["idempotency-key"]);
   const receipt = `${request.url?.slice(1)} of ${await text(request)}`;
   if (!receipts.has(key)) {
@@ -33,7 +33,8 @@ const server = createServer(async (request, response) => {
     }
   }
   response.end(receipts.get(key));
-});
+}
+const server = createServer((request, response) => void serve(request, response));
 await once(server.listen(0, "127.0.0.1"), "listening");
 const services = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 

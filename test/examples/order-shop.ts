@@ -28,7 +28,7 @@ export async function openShop(t) {
   const endpoints = await freeUrl();
   const q = await start({ dataDir, listenClientUrls: [endpoints] });
   const orders = new Map();
-  const server = createServer(async (request, response) => {
+  const serve = async (request, response) => {
     const [, id, effect] = request.url.split("/");
     const { points, requests, effects, held } = orders.get(id);
     const key = request.headers["idempotency-key"];
@@ -38,7 +38,8 @@ export async function openShop(t) {
     if (point !== `before ${effect}`) effects.set(key, effect);
     if (point === undefined) response.end(receipt);
     else held.add(point);
-  });
+  };
+  const server = createServer((request, response) => void serve(request, response).catch(() => response.destroy()));
   await once(server.listen(0, "127.0.0.1"), "listening");
   const flags = ["--ttl", "2s", "--concurrency", "16", "--endpoints", endpoints];
   const startWorker = () => new RunningCommand(["worker", join(root, "examples/order/handlers.ts"), ...flags]);

@@ -15,7 +15,8 @@ async function setUp(released) {
   const run = (promise) => world.runUntil(promise);
   const { q } = addClient(world);
   const old = new released.Quorate(world.client().store);
-  const [steps, oldRuns] = [[], []];
+  const steps: string[] = [];
+  const oldRuns: string[] = [];
   const startWorkers = (isFirst) => {
     const client = addClient(world);
     const child = client.q.tasks.define(

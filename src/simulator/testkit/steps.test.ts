@@ -34,7 +34,7 @@ test("a week of sleeps, receive timeouts and children is skipped, with and witho
   t.after(() => (Timeline.prototype.schedule = schedule));
   const assertTook = async (task, ms) => {
     const tookMs = await cluster.play(task.result());
-    assert.ok(tookMs >= ms && tookMs < ms + 2_000, `${tookMs} ms`);
+    assert.ok(tookMs >= ms && tookMs < ms + 2_000, String(tookMs));
   };
 
   // An earlier wait with a key is not missed by the timer that the later ones have set.
