@@ -1,4 +1,4 @@
-import type { DurableContext, Quorate, TaskStepContext, WorkerModule } from "quorate";
+import type { DurableContext, TaskStepContext, WorkerModule } from "quorate";
 
 export interface Order {
   readonly item: string;
@@ -21,7 +21,7 @@ async function ship(order: Order, task: DurableContext): Promise<string> {
   return await task.step("pickup", (step) => post(order, "pickup", label, step));
 }
 
-export default ((q: Quorate) => {
+const handlers: WorkerModule = (q) => {
   const shipping = q.tasks.type<Order, string>("shop/shipping");
 
   async function fulfil(order: Order, task: DurableContext): Promise<string> {
@@ -35,4 +35,6 @@ export default ((q: Quorate) => {
   }
 
   return { "shop/order": fulfil, "shop/shipping": ship };
-}) satisfies WorkerModule;
+};
+
+export default handlers;

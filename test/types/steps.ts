@@ -48,11 +48,11 @@ remote.work((_, task) => task.step("a", () => true));
 remote.work(plain);
 
 // The handlers of `quorate worker` may declare either context, with any checkpoint type.
-export const handlers = {
+export const handlers: WorkerModule = {
   durable: (id: string, task: DurableContext) => task.step("a", () => id),
   withState: { handler: (_: null, task: DurableContext<{ at: number }>) => task.sleep("a", task.state?.at ?? 0) },
   plain: (_: null, task: TaskContext<{ at: number }>) => task.state?.at,
   inferred: (_: null, task) => task.id,
-} satisfies WorkerModule;
+};
 // @ts-expect-error The second argument is a context.
 export const wrong: WorkerModule = { wrong: (_: null, task: string) => task };
