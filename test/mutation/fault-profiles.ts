@@ -59,6 +59,7 @@ export type ProfileName =
   | "busy transfers"
   | "busy sagas"
   | "three-phase"
+  | "steps"
   | "sagas";
 
 const withMix = (plan: Plan, mix: Partial<OperationMix>): Plan => ({
@@ -425,6 +426,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "busy transfers": busyTransactionProfile("transfers"),
   "busy sagas": busyTransactionProfile("sagas"),
   "three-phase": { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, threePhase: true }) },
+  steps: { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, steps: true }) },
 
   /** Client processes are cut off in the middle of a transfer for longer than their session TTL, and then continue. */
   "lost sessions": {

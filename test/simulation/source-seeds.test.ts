@@ -1,6 +1,6 @@
 /**
- * Runs the key-value, recipes, transactions and work workloads on seeds derived from a hash of src/, so that each
- * change to the sources explores new histories.
+ * Runs the key-value, recipes, transactions, work and steps workloads on seeds derived from a hash of src/, so that
+ * each change to the sources explores new histories.
  */
 import { test } from "node:test";
 import { engineNames } from "../../src/server/consensus/engine-names.ts";
@@ -12,6 +12,7 @@ const seed = String(seedOfSources());
 const WORKLOADS = {
   recipes: "QUORATE_TEST_RECIPE_SEEDS",
   transactions: "QUORATE_TEST_TRANSACTION_SEEDS",
+  steps: "QUORATE_TEST_STEP_SEEDS",
   work: "QUORATE_TEST_WORK_SEEDS",
 };
 

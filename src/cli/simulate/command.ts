@@ -27,6 +27,7 @@ interface Settings {
   readonly work?: boolean;
   readonly transactions?: boolean;
   readonly threePhase?: boolean;
+  readonly steps?: boolean;
 }
 
 const MAX_SEEDS = 10_000_000;
@@ -73,6 +74,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     .option("--members <number>", "initial cluster size (default: chosen by the seed)", wholeNumber(1, 9))
     .option("--recipes", "run the coordination workload: locks, elections, counters and similar")
     .option("--work", "run the queue, task and schedule workload")
+    .option("--steps", "run the durable step workload: sleeps, messages, child tasks and retries")
     .option("--transactions", "run the distributed transaction and saga workload")
     .option("--three-phase", "run the three-phase commit workload, with partitions between participants")
     .option("--minutes <number>", "virtual minutes of fault injection per run (default: chosen by the seed)", minutes)
@@ -94,6 +96,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       "quorate simulate --seed 42 --trace 42.log",
       "quorate simulate --recipes --seeds 200 --engine zab",
       "quorate simulate --work --seeds 200",
+      "quorate simulate --steps --seeds 200",
       "quorate simulate --transactions --seeds 200",
       "quorate simulate --three-phase --seeds 1000",
       "quorate simulate --seeds 100 --members 5 --faults partition,crash,pause",
@@ -108,7 +111,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       };
       list(faultKinds);
       terminal.out(
-        "\nApplication faults (with --recipes, --work, --transactions or --three-phase; not valid in --faults):\n",
+        "\nApplication faults (with --recipes, --work, --steps, --transactions or --three-phase; not valid in --faults):\n",
       );
       list(clientFaultKinds);
       return;
@@ -116,9 +119,11 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     if (settings.keep !== undefined && (settings.seed === undefined || (settings.seeds ?? 1) > 1)) {
       throw usageError("--keep applies to a single seed: use --seed without --seeds");
     }
-    const workloadFlags = [settings.recipes, settings.work, settings.transactions, settings.threePhase];
+    const workloadFlags = [settings.recipes, settings.work, settings.steps, settings.transactions, settings.threePhase];
     if (workloadFlags.filter((flag) => flag === true).length > 1) {
-      throw usageError("--recipes, --work, --transactions and --three-phase are mutually exclusive: use only one");
+      throw usageError(
+        "--recipes, --work, --steps, --transactions and --three-phase are mutually exclusive: use only one",
+      );
     }
     const { engines } = await import("../../server/consensus/engines.ts");
     if (settings.phase2Quorum !== undefined && engines.get(settings.engine ?? "")?.flexibleQuorums !== true) {
@@ -143,6 +148,7 @@ function toRun(settings: Settings): Run {
     minutes: durationMinutes,
     recipes,
     work,
+    steps,
     transactions,
     threePhase,
   } = settings;
@@ -159,6 +165,7 @@ function toRun(settings: Settings): Run {
       ...(keep === undefined ? {} : { keep }),
       ...(recipes === undefined ? {} : { recipes }),
       ...(work === undefined ? {} : { work }),
+      ...(steps === undefined ? {} : { steps }),
       ...(transactions === undefined ? {} : { transactions }),
       ...(threePhase === undefined ? {} : { threePhase }),
     },

@@ -150,12 +150,14 @@ export function commandFor({
   keep,
   recipes,
   work,
+  steps,
   transactions,
   threePhase,
 }: SeedOptions): string {
   const args = ["quorate simulate", `--seed ${seed}`];
   if (recipes === true) args.push("--recipes");
   if (work === true) args.push("--work");
+  if (steps === true) args.push("--steps");
   if (transactions === true) args.push("--transactions");
   if (threePhase === true) args.push("--three-phase");
   if (engine !== undefined) args.push(`--engine ${engine}`);

@@ -11,6 +11,7 @@ import { drawFaults } from "../faults/draw.ts";
 import type { FaultKind } from "../faults/fault.ts";
 import { type FastPaths, withFastPaths } from "./draw-fast-paths.ts";
 import { recipeDurationMs, withRecipes } from "./draw-recipes.ts";
+import { stepsDefaults, withSteps } from "./draw-steps.ts";
 import { THREE_PHASE_DEFAULTS, withThreePhase } from "./draw-three-phase.ts";
 import { withTransactions } from "./draw-transactions.ts";
 import { withWork } from "./draw-work.ts";
@@ -41,6 +42,8 @@ export interface PlanOptions {
   readonly transactions?: boolean;
   /** Runs client processes that use three-phase commit. Set at most one workload option. */
   readonly threePhase?: boolean;
+  /** Runs client processes that use durable steps. Set at most one workload option. */
+  readonly steps?: boolean;
 }
 
 /**
@@ -53,7 +56,7 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 
 export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
-  const options = overrides.threePhase === true ? { ...THREE_PHASE_DEFAULTS, ...overrides } : overrides;
+  const options = { ...defaultsOf(seed, overrides), ...overrides };
   // Each part of the plan has its own PRNG stream, so an added draw in one part does not shift the random numbers of
   // the others.
   const clusterRandom = new SeededRandom(seed ^ 0x636c7573);
@@ -72,7 +75,14 @@ export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
   return options.keep === undefined ? whole : withFaults(whole, options.keep);
 }
 
-function clientWorkloadOf({ recipes, work, transactions, threePhase }: PlanOptions): ((plan: Plan) => Plan) | null {
+function defaultsOf(seed: number, { threePhase, steps }: PlanOptions): PlanOptions {
+  if (threePhase === true) return THREE_PHASE_DEFAULTS;
+  return steps === true ? stepsDefaults(seed) : {};
+}
+
+function clientWorkloadOf(options: PlanOptions): ((plan: Plan) => Plan) | null {
+  const { recipes, work, transactions, threePhase, steps } = options;
+  if (steps === true) return withSteps;
   if (recipes === true) return withRecipes;
   if (threePhase === true) return withThreePhase;
   if (work === true) return withWork;

@@ -7,6 +7,7 @@
  */
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import type { Keepalive } from "../client-processes/network-channel.ts";
+import type { StepsPlan } from "./steps-plan.ts";
 import type { TransactionName, TransactionPlan } from "./transaction-plan.ts";
 import type { WorkName, WorkPlan } from "./work-plan.ts";
 
@@ -27,7 +28,7 @@ export const recipeNames = [
 ] as const;
 export type RecipeName = (typeof recipeNames)[number];
 /** The name of an operation that a client runs in a loop. */
-export type OperationName = RecipeName | WorkName | TransactionName;
+export type OperationName = RecipeName | WorkName | TransactionName | "workflows";
 
 /**
  * A human-readable description of each kind of client fault. The names appear in `--list-faults` and in trace files, so
@@ -94,6 +95,8 @@ export interface RecipePlan {
   readonly work: WorkPlan | null;
   /** Null if the run uses no distributed transactions. */
   readonly transactions: TransactionPlan | null;
+  /** Absent if the run uses no durable steps. */
+  readonly steps?: StepsPlan;
   /** Sorted by start time. */
   readonly faults: readonly ClientFault[];
 }

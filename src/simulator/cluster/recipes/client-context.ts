@@ -8,6 +8,7 @@ import type { CallOptions } from "../../../client/connection/store.ts";
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { ClientIncarnation } from "../client-processes/client-process.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
+import type { StepsHistory } from "../steps/history.ts";
 import type { TransactionRecorder } from "../transactions/recorder.ts";
 import type { SimDatabase } from "../transactions/sim-database.ts";
 import type { WorkRecorder } from "../work/recorder.ts";
@@ -18,6 +19,7 @@ export interface SharedContext {
   readonly plan: RecipePlan;
   readonly recorder: RecipeRecorder;
   readonly work: WorkRecorder;
+  readonly steps: StepsHistory;
   readonly transactions: TransactionRecorder;
   readonly databases: readonly SimDatabase[];
   /** Called whenever a client is about to send a database an update of a three-phase record. */

@@ -1,5 +1,7 @@
 /** Maps the operation names in a plan to their implementations. */
 import type { OperationName } from "../plan/recipe-plan.ts";
+import { TASK_TYPES } from "../steps/script.ts";
+import { useWorkflows, workOnWorkflows } from "../steps/workflow-operations.ts";
 import { resumeSagas, useSagas } from "../transactions/saga-operations.ts";
 import { registerParticipants, useTransfers } from "../transactions/transfer-operations.ts";
 import { consume, useMessageGroups, useQueue } from "../work/queue-operations.ts";
@@ -46,6 +48,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
   schedules: useSchedules,
   transfers: useTransfers,
   sagas: useSagas,
+  workflows: useWorkflows,
 };
 
 /** The background jobs that run alongside each operation, for as long as the client's incarnation. */
@@ -57,4 +60,5 @@ export const backgroundJobs: { readonly [name in OperationName]?: readonly Backg
   schedules: [runSchedules, workOnTicks],
   transfers: [registerParticipants],
   sagas: [resumeSagas],
+  workflows: TASK_TYPES.map(workOnWorkflows),
 };

@@ -4,6 +4,7 @@
  * checked against the reference history.
  */
 import { recipeCheckers } from "../checkers/recipes/index.ts";
+import { checkSteps } from "../checkers/steps/index.ts";
 import { transactionCheckers } from "../checkers/transactions/index.ts";
 import { workCheckers } from "../checkers/work/index.ts";
 import { describeStall } from "../describe-stall.ts";
@@ -57,6 +58,11 @@ export class RecipeRun {
     workload.faultsEnded = true;
     this.#world.trace.note("world", "client faults have ended");
     await this.#expectEventually("every client makes progress", () => workload.waiting());
+    if (this.#world.violation === null && workload.plan.steps !== undefined) {
+      await this.#expectEventually("every workflow finishes", () =>
+        workload.steps.unfinished.length === 0 ? [] : ["a workflow is unfinished", ...workload.leftBehind()],
+      );
+    }
     if (this.#world.violation !== null) return;
     workload.stop();
     await this.#expectEventually("nothing is left behind", () => workload.leftBehind());
@@ -66,6 +72,10 @@ export class RecipeRun {
     const world = this.#world;
     const { recorder, work, transactions, databases } = this.workload;
     const { reference } = world.observer;
+    if (this.workload.plan.steps !== undefined) {
+      const violation = checkSteps(this.workload.steps, reference, world.observer.coverage);
+      return violation === null ? undefined : world.violated(violation.property, violation.message);
+    }
     for (const checker of recipeCheckers) {
       const violation = checker.check(recorder, reference);
       if (violation !== null) return world.violated(violation.property, violation.message);

@@ -15,6 +15,7 @@ import { streamFrom } from "../../virtual/random.ts";
 import { type ClientIncarnation, ClientProcess } from "../client-processes/client-process.ts";
 import type { EventTime } from "../history.ts";
 import type { OperationName, RecipePlan } from "../plan/recipe-plan.ts";
+import { StepsHistory } from "../steps/history.ts";
 import { TransactionRecorder } from "../transactions/recorder.ts";
 import { SimDatabase } from "../transactions/sim-database.ts";
 import { undecided } from "../transactions/undecided.ts";
@@ -45,6 +46,8 @@ const WAIT_QUEUE_PREFIXES = ["lock/", "rw/", "election/"];
 const NESTED_WAIT_QUEUE_KEY = /^(semaphore\/[^/]+\/\/line|double-barrier\/[^/]+\/\/in)\//;
 /** The keys of messages, their claims and their metadata. None may remain after all work is done. */
 const PENDING_WORK_KEY = /^(queue|task)\/[^/]+\/\/[mkdcsahpz]\//;
+/** The steps, mailboxes, notices, cancellation requests, slots and waiting messages of unfinished workflows. */
+const WORKFLOW_KEY = /^task\/(flow|child)\/\/(steps|g\/[wzl]|[lv])\//;
 /** The keys of task records. The value shows whether the task has ended. */
 const TASK_RECORD_KEY = /^task\/[^/]+\/\/t\//;
 /**
@@ -58,6 +61,7 @@ export class RecipeWorkload implements SharedContext {
   readonly plan: RecipePlan;
   readonly recorder: RecipeRecorder;
   readonly work: WorkRecorder;
+  readonly steps: StepsHistory;
   readonly transactions: TransactionRecorder;
   readonly clients: readonly ClientProcess[];
   readonly databases: readonly SimDatabase[];
@@ -78,6 +82,7 @@ export class RecipeWorkload implements SharedContext {
     const timestamp = (): EventTime => world.observer.recorder.timestamp();
     this.recorder = new RecipeRecorder(timestamp);
     this.work = new WorkRecorder(timestamp, plan.work?.attempts ?? 0);
+    this.steps = new StepsHistory(timestamp);
     this.transactions = new TransactionRecorder(timestamp);
     // In three-phase runs the cluster is down for long periods, during which clients dial every known host. In those
     // runs, clients therefore know only the initial members, unless a fault may add one.
@@ -91,6 +96,7 @@ export class RecipeWorkload implements SharedContext {
       const { timeline, network } = world;
       const host = `p${at}`;
       const machine = new VirtualMachine({ name: host, host, timeline, random: streamFrom(this.#random), network });
+      machine.wallShiftMs = plan.steps?.wallShiftsMs[at] ?? 0;
       return new ClientProcess({
         machine,
         hosts,
@@ -153,6 +159,7 @@ export class RecipeWorkload implements SharedContext {
     const { now } = this.#world.timeline;
     this.recorder.paused(incarnation, now, clockStops);
     this.work.paused(incarnation, now, clockStops);
+    if (clockStops) this.steps.stoppedClocks.add(incarnation.name);
   }
 
   /** Records that a client process is about to resume. */
@@ -189,6 +196,7 @@ export class RecipeWorkload implements SharedContext {
       WAIT_QUEUE_PREFIXES.some((prefix) => key.startsWith(prefix)) ||
       NESTED_WAIT_QUEUE_KEY.test(key) ||
       PENDING_WORK_KEY.test(key) ||
+      WORKFLOW_KEY.test(key) ||
       (TASK_RECORD_KEY.test(key) && value.includes('"open"'));
     const { kvs } = keyspace.range(rangeRequest("\0", { rangeEnd: "\0" }));
     return [...kvs.filter(isLeftover).map(({ key }) => key), ...undecided(kvs, this.databases)];

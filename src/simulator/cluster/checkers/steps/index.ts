@@ -1,0 +1,42 @@
+/** Checkers for durable steps, and the coverage counters of their workload. */
+import type { Coverage } from "../../coverage.ts";
+import type { ReferenceHistory, Violation } from "../../history.ts";
+import type { StepsHistory } from "../../steps/history.ts";
+import { cancellation, childOutcomes, oneChild } from "./children.ts";
+import { messages } from "./messages.ts";
+import { fencedSteps, idempotencyKeys, sameResults, storedSteps } from "./results.ts";
+import { freeSuspension, keyLimit } from "./suspension.ts";
+import { type StepsChecker, WorkflowView } from "./workflow-view.ts";
+
+const checkers: readonly StepsChecker[] = [
+  fencedSteps,
+  storedSteps,
+  sameResults,
+  idempotencyKeys,
+  messages,
+  oneChild,
+  childOutcomes,
+  cancellation,
+  freeSuspension,
+  keyLimit,
+];
+
+/** Returns the first violation, and counts what the run has reached. */
+export function checkSteps(history: StepsHistory, reference: ReferenceHistory, coverage: Coverage): Violation | null {
+  const view = new WorkflowView(history, reference);
+  count(view, coverage);
+  for (const checker of checkers) {
+    for (const message of checker.check(view)) return { property: checker.name, message };
+  }
+  return null;
+}
+
+function count({ tasks, stored }: WorkflowView, coverage: Coverage): void {
+  coverage.track("steps: step stored", () => stored.size);
+  for (const { parentId, records, retries, runs } of tasks.values()) {
+    const subject = parentId === null ? "workflow" : "child";
+    coverage.hit(`steps: ${subject} ${records.at(-1)?.record.state}`);
+    for (const { hasFrom } of retries) coverage.hit(`steps: ${subject} retried${hasFrom === true ? " with from" : ""}`);
+    for (const { seen } of runs.at(-1)?.observations ?? []) coverage.hit(`steps: ${seen.kind} seen`);
+  }
+}

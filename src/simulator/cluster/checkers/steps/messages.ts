@@ -1,0 +1,50 @@
+/**
+ * Checks the messages that each run of a handler receives. A run starts from the top, so it sees all that its task has
+ * received so far. A message that is lost and not overtaken leaves its workflow waiting, which fails the liveness check.
+ */
+import { acknowledgedAt, type FlowMessage, type HandlerRun } from "../../steps/history.ts";
+import { runText, type StepsChecker } from "./workflow-view.ts";
+
+export const messages: StepsChecker = {
+  name: "messages are received once and in order",
+  *check({ tasks }) {
+    for (const { workflow, runs } of tasks.values()) {
+      if (workflow === null) continue;
+      /** When any run first reached each instruction. A timeout counts from no earlier than that. */
+      const firstReached = new Map<number, number>();
+      for (const [label, reached] of runs.flatMap((run) => [...run.reached])) {
+        firstReached.set(label, Math.min(reached.order, firstReached.get(label) ?? reached.order));
+      }
+      for (const run of runs) yield* checkRun(run, workflow.messages, firstReached);
+    }
+  },
+};
+
+function* checkRun(
+  run: HandlerRun,
+  sent: readonly FlowMessage[],
+  firstReached: ReadonlyMap<number, number>,
+): Iterable<string> {
+  const unreceived = new Set(sent);
+  const skipped = (name: string, before: number): FlowMessage | undefined =>
+    [...unreceived].find((message) => message.name === name && acknowledgedAt(message) < before);
+  for (const { label, seen } of run.observations) {
+    const subject = `instruction ${label} of ${runText(run)}`;
+    if (seen.kind === "timeout") {
+      const early = skipped(seen.name, firstReached.get(label) ?? 0);
+      if (early !== undefined) yield `${subject} timed out, although message ${early.number} was sent before it began`;
+    }
+    if (seen.kind !== "message") continue;
+    const message = sent.find(({ number, name }) => number === seen.message && name === seen.name);
+    const effective = message?.sends.find(({ outcome }) => outcome !== "refused");
+    if (message === undefined || effective === undefined) {
+      yield `${subject} received message ${seen.message}, which was rejected or not sent to it`;
+    } else if (!unreceived.delete(message)) {
+      yield `${subject} received message ${seen.message} a second time`;
+    } else {
+      const earlier = skipped(seen.name, effective.invoked.order);
+      if (earlier !== undefined)
+        yield `${subject} received message ${seen.message} before the earlier ${earlier.number}`;
+    }
+  }
+}

@@ -1,0 +1,35 @@
+/** Generates the plan of the workload for durable steps, from its own PRNG stream. */
+import { SeededRandom } from "../../../server/consensus/random.ts";
+import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
+import { pick } from "./pick.ts";
+import type { Plan } from "./plan.ts";
+import type { StepsPlan } from "./steps-plan.ts";
+
+/** Larger than the 32 KiB above which an archive or a child's result is written in a separate request. */
+const LARGE_BYTES = 34_000;
+
+/** Steps use only the `Store` interface, so most runs save time with a single member. */
+export function stepsDefaults(seed: number): { readonly members: number; readonly durationMs: number } {
+  const random = new SeededRandom(seed ^ 0x7369_7a65);
+  return { members: pick(random, [1, 1, 1, 3]), durationMs: pick(random, [3_000, 4_000, 6_000]) };
+}
+
+/** Adds client processes that run workflows to a plan. */
+export function withSteps(plan: Plan): Plan {
+  const random = new SeededRandom(plan.seed ^ 0x7374_6570);
+  const drawn = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: ["workflows"], maxClients: 3 });
+  const maxShiftMs = pick(random, [0, 50, 1_000]);
+  const steps: StepsPlan = {
+    atOnce: pick(random, [2, 3, 5]),
+    capacity: pick(random, [1, 2, 4]),
+    attempts: pick(random, [1, 2, 4]),
+    failing: pick(random, [0, 0.1, 0.3]),
+    cancelling: pick(random, [0, 0.2, 0.6]),
+    keyed: pick(random, [0, 0, 0.5]),
+    waitMs: pick(random, [30, 200, 600]),
+    ballast: random.bernoulli(0.08) ? LARGE_BYTES : 0,
+    wallShiftsMs: Array.from({ length: drawn.programs }, () => random.between(-1, 1) * maxShiftMs),
+  };
+  const pace = { thinkMs: pick(random, [100, 300]), holdMs: pick(random, [2, 30, 200]) };
+  return withClientProcesses(plan, { ...drawn, ...pace, steps });
+}

@@ -1,0 +1,21 @@
+/** The plan of the workload for durable steps (`quorate simulate --steps`). */
+
+export interface StepsPlan {
+  /** The most workflows that are unfinished at a time, not counting their children. */
+  readonly atOnce: number;
+  /** The number of tasks of each type that a worker runs concurrently. */
+  readonly capacity: number;
+  readonly attempts: number;
+  /** The fraction of steps that throw. */
+  readonly failing: number;
+  /** The fraction of workflows in which a task is cancelled. */
+  readonly cancelling: number;
+  /** The fraction of tasks that have the limit key. */
+  readonly keyed: number;
+  /** The longest sleep or timeout. */
+  readonly waitMs: number;
+  /** Bytes of padding in some results. */
+  readonly ballast: number;
+  /** The error of each client's wall clock. */
+  readonly wallShiftsMs: readonly number[];
+}

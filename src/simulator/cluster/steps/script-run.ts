@@ -1,0 +1,118 @@
+/** The handler of the workload's tasks: interprets a script, and records what each instruction does and returns. */
+import { hasCode } from "../../../client/context/operation-context.ts";
+import { NonRetryableError } from "../../../client/work/non-retryable.ts";
+import type { ChildTaskType, DurableContext } from "../../../client/work/tasks/steps/context.ts";
+import { QuorateError } from "../../../errors.ts";
+import type { StepsPlan } from "../plan/steps-plan.ts";
+import type { ClientContext } from "../recipes/client-context.ts";
+import type { FlowInput, FlowResult, HandlerRun, Seen } from "./history.ts";
+import type { CallInstruction, Instruction, ReceiveInstruction, Script, StepInstruction, TypeName } from "./script.ts";
+
+export const LIMIT_KEY = "k";
+/** The message of an injected error is this, followed by the index of its execution. */
+const INJECTED = "injected failure ";
+
+export type FlowTypes = { readonly [name in TypeName]: ChildTaskType<FlowInput, FlowResult> };
+
+export function stepsPlanOf({ shared }: ClientContext): StepsPlan {
+  const { steps } = shared.plan;
+  if (steps === undefined) throw new Error("the plan includes workflows but has no settings for steps");
+  return steps;
+}
+
+export class ScriptRun {
+  readonly #ctx: ClientContext;
+  readonly #types: FlowTypes;
+  readonly #task: DurableContext;
+  readonly #run: HandlerRun;
+
+  constructor(ctx: ClientContext, types: FlowTypes, type: TypeName, { root, site }: FlowInput, task: DurableContext) {
+    const { runs, timestamp } = ctx.shared.steps;
+    const { id, attempt, fence } = task;
+    this.#ctx = ctx;
+    this.#types = types;
+    this.#task = task;
+    const run = { index: runs.length, type, id, root, site, program: ctx.incarnation.name, attempt };
+    this.#run = { ...run, fence: Number(fence), began: timestamp(), reached: new Map(), observations: [] };
+    runs.push(this.#run);
+  }
+
+  async finish(script: Script): Promise<FlowResult> {
+    try {
+      await this.#sequence(script);
+    } catch (error) {
+      const { shared, incarnation } = this.#ctx;
+      if (failureOf(error) === null) shared.reportUnexpected(incarnation, `the handler of ${this.#run.id}`, error);
+      throw error;
+    }
+    return this.#result(this.#run.index);
+  }
+
+  async #sequence(script: Script): Promise<void> {
+    for (const instruction of script) await this.#perform(instruction);
+  }
+
+  async #perform(instruction: Instruction): Promise<unknown> {
+    if (instruction.kind === "all") return await Promise.all(instruction.branches.map((one) => this.#sequence(one)));
+    if (instruction.kind === "sleep") return await this.#task.sleep(instruction.name, instruction.ms);
+    const seen = "recovery" in instruction ? await this.#recovering(instruction) : await this.#receive(instruction);
+    return this.#run.observations.push({ label: instruction.label, seen });
+  }
+
+  async #recovering(instruction: StepInstruction | CallInstruction): Promise<Seen> {
+    try {
+      return await (instruction.kind === "step" ? this.#step(instruction) : this.#call(instruction));
+    } catch (error) {
+      const failure = failureOf(error);
+      if (instruction.recovery === null || failure === null) throw error;
+      await this.#perform(instruction.recovery);
+      return failure;
+    }
+  }
+
+  async #step({ name, label }: StepInstruction): Promise<Seen> {
+    const { shared, random, incarnation } = this.#ctx;
+    const { executions, stoppedClocks, timestamp } = shared.steps;
+    const result = await this.#task.step(name, async ({ key }) => {
+      const index = executions.length;
+      const clockStopped = stoppedClocks.has(incarnation.name);
+      executions.push({ index, run: this.#run, label, key, began: timestamp(), clockStopped });
+      if (random.bernoulli(0.7)) await this.#ctx.sleep(shared.plan.holdMs);
+      if (shared.faultsEnded || !random.bernoulli(stepsPlanOf(this.#ctx).failing)) return this.#result(index);
+      const error = new (random.bernoulli(0.4) ? NonRetryableError : Error)(`${INJECTED}${index}`);
+      // The stack is stored, and its paths would make a seed's run depend on the directory.
+      throw Object.assign(error, { stack: error.message });
+    });
+    return { kind: "result", execution: result.index };
+  }
+
+  async #call({ name, label, type, script, isKeyed }: CallInstruction): Promise<Seen> {
+    const { id, root } = this.#run;
+    const input = { script, root, site: { id, label } };
+    const result = await this.#task.call(name, this.#types[type], input, isKeyed ? { key: LIMIT_KEY } : {});
+    return { kind: "child result", run: result.index };
+  }
+
+  async #receive({ kind, label, name, ms }: ReceiveInstruction): Promise<Seen> {
+    const task = this.#task;
+    this.#run.reached.set(label, this.#ctx.shared.steps.timestamp());
+    const message = await (kind === "race"
+      ? Promise.race([task.receive<number>(name), task.sleep(name, ms ?? 0)])
+      : task.receive<number>(name, ms === null ? {} : { timeoutMs: ms }));
+    if (typeof message === "number") return { kind: "message", name, message };
+    return { kind: kind === "race" ? "lost race" : "timeout", name };
+  }
+
+  #result(index: number): FlowResult {
+    return { index, ballast: this.#ctx.random.bernoulli(0.15) ? "x".repeat(stepsPlanOf(this.#ctx).ballast) : "" };
+  }
+}
+
+/** Returns null if no step or call of this workload may throw the error. */
+function failureOf(error: unknown): Seen | null {
+  if (error instanceof QuorateError && hasCode(error, "TASK_FAILED", "TASK_CANCELLED", "NO_SPACE")) {
+    return { kind: "child error", code: error.code, text: error.message };
+  }
+  const { message = "" } = Object(error) as { readonly message?: string };
+  return message.startsWith(INJECTED) ? { kind: "failure", execution: Number(message.slice(INJECTED.length)) } : null;
+}

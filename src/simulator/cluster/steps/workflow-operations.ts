@@ -1,0 +1,143 @@
+/** Workload operations that submit workflows, send them messages, cancel and retry them, and run their workers. */
+import { hasCode } from "../../../client/context/operation-context.ts";
+import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
+import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
+import { pick } from "../plan/pick.ts";
+import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
+import { outcomeOfError } from "../recipes/write-outcome.ts";
+import {
+  acknowledgedAt,
+  type FlowInput,
+  type FlowMessage,
+  type FlowResult,
+  KEY_CONCURRENCY,
+  type MessageSend,
+  type RetryCall,
+  type Workflow,
+} from "./history.ts";
+import { FROM, ScriptGenerator, type TypeName } from "./script.ts";
+import { LIMIT_KEY, ScriptRun, stepsPlanOf } from "./script-run.ts";
+
+const MAX_WORKER_LIFETIME_MS = 8_000;
+const MAX_DRAIN_TIMEOUT_MS = 300;
+const MAX_ACTIONS_UNTIL_CANCEL = 6;
+
+type Definitions = { readonly [name in TypeName]: TaskDefinition<FlowInput, FlowResult> };
+
+function typesOf(ctx: ClientContext): Definitions {
+  return ctx.cached("workflow types", () => {
+    const { attempts } = stepsPlanOf(ctx);
+    const define = (name: TypeName): Definitions[TypeName] =>
+      ctx.quorate.tasks.define<FlowInput, FlowResult>(
+        name,
+        (input, task) => new ScriptRun(ctx, typesOf(ctx), name, input, task).finish(input.script),
+        { attempts, retry: { baseMs: 20, maxMs: 500 }, perKey: { concurrency: KEY_CONCURRENCY } },
+      );
+    return { flow: define("flow"), child: define("child") };
+  });
+}
+
+/** Takes the next action for a random unfinished workflow. New workflows start only while there are faults. */
+export const useWorkflows: Operation = async (ctx) => {
+  const { random, shared } = ctx;
+  const { steps, faultsEnded } = shared;
+  if (!faultsEnded && steps.unfinished.length < stepsPlanOf(ctx).atOnce) steps.workflows.push(drawWorkflow(ctx));
+  if (steps.unfinished.length === 0) return;
+  const workflow = pick(random, steps.unfinished);
+  if (workflow.state === "new") await submit(ctx, workflow);
+  if (workflow.actionsUntilCancel-- === 0) return await cancel(ctx, workflow);
+  const handle = typesOf(ctx).flow.handle(workflow.id);
+  const unsent = workflow.messages.filter((message) => acknowledgedAt(message) === Number.POSITIVE_INFINITY);
+  const messages = unsent.slice(0, 1 + random.below(2));
+  // A duplicate is sent only with a new message, so that it cannot make up for a lost wake-up.
+  if (messages.length > 0 && random.bernoulli(0.3)) messages.push(pick(random, workflow.messages));
+  const sent = await Promise.all(messages.map((message) => send(ctx, handle, message)));
+  if (sent.includes(true)) return;
+  const { state } = await handle.status({ details: random.bernoulli(0.2), ...ctx.callOptions() });
+  if (state === "failed") await retry(ctx, handle, workflow);
+  else if (state === "done" || state === "cancelled") workflow.state = "finished";
+};
+
+function drawWorkflow(ctx: ClientContext): Workflow {
+  const { random, shared } = ctx;
+  const plan = stepsPlanOf(ctx);
+  const { script, fromLabel, messageNames } = new ScriptGenerator(random, plan);
+  return {
+    id: `w${shared.nextNumber("workflow")}`,
+    script,
+    fromLabel,
+    isKeyed: random.bernoulli(plan.keyed),
+    messages: messageNames.map((name) => ({ number: shared.nextNumber("workflow message"), name, sends: [] })),
+    retries: new Set(),
+    actionsUntilCancel: random.bernoulli(plan.cancelling) ? 1 + random.below(MAX_ACTIONS_UNTIL_CANCEL) : -1,
+    state: "new",
+  };
+}
+
+async function submit(ctx: ClientContext, workflow: Workflow): Promise<void> {
+  const { id, script, isKeyed } = workflow;
+  const options = { id, ...(isKeyed ? { key: LIMIT_KEY } : {}), ...ctx.callOptions() };
+  await typesOf(ctx).flow.submit({ script, root: id, site: null }, options);
+  if (workflow.state === "new") workflow.state = "submitted";
+}
+
+/** Returns false if the task has finished. */
+async function send(ctx: ClientContext, handle: TaskHandle<FlowResult>, message: FlowMessage): Promise<boolean> {
+  const { timestamp } = ctx.shared.steps;
+  const { name, number, sends } = message;
+  const call: MessageSend = { invoked: timestamp(), returned: null, outcome: "in flight" };
+  sends.push(call);
+  try {
+    await handle.send(name, number, { id: `m${number}`, ...ctx.callOptions() });
+    call.outcome = "acknowledged";
+    return true;
+  } catch (error) {
+    call.outcome = outcomeOfError(error);
+    if (!hasCode(error, "TASK_FINISHED")) throw error;
+    return false;
+  } finally {
+    call.returned = timestamp();
+  }
+}
+
+/** Cancels the workflow or a descendant. It is not repeated after an error, so the workers must complete it. */
+async function cancel(ctx: ClientContext, workflow: Workflow): Promise<void> {
+  const { random, shared } = ctx;
+  const latest = random.bernoulli(0.3) ? shared.steps.runs.findLast(({ root }) => root === workflow.id) : undefined;
+  await typesOf(ctx)
+    [latest?.type ?? "flow"].handle(latest?.id ?? workflow.id)
+    .cancel(ctx.callOptions());
+}
+
+async function retry(ctx: ClientContext, handle: TaskHandle<FlowResult>, { retries }: Workflow): Promise<void> {
+  const { timestamp } = ctx.shared.steps;
+  const call: RetryCall = { hasFrom: ctx.random.bernoulli(0.4), invoked: timestamp(), returned: null };
+  retries.add(call);
+  try {
+    await handle.retry({ ...(call.hasFrom ? { from: FROM } : {}), ...ctx.callOptions() });
+  } catch (error) {
+    if (!call.hasFrom || !hasCode(error, "INVALID_ARGUMENT")) throw error;
+    // The task failed before it reached that step.
+    retries.delete(call);
+  } finally {
+    call.returned = timestamp();
+  }
+}
+
+/** Runs a worker. It is replaced only while there are faults, because a new worker could make up for a lost wake-up. */
+export function workOnWorkflows(name: TypeName): BackgroundJob {
+  return async (ctx) => {
+    const { random, shared, incarnation } = ctx;
+    for (;;) {
+      const worker = typesOf(ctx)[name].start({ concurrency: stepsPlanOf(ctx).capacity });
+      // Tasks fail on purpose here. The listener keeps them out of the output.
+      worker.on("failed", () => undefined);
+      worker.ended.catch((error: unknown) => shared.reportUnexpected(incarnation, `the worker of ${name}`, error));
+      await ctx.sleep(MAX_WORKER_LIFETIME_MS);
+      if (shared.faultsEnded) return;
+      await worker.drain({ timeoutMs: random.between(1, MAX_DRAIN_TIMEOUT_MS) }).catch((error: unknown) => {
+        if (!hasCode(error, "TIMEOUT")) throw error;
+      });
+    }
+  };
+}

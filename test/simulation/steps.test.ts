@@ -1,0 +1,16 @@
+/** Tests durable steps on simulated clusters, with fixed seeds. */
+import { test } from "node:test";
+import { assertReached, simulate } from "./simulate.ts";
+
+test("durable steps violate no guarantee in a fixed batch of seeds", () => {
+  const report = simulate("--steps", "--seed", "1", "--seeds", "12");
+  assertReached(report, [
+    "steps: workflow done",
+    "steps: workflow cancelled",
+    "steps: workflow retried",
+    "steps: failure seen",
+    "steps: message seen",
+    "steps: timeout seen",
+    "steps: child result seen",
+  ]);
+});
