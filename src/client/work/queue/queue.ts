@@ -252,7 +252,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     extraOps: (location: MessageLocation) => ExtraOps,
   ): Promise<Required<Sent>> {
     using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
-    return await this.#sender.send(encodeWith(this.#codec, value), options, ctx, extraOps);
+    return await this.#sender.send(encodeWith(this.#codec, value), options, ctx, extraOps, options.ignoresMaxLength);
   }
 
   /** @internal Like `sendWith`, within the caller's context. A replacement of another message needs no capacity. */

@@ -60,6 +60,8 @@ export interface SendOptions extends CallOptions {
 export interface OwnerSendOptions extends SendOptions {
   /** Stores the message in a hidden partition; see `layout.ts`. */
   readonly isHidden?: boolean;
+  /** Sends the message even if the queue has reached `maxLength`. */
+  readonly ignoresMaxLength?: boolean;
 }
 
 export const SEND: Spec<SendOptions> = {
@@ -152,7 +154,7 @@ export class Sender {
 
   /**
    * @param extraOps returns operations to commit in the same transaction
-   * @param isReplacement whether `extraOps` deletes another message, so that this one needs no capacity
+   * @param needsNoCapacity for example because `extraOps` deletes another message
    * @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`
    */
   async send(
@@ -160,10 +162,10 @@ export class Sender {
     options: SendOptions,
     ctx: OperationContext,
     extraOps: (location: MessageLocation) => ExtraOps = noExtraOps,
-    isReplacement = false,
+    needsNoCapacity = false,
   ): Promise<Required<Sent>> {
     const { priority, dedupeKey, groupKey } = this.#check(options);
-    if (!isReplacement) await this.#capacity.reserve(ctx, waitsForCapacity(options));
+    if (!needsNoCapacity) await this.#capacity.reserve(ctx, waitsForCapacity(options));
     this.#writer.sending += 1;
     try {
       // Get the session only now, because it may expire while the sender waits for capacity.
@@ -181,7 +183,7 @@ export class Sender {
       });
     } finally {
       this.#writer.sending -= 1;
-      if (!isReplacement) this.#capacity.finishSend();
+      if (!needsNoCapacity) this.#capacity.finishSend();
     }
   }
 

@@ -61,7 +61,7 @@ export async function cancelAll(typeContext: TaskTypeContext, options?: CancelAl
 
 export async function purgeTasks(typeContext: TaskTypeContext, options: TaskPurgeOptions): Promise<number> {
   return await changeSelected(typeContext, checkOptions("tasks.purge", options, PURGE), (ids, isSelected, ctx) =>
-    changeTasks(typeContext, ids, (task) => (isSelected(task) ? removeOps(typeContext, task) : null), ctx),
+    changeTasks(typeContext, ids, (task) => (isSelected(task) ? removeOps(typeContext, task, ctx) : null), ctx),
   );
 }
 

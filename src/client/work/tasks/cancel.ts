@@ -7,8 +7,9 @@
  * stops in between, a worker does the rest (`steps/resumer.ts`).
  */
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
-import type { OperationContext } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { putOp } from "../../kv/requests.ts";
+import { outcomeUnknown } from "../../session/errors.ts";
 import { batchesOf } from "../bulk.ts";
 import { isHidden } from "../queue/layout.ts";
 import { taskUnknown } from "./errors.ts";
@@ -18,7 +19,7 @@ import { clearOps } from "./remove.ts";
 import { archiveUnclaimed, discardOps } from "./steps/archive.ts";
 import { stepsIn, unfinishedChildren } from "./steps/format.ts";
 import { childOutcome, reportWrites } from "./steps/outcomes.ts";
-import { changeTasks, type StoredTask, TASKS_PER_CHANGE, type TaskChange } from "./stored-task.ts";
+import { type ChangeOptions, changeTasks, type StoredTask, TASKS_PER_CHANGE, type TaskChange } from "./stored-task.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /**
@@ -38,23 +39,43 @@ export async function cancelTasks(
   isSelected: (task: StoredTask) => boolean,
   ctx: OperationContext,
 ): ReturnType<typeof changeTasks> {
-  const options = { onLeaseLost: () => typeContext.resultLeases.retire() };
   const withSteps = new Set<string>();
   const begin: TaskChange = (task) => {
     const { id, record, state, cancellation } = task;
     if (record.state !== "open" || !isSelected(task)) return null;
-    const needsRequest = isHidden(record.lane) && cancellation === undefined;
-    if (state !== "running" && !needsRequest) return finishOps(typeContext, task, record, ctx);
-    if (state !== "running") withSteps.add(id);
+    if (state !== "running") {
+      if (!isHidden(record.lane)) return finishOps(typeContext, task, record, ctx);
+      withSteps.add(id);
+      if (cancellation !== undefined) return [];
+    }
     return [putOp(typeContext.keys.cancellation(id), record.token)];
   };
-  const counts = await changeTasks(typeContext, ids, begin, ctx, options);
+  const counts = await changeTasks(typeContext, ids, begin, ctx, changeOptions(typeContext));
+  try {
+    await completeCancellations(typeContext, [...withSteps], ctx);
+  } catch (error) {
+    // The requests are stored. A task's workers may write its children's types, even if this client may not.
+    if (hasCode(error, "TIMEOUT", "ABORTED")) throw outcomeUnknown("the cancellation", error);
+    if (!hasCode(error, "PERMISSION_DENIED")) throw error;
+  }
+  return counts;
+}
+
+/** Finishes those of the tasks that have a cancellation request and no holder. */
+export async function completeCancellations(
+  typeContext: TaskTypeContext,
+  ids: readonly string[],
+  ctx: OperationContext,
+): Promise<void> {
   const finish: TaskChange = (task) =>
     task.record.state === "open" && task.state !== "running" && task.cancellation !== undefined
       ? finishOps(typeContext, task, task.record, ctx)
       : null;
-  await changeTasks(typeContext, [...withSteps], finish, ctx, options);
-  return counts;
+  await changeTasks(typeContext, ids, finish, ctx, changeOptions(typeContext));
+}
+
+function changeOptions({ resultLeases }: TaskTypeContext): ChangeOptions {
+  return { onLeaseLost: () => resultLeases.retire() };
 }
 
 /** Cancels tasks of any types, and their children. Those that no longer exist are skipped. */
@@ -89,7 +110,8 @@ async function finishOps(
   const open = await readOpenHistory(typeContext, id, record, ctx, { skipLargeInput: true });
   const archive = isHidden(record.lane) ? await archiveUnclaimed(typeContext, id, false, lease, ctx) : null;
   if (archive !== null) {
-    await cancelChildren(typeContext, unfinishedChildren(stepsIn(archive.data), archive.data), ctx);
+    const steps = stepsIn(archive.data, { skipsDamaged: true });
+    await cancelChildren(typeContext, unfinishedChildren(steps, archive.data), ctx);
     for (const chunk of archive.chunks) {
       await ctx.race(store.txn({ compare: unchanged, success: [chunk], failure: [] }, ctx.callOptions()));
     }

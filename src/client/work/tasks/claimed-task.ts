@@ -23,6 +23,7 @@ import {
   type OpenRecord,
   type Suspension,
 } from "./record.ts";
+import type { Resumer } from "./steps/resumer.ts";
 import { StepLog } from "./steps/step-log.ts";
 import type { StepRunnerParts } from "./steps/step-runner.ts";
 import { suspendTask } from "./steps/suspend.ts";
@@ -39,6 +40,7 @@ export class ClaimedTask {
   readonly delivery: Delivery<Job>;
   readonly maxAttempts: number;
   readonly #typeContext: TaskTypeContext;
+  readonly #resumer: Resumer;
   /** Why the previous attempt failed. Valid after `load`. */
   #lastReason: string | undefined;
   /** Null until the task's steps are loaded or used. */
@@ -48,8 +50,9 @@ export class ClaimedTask {
   isCancelled = false;
   #history: { -readonly [Name in keyof History]: History[Name] };
 
-  constructor(typeContext: TaskTypeContext, delivery: Delivery<Job>, defaultAttempts: number) {
+  constructor(typeContext: TaskTypeContext, delivery: Delivery<Job>, defaultAttempts: number, resumer: Resumer) {
     this.#typeContext = typeContext;
+    this.#resumer = resumer;
     this.delivery = delivery;
     this.maxAttempts = attemptsOf(delivery.value) ?? defaultAttempts;
     // Copies the input before the handler can modify it.
@@ -184,9 +187,11 @@ export class ClaimedTask {
   /** Writes the final record in the transaction that deletes the message. */
   async finish(record: FinishedRecord, options: FinishOptions = {}): Promise<void> {
     if (this.#log === null && this.#hasSteps) await this.#loadSteps();
+    const { delivery } = this;
+    const hasNotices = this.#resumer.hasNotices(delivery.value.id);
     // A task without steps may have been sent messages, which a retry needs.
-    const log = record.state === "failed" ? this.#stepLog : this.#log;
-    const task = { typeContext: this.#typeContext, delivery: this.delivery, history: this.#history, log };
+    const log = record.state === "failed" || hasNotices ? this.#stepLog : this.#log;
+    const task = { typeContext: this.#typeContext, delivery, history: this.#history, log, hasNotices };
     await finishTask(task, record, options);
   }
 

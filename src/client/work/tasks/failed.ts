@@ -2,17 +2,19 @@
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
+import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, getOp, prefixEnd, rangeAt } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { BULK } from "../bulk.ts";
+import type { ExtraOps } from "../queue/sender.ts";
 import { purgeTasks } from "./bulk-changes.ts";
 import { cancelChildren } from "./cancel.ts";
 import { taskUnknown } from "./errors.ts";
 import { decodeHistory, readInput } from "./history.ts";
 import { pageOfTasks } from "./page.ts";
-import { decodeRecord, type History, type Job } from "./record.ts";
+import { decodeRecord, encodeJson, type History, type Job } from "./record.ts";
 import { readArchive } from "./steps/archive.ts";
 import { prepareRetry, restoreSteps, type StepSelector, stepSelector } from "./steps/restore.ts";
 import type { TaskTypeContext } from "./type-context.ts";
@@ -32,6 +34,7 @@ const SMALL_BYTES = 256 << 10;
 interface FailedTask {
   readonly id: string;
   readonly history: History;
+  readonly modRevision: number;
   readonly unchanged: Compare;
   readonly deleteHistory: readonly RequestOp[];
 }
@@ -125,7 +128,7 @@ async function readFailed(
     deleteHistory.push(deleteOp(chunks, prefixEnd(chunks)));
   }
   const { modRevision } = kv;
-  return { id, history, unchanged: comparison(kv.key, { modRevision }), deleteHistory };
+  return { id, history, modRevision, unchanged: comparison(kv.key, { modRevision }), deleteHistory };
 }
 
 async function resubmit(
@@ -135,27 +138,34 @@ async function resubmit(
   ctx: OperationContext,
   from?: StepSelector,
 ): Promise<boolean> {
-  const { id, history } = task;
+  const { id, history, modRevision, unchanged, deleteHistory } = task;
   const retained = await readInput(typeContext, history, ctx);
   const data = await readArchive(typeContext, id, history, ctx);
   if (retained === null || data === null) return false;
   const orphans = prepareRetry(id, data, from);
-  const steps =
-    data.size === 0 ? { compare: [task.unchanged], success: [] } : await restoreSteps(typeContext, task, data, ctx);
-  if (steps === null) return false;
-  await cancelChildren(typeContext, orphans, ctx);
   const { priority, key, attempts, trace, parent, run, after = [], blocked = false } = history;
   const [joins, hasSteps] = [after.length > 0 || undefined, data.size > 0 || undefined];
   const job: Job = { id, input: retained.input, key, attempts, trace, joins, parent, run, hasSteps };
   // Require the dependencies to succeed only if one of them caused this task's failure. Otherwise they were already
   // satisfied, and they may have expired or been retried since.
   const join = blocked ? "all" : "settled";
-  // If the caller gave no timeout, pass its options unchanged. `ctx.callOptions()` would add a signal, which makes the
-  // sender wait on a full queue instead of failing with `QUEUE_FULL`.
-  const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
-  const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
-  return await typeContext.enqueue(job, options, {
-    compare: steps.compare,
-    success: [...task.deleteHistory, ...steps.success],
-  });
+  const enqueue = ({ compare, success }: Required<Pick<ExtraOps, "compare" | "success">>): Promise<boolean> => {
+    // If the caller gave no timeout, pass its options unchanged. `ctx.callOptions()` would add a signal, which makes the
+    // sender wait on a full queue instead of failing with `QUEUE_FULL`.
+    const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
+    const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
+    return typeContext.enqueue(job, options, { compare, success: [...deleteHistory, ...success] });
+  };
+  if (data.size === 0) return await enqueue({ compare: [unchanged], success: [] });
+  const plan = encodeJson([modRevision, from]);
+  for (const backoff = new Backoff(typeContext.store.random, 10, 2_000); ; await ctx.sleep(backoff.next())) {
+    const restored = await restoreSteps(typeContext, { id, unchanged, plan }, data, ctx);
+    if (restored !== null) {
+      await cancelChildren(typeContext, orphans, ctx);
+      if (await enqueue(restored)) return true;
+    }
+    // The retry that has interfered may never finish.
+    const current = await readFailed(typeContext, id, ctx);
+    if (typeof current === "string" || current.modRevision !== modRevision) return false;
+  }
 }

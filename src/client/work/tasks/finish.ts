@@ -1,14 +1,15 @@
 /** Commits the outcome of a claimed task: writes its final record in the transaction that deletes its message. */
-import type { ByteString, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
+import { warnOnce } from "../../../shared/arguments/warning.ts";
+import type { ByteString, Compare, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
-import { deleteOp, putOp } from "../../kv/requests.ts";
+import { comparison, deleteOp, putOp } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
 import { cancelChildren } from "./cancel.ts";
 import { finishWrites } from "./history.ts";
 import { encodeLimitKey } from "./keys.ts";
-import type { FinishedRecord, History, Job } from "./record.ts";
+import type { FinishedRecord, History, Job, TaskReference } from "./record.ts";
 import { stepsIn, unfinishedChildren } from "./steps/format.ts";
-import { childOutcome, reportWrites } from "./steps/outcomes.ts";
+import { childOutcome, type Report, reportWrites } from "./steps/outcomes.ts";
 import type { StepLog } from "./steps/step-log.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -26,6 +27,7 @@ interface FinishingTask {
   readonly history: History;
   /** Null if there is nothing to archive. */
   readonly log: StepLog | null;
+  readonly hasNotices: boolean;
 }
 
 export async function finishTask(task: FinishingTask, record: FinishedRecord, options: FinishOptions): Promise<void> {
@@ -33,42 +35,64 @@ export async function finishTask(task: FinishingTask, record: FinishedRecord, op
   const { store, resultLeases } = typeContext;
   if (record.state === "cancelled" && log !== null) {
     using ctx = contextOf(task);
-    await cancelChildren(typeContext, unfinishedChildren(stepsIn(log.data), log.data), ctx);
+    await cancelChildren(typeContext, unfinishedChildren(stepsIn(log.data, { skipsDamaged: true }), log.data), ctx);
   }
   const finishedAt = store.clock.wallClock();
+  let { parent } = delivery.value;
   for (let hasLostLease = false; ; ) {
     try {
       const lease = resultLeases.tryLease() ?? (await grantLease(task));
-      return await write(task, record, options, { finishedAt, lease });
+      await write(task, record, options, { finishedAt, lease, parent });
+      break;
     } catch (error) {
       if (hasCode(error, "CONFLICT")) {
-        // Either a message has arrived, or the claim is lost and this write throws.
+        // Either the task's or its parent's inbox has changed, or the claim is lost and this write throws.
         await delivery.write([]);
-        continue;
+      } else if (hasCode(error, "PERMISSION_DENIED") && parent !== undefined && record.state !== "done") {
+        // Otherwise the task could never finish, and would stop every worker. A retry reports its next outcome.
+        parent = undefined;
+      } else if (hasCode(error, "LEASE_NOT_FOUND") && delivery.held && !hasLostLease) {
+        hasLostLease = true;
+        resultLeases.retire();
+      } else {
+        throw error;
       }
-      if (!hasCode(error, "LEASE_NOT_FOUND") || !delivery.held || hasLostLease) throw error;
-      hasLostLease = true;
-      resultLeases.retire();
     }
   }
+  if (parent !== delivery.value.parent) warnAboutParent(typeContext, delivery.value);
+}
+
+function warnAboutParent({ type }: TaskTypeContext, { id, parent }: Job): void {
+  const subject = `task ${JSON.stringify(type)}: its worker may not report to parents of type ${JSON.stringify(parent?.type)}`;
+  warnOnce(
+    `${subject}, so the task ${parent?.id} keeps waiting for its child ${id}; grant the worker read and write access to that type, then retry() the failed children`,
+    "QUORATE_PARENT_NOT_NOTIFIED",
+    subject,
+  );
 }
 
 async function write(
   task: FinishingTask,
   record: FinishedRecord,
   { effects = [], isClean = false, result = null }: FinishOptions,
-  { finishedAt, lease }: { readonly finishedAt: number; readonly lease: LeaseId },
+  {
+    finishedAt,
+    lease,
+    parent,
+  }: { readonly finishedAt: number; readonly lease: LeaseId; readonly parent: TaskReference | undefined },
 ): Promise<void> {
-  const { typeContext, delivery, log } = task;
+  const { typeContext, delivery, log, hasNotices } = task;
   const { keys } = typeContext;
-  const { id, parent } = delivery.value;
-  const archive = log === null ? null : await log.archive(record.state === "failed", lease);
+  const { id } = delivery.value;
+  const isFailed = record.state === "failed";
+  const archive = log === null ? null : await log.archive({ isFailed, lease, mayHaveNotices: hasNotices });
   const history = { ...task.history, finishedAt, stepBytes: archive?.stepBytes };
   const { chunks, commit } = finishWrites(keys, { id, token: delivery.token }, record, history, lease);
   const report = reportWrites(parent, id, () =>
     childOutcome(id, record, finishedAt, { result, cause: history.errors?.at(-1)?.error }),
   );
-  for (const chunk of [...chunks, ...report.chunks, ...(archive?.chunks ?? [])]) await delivery.write([chunk]);
+  for (const chunk of [...chunks, ...(archive?.chunks ?? [])]) await delivery.write([chunk]);
+  const isResultKept = report.largeResult === null ? [] : [await putLargeResult(delivery, report.largeResult)];
   const operations = [
     ...commit,
     ...(result === null ? [] : [putOp(keys.result(id), result, lease)]),
@@ -77,7 +101,16 @@ async function write(
     ...report.commit,
     ...(archive?.commit ?? []),
   ];
-  await delivery.ackWith(operations, archive?.unchanged);
+  await delivery.ackWith(operations, [...(archive?.unchanged ?? []), ...isResultKept]);
+}
+
+/** Returns a comparison that holds until the result is deleted, as it is if the parent fails and is retried. */
+async function putLargeResult(
+  { claim }: Delivery<Job>,
+  { key, value }: NonNullable<Report["largeResult"]>,
+): Promise<Compare> {
+  const { revision } = await claim.write({ request: { compare: [], success: [putOp(key, value)], failure: [] } });
+  return comparison(key, { modRevision: revision });
 }
 
 function obsoleteKeys({ typeContext: { keys }, delivery }: FinishingTask, isClean: boolean): readonly ByteString[] {

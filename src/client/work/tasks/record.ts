@@ -2,9 +2,10 @@
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
-import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
+import { comparison } from "../../kv/requests.ts";
 import type { Carrier } from "../../telemetry/tracing.ts";
 import { hiddenPartition, isHidden, visiblePartition } from "../queue/layout.ts";
 import type { MessageLocation } from "../queue/sender.ts";
@@ -165,6 +166,11 @@ export function encodeOpen(fields: Omit<OpenRecord, "state" | "key">, key: strin
   const { dueMs, key: _, ...others } = record;
   const hidden = { ...(dueMs === undefined ? {} : { dueMs }), ...(key === undefined ? {} : { key }) };
   return encodeJson({ ...others, lane: visiblePartition(record.lane), hidden } satisfies HiddenRecord);
+}
+
+/** Holds if the record at `key` exists and is open. Records start with their state, and "open" sorts after the others. */
+export function isOpenAt(key: ByteString): Compare {
+  return comparison(key, { value: '{"state":"o' }, ">");
 }
 
 /** Returns when a waiting task's delay, backoff or first wait ends, if it has such a time. */

@@ -2,6 +2,7 @@
 import type { RequestOp } from "../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { deleteOp, deletePrefixOp } from "../../kv/requests.ts";
+import { readRecords, type TaskReference } from "./dependencies.ts";
 import { decodeHistory } from "./history.ts";
 import { discardOps } from "./steps/archive.ts";
 import { childOutcome, reportWrites } from "./steps/outcomes.ts";
@@ -10,17 +11,24 @@ import type { TaskTypeContext } from "./type-context.ts";
 
 /** Deletes a finished task. Returns false if there is none with this ID. */
 export async function removeTask(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<boolean> {
-  const change: TaskChange = (task) => (task.record.state === "open" ? null : removeOps(typeContext, task));
+  const change: TaskChange = (task) => (task.record.state === "open" ? null : removeOps(typeContext, task, ctx));
   return (await changeTasks(typeContext, [id], change, ctx)).changed > 0;
 }
 
 /** Returns the deletions of all keys of a task that no worker holds. */
-export function removeOps(typeContext: TaskTypeContext, task: StoredTask): readonly RequestOp[] {
+export async function removeOps(
+  typeContext: TaskTypeContext,
+  task: StoredTask,
+  ctx: OperationContext,
+): Promise<readonly RequestOp[]> {
   const { store, keys } = typeContext;
   const { id, record } = task;
   const ops = [deleteOp(keys.record(id)), ...clearOps(typeContext, task), ...discardOps(keys, id)];
   if (record.state === "open") {
-    return [...ops, ...reportWrites(record.parent, id, () => childOutcome(id, null, store.clock.wallClock())).commit];
+    const { parent } = record;
+    // A full store refuses even a put whose condition fails, and a purge is how space is freed.
+    if (parent === undefined || (await hasEnded(typeContext, parent, ctx))) return ops;
+    return [...ops, ...reportWrites(parent, id, () => childOutcome(id, null, store.clock.wallClock())).commit];
   }
   const { chunks } = decodeHistory(task.history);
   return [
@@ -30,6 +38,12 @@ export function removeOps(typeContext: TaskTypeContext, task: StoredTask): reado
     deleteOp(keys.history(record.state, id)),
     ...(chunks === undefined ? [] : [deletePrefixOp(keys.inputChunks(chunks.token))]),
   ];
+}
+
+/** Whether a task can never run again. */
+async function hasEnded({ store }: TaskTypeContext, task: TaskReference, ctx: OperationContext): Promise<boolean> {
+  const [record = null] = await readRecords(store, [task], ctx);
+  return record?.state !== "open" && record?.state !== "failed";
 }
 
 /**

@@ -243,6 +243,8 @@ function sendOptions(
 ): OwnerSendOptions {
   return {
     ...(parent === undefined && hasSteps === undefined ? {} : { isHidden: true }),
+    // A waiting parent counts towards `maxLength`, so parents that fill their children's queue could never finish.
+    ...(parent === undefined ? {} : { ignoresMaxLength: true }),
     ...(key === undefined ? {} : { headers: { [TASK_HEADER]: id } }),
     ...(priority === undefined ? {} : { priority }),
     ...(delayMs === undefined ? {} : { delayMs }),

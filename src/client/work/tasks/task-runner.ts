@@ -89,7 +89,7 @@ export class TaskRunner {
   async process(delivery: Delivery<Job>, onHandled: () => void): Promise<void> {
     let task: ClaimedTask | null = null;
     try {
-      task = new ClaimedTask(this.#parts.typeContext, delivery, this.#parts.attempts);
+      task = new ClaimedTask(this.#parts.typeContext, delivery, this.#parts.attempts, this.#resumer);
       await this.#work(task, onHandled);
     } catch (error) {
       if (task === null) throw error;

@@ -11,7 +11,7 @@ import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { handlerRetryDelayMs } from "../handler-retry.ts";
 import type { Attempt } from "./attempt.ts";
-import { cancelTasks } from "./cancel.ts";
+import { completeCancellations } from "./cancel.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { isNonRetryable } from "./errors.ts";
 import type { WorkerEvents } from "./events.ts";
@@ -92,7 +92,7 @@ export class TaskSettler {
     if (count === 0) return;
     using ctx = clusterContext(store);
     // The request is checked again, because the ID may belong to a new task by now.
-    await cancelTasks(typeContext, [id], ({ cancellation }) => cancellation !== undefined, ctx);
+    await completeCancellations(typeContext, [id], ctx);
   }
 
   #complete(task: ClaimedTask, result: ByteString, { effects, hasSavedState }: Attempt<unknown>): Promise<void> {

@@ -6,13 +6,13 @@ import type { ByteString, Compare, LeaseId, RequestOp } from "../../../../shared
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
-import { comparison, deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { readChunks } from "../../chunks.ts";
 import type { TaskKeys } from "../keys.ts";
 import type { History } from "../record.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import { PATHS, type StepData } from "./format.ts";
-import { readerFor, readSteps, type StepSnapshot } from "./read.ts";
+import { guardMailbox, readerFor, readSteps } from "./read.ts";
 
 const CHUNK_BYTES = 256 << 10;
 /** An archive up to this size is written together with the final record. */
@@ -32,31 +32,40 @@ export interface ArchiveWrites {
   readonly unchanged: readonly Compare[];
 }
 
+export interface ArchiveOptions {
+  readonly isFailed: boolean;
+  readonly lease: LeaseId;
+  /** Whether the task may have notices, and keys that `data` lacks. */
+  readonly mayHaveNotices: boolean;
+}
+
 export function archiveWrites(
   keys: TaskKeys,
   id: string,
-  { data, mailboxRevision }: Omit<StepSnapshot, "seenRevision">,
-  isFailed: boolean,
-  lease: LeaseId,
-): ArchiveWrites {
-  const root = keys.steps(id);
+  data: StepData,
+  { isFailed, lease, mayHaveNotices }: ArchiveOptions,
+): Omit<ArchiveWrites, "unchanged"> {
   let packed = "";
   for (const [path, stored] of data) {
     const value = isFailed ? stored : abridged(path, stored);
     if (value !== null) packed += `${path} ${value.length} ${value}`;
   }
+  const prefix = chunksOf(keys, id, packed.length);
   const puts: RequestOp[] = [];
   for (let at = 0; at < packed.length; at += CHUNK_BYTES) {
-    puts.push(putOp(`${keys.archive(id)}${hex(puts.length, 4)}`, packed.slice(at, at + CHUNK_BYTES), lease));
+    puts.push(putOp(`${prefix}${hex(puts.length, 4)}`, packed.slice(at, at + CHUNK_BYTES), lease));
   }
-  const deletions =
-    data.size > MAX_SINGLE_DELETIONS ? [deletePrefixOp(root)] : [...data.keys()].map((path) => deleteOp(root + path));
+  const root = keys.steps(id);
+  const deletions = mayHaveNotices
+    ? discardOps(keys, id)
+    : data.size > MAX_SINGLE_DELETIONS
+      ? [deletePrefixOp(root)]
+      : [...data.keys()].map((path) => deleteOp(root + path));
   const isInline = packed.length <= MAX_INLINE_BYTES;
   return {
     stepBytes: packed.length === 0 ? undefined : packed.length,
     chunks: isInline ? [] : puts,
     commit: isInline ? [...puts, ...deletions] : deletions,
-    unchanged: isFailed ? [comparison(root + PATHS.totals, { modRevision: mailboxRevision })] : [],
   };
 }
 
@@ -69,9 +78,10 @@ export async function archiveUnclaimed(
   ctx: OperationContext,
 ): Promise<ArchiveWrites & { readonly data: StepData }> {
   const { keys } = typeContext;
-  const snapshot = await readSteps(readerFor(typeContext, ctx), keys.steps(id));
-  const writes = archiveWrites(keys, id, snapshot, isFailed, lease);
-  return { ...writes, commit: discardOps(keys, id).concat(writes.commit.filter(isPut)), data: snapshot.data };
+  const [read, root] = [readerFor(typeContext, ctx), keys.steps(id)];
+  const unchanged = isFailed ? [(await guardMailbox(read, root)).unchanged] : [];
+  const { data } = await readSteps(read, root);
+  return { ...archiveWrites(keys, id, data, { isFailed, lease, mayHaveNotices: true }), unchanged, data };
 }
 
 /** Returns the deletions of an unfinished task's steps, mailbox and notices. */
@@ -86,7 +96,7 @@ export async function readArchive(
   { stepBytes = 0 }: Pick<History, "stepBytes">,
   ctx: OperationContext,
 ): Promise<StepData | null> {
-  const prefix = typeContext.keys.archive(id);
+  const prefix = chunksOf(typeContext.keys, id, stepBytes);
   let packed: ByteString;
   try {
     packed = await readChunks(readerFor(typeContext, ctx), prefix, Math.ceil(stepBytes / CHUNK_BYTES));
@@ -104,8 +114,12 @@ export async function readArchive(
   return data;
 }
 
-function isPut({ type }: RequestOp): boolean {
-  return type === "put";
+/**
+ * Several clients may archive an unclaimed task at once, and read different messages. The size in the key keeps their
+ * chunks apart.
+ */
+function chunksOf(keys: TaskKeys, id: string, bytes: number): ByteString {
+  return `${keys.archive(id)}${bytes}/`;
 }
 
 /** Returns what the timeline and the deduplication of messages need of a key, or null if they need nothing. */

@@ -1,6 +1,7 @@
 /** Submits the child of a `call`, or finds out what became of it after its parent was retried. */
 import { badValue, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import { rangeRequest } from "../../../kv/requests.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { ExtraOps } from "../../queue/sender.ts";
@@ -15,6 +16,8 @@ import { idempotencyKey, PATHS, type Step } from "./format.ts";
 import { childOutcome } from "./outcomes.ts";
 import type { StepLog } from "./step-log.ts";
 import type { Ending } from "./waits.ts";
+
+const NO_SPACE_PAUSE_MS = 500;
 
 const { attempts, priority, delayMs, affinity, key } = SUBMIT;
 export const CHILD: Spec<ChildOptions> = { attempts, priority, delayMs, affinity, key };
@@ -52,10 +55,23 @@ export function childTypeOf(given: unknown): ChildType {
 
 /** Whether `startChild` has certainly submitted nothing, for a reason that the handler should learn. */
 export function isRejection(error: unknown): boolean {
-  return isRefusal(error) || hasCode(error, "QUEUE_FULL", "NO_SPACE");
+  return isRefusal(error);
 }
 
+/** Waits while the store is full, like the other writes of a task's holder. */
 export async function startChild(parent: Parent, step: Step, submission: Submission): Promise<Started> {
+  for (;;) {
+    try {
+      return await tryStart(parent, step, submission);
+    } catch (error) {
+      if (!hasCode(error, "NO_SPACE")) throw error;
+      using ctx = new OperationContext(parent.typeContext.store.clock, { signal: parent.delivery.signal });
+      await ctx.sleep(NO_SPACE_PAUSE_MS);
+    }
+  }
+}
+
+async function tryStart(parent: Parent, step: Step, submission: Submission): Promise<Started> {
   const { child, restoredFrom } = step;
   if (child === undefined) return await submit(parent, step, submission);
   const { log, delivery } = parent;
@@ -66,6 +82,11 @@ export async function startChild(parent: Parent, step: Step, submission: Submiss
   if (log.inboxPaths.has(PATHS.outcome(child.id))) return { step: waiting, ending: null };
   using ctx = new OperationContext(store.clock, { signal: delivery.signal });
   const [record = null] = await readRecords(store, [child], ctx);
+  // A child that has finished since the inbox was read has reported that, and must not be retried as well.
+  const outcomeKey = parent.typeContext.keys.steps(delivery.value.id) + PATHS.outcome(child.id);
+  if (record?.state !== "open" && (await delivery.claim.read(rangeRequest(outcomeKey))).length > 0) {
+    return { step: waiting, ending: null };
+  }
   if (record?.state === "done") {
     const value = encodeJson(await readResult(store, keys, child.id, record, ctx.callOptions()));
     return { step, ending: { fields: { state: "done", value }, consumed: [] } };

@@ -6,7 +6,7 @@
  *     in/totals              the number and size of all messages so far; senders compare it
  *     id/<message ID>        marks a message as sent
  *     in/c/<child ID>        the outcome of a child, until its step has finished
- *     in/r/<child ID>        that child's result, if it is large
+ *     z/<child ID>           that child's result, if it is large; read only on demand
  *
  * Steps, messages and outcomes are one line of JSON, followed by a value in its stored form (`../task-codec.ts`).
  */
@@ -57,7 +57,10 @@ export const PATHS = {
   numberOf: (messagePath: ByteString): number => Number.parseInt(messagePath.slice(-4), 16),
   messageId: (id: string): ByteString => `id/${encodeURIComponent(id)}`,
   outcome: (childId: string): ByteString => `in/c/${encodeURIComponent(childId)}`,
-  largeResult: (childId: string): ByteString => `in/r/${encodeURIComponent(childId)}`,
+  /** Sorts after all other paths. */
+  largeResults: "z/",
+  largeResult: (childId: string): ByteString => `z/${encodeURIComponent(childId)}`,
+  childOf: (outcomePath: ByteString): string => decodeURIComponent(outcomePath.slice("in/c/".length)),
   step: (step: StepIdentity): ByteString => `s/${idOf(step)}`,
 } as const;
 
@@ -146,11 +149,35 @@ export function totalsOf(stored: ByteString | undefined): Totals {
   return stored === undefined ? { messages: 0, bytes: 0 } : (decodeJson(PATHS.totals, stored) as Totals);
 }
 
-/** Returns the steps in the order in which they started. */
-export function stepsIn(data: StepData): Step[] {
+/**
+ * Returns the steps in the order in which they started.
+ * @param skipsDamaged for callers that run no step, so that a damaged task can still be inspected and cancelled
+ * @throws QuorateError `MALFORMED`
+ */
+export function stepsIn(data: StepData, { skipsDamaged = false } = {}): Step[] {
   const steps: Step[] = [];
-  for (const [path, stored] of data) if (path.startsWith(PATHS.steps)) steps.push(decodeItem<Step>(path, stored));
+  for (const [path, stored] of data) {
+    if (!path.startsWith(PATHS.steps)) continue;
+    try {
+      const step = decodeItem<Step>(path, stored);
+      // A step that no call matches would silently run again.
+      if (PATHS.step(step) !== path) throw malformed(`a task's step at ${path}`);
+      steps.push(step);
+    } catch (error) {
+      if (!skipsDamaged) throw error;
+    }
+  }
   return steps.sort((a, b) => a.started - b.started);
+}
+
+/** Returns the size of an item's value, without decoding it. */
+export function valueBytesOf(stored: ByteString): number {
+  return stored.length - stored.indexOf("\n") - 1;
+}
+
+/** Whether `stored` is the outcome of a child whose result is at `largeResult`. */
+export function hasLargeResult(path: ByteString, stored: ByteString): boolean {
+  return path.startsWith(PATHS.outcomes) && stored.endsWith("\n") && !decodeItem<ChildOutcome>(path, stored).error;
 }
 
 /** Returns the children that have not reported an outcome. */

@@ -8,15 +8,15 @@ import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
 import type { CallOptions } from "../../../connection/store.ts";
-import { type OperationContext, tryOnceIfZeroTimeout } from "../../../context/operation-context.ts";
+import { hasCode, type OperationContext, tryOnceIfZeroTimeout } from "../../../context/operation-context.ts";
 import { identifier } from "../../../kv/names.ts";
-import { comparison, getOp, isCreatedAt, putOp, rangeAt } from "../../../kv/requests.ts";
+import { comparison, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../session/errors.ts";
 import { SharedState } from "../../../session/shared-state.ts";
 import { taskFinished, taskUnknown } from "../errors.ts";
 import { readFinishedHistory } from "../history.ts";
-import { decodeRecord, encodeJson } from "../record.ts";
+import { decodeRecord, encodeJson, isOpenAt } from "../record.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import { readArchive } from "./archive.ts";
 import {
@@ -52,8 +52,6 @@ interface Outgoing {
 
 const CALL = "task.send";
 const SEND: Spec<TaskMessageOptions> = { ...is.CALL, id: identifier };
-/** Records start with their state, and "open" sorts after the others. */
-const OPEN_RECORD = '{"state":"o';
 
 /** The last send to each task. A client's sends take turns, which keeps their order and avoids conflicts. */
 const lastSends = new SharedState<Map<string, Promise<unknown>>>();
@@ -99,9 +97,13 @@ async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: Operat
       if (result !== "conflict") return { duplicate: result === "duplicate" && lostResponse === null };
       await ctx.sleep(backoff.next());
     } catch (error) {
-      if (isResponseLost(error) && !ctx.isDone) lostResponse = error;
-      else
-        throw lostResponse !== null && ctx.isDone ? outcomeUnknown("the message", error) : (noSpaceOf(error) ?? error);
+      if (isResponseLost(error) && !ctx.isDone) {
+        lostResponse = error;
+        continue;
+      }
+      // Only these show that the lost write has not delivered the message, and never will.
+      const isCertain = lostResponse === null || hasCode(error, "TASK_FINISHED", "INVALID_ARGUMENT");
+      throw isCertain ? (noSpaceOf(error) ?? error) : outcomeUnknown("the message", error);
     }
   }
 }
@@ -123,13 +125,16 @@ async function trySend(
   if (record.state !== "open") {
     const history = await readFinishedHistory(typeContext, taskId, record, ctx);
     if ((await readArchive(typeContext, taskId, history, ctx))?.has(PATHS.messageId(id)) === true) return "duplicate";
+    // A retry may have moved the message's ID out of the archive.
+    const [current] = (await ctx.race(store.range(rangeRequest(recordKv.key), ctx.callOptions()))).kvs;
+    if (current?.modRevision !== recordKv.modRevision) return "conflict";
     throw taskFinished(taskId, record.state);
   }
   const { messages, bytes } = totalsOf(totalsKv?.value);
   const totals = checkTotals(taskId, { messages: messages + 1, bytes: bytes + value.length });
   const compare = [
     isCreatedAt(recordKv.key, recordKv.createRevision),
-    comparison(recordKv.key, { value: OPEN_RECORD }, ">"),
+    isOpenAt(recordKv.key),
     comparison(totalsKey, { modRevision: totalsKv?.modRevision ?? 0 }),
   ];
   const success = [

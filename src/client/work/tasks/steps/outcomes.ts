@@ -1,15 +1,15 @@
 /** Reports the outcome of a child to its parent's inbox, in the transaction that ends the child. */
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { namePrefix } from "../../../kv/names.ts";
-import { putOp } from "../../../kv/requests.ts";
+import { deleteOp, putOp } from "../../../kv/requests.ts";
 import { taskCancelled, taskFailed } from "../errors.ts";
 import { TaskKeys } from "../keys.ts";
-import { encodeJson, type FinishedRecord, type TaskReference } from "../record.ts";
+import { encodeJson, type FinishedRecord, isOpenAt, type TaskReference } from "../record.ts";
 import type { TaskError } from "../task-error.ts";
 import { type ChildOutcome, encodeItem, PATHS } from "./format.ts";
 
-/** A larger result would not fit in one request twice. */
-const MAX_INLINE_BYTES = 32 << 10;
+/** Bounds the size of a parent's inbox, which is read as a whole. */
+const MAX_INLINE_BYTES = 8 << 10;
 
 /**
  * @param record null if the child no longer exists
@@ -31,25 +31,34 @@ export function childOutcome(
   return { at, error: { name: "QuorateError", code, message, ...(cause && { cause }) }, value: "" };
 }
 
+/** The writes that report an outcome. */
+export interface Report {
+  /** Must be written before `commit`. */
+  readonly largeResult: { readonly key: ByteString; readonly value: ByteString } | null;
+  readonly commit: readonly RequestOp[];
+}
+
 /**
- * Returns the writes that report an outcome. They have no conditions, so children never conflict with their parent. If
- * the parent has finished, its workers delete them (`resumer.ts`).
+ * Returns the writes that report an outcome. Their condition is nested, so children never conflict with their parent. A
+ * finished parent gets nothing: if it is retried, it reads its children's records.
  */
-export function reportWrites(
-  parent: TaskReference | undefined,
-  id: string,
-  outcome: () => ChildOutcome,
-): { readonly chunks: readonly RequestOp[]; readonly commit: readonly RequestOp[] } {
-  if (parent === undefined) return { chunks: [], commit: [] };
-  const keys = new TaskKeys(namePrefix("task", parent.type));
+export function reportWrites(parent: TaskReference | undefined, id: string, outcome: () => ChildOutcome): Report {
+  if (parent === undefined) return { largeResult: null, commit: [] };
+  const keys = keysOf(parent);
   const root = keys.steps(parent.id);
   const { value, ...header } = outcome();
   const isLarge = value.length > MAX_INLINE_BYTES;
-  return {
-    chunks: isLarge ? [putOp(root + PATHS.largeResult(id), value)] : [],
-    commit: [
-      putOp(root + PATHS.outcome(id), encodeItem({ ...header, value: isLarge ? "" : value })),
-      putOp(keys.childNotice(parent.id, id), ""),
-    ],
-  };
+  // An earlier attempt may have written a result, even if this one has none.
+  const resultKey = root + PATHS.largeResult(id);
+  const success = [
+    putOp(root + PATHS.outcome(id), encodeItem({ ...header, value: isLarge ? "" : value })),
+    putOp(keys.childNotice(parent.id, id), ""),
+    ...(isLarge ? [] : [deleteOp(resultKey)]),
+  ];
+  const request = { compare: [isOpenAt(keys.record(parent.id))], success, failure: [deleteOp(resultKey)] };
+  return { largeResult: isLarge ? { key: resultKey, value } : null, commit: [{ type: "txn", request }] };
+}
+
+export function keysOf({ type }: TaskReference): TaskKeys {
+  return new TaskKeys(namePrefix("task", type));
 }

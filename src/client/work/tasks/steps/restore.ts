@@ -1,18 +1,21 @@
 /**
  * Brings back the steps of a failed task for `retry()`. They may not fit in one transaction, so they are written before
- * the record, under a notice that excludes other retries and keeps the workers from deleting them.
+ * the record, under a notice that keeps the workers from deleting them. The notice holds the plan of the retry: concurrent
+ * retries with one plan write the same keys, and one with another plan starts again from no keys.
  */
 import { invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
-import type { Compare, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, Compare, RequestOp } from "../../../../shared/wire/kv.ts";
+import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { comparison, deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { comparison, deleteOp, deletePrefixOp, getOp, putOp, rangeAt } from "../../../kv/requests.ts";
 import { MAX_VALUE_BYTES, type TaskReference } from "../record.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import {
   type ChildOutcome,
   decodeItem,
   encodeItem,
+  hasLargeResult,
   PATHS,
   type Step,
   type StepData,
@@ -67,7 +70,9 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
   }
   // Children that have failed are retried with their parent.
   for (const [path, stored] of data) {
-    if (path.startsWith(PATHS.outcomes) && decodeItem<ChildOutcome>(path, stored).error) data.delete(path);
+    if (!path.startsWith(PATHS.outcomes)) continue;
+    const lacksResult = hasLargeResult(path, stored) && !data.has(PATHS.largeResult(PATHS.childOf(path)));
+    if (lacksResult || decodeItem<ChildOutcome>(path, stored).error) data.delete(path);
   }
   return orphans;
 }
@@ -84,21 +89,35 @@ function select(id: string, steps: readonly Step[], from: StepSelector): Step {
 
 /**
  * Writes the steps. Returns what the transaction that resubmits the task must include, or null if the task has changed
- * or another retry has begun.
+ * or another retry has interfered.
+ * @param plan identifies `data`
  */
 export async function restoreSteps(
   { store, keys }: TaskTypeContext,
-  { id, unchanged }: { readonly id: string; readonly unchanged: Compare },
+  { id, unchanged, plan }: { readonly id: string; readonly unchanged: Compare; readonly plan: ByteString },
   data: StepData,
   ctx: OperationContext,
 ): Promise<{ readonly compare: readonly Compare[]; readonly success: readonly RequestOp[] } | null> {
   const [root, notice] = [keys.steps(id), keys.restoring(id)];
   const compare = [unchanged];
-  const write = (success: readonly RequestOp[]): ReturnType<typeof store.txn> =>
-    ctx.race(store.txn({ compare: [...compare], success, failure: [] }, ctx.callOptions()));
-  const { succeeded, header } = await write([deletePrefixOp(root), putOp(notice, "")]);
+  const write = async (success: readonly RequestOp[]): ReturnType<typeof store.txn> => {
+    for (;;) {
+      try {
+        return await ctx.race(store.txn({ compare: [...compare], success, failure: [] }, ctx.callOptions()));
+      } catch (error) {
+        // These writes are idempotent, and have no effect without the record.
+        if (!isResponseLost(error)) throw noSpaceOf(error) ?? error;
+      }
+    }
+  };
+  const begin = {
+    compare: [comparison(notice, { value: plan })],
+    success: [],
+    failure: [deletePrefixOp(root), putOp(notice, plan)],
+  };
+  const { succeeded, responses } = await write([{ type: "txn", request: begin }, getOp(notice)]);
   if (!succeeded) return null;
-  compare.push(comparison(notice, { modRevision: header.revision }));
+  compare.push(comparison(notice, { modRevision: rangeAt(responses, 1).kvs[0]?.modRevision ?? 0 }));
   for (const pending = [...data]; pending.length > 0; ) {
     let bytes = 0;
     const tooMany = pending.findIndex(

@@ -7,30 +7,44 @@
  *                   waiting ───▶ delete the notice, because its next holder reads the inbox
  *                   finished ──▶ delete what has arrived
  *
- * It also completes the cancellation of a task with steps, if the client that requested it has not.
+ * It also completes the cancellation of a task with steps, and deletes the steps of a retry, if their client has stopped.
  */
+import type { Scheduled } from "../../../../environment.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { comparison, deleteOp, deletePrefixOp, isAbsent, prefixEnd, putOp } from "../../../kv/requests.ts";
+import { comparison, deleteOp, deletePrefixOp, isAbsent, putOp, rangeRequest } from "../../../kv/requests.ts";
 import { isHidden } from "../../queue/layout.ts";
-import { cancelTasks } from "../cancel.ts";
+import { completeCancellations } from "../cancel.ts";
 import { CheckLoop } from "../check-loop.ts";
 import { releaseOps } from "../location.ts";
 import { encodeOpen, MAX_LISTED_WAITS, type OpenRecord } from "../record.ts";
 import { readTasks, type StoredTask } from "../stored-task.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import { discardOps } from "./archive.ts";
+import { keysOf } from "./outcomes.ts";
 
 /** Workers act this far apart, in the order of their rank for the task. */
 const STAGGER_MS = 100;
 const MAX_STAGGER_MS = 1_000;
+/** How long these are left to the client that has begun them. */
+const CANCELLATION_GRACE_MS = 2_000;
+const MAX_CANCELLATION_GRACE_MS = 60_000;
+const RETRY_GRACE_MS = 300_000;
+
+interface Notice {
+  readonly modRevision: number;
+  /** How long it was last left to another client. */
+  graceMs: number;
+  /** Null once this worker may act on it. */
+  timer: Scheduled | null;
+}
 
 export class Resumer {
   readonly #typeContext: TaskTypeContext;
   readonly #rankFor: (id: string) => number;
   readonly #loop: CheckLoop;
-  /** The modification revisions of each task's notices and cancellation request, by key. */
-  readonly #notices = new Map<string, Map<ByteString, number>>();
+  /** Each task's notices and cancellation request, by key. It lags behind the store, and is partial during a scan. */
+  readonly #notices = new Map<string, Map<ByteString, Notice>>();
 
   constructor(typeContext: TaskTypeContext, rankFor: (id: string) => number) {
     this.#typeContext = typeContext;
@@ -39,12 +53,30 @@ export class Resumer {
   }
 
   onNotice(id: string, { key, modRevision }: KeyValue, exists: boolean): void {
-    const notices = this.#notices.get(id) ?? new Map<ByteString, number>();
-    if (exists) notices.set(key, modRevision);
-    else notices.delete(key);
-    if (notices.size === 0) this.#notices.delete(id);
-    else this.#notices.set(id, notices);
-    if (exists) this.#loop.notify(id);
+    const { keys } = this.#typeContext;
+    const notices = this.#notices.get(id) ?? new Map<ByteString, Notice>();
+    const isRetry = key === keys.restoring(id);
+    const pending = notices.get(key)?.timer ?? null;
+    // A stream of messages must not postpone the check.
+    if (exists && pending !== null && !isRetry) return;
+    pending?.cancel();
+    if (!exists) {
+      if (notices.delete(key) && notices.size === 0) this.#notices.delete(id);
+      return;
+    }
+    const graceMs = isRetry ? RETRY_GRACE_MS : key === keys.cancellation(id) ? CANCELLATION_GRACE_MS : 0;
+    const notice: Notice = { modRevision, graceMs, timer: null };
+    this.#notices.set(id, notices.set(key, notice));
+    this.#schedule(id, notice);
+  }
+
+  #schedule(id: string, notice: Notice): void {
+    const delayMs = notice.graceMs + Math.min(MAX_STAGGER_MS, STAGGER_MS * this.#rankFor(id));
+    if (delayMs === 0) return this.#loop.notify(id);
+    notice.timer = this.#typeContext.store.clock.after(delayMs, () => {
+      notice.timer = null;
+      this.#loop.notify(id);
+    });
   }
 
   hasNotices(id: string): boolean {
@@ -58,60 +90,81 @@ export class Resumer {
 
   /** Forgets the notices, before they are read again. */
   reset(): void {
+    for (const notices of this.#notices.values()) for (const { timer } of notices.values()) timer?.cancel();
     this.#notices.clear();
   }
 
   close(): void {
     this.#loop.close();
+    this.reset();
   }
 
   async #check(id: string, ctx: OperationContext): Promise<boolean> {
     const typeContext = this.#typeContext;
     const { store, keys } = typeContext;
-    const delayMs = Math.min(MAX_STAGGER_MS, STAGGER_MS * this.#rankFor(id));
-    if (delayMs > 0) await ctx.sleep(delayMs);
-    // Copied before the read, so that the task is at least as recent as these notices.
-    const notices = new Map(this.#notices.get(id));
-    if (notices.size === 0) return false;
+    if (!this.hasNotices(id)) return false;
     const [task] = await readTasks(typeContext, [id], true, ctx);
+    let success: readonly RequestOp[];
     if (task?.record.state !== "open") {
-      // A retry writes the steps of a failed task before its record.
-      const isFailed = task?.state === "failed";
-      const compare = [
-        ...(task?.unchanged ?? [isAbsent(keys.record(id))]),
-        ...(isFailed ? [isAbsent(keys.restoring(id))] : []),
-      ];
-      await ctx.race(store.txn({ compare, success: discardOps(keys, id), failure: [] }, ctx.callOptions()));
+      success = task?.state === "failed" ? [this.#discardUnlessRetried(id)] : discardOps(keys, id);
+    } else if (task.state === "running" || !isHidden(task.record.lane)) {
+      // A task without steps keeps its notices, so that its mailbox is deleted when it finishes.
       return false;
-    }
-    // A task without steps keeps its notices, so that its mailbox is deleted when it finishes.
-    if (task.state === "running" || !isHidden(task.record.lane)) return false;
-    if (task.cancellation !== undefined) {
-      await cancelTasks(typeContext, [id], ({ cancellation }) => cancellation !== undefined, ctx);
+    } else if (task.cancellation !== undefined) {
+      await this.#cancel(id, task.record, ctx);
       return false;
+    } else {
+      success = this.#opsFor(task, task.record);
     }
-    const request = { compare: task.unchanged, success: this.#opsFor(task, task.record, notices), failure: [] };
+    const request = { compare: task?.unchanged ?? [isAbsent(keys.record(id))], success, failure: [] };
     return !(await ctx.race(store.txn(request, ctx.callOptions()))).succeeded;
   }
 
-  #opsFor({ id, message }: StoredTask, record: OpenRecord, notices: Map<ByteString, number>): readonly RequestOp[] {
+  async #cancel(id: string, { parent }: OpenRecord, ctx: OperationContext): Promise<void> {
+    const { store, keys } = this.#typeContext;
+    const request = this.#dueNotice(id, keys.cancellation(id));
+    if (request === undefined) return;
+    // Left to its parent's cancellation at first. Otherwise each task of a long chain would walk the rest of it.
+    if (parent !== undefined && request.graceMs < MAX_CANCELLATION_GRACE_MS) {
+      const read = rangeRequest(keysOf(parent).cancellation(parent.id), { countOnly: true });
+      if ((await ctx.race(store.range(read, ctx.callOptions()))).count > 0) {
+        request.graceMs *= 2;
+        return this.#schedule(id, request);
+      }
+    }
+    await completeCancellations(this.#typeContext, [id], ctx);
+  }
+
+  /** Returns a notice if this worker may act on it. */
+  #dueNotice(id: string, key: ByteString): Notice | undefined {
+    const notice = this.#notices.get(id)?.get(key);
+    return notice?.timer === null ? notice : undefined;
+  }
+
+  /** A retry writes the steps of a failed task before its record. */
+  #discardUnlessRetried(id: string): RequestOp {
     const { keys } = this.#typeContext;
-    const prefix = keys.notices(id);
+    const key = keys.restoring(id);
+    const compare = [comparison(key, { modRevision: this.#dueNotice(id, key)?.modRevision ?? 0 })];
+    return { type: "txn", request: { compare, success: discardOps(keys, id), failure: [] } };
+  }
+
+  #opsFor({ id, message }: StoredTask, record: OpenRecord): readonly RequestOp[] {
+    const { keys } = this.#typeContext;
+    const deleteNotices = deletePrefixOp(keys.notices(id));
     const { waits = [], dueMs: _, ...resumed } = record;
-    const isAwaited =
-      waits.length === MAX_LISTED_WAITS ||
-      waits.some(({ kind, name, child }) =>
-        child === undefined
-          ? kind === "receive" && notices.has(keys.messageNotice(id, name))
-          : notices.has(keys.childNotice(id, child.id)),
-      );
-    if (!isAwaited || message?.waitsFor !== "delay") {
-      const modRevision = [...notices.values()].reduce((a, b) => Math.max(a, b)) + 1;
-      const compare = [comparison(prefix, { modRevision }, "<", prefixEnd(prefix))];
-      return [{ type: "txn", request: { compare, success: [deletePrefixOp(prefix)], failure: [] } }];
+    if (message?.waitsFor !== "delay") return [deleteNotices];
+    const awaited = waits.flatMap(({ kind, name, child }) => {
+      if (child !== undefined) return [keys.childNotice(id, child.id)];
+      return kind === "receive" ? [keys.messageNotice(id, name)] : [];
+    });
+    if (waits.length < MAX_LISTED_WAITS && !awaited.some((key) => this.#notices.get(id)?.has(key) === true)) {
+      // An awaited notice that this worker has yet to see causes another check.
+      const compare = awaited.map((key) => isAbsent(key));
+      return [{ type: "txn", request: { compare, success: [deleteNotices], failure: [] } }];
     }
     return [
-      deletePrefixOp(prefix),
+      deleteNotices,
       deleteOp(message.key),
       putOp(keys.record(id), encodeOpen(resumed, resumed.key)),
       ...releaseOps(this.#typeContext, resumed, message.value),

@@ -2,16 +2,17 @@
  * The holder's copy of a task's steps and inbox, and its fenced writes to them. Writes are applied in order, and
  * concurrent ones share a request. The first also moves the task's message out of the reach of earlier releases.
  */
-import type { ByteString, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { deleteOp, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { hiddenPartition, isHidden } from "../../queue/layout.ts";
 import type { MessageLocation } from "../../queue/sender.ts";
 import { type TaskKeys } from "../keys.ts";
 import { type Job, MAX_VALUE_BYTES } from "../record.ts";
-import { type ArchiveWrites, archiveWrites } from "./archive.ts";
+import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "./archive.ts";
 import { encodeItem, PATHS, type Step, type StepData, stepsIn } from "./format.ts";
-import { readSteps } from "./read.ts";
+import { readLargeResults } from "./large-results.ts";
+import { guardMailbox, readSteps } from "./read.ts";
 
 const MAX_KEYS_PER_WRITE = 32;
 
@@ -41,7 +42,6 @@ export class StepLog {
   readonly #putRecord: (location: MessageLocation) => RequestOp;
   /** Paths whose deletion has begun. A read that overlaps it must not bring them back. */
   readonly #consumed = new Set<ByteString>();
-  #mailboxRevision = 0;
   #loaded: readonly Step[] | null = null;
   readonly #pending: PendingChange[] = [];
   #writing: Promise<void> | null = null;
@@ -72,13 +72,14 @@ export class StepLog {
   /** Reads the paths that start with `under`. */
   async read(under: ByteString): Promise<void> {
     const { claim } = this.#delivery;
-    const { data, mailboxRevision, seenRevision } = await readSteps((range) => claim.read(range), this.#root, under);
+    const { data, seenRevision } = await readSteps((range) => claim.read(range), this.#root, under);
+    for (const path of this.#consumed) data.delete(path);
+    await readLargeResults(claim, this.#root, data, this.data);
     for (const [path, value] of data) {
       if (this.#consumed.has(path)) continue;
       this.data.set(path, value);
       if (path.startsWith(PATHS.inbox)) this.inboxPaths.add(path);
     }
-    this.#mailboxRevision = Math.max(this.#mailboxRevision, mailboxRevision);
     this.seenRevision = Math.max(this.seenRevision ?? 0, seenRevision);
   }
 
@@ -117,10 +118,13 @@ export class StepLog {
     this.data.set(PATHS.step(step), encodeItem(step));
   }
 
-  async archive(isFailed: boolean, lease: LeaseId): Promise<ArchiveWrites> {
-    if (isFailed || this.data.has(PATHS.totals)) await this.read(PATHS.incoming);
-    const snapshot = { data: this.data, mailboxRevision: this.#mailboxRevision };
-    return archiveWrites(this.#keys, this.#delivery.value.id, snapshot, isFailed, lease);
+  async archive(options: ArchiveOptions): Promise<ArchiveWrites> {
+    const { claim, value } = this.#delivery;
+    const mailbox = options.isFailed ? await guardMailbox((range) => claim.read(range), this.#root) : null;
+    const isEmpty = mailbox === null ? !options.mayHaveNotices && !this.data.has(PATHS.totals) : mailbox.isEmpty;
+    if (!isEmpty || (options.isFailed && this.data.size > 0)) await this.read(PATHS.incoming);
+    const unchanged = mailbox === null ? [] : [mailbox.unchanged];
+    return { ...archiveWrites(this.#keys, value.id, this.data, options), unchanged };
   }
 
   async #writeAll(): Promise<void> {

@@ -54,7 +54,7 @@ export async function readTimeline(
   const data: StepData = isOpen
     ? (await readSteps(readerFor(typeContext, ctx), typeContext.keys.steps(id))).data
     : ((await readArchive(typeContext, id, history, ctx)) ?? new Map());
-  const shown = stepsIn(data).filter(({ state }) => state !== "reset");
+  const shown = stepsIn(data, { skipsDamaged: true }).filter(({ state }) => state !== "reset");
   const steps = await Promise.all(shown.map((step) => describe(typeContext, step, isOpen)));
   const pendingMessages = [...data]
     .filter(([path]) => path.startsWith(PATHS.allMessages))

@@ -1,0 +1,68 @@
+/** Reads the large results of a task's children, as far as the limit on the size of its steps allows. */
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { getOp, rangeAt } from "../../../kv/requests.ts";
+import type { Claim } from "../../queue/claim.ts";
+import {
+  type ChildOutcome,
+  decodeItem,
+  encodeItem,
+  hasLargeResult,
+  MAX_STEP_BYTES,
+  PATHS,
+  type StepData,
+  valueBytesOf,
+} from "./format.ts";
+
+const RESULTS_PER_READ = 8;
+
+/**
+ * Adds to `found` the results that its outcomes refer to. An outcome whose result cannot be added becomes a failure.
+ * @param known what was read earlier
+ */
+export async function readLargeResults(
+  claim: Claim,
+  root: ByteString,
+  found: StepData,
+  known: StepData,
+): Promise<void> {
+  const pending: string[] = [];
+  for (const [path, stored] of found) {
+    if (hasLargeResult(path, stored) && !known.has(PATHS.largeResult(PATHS.childOf(path)))) {
+      pending.push(PATHS.childOf(path));
+    }
+  }
+  if (pending.length === 0) return;
+  let bytes = resultBytesIn(found) + resultBytesIn(known);
+  while (pending.length > 0) {
+    const ids = pending.splice(0, RESULTS_PER_READ);
+    const reads = ids.map((id) => getOp(root + PATHS.largeResult(id)));
+    const responses = bytes < MAX_STEP_BYTES ? await claim.readAll(reads) : null;
+    for (const [at, id] of ids.entries()) {
+      const kv = responses === null ? undefined : rangeAt(responses, at).kvs[0];
+      if (bytes >= MAX_STEP_BYTES) {
+        const problem = `does not fit: its parent's results have ${bytes} bytes, limit is ${MAX_STEP_BYTES}`;
+        fail(found, id, "INVALID_ARGUMENT", `${problem}; store the data separately and return a reference`);
+      } else if (kv === undefined) {
+        fail(found, id, "MALFORMED", "was deleted from its parent's keys; retry() the parent");
+      } else {
+        found.set(PATHS.largeResult(id), kv.value);
+        bytes += kv.value.length;
+      }
+    }
+  }
+}
+
+function resultBytesIn(data: StepData): number {
+  let bytes = 0;
+  for (const [path, stored] of data) {
+    if (path.startsWith(PATHS.steps)) bytes += valueBytesOf(stored);
+    else if (path.startsWith(PATHS.largeResults)) bytes += stored.length;
+  }
+  return bytes;
+}
+
+function fail(found: StepData, id: string, code: string, problem: string): void {
+  const path = PATHS.outcome(id);
+  const error = { name: "QuorateError", code, message: `the result of the task ${id} ${problem}` };
+  found.set(path, encodeItem({ ...decodeItem<ChildOutcome>(path, found.get(path) ?? ""), error }));
+}
