@@ -190,6 +190,33 @@ test("a message that arrives while a task fails is kept for its retry, even betw
   await assertClean("job");
 });
 
+for (const cause of ["its handler", "a dependency"]) {
+  test(`a stream of messages does not keep a task from failing through ${cause}`, async () => {
+    const { world, q, run, assertClean } = setUp();
+    const dependency = await run(q.tasks.type("other").submit(null));
+    const task = await run(q.tasks.type("job").submit(null, { after: cause === "its handler" ? [] : [dependency] }));
+    await run(dependency.cancel());
+    const worker = addClient(world);
+    worker.store.faults.latencyMs = () => 3;
+    worker.q.tasks.type("job", { attempts: 1 }).work(() => assert.fail("broken"));
+    let sent = 0;
+    const stream = async () => {
+      for (; sent < 300; sent++) await task.send("m");
+    };
+    await assert.rejects(run(stream()), { code: "TASK_FINISHED" });
+    assert.equal((await run(task.status({ details: true }))).pendingMessages.length, sent);
+    await assertClean("job");
+  });
+}
+
+test("a send waits only briefly for a task whose worker has crashed while it was failing it", async () => {
+  const { q, store, run } = setUp();
+  const task = await run(q.tasks.type("job").submit(null, { id: "a" }));
+  await run(q.kv.put("task/job//steps/a/in/failing", ""));
+  for (const n of [1, 2, 3]) await run(task.send("m", n));
+  assert.ok(store.clock.now() < 4_000);
+});
+
 test("a task that failed through a dependency keeps its messages for its retry", async () => {
   const { q, run, assertClean } = setUp();
   let isBroken = true;

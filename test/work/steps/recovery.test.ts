@@ -216,6 +216,17 @@ for (const damage of ["garbage", "{}\n1"]) {
   });
 }
 
+test("a damaged outcome of a child fails its parent, and the worker continues", async () => {
+  const { q, run, tree, task } = await setUpTree();
+  const [{ child }] = (await run(task.status())).waitingFor;
+  const encoded = encodeURIComponent(child.id);
+  await run(q.kv.put(`task/tree//steps/a/in/c/${encoded}`, "garbage\n"));
+  await run(q.kv.put(`task/tree//g/w/a/c/${encoded}`, ""));
+  await assert.rejects(run(task.result()), { code: "TASK_FAILED", message: /in\/c\// });
+  await run(tree.handle(child.id).send("m", 1));
+  assert.equal(await run(tree.handle(child.id).result()), 1);
+});
+
 test("tasks continue from a copy of their keys that has other revisions", async () => {
   const original = await setUpTree();
   const [leaf] = (await original.run(original.task.status())).waitingFor;

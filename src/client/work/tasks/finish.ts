@@ -8,6 +8,7 @@ import { cancelChildren } from "./cancel.ts";
 import { finishWrites } from "./history.ts";
 import { encodeLimitKey } from "./keys.ts";
 import type { FinishedRecord, History, Job, TaskReference } from "./record.ts";
+import { delaySendersOp } from "./steps/archive.ts";
 import { stepsIn, unfinishedChildren } from "./steps/format.ts";
 import { childOutcome, type Report, reportWrites } from "./steps/outcomes.ts";
 import type { StepLog } from "./steps/step-log.ts";
@@ -32,7 +33,7 @@ interface FinishingTask {
 
 export async function finishTask(task: FinishingTask, record: FinishedRecord, options: FinishOptions): Promise<void> {
   const { typeContext, delivery, log } = task;
-  const { store, resultLeases } = typeContext;
+  const { store, keys, resultLeases } = typeContext;
   if (record.state === "cancelled" && log !== null) {
     using ctx = contextOf(task);
     await cancelChildren(typeContext, unfinishedChildren(stepsIn(log.data, { skipsDamaged: true }), log.data), ctx);
@@ -47,7 +48,7 @@ export async function finishTask(task: FinishingTask, record: FinishedRecord, op
     } catch (error) {
       if (hasCode(error, "CONFLICT")) {
         // Either the task's or its parent's inbox has changed, or the claim is lost and this write throws.
-        await delivery.write([]);
+        await delivery.write(record.state === "failed" ? [delaySendersOp(keys, delivery.value.id)] : []);
       } else if (hasCode(error, "PERMISSION_DENIED") && parent !== undefined && record.state !== "done") {
         // Otherwise the task could never finish, and would stop every worker. A retry reports its next outcome.
         parent = undefined;

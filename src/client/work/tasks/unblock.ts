@@ -7,7 +7,7 @@ import { decodeBlocked } from "./dependencies.ts";
 import { finishWrites, readOpenHistory } from "./history.ts";
 import { releaseOps } from "./location.ts";
 import { encodeJson } from "./record.ts";
-import { archiveUnclaimed } from "./steps/archive.ts";
+import { archiveUnclaimed, delaySendersOp } from "./steps/archive.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /**
@@ -51,6 +51,9 @@ export async function unblock(
   ctx.throwIfDone();
   // This write is not bound to `ctx`, so that a failure is reported even if the worker drains before the response.
   const { succeeded } = await store.txn({ compare: [...compare, ...mailbox], success: ops, failure: [] });
-  // A message may have arrived for the task.
-  return succeeded || (mailbox.length > 0 && (await unblock(typeContext, { id, revision, failure }, ctx)));
+  if (succeeded || mailbox.length === 0) return succeeded;
+  // If this succeeds, it was a message that has interfered.
+  const delay = { compare, success: [delaySendersOp(keys, id)], failure: [] };
+  const isUnchanged = (await ctx.race(store.txn(delay, ctx.callOptions()))).succeeded;
+  return isUnchanged && (await unblock(typeContext, { id, revision, failure }, ctx));
 }

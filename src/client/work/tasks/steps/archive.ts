@@ -48,7 +48,7 @@ export function archiveWrites(
   let packed = "";
   for (const [path, stored] of data) {
     const value = isFailed ? stored : abridged(path, stored);
-    if (value !== null) packed += `${path} ${value.length} ${value}`;
+    if (value !== null && path !== PATHS.failing) packed += `${path} ${value.length} ${value}`;
   }
   const prefix = chunksOf(keys, id, packed.length);
   const puts: RequestOp[] = [];
@@ -82,6 +82,11 @@ export async function archiveUnclaimed(
   const unchanged = isFailed ? [(await guardMailbox(read, root)).unchanged] : [];
   const { data } = await readSteps(read, root);
   return { ...archiveWrites(keys, id, data, { isFailed, lease, mayHaveNotices: true }), unchanged, data };
+}
+
+/** Returns the write that lets a task fail during a stream of messages, each of which invalidates its archive. */
+export function delaySendersOp(keys: TaskKeys, id: string): RequestOp {
+  return putOp(keys.steps(id) + PATHS.failing, "");
 }
 
 /** Returns the deletions of an unfinished task's steps, mailbox and notices. */

@@ -4,6 +4,7 @@
  *     s/<run>:<step ID>      a step; only the task's holder writes these
  *     in/m/<name>/<number>   a message that has not been received
  *     in/totals              the number and size of all messages so far; senders compare it
+ *     in/failing             asks senders to wait, because their messages keep the task from being archived
  *     id/<message ID>        marks a message as sent
  *     in/c/<child ID>        the outcome of a child, until its step has finished
  *     z/<child ID>           that child's result, if it is large; read only on demand
@@ -49,6 +50,7 @@ export const PATHS = {
   incoming: "i",
   inbox: "in/",
   totals: "in/totals",
+  failing: "in/failing",
   messageIds: "id/",
   allMessages: "in/m/",
   outcomes: "in/c/",
@@ -154,7 +156,7 @@ export function totalsOf(stored: ByteString | undefined): Totals {
  * @param skipsDamaged for callers that run no step, so that a damaged task can still be inspected and cancelled
  * @throws QuorateError `MALFORMED`
  */
-export function stepsIn(data: StepData, { skipsDamaged = false } = {}): Step[] {
+export function stepsIn(data: StepData, { skipsDamaged = false }: { readonly skipsDamaged?: boolean } = {}): Step[] {
   const steps: Step[] = [];
   for (const [path, stored] of data) {
     if (!path.startsWith(PATHS.steps)) continue;
@@ -177,7 +179,13 @@ export function valueBytesOf(stored: ByteString): number {
 
 /** Whether `stored` is the outcome of a child whose result is at `largeResult`. */
 export function hasLargeResult(path: ByteString, stored: ByteString): boolean {
-  return path.startsWith(PATHS.outcomes) && stored.endsWith("\n") && !decodeItem<ChildOutcome>(path, stored).error;
+  if (!path.startsWith(PATHS.outcomes) || !stored.endsWith("\n")) return false;
+  try {
+    return decodeItem<ChildOutcome>(path, stored).error === undefined;
+  } catch {
+    // Its call reports the damage. An error here would keep the task from being read, and so from failing.
+    return false;
+  }
 }
 
 /** Returns the children that have not reported an outcome. */

@@ -10,7 +10,7 @@ import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { hasCode, type OperationContext, tryOnceIfZeroTimeout } from "../../../context/operation-context.ts";
 import { identifier } from "../../../kv/names.ts";
-import { comparison, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { comparison, deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../session/errors.ts";
 import { SharedState } from "../../../session/shared-state.ts";
@@ -50,6 +50,8 @@ interface Outgoing {
   readonly value: ByteString;
 }
 
+/** How long a send waits for a task that is failing. Its worker may have crashed. */
+const MAX_FAILING_MS = 3_000;
 const CALL = "task.send";
 const SEND: Spec<TaskMessageOptions> = { ...is.CALL, id: identifier };
 
@@ -90,10 +92,12 @@ export async function sendMessage(
 
 async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: OperationContext): Promise<TaskMessageSent> {
   const backoff = new Backoff(typeContext.store.random, 2, 100);
+  const { clock } = typeContext.store;
+  const startedAt = clock.now();
   let lostResponse: unknown = null;
   for (;;) {
     try {
-      const result = await trySend(typeContext, message, ctx);
+      const result = await trySend(typeContext, message, clock.now() - startedAt < MAX_FAILING_MS, ctx);
       if (result !== "conflict") return { duplicate: result === "duplicate" && lostResponse === null };
       await ctx.sleep(backoff.next());
     } catch (error) {
@@ -111,14 +115,17 @@ async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: Operat
 async function trySend(
   typeContext: TaskTypeContext,
   { taskId, name, id, value }: Outgoing,
+  waitsIfFailing: boolean,
   ctx: OperationContext,
 ): Promise<"sent" | "duplicate" | "conflict"> {
   const { store, keys } = typeContext;
   const root = keys.steps(taskId);
-  const [totalsKey, idKey] = [root + PATHS.totals, root + PATHS.messageId(id)];
-  const reads = [keys.record(taskId), totalsKey, idKey].map((key) => getOp(key));
+  const [totalsKey, idKey, failingKey] = [root + PATHS.totals, root + PATHS.messageId(id), root + PATHS.failing];
+  const reads = [keys.record(taskId), totalsKey, idKey, failingKey].map((key) => getOp(key));
   const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
-  const [recordKv, totalsKv, idKv] = reads.map((_, at): KeyValue | undefined => rangeAt(responses, at).kvs[0]);
+  const [recordKv, totalsKv, idKv, failingKv] = reads.map(
+    (_, at): KeyValue | undefined => rangeAt(responses, at).kvs[0],
+  );
   if (recordKv === undefined) throw taskUnknown(taskId);
   if (idKv !== undefined) return "duplicate";
   const record = decodeRecord(recordKv.key, recordKv.value);
@@ -130,6 +137,7 @@ async function trySend(
     if (current?.modRevision !== recordKv.modRevision) return "conflict";
     throw taskFinished(taskId, record.state);
   }
+  if (failingKv !== undefined && waitsIfFailing) return "conflict";
   const { messages, bytes } = totalsOf(totalsKv?.value);
   const totals = checkTotals(taskId, { messages: messages + 1, bytes: bytes + value.length });
   const compare = [
@@ -142,6 +150,7 @@ async function trySend(
     putOp(idKey, ""),
     putOp(totalsKey, encodeJson(totals)),
     putOp(keys.messageNotice(taskId, name), ""),
+    ...(failingKv === undefined ? [] : [deleteOp(failingKey)]),
   ];
   const request = { compare, success, failure: [] };
   return (await ctx.raceWrite("the message", () => store.txn(request, ctx.callOptions()))).succeeded
