@@ -17,9 +17,10 @@ import { RETRY, retryTask, type TaskRetryOptions } from "./failed.ts";
 import { readFinishedHistory, readInput, readOpenHistory } from "./history.ts";
 import { blockingKeys } from "./location.ts";
 import { readResult } from "./outcome.ts";
-import { decodeRecord, dueAtOf, type History, type TaskRecord, type TaskWait } from "./record.ts";
+import { decodeRecord, type History, type TaskRecord, type TaskWait } from "./record.ts";
 import { removeTask } from "./remove.ts";
 import { type RescheduleOptions, rescheduleTask } from "./reschedule.ts";
+import { currentDueAt, currentWaits } from "./steps/current-waits.ts";
 import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "./steps/mailbox.ts";
 import { readTimeline, type TaskTimeline } from "./steps/timeline.ts";
 import type { AttemptFailure } from "./task-error.ts";
@@ -157,7 +158,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     using ctx = new OperationContext(this.#typeContext.store.clock, options);
     const history = await this.#history(record, ctx);
     const { submittedAt, startedAt, finishedAt, errors = [], after = [] } = history;
-    const dueAt = record.state === "open" && status.state === "waiting" ? dueAtOf(record) : undefined;
+    const dueAt = record.state === "open" && status.state === "waiting" ? currentDueAt(record, status) : undefined;
     const times = Object.entries({ submittedAt, dueAt, startedAt, finishedAt }).filter(([, at]) => at !== undefined);
     const retained = await readInput(this.#typeContext, history, ctx);
     return {
@@ -207,7 +208,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
       attempts: Math.max(attemptCountOf(attemptCount), claim === undefined ? 0 : 1),
       progress: progress === undefined ? null : await codec.inspect(decodeJson(progress.key, progress.value)),
       ...(record.reason === undefined ? {} : { reason: record.reason }),
-      ...(record.waits === undefined || claim !== undefined ? {} : { waitingFor: record.waits }),
+      ...(claim === undefined && (await currentWaits(this.#typeContext, this.id, record, options))),
     };
   }
 

@@ -5,8 +5,9 @@ import { OperationContext } from "../../context/operation-context.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
 import { candidates } from "./candidates.ts";
 import { blockingKeys } from "./location.ts";
-import { decodeRecord, type OpenRecord, type TaskRecord } from "./record.ts";
+import { decodeRecord, type OpenRecord, type TaskRecord, type TaskWait } from "./record.ts";
 import type { ListedTask, TaskState } from "./sources.ts";
+import { currentWaits } from "./steps/current-waits.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 export type { ListedTask, TaskState };
@@ -39,6 +40,8 @@ export interface TaskSummary {
   readonly reason?: string;
   /** Number of attempts made, if the task has finished. */
   readonly attempts?: number;
+  /** Up to 16 waits of a suspended task. Absent once one has ended, so that the task waits for a worker. */
+  readonly waitingFor?: readonly TaskWait[];
 }
 
 /**
@@ -78,16 +81,19 @@ export async function summarize(
 ): Promise<TaskSummary[]> {
   const { store, layout, keys, type } = typeContext;
   const summaries = new Map<string, TaskSummary>();
+  const suspended = new Map<TaskSummary, OpenRecord>();
   const add = (id: string, record: TaskRecord, found: TaskState): void => {
     if (state !== undefined && found !== state) return;
     const { attempts, reason } = record as { readonly attempts?: number; readonly reason?: string };
-    summaries.set(id, {
+    const summary = {
       type,
       id,
       state: found,
       ...(attempts === undefined ? {} : { attempts }),
       ...(reason === undefined ? {} : { reason }),
-    });
+    };
+    summaries.set(id, summary);
+    if (found === "waiting" && record.state === "open" && record.waits !== undefined) suspended.set(summary, record);
   };
   const wantsFinished = state === "done" || state === "failed" || state === "cancelled";
   const pending: { readonly id: string; readonly open?: OpenRecord }[] = [];
@@ -119,5 +125,10 @@ export async function summarize(
       else add(id, record, blocking.some((found) => found !== undefined) ? "blocked" : "waiting");
     }
   }
+  await Promise.all(
+    [...suspended].map(async ([summary, record]) =>
+      Object.assign(summary, await currentWaits(typeContext, summary.id, record, options)),
+    ),
+  );
   return tasks.flatMap(({ id }) => summaries.get(id) ?? []);
 }

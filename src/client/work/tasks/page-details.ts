@@ -3,7 +3,8 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
 import { decodeHistory, readInput, readOpenHistory } from "./history.ts";
 import type { TaskSummary } from "./list.ts";
-import { decodeRecord, dueAtOf, type History } from "./record.ts";
+import { decodeRecord, type History } from "./record.ts";
+import { currentDueAt } from "./steps/current-waits.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** A task of a page. The additional fields need `details: true`, and are those of `TaskHandle.status`. */
@@ -11,7 +12,7 @@ export interface TaskPageEntry extends TaskSummary {
   /** Absent if it is large, or was not retained. */
   readonly input?: unknown;
   readonly submittedAt?: number;
-  /** When a waiting task's delay or backoff ends. */
+  /** When a waiting task's delay, backoff or first wait ends. */
   readonly dueAt?: number;
   /** When a finished task's last attempt started. */
   readonly startedAt?: number;
@@ -49,7 +50,7 @@ async function entryOf(typeContext: TaskTypeContext, task: TaskSummary, ctx: Ope
       ? await readOpenHistory(typeContext, id, record, ctx, { skipLargeInput: true })
       : ((record.state === "done" ? record.history : undefined) ?? decodeHistory(separate));
   const { submittedAt, startedAt, finishedAt, chunks } = history;
-  const dueAt = record.state === "open" && state === "waiting" ? dueAtOf(record) : undefined;
+  const dueAt = record.state === "open" && state === "waiting" ? currentDueAt(record, task) : undefined;
   const times = Object.entries({ submittedAt, dueAt, ...(isFinished && { startedAt, finishedAt }) });
   const retained = (chunks?.count ?? 0) > 1 ? null : await readInput(typeContext, history, ctx);
   return {

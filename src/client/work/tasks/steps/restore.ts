@@ -9,7 +9,7 @@ import type { ByteString, Compare, RequestOp } from "../../../../shared/wire/kv.
 import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { comparison, deleteOp, deletePrefixOp, getOp, putOp, rangeAt } from "../../../kv/requests.ts";
-import { MAX_VALUE_BYTES, type TaskReference } from "../record.ts";
+import { MAX_VALUE_BYTES, type StepKind, type TaskReference } from "../record.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import {
   type ChildOutcome,
@@ -24,17 +24,18 @@ import {
   unfinishedChildren,
 } from "./format.ts";
 
-/** A step's name, which means its first occurrence, or a step of the timeline. */
-export type StepSelector = string | { readonly name: string; readonly occurrence?: number };
+/** A step's name, which means its first occurrence, or a step of the timeline. Without `kind`, any kind matches. */
+export type StepSelector = string | { readonly name: string; readonly occurrence?: number; readonly kind?: StepKind };
 
 const KEYS_PER_WRITE = 100;
 const MAX_LISTED_NAMES = 20;
 
 export const stepSelector: Rule = (value, call, name) => {
   if (typeof value !== "object" || value === null) return stepName(value, call, name);
-  const { name: step, occurrence = 1 } = value as Partial<Exclude<StepSelector, string>>;
+  const { name: step, occurrence = 1, kind } = value as Partial<Exclude<StepSelector, string>>;
   stepName(step, call, `${name}.name`);
   is.integer(1)(occurrence, call, `${name}.occurrence`);
+  if (kind !== undefined) is.oneOf("step", "sleep", "receive", "call")(kind, call, `${name}.kind`);
   return value;
 };
 
@@ -78,11 +79,13 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
 }
 
 function select(id: string, steps: readonly Step[], from: StepSelector): Step {
-  const { name, occurrence = 1 } = typeof from === "string" ? { name: from } : from;
-  const found = steps.find((step) => step.name === name && step.occurrence === occurrence);
+  const { name, occurrence = 1, kind } = typeof from === "string" ? { name: from } : from;
+  const found = steps.find(
+    (step) => step.name === name && step.occurrence === occurrence && step.kind === (kind ?? step.kind),
+  );
   if (found !== undefined) return found;
   const names = [...new Set(steps.map((step) => JSON.stringify(step.name)))].slice(0, MAX_LISTED_NAMES);
-  const which = `${JSON.stringify(name)}${occurrence > 1 ? ` with occurrence ${occurrence}` : ""}`;
+  const which = `${JSON.stringify(name)}${kind === undefined ? "" : ` of kind ${kind}`}${occurrence > 1 ? ` with occurrence ${occurrence}` : ""}`;
   const remedy = names.length === 0 ? "it has no steps, so omit from" : `use one of ${names.join(", ")}`;
   throw invalidArgument(`task.retry: the task ${id} has no step ${which}: ${remedy}`);
 }

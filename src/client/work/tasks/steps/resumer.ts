@@ -21,6 +21,7 @@ import { encodeOpen, MAX_LISTED_WAITS, type OpenRecord } from "../record.ts";
 import { readTasks, type StoredTask } from "../stored-task.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import { discardOps } from "./archive.ts";
+import { awaitedNotices } from "./current-waits.ts";
 import { keysOf } from "./outcomes.ts";
 
 /** Workers act this far apart, in the order of their rank for the task. */
@@ -154,10 +155,7 @@ export class Resumer {
     const deleteNotices = deletePrefixOp(keys.notices(id));
     const { waits = [], dueMs: _, ...resumed } = record;
     if (message?.waitsFor !== "delay") return [deleteNotices];
-    const awaited = waits.flatMap(({ kind, name, child }) => {
-      if (child !== undefined) return [keys.childNotice(id, child.id)];
-      return kind === "receive" ? [keys.messageNotice(id, name)] : [];
-    });
+    const awaited = awaitedNotices(keys, id, waits);
     if (waits.length < MAX_LISTED_WAITS && !awaited.some((key) => this.#notices.get(id)?.has(key) === true)) {
       // An awaited notice that this worker has yet to see causes another check.
       const compare = awaited.map((key) => isAbsent(key));
