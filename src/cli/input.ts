@@ -98,23 +98,42 @@ export async function readJsonArgument(terminal: Terminal, name: string, argumen
   return parseJson(terminal, decodeText(await readMessage(terminal), STDIN), STDIN);
 }
 
+/** An optional JSON argument that standard input can replace. */
+export interface OptionalInput {
+  readonly absent: null | undefined;
+  /** The consequence and remedy if standard input is ignored. */
+  readonly ifUnread: string;
+  /** How to leave standard input unread. */
+  readonly toSkip: string;
+}
+
+const TASK_INPUT: OptionalInput = {
+  absent: null,
+  ifUnread: "the input is null; pass - as the input to read it, or null to ignore it",
+  toSkip: "pass null as the input",
+};
+
 /**
- * Returns the JSON on standard input, or null if there is none. Scripts often inherit a standard input that stays open
+ * Returns the JSON on standard input, or `absent` if it has none. Scripts often inherit a standard input that stays open
  * or that belongs to a `while read` loop, so this does not wait indefinitely and does not consume a loop's input.
  */
-export async function readOptionalJson(terminal: Terminal): Promise<Json> {
-  if (!(await hasOwnInput(terminal))) return null;
+export async function readOptionalJson(
+  terminal: Terminal,
+  { absent, ifUnread, toSkip }: OptionalInput = TASK_INPUT,
+): Promise<Json> {
+  const warnUnused = (reason: string): void => warn(terminal, `${STDIN} ${reason}, so ${ifUnread}`);
+  if (!(await hasOwnInput(terminal, warnUnused))) return absent;
   const text = decodeText(await readMessage(terminal), STDIN);
   try {
-    return text.trim() === "" ? null : parseJson(terminal, text, STDIN);
+    return text.trim() === "" ? absent : parseJson(terminal, text, STDIN);
   } catch (error) {
     // Ignore inherited non-JSON input, such as the lines that git sends to a hook. Text that starts like JSON is
     // treated as the input.
     if (terminal.stdinControl?.sharing() === "inherited" && !/^\s*[{["']|^\s*-?[\d.]+\s*$/.test(text)) {
-      warnUnused(terminal, "is inherited and is not JSON");
-      return null;
+      warnUnused("is inherited and is not JSON");
+      return absent;
     }
-    throw usageError(`${oneLine(error)} (to leave ${STDIN} unread, pass null as the input)`);
+    throw usageError(`${oneLine(error)} (to leave ${STDIN} unread, ${toSkip})`);
   }
 }
 
@@ -124,11 +143,11 @@ export function isStdinRedirected(terminal: Terminal): boolean {
   return source?.kind === "pipe" || (source?.kind === "file" && source.offset === 0 && source.size > 0);
 }
 
-async function hasOwnInput(terminal: Terminal): Promise<boolean> {
+async function hasOwnInput(terminal: Terminal, warnUnused: (reason: string) => void): Promise<boolean> {
   const { stdinControl } = terminal;
   if (stdinControl === undefined) return true;
   const skip = (reason: string): false => {
-    warnUnused(terminal, reason);
+    warnUnused(reason);
     return false;
   };
   const source = stdinControl.source();
@@ -150,10 +169,6 @@ async function hasOwnInput(terminal: Terminal): Promise<boolean> {
 
 function parseJson(terminal: Terminal, text: string, name: string): Json {
   return parseExactJson(text, name, (message) => warn(terminal, message));
-}
-
-function warnUnused(terminal: Terminal, reason: string): void {
-  warn(terminal, `${STDIN} ${reason}, so the input is null; pass - as the input to read it, or null to ignore it`);
 }
 
 async function readStdin(terminal: Terminal, limit: SizeLimit): Promise<Buffer> {

@@ -7,6 +7,7 @@ import { after, before, test } from "node:test";
 import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { structured } from "../../src/client/codec/index.ts";
+import { startOrder } from "../dashboard/step-data.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { type CommandOutcome, quorate, RunningCommand } from "./command.ts";
 
@@ -117,6 +118,49 @@ test("the data of a task type with a codec is printed as JSON", async () => {
   const details = JSON.parse(await output("task status encoded 1 --details -w json"));
   assert.deepEqual([details.input, details.result], [shown, [shown, "1"]]);
   assert.deepEqual(JSON.parse(await output("schedule list -w json")).schedules[0].input, shown);
+});
+
+test("a task's waits and steps are printed, and it is sent messages and retried", { timeout: 600_000 }, async () => {
+  const name = "ok\x1b[2J\n\u202e";
+  await using order = await startOrder(q, "order", name);
+  assert.equal(await output("task send order 1 note --id n", '{"a":1}'), "sent\n");
+  const [again, list, details, json, delayed] = await Promise.all([
+    output("task send order 1 note 2 --id n"),
+    output("task list order"),
+    output("task status order 1 --details"),
+    output("task status order 1 --details -w json").then(JSON.parse),
+    cli("task reschedule order 1 --delay 0s"),
+  ]);
+  assert.equal(again, "duplicate\n");
+  const wait = `waiting for message "ok\\u001b[2J\\n\\u202e" until ${new Date(json.dueAt).toJSON()}`;
+  assert.equal(list, `1\twaiting\t\t${wait}\n`);
+  assert.ok(details.includes(`\nsummary\t${wait}\n`), details);
+  assert.match(details, /^step\t"charge" #2 done, started \S+, took \S+, result \{"run":2,"cents":"99",/m);
+  assert.match(details, /^step\t"ok.* failed, .*\n\tRangeError: ok\\x1b/m);
+  assert.match(details, /^call\t"ship" done, .*, child order-shipping=\S+, result "parcel-7"$/m);
+  assert.match(details, /^pending message\t"note" sent \S+, ID "n"$/m);
+  assert.doesNotMatch(details.replace(/[\t\n]/g, ""), /[\p{Cc}\u202e]/u);
+  assert.deepEqual([json.waitingFor[0].name, json.steps[0].result.cents], [name, "99"]);
+  assert.match(delayed.stderr, /is suspended/);
+
+  await output(`task send order 1 ${name} "fail"`);
+  await assert.rejects(order.task.result(), /rejected/);
+  const refused = await Promise.all(
+    ["send order 1 note 1", "retry order --all --from charge", "retry order 1 --kind step"].map((line) =>
+      cli(`task ${line}`),
+    ),
+  );
+  assert.match(
+    refused.map(({ code, stderr }) => `${code} ${stderr}`).join(""),
+    /^1 .*is failed.*\n2 .*--from needs a task ID.*\n2 .*need --from/s,
+  );
+  assert.equal(await output("task retry order 1 --from charge --occurrence 2"), "1 retried\n");
+  await assert.rejects(order.task.result(), /rejected/);
+  assert.deepEqual(order.runs, [1, 2, 2]);
+  await output(`task retry order 1 --from ${name} --kind receive`);
+  await output(`task send order 1 ${name}`);
+  assert.equal(await order.task.result(), "no value");
+  assert.deepEqual(order.runs, [1, 2, 2]);
 });
 
 test("tasks are debounced, rescheduled, cancelled and purged", { timeout: 600_000 }, async () => {

@@ -1,6 +1,8 @@
 /** Implements the `quorate task` subcommands that change existing tasks. A change of many tasks needs `--all`. */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import type { CancelAllOptions, TaskPurgeOptions } from "../../client/work/tasks/bulk-changes.ts";
+import type { TaskRetryOptions } from "../../client/work/tasks/failed.ts";
+import type { StepKind } from "../../client/work/tasks/record.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, type Output, withQuorate } from "../client-options.ts";
@@ -18,18 +20,26 @@ interface Selection {
   readonly state?: readonly string[];
 }
 
+interface StepFlags {
+  readonly from?: string;
+  readonly occurrence?: number;
+  readonly kind?: StepKind;
+}
+
 const ACTIONS = [
   {
     action: "retry",
     done: "retried",
     kind: "failed",
-    description: "Queue failed tasks again, with their original IDs and input.",
+    description: "Queue failed tasks again, with their original IDs and input. Finished steps are kept.",
+    examples: ["quorate task retry order 17 --from charge"],
   },
   {
     action: "remove",
     done: "removed",
     kind: "finished",
     description: "Delete a done, failed or cancelled task, which frees its ID. With --all, delete the failed tasks.",
+    examples: [],
   },
 ] as const;
 
@@ -117,7 +127,13 @@ function addReschedule(task: Command, terminal: Terminal): void {
       return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
         const handle = q.tasks.type(type).handle(id);
         if (!(await handle.reschedule({ ...withoutUndefined({ delayMs, priority }), ...call }))) {
-          const { state } = await handle.status(call);
+          const status = await handle.status(call);
+          if (status.state === "waiting" && status.waitingFor !== undefined) {
+            throw invalidArgument(
+              `task ${jsonText(id)} is suspended, so its waits decide when it resumes: omit --delay`,
+            );
+          }
+          const { state } = status;
           const found =
             state === "blocked" || state === "waiting" ? "was running or is being cancelled" : `is ${state}`;
           throw invalidArgument(`task ${jsonText(id)} ${found}: only blocked and waiting tasks can be rescheduled`);
@@ -129,20 +145,28 @@ function addReschedule(task: Command, terminal: Terminal): void {
 }
 
 function addRetryAndRemove(task: Command, terminal: Terminal): void {
-  for (const { action, done, kind, description } of ACTIONS) {
+  for (const { action, done, kind, description, examples } of ACTIONS) {
     const command = task
       .command(action)
       .summary(`${action} ${kind} tasks`)
       .argument("<type>", "task type")
       .argument("[id]", "task ID");
     addSelection(command, "every failed task of the type");
-    setHelp(command, description, [`quorate task ${action} resize 17`, `quorate task ${action} resize --all`]);
-    addClientOptions(command).action((type: string, id: string | undefined, selection: Selection) => {
-      const filter = filterOf(id, selection);
+    if (action === "retry") addStepOptions(command);
+    setHelp(command, description, [
+      `quorate task ${action} resize 17`,
+      `quorate task ${action} resize --all`,
+      ...examples,
+    ]);
+    addClientOptions(command).action((type: string, id: string | undefined, flags: Selection & StepFlags) => {
+      const filter = filterOf(id, flags);
+      const from = stepOf(id, flags);
       return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
         const tasks = q.tasks.type(type);
         const count =
-          id === undefined ? await tasks[`${action}Failed`](filter) : Number(await tasks.handle(id)[action](call));
+          id === undefined
+            ? await tasks[`${action}Failed`](filter)
+            : Number(await tasks.handle(id)[action]({ ...call, ...from }));
         if (id !== undefined && count === 0) {
           const { state } = await tasks.handle(id).status(call);
           throw invalidArgument(`task ${jsonText(id)} is ${state}: only ${kind} tasks can be ${done}`);
@@ -151,6 +175,25 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
       });
     });
   }
+}
+
+function addStepOptions(command: Command): void {
+  const kinds: readonly StepKind[] = ["step", "sleep", "receive", "call"];
+  command
+    .option("--from <step>", "also repeat the step with this name and the later ones, with new idempotency keys")
+    .option("--occurrence <number>", "with --from: which of the steps with that name (default: 1)", wholeNumber(1))
+    .addOption(
+      new Option("--kind <kind>", "with --from: the step's kind, if several kinds share its name").choices(kinds),
+    );
+}
+
+function stepOf(id: string | undefined, { from, occurrence, kind }: StepFlags): Pick<TaskRetryOptions, "from"> {
+  if (from === undefined) {
+    if ((occurrence ?? kind) !== undefined) throw usageError("--occurrence and --kind need --from");
+    return {};
+  }
+  if (id === undefined) throw usageError("--from needs a task ID instead of --all");
+  return { from: { name: from, ...withoutUndefined({ occurrence, kind }) } };
 }
 
 function addPurge(task: Command, terminal: Terminal): void {

@@ -1,7 +1,19 @@
-/** Formats a task's details and errors for a terminal. */
+/** Formats a task's details, steps and errors for a terminal. */
 import type { TaskDetails } from "../../client/work/tasks/handle.ts";
+import type { TaskWait } from "../../client/work/tasks/record.ts";
+import type { TaskStep } from "../../client/work/tasks/steps/timeline.ts";
 import type { TaskError } from "../../client/work/tasks/task-error.ts";
+import { formatDuration } from "../../shared/arguments/duration.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";
+
+const WAIT_NOUNS: Record<TaskWait["kind"], string> = {
+  step: "step",
+  sleep: "sleep",
+  receive: "message",
+  call: "child",
+};
+/** Keeps a timeline readable. JSON output has the whole result. */
+const MAX_RESULT_CHARS = 200;
 
 /**
  * Returns a task's details as rows of a field name and a value. Each line of a stack trace is a row with an empty field
@@ -14,11 +26,45 @@ export function detailRows(details: TaskDetails<unknown>): string[][] {
     if (at !== undefined) rows.push([event, timestamp(at)]);
   }
   for (const { type, id } of details.after) rows.push(["after", escapeText(`${type}=${id}`)]);
+  if (details.parent) rows.push(["parent", escapeText(`${details.parent.type}=${details.parent.id}`)]);
+  for (const step of details.steps ?? []) {
+    rows.push([step.kind, escapeText(stepText(step))]);
+    if (step.error) rows.push(...errorLines(step.error).map((line) => ["", line]));
+  }
+  for (const { name, id, sentAt } of details.pendingMessages ?? []) {
+    rows.push(["pending message", escapeText(`${jsonText(name)} sent ${timestamp(sentAt)}, ID ${jsonText(id)}`)]);
+  }
   for (const { attempt, startedAt, failedAt, error } of details.errors) {
     rows.push([`attempt ${attempt}`, `started ${timestamp(startedAt)}, failed ${timestamp(failedAt)}`]);
     rows.push(...errorLines(error).map((line) => ["", line]));
   }
   return rows;
+}
+
+/** Describes the waits of a suspended task, as one item. Returns no item if there are none. */
+export function waitsText(waits: readonly TaskWait[] = []): string[] {
+  const described = waits.map(({ kind, name, dueAt, child }) => {
+    const until = dueAt === undefined ? "" : ` until ${timestamp(dueAt)}`;
+    return `${WAIT_NOUNS[kind]} ${jsonText(name)}${child ? ` (${child.type}=${child.id})` : ""}${until}`;
+  });
+  return described.length === 0 ? [] : [`waiting for ${described.join(", ")}`];
+}
+
+function stepText({ name, occurrence, state, startedAt, finishedAt, dueAt, child, result }: TaskStep): string {
+  const parts = [
+    `${jsonText(name)}${occurrence > 1 ? ` #${occurrence}` : ""} ${state === "timedOut" ? "timed out" : state}`,
+    `started ${timestamp(startedAt)}`,
+  ];
+  if (finishedAt !== undefined) parts.push(`took ${formatDuration(Math.max(0, finishedAt - startedAt))}`);
+  else if (dueAt !== undefined) parts.push(`due ${timestamp(dueAt)}`);
+  if (child !== undefined) parts.push(`child ${child.type}=${child.id}`);
+  if (result !== undefined) {
+    const text = jsonText(result);
+    // The cut must not leave half of a surrogate pair.
+    const start = text.slice(0, MAX_RESULT_CHARS).replace(/\p{Surrogate}$/u, "");
+    parts.push(`result ${text.length > MAX_RESULT_CHARS ? `${start}…` : text}`);
+  }
+  return parts.join(", ");
 }
 
 /** Formats an error with its stack, code and causes. Control characters are escaped. */

@@ -20,8 +20,9 @@ import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
 import { addTaskChanges } from "./task-changes.ts";
-import { detailRows } from "./task-details.ts";
+import { detailRows, waitsText } from "./task-details.ts";
 import { submitLines } from "./task-lines.ts";
+import { addSend } from "./task-send.ts";
 import {
   addDebounceOptions,
   collectTaskRef,
@@ -44,6 +45,7 @@ export function addTask(program: Command, terminal: Terminal): void {
   addStatus(task, terminal);
   addResult(task, terminal);
   addList(task, terminal);
+  addSend(task, terminal);
   addTaskChanges(task, terminal);
   addPauseAndResume(task, terminal, "task");
 }
@@ -206,11 +208,11 @@ function addResult(task: Command, terminal: Terminal): void {
 function addStatus(task: Command, terminal: Terminal): void {
   const command = addSingleTaskCommand(task, "status", "print a task's state").option(
     "--details",
-    "also print the input, timestamps, and each failed attempt's stack and cause",
+    "also print the input, timestamps, steps, pending messages, and each failed attempt's stack and cause",
   );
   setHelp(
     command,
-    "Print a task's state (blocked, waiting, running, done, failed or cancelled), its attempts, and its progress, result or error.",
+    "Print a task's state (blocked, waiting, running, done, failed or cancelled), its attempts, what it waits for, and its progress, result or error.",
     ["quorate task status resize 17", "quorate task status resize 17 --details"],
   );
   addClientOptions(command).action((type: string, id: string, { details }: { readonly details?: boolean }) =>
@@ -255,7 +257,8 @@ function detailOf(status: TaskStatus<unknown>): string {
     case "running": {
       const { progress, reason } = status;
       const last = reason === undefined ? [] : [`last attempt: ${reason}`];
-      return [...(progress === null ? [] : [progressText(readable(progress))]), ...last].join("; ");
+      const waits = status.state === "waiting" ? waitsText(status.waitingFor) : [];
+      return [...waits, ...(progress === null ? [] : [progressText(readable(progress))]), ...last].join("; ");
     }
     case "done":
       return jsonText(status.result);
@@ -278,7 +281,7 @@ function addList(task: Command, terminal: Terminal): void {
     .option("--limit <number>", "maximum number to list (default: all)", wholeNumber(1));
   setHelp(
     command,
-    "List task types with their counts of blocked, waiting and running tasks. With a type, list its tasks: ID, state, attempts and failure reason.",
+    "List task types with their counts of blocked, waiting and running tasks. With a type, list its tasks: ID, state, attempts, and the failure reason or what a suspended task waits for.",
     ["quorate task list -w table", "quorate task list resize --state failed"],
   );
   addClientOptions(command).action((type: string | undefined, options: TaskListOptions) =>
@@ -315,15 +318,15 @@ async function tasksOutput(
 ): Promise<Output> {
   const options = { prefix, ...(state === undefined ? {} : { state }), ...(limit === undefined ? {} : { limit }) };
   const tasks = await toArray(q.tasks.type(type).list(options));
-  const rows = tasks.map(({ id, state, attempts, reason = "" }) => [
+  const rows = tasks.map(({ id, state, attempts, reason, waitingFor }) => [
     escapeText(id),
     state,
     String(attempts ?? ""),
-    escapeText(reason),
+    escapeText([...waitsText(waitingFor), ...(reason === undefined ? [] : [reason])].join("; ")),
   ]);
   return {
     plain: () => tabSeparated(rows),
     table: () => table(["ID", "STATE", "ATTEMPTS", "REASON"], rows),
-    json: () => ({ type, tasks: tasks.map(({ type: _, ...task }) => ({ ...task })) }),
+    json: () => ({ type, tasks: tasks.map(({ type: _, ...task }) => readable(task) as Json) }),
   };
 }
