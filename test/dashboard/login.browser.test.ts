@@ -91,6 +91,10 @@ for (const target of ["quorate", "etcd"] as const) {
       assert.deepEqual(idsOf((await ann("listTasks", { type: "resize", state: "done" })).tasks), ["x", "z", "y"]);
       assert.partialDeepStrictEqual((await ann("listWorkers", {})).rows, [{ pid: process.pid }]);
       assert.partialDeepStrictEqual(await ann("getOverview", {}), { waiting: 200, lackingWorker: 0, denied: "queue" });
+      const { id } = await type.submit(null, { delayMs: 1e9 });
+      const message = { type: "resize", id, name: "approval", value: "1", messageId: "m" };
+      await assert.rejects(ann("sendTaskMessage", message), { status: 403 });
+      assert.equal((await ann("getTask", { type: "resize", id })).pendingCount, 0);
     });
 
     test("logout invalidates the cookie on the server", async () => {

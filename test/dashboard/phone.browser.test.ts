@@ -5,6 +5,7 @@ import { missing } from "../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage, visitViews } from "./browser.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
 import { addSampleData } from "./sample-data.ts";
+import { startOrder } from "./step-data.ts";
 
 /**
  * A page script that lists what a phone user could not see or tap. Cards clip their content, so the page's width alone
@@ -69,6 +70,14 @@ describe("the dashboard on a phone", { skip: missing(CHROMIUM) }, () => {
     await page.goto(`${d.url}#/overview`);
     const table = page.getByRole("region", { name: "Recent failures" }).locator(".table");
     assert.equal(await table.evaluate(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth), 0);
+  });
+
+  it("fits a timeline and the message form into the screen", async () => {
+    await using order = await startOrder(d.q, "steps", "w".repeat(128));
+    await order.task.send("n".repeat(128), null, { id: "i".repeat(128) });
+    await page.goto(`${d.url}#/tasks?type=steps&id=1`);
+    await page.getByRole("region", { name: "Send a message" }).waitFor();
+    assert.deepEqual(await page.evaluate(LAYOUT_PROBLEMS), []);
   });
 
   it("fits a confirmation into the screen", async () => {

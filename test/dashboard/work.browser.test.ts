@@ -4,6 +4,7 @@ import type { Browser, Locator, Page } from "playwright-core";
 import { missing } from "../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
+import { runManySteps, startOrder } from "./step-data.ts";
 import { failTasks, rejectMessages } from "./work-data.ts";
 
 /**
@@ -43,6 +44,58 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     await page.getByRole("dialog").getByRole("button", { name: choice, exact: true }).press("Enter");
     await page.locator("dialog").waitFor({ state: "detached" });
   }
+
+  it("shows a timeline as text, sends a message once, and retries from a step", async () => {
+    const text = "<img src=x onerror=alert(1)>";
+    await using order = await startOrder(d.q, "order", text);
+    await page.goto(`${d.url}#/tasks?type=order`);
+    await see(`for message ${text}`);
+    await follow("1");
+    await see("times out in 7 d");
+    await follow("order-shipping");
+    await follow("order 1");
+    assert.match(
+      await region("Timeline").innerText(),
+      /charge #2.*"cents": "99".*failed.*<img src=x.*parcel-7.*waiting/s,
+    );
+    const form = region("Send a message");
+    const send = form.getByRole("button", { name: "Send", exact: true });
+    await form.getByLabel("Name").fill("note");
+    await send.dblclick();
+    await see("This message was sent");
+    await send.click();
+    await toast("was already sent");
+    await region("Pending messages").getByText("note").waitFor();
+    assert.equal((await order.task.status({ details: true })).pendingMessages.length, 1);
+
+    await form.getByRole("button", { name: "New message" }).click();
+    assert.equal(await form.getByLabel("Name").inputValue(), text);
+    await form.getByLabel("Value").fill('"fail"');
+    await send.click();
+    await confirm("Retry from here", "Retry from here", page.getByRole("row", { name: "charge #2" }));
+    await toast("Retried 1");
+    await assert.rejects(order.task.result(), /rejected/);
+    assert.deepEqual(order.runs, [1, 2, 2]);
+    assert.equal(await page.locator("main img").count(), 0);
+    assert.deepEqual(problems, []);
+  });
+
+  it("keeps a draft message if its task finishes, and pages a long timeline", async () => {
+    const task = await d.q.tasks.type("draft").submit(null, { id: "1" });
+    await visit("tasks", "Status", { type: "draft", id: "1" });
+    await see("a worker");
+    await page.getByRole("button", { name: "Send message" }).click();
+    await page.getByLabel("Name", { exact: true }).fill("approval");
+    await Promise.all([task.cancel(), runManySteps(d.q, "batch", 120)]);
+    await see("The task is cancelled, so it can receive no message");
+    assert.equal(await page.getByRole("button", { name: "Send", exact: true }).isDisabled(), true);
+
+    await visit("tasks", "Timeline", { type: "batch", id: "1" });
+    await see("Page 3 of 3");
+    await page.getByRole("button", { name: "First" }).click();
+    await see("Page 1 of 3");
+    assert.equal(await region("Timeline").locator("tbody tr").count(), 50);
+  });
 
   it("finds a failed task, shows its stack and retries it", async () => {
     await failTasks(d.q, "charge", ["order-1", "order-2"], "declined");

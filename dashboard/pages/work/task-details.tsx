@@ -1,10 +1,9 @@
-import type { ReactNode } from "react";
+import { type ReactNode, useState } from "react";
 import type { TaskView } from "../../../src/dashboard/routes/task-details.ts";
-import type { TaskError, TaskReference } from "../../../src/index.ts";
+import type { StepFilter } from "../../../src/dashboard/routes/task-steps.ts";
+import type { TaskReference } from "../../../src/index.ts";
 import {
-  Badge,
   Card,
-  Code,
   Facts,
   formatDuration,
   href,
@@ -13,13 +12,28 @@ import {
   Page,
   Time,
   useLive,
+  useReadOnly,
 } from "../../components/index.ts";
+import { ErrorChain } from "./error-chain.tsx";
 import { PayloadView } from "./parts.tsx";
 import { DependencyGraph } from "./task-graph.tsx";
-import { StateBadge, TaskActions } from "./task-state.tsx";
+import { MessageForm, PendingMessages } from "./task-messages.tsx";
+import { isFinished, StateBadge, TaskActions } from "./task-state.tsx";
+import { Timeline } from "./task-timeline.tsx";
+import { TaskLink, Waits } from "./task-waits.tsx";
+
+/** Every request reads all the task's steps, so a task with more than this is polled less often. */
+const MANY_STEPS = 1_000;
 
 export function TaskDetails({ type, id }: TaskReference): ReactNode {
-  const live = useLive("getTask", { type, id });
+  const [filter, setFilter] = useState<StepFilter>({});
+  const [formRequests, setFormRequests] = useState(0);
+  const readOnly = useReadOnly();
+  // The last result stays while another page of steps loads, which keeps the scroll position and a draft message.
+  const [last, setLast] = useState<TaskView>();
+  const polled = useLive("getTask", { type, id, ...filter }, (last?.stepCount ?? 0) > MANY_STEPS ? 10_000 : 2_000);
+  if (polled.data !== undefined && polled.data !== last) setLast(polled.data);
+  const live = polled.data === undefined && polled.error === undefined ? { data: last } : polled;
   const crumbs = [
     { label: "Tasks", href: href("tasks") },
     { label: type, href: href("tasks", { type }) },
@@ -30,10 +44,17 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
       crumbs={crumbs}
       actions={
         live.data && (
-          <TaskActions
-            task={{ type, id, state: live.data.state }}
-            onRemoved={() => navigate("tasks", { type, state: live.data?.state })}
-          />
+          <>
+            {!readOnly && !isFinished(live.data.state) && (
+              <button type="button" onClick={() => setFormRequests(formRequests + 1)}>
+                Send message
+              </button>
+            )}
+            <TaskActions
+              task={{ type, id, state: live.data.state }}
+              onRemoved={() => navigate("tasks", { type, state: live.data?.state })}
+            />
+          </>
         )
       }
     >
@@ -50,6 +71,8 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
                 )}
               </Card>
             </div>
+            <MessageForm task={{ type, id }} view={task} requests={formRequests} />
+            {task.pendingCount > 0 && <PendingMessages view={task} />}
             {task.progress && (
               <Card title="Progress" padded>
                 <PayloadView payload={task.progress} />
@@ -60,6 +83,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
                 <PayloadView payload={task.result} />
               </Card>
             )}
+            {task.stepCount > 0 && <Timeline task={{ type, id }} view={task} filter={filter} onFilter={setFilter} />}
             {task.errors.length > 0 && <Attempts errors={task.errors} />}
             {task.after.length > 0 && <DependencyGraph type={type} id={id} />}
           </>
@@ -76,11 +100,12 @@ function Summary({ task }: { task: TaskView }): ReactNode {
       <Facts
         items={[
           ["State", <StateBadge key="state" state={task.state} />],
-          ["Waiting for", task.by === "limits" ? "per-key limits" : task.by],
+          ["Waiting for", waitingFor(task)],
+          ["Parent", task.parent && <TaskLink task={task.parent} />],
           ["Reason", task.reason],
           ["Attempts", task.attempts],
           ["Submitted", submittedAt && <Time ms={submittedAt} />],
-          ["Due", dueAt && <Time ms={dueAt} />],
+          ["Due", task.waitingFor ? undefined : dueAt && <Time ms={dueAt} />],
           ["Finished", finishedAt && <Time ms={finishedAt} />],
           [
             "Run time",
@@ -92,6 +117,12 @@ function Summary({ task }: { task: TaskView }): ReactNode {
       />
     </Card>
   );
+}
+
+function waitingFor({ state, by, waitingFor: waits, dueAt = 0 }: TaskView): ReactNode {
+  if (waits !== undefined) return <Waits waits={waits} />;
+  if (state === "waiting" && dueAt <= Date.now()) return "a worker";
+  return by === "limits" ? "per-key limits" : by;
 }
 
 function Attempts({ errors }: Pick<TaskView, "errors">): ReactNode {
@@ -110,31 +141,5 @@ function Attempts({ errors }: Pick<TaskView, "errors">): ReactNode {
         </details>
       ))}
     </Card>
-  );
-}
-
-function ErrorChain({
-  error: { name, message, stack = "", code, cause, errors = [] },
-  label,
-}: {
-  error: TaskError;
-  label?: string;
-}): ReactNode {
-  // The stack does not contain the message if the message was changed after the error was created.
-  const text = stack !== "" && stack.includes(message) ? stack : `${name}: ${message}\n${stack}`;
-  return (
-    <div className="error-chain">
-      {(label || code) && (
-        <div className="row">
-          {label && <strong>{label}</strong>}
-          {code && <Badge tone="bad">{code}</Badge>}
-        </div>
-      )}
-      <Code>{text}</Code>
-      {[...errors.entries()].map(([index, inner]) => (
-        <ErrorChain key={index} error={inner} label={`Error ${index + 1}`} />
-      ))}
-      {cause && <ErrorChain error={cause} label="Caused by" />}
-    </div>
   );
 }

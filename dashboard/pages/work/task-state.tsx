@@ -16,6 +16,10 @@ export function StateBadge({ state }: { state: TaskState | "unknown" }): ReactNo
   return <Badge tone={STATES.find((entry) => entry.state === state)?.tone}>{state}</Badge>;
 }
 
+export function isFinished(state: TaskState): boolean {
+  return state === "done" || state === "failed" || state === "cancelled";
+}
+
 export function TaskActions({
   task: { type, id, state },
   onRemoved,
@@ -26,7 +30,7 @@ export function TaskActions({
   const change = async (operation: "retry" | "remove" | "cancel"): Promise<void> => {
     if (!(await post("changeTask", { type, id, operation }))) throw new Error(`task "${id}" is no longer ${state}`);
   };
-  if (state !== "done" && state !== "failed" && state !== "cancelled")
+  if (!isFinished(state))
     return (
       <Action
         label="Cancel task"

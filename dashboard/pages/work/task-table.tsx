@@ -4,6 +4,7 @@ import type { TaskRow } from "../../../src/dashboard/routes/tasks.ts";
 import { formatDuration, href, Table, Time } from "../../components/index.ts";
 import { OneLine } from "./parts.tsx";
 import { StateBadge, TaskActions } from "./task-state.tsx";
+import { summarizeWaits } from "./task-waits.tsx";
 
 export function TaskTable({ tasks, empty }: { tasks: readonly TaskRow[]; empty: ReactNode }): ReactNode {
   return (
@@ -40,10 +41,15 @@ export function TaskTable({ tasks, empty }: { tasks: readonly TaskRow[]; empty: 
   );
 }
 
-function State({ task: { state, dueAt = 0 } }: { task: TaskRow }): ReactNode {
+function State({ task: { state, dueAt = 0, waitingFor } }: { task: TaskRow }): ReactNode {
   return (
     <>
       <StateBadge state={state} />
+      {waitingFor && (
+        <div className="muted one-line wait-summary" title={summarizeWaits(waitingFor)}>
+          <small>{summarizeWaits(waitingFor)}</small>
+        </div>
+      )}
       {dueAt > Date.now() && (
         <div className="muted one-line">
           <small>

@@ -7,6 +7,7 @@ import { STRUCTURED_PREFIX } from "../../client/kv/codec.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
 
 const MAX_TEXT = 16_384;
+const MAX_INDENTED_TEXT = 65_536;
 const MAX_BINARY = 1_024;
 const MAX_LINE = 200;
 
@@ -36,7 +37,9 @@ export function previewJson(given: unknown): Payload | null {
   const value = readable(given) ?? null;
   const compact = JSON.stringify(value);
   const truncated = compact.length > MAX_TEXT;
-  const text = truncated ? compact.slice(0, MAX_TEXT) : JSON.stringify(value, null, 2);
+  const indented = truncated ? null : JSON.stringify(value, null, 2);
+  // The size of indented text is quadratic in the depth of nesting.
+  const text = indented !== null && indented.length <= MAX_INDENTED_TEXT ? indented : compact.slice(0, MAX_TEXT);
   return { text, format: "text", size: Buffer.byteLength(compact), truncated };
 }
 

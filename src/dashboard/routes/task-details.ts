@@ -1,11 +1,11 @@
-/** Defines the routes that show one task: its data, failed attempts and dependency graph. */
-import { QuorateError, type TaskDetails, type TaskReference, type TaskState } from "../../index.ts";
-import { required } from "../../shared/arguments/check.ts";
-import * as is from "../../shared/arguments/rules.ts";
+/** Defines the routes that show one task: its data, steps, failed attempts and dependency graph. */
+import { QuorateError, type TaskDetails, type TaskReference, type TaskState, type TaskWait } from "../../index.ts";
 import { type Context, type Query, query } from "../route.ts";
 import { type Payload, previewJson } from "./payload.ts";
+import { STEP_FILTER, type StepFilter, TASK, type TimelineView, timelineView } from "./task-steps.ts";
 
-export interface TaskView extends Omit<TaskDetails<unknown>, "input"> {
+export interface TaskView extends Omit<TaskDetails<unknown>, "input" | "steps" | "pendingMessages">, TimelineView {
+  readonly waitingFor?: readonly TaskWait[];
   readonly attempts?: number;
   readonly reason?: string;
   readonly by?: "dependencies" | "limits";
@@ -28,7 +28,6 @@ export interface TaskGraph {
 }
 
 const MAX_NODES = 40;
-const TASK = { type: required(is.text), id: required(is.text) };
 
 function detailsOf({ type, id }: TaskReference, { q, call }: Context): Promise<TaskDetails<unknown>> {
   return q.tasks
@@ -37,15 +36,19 @@ function detailsOf({ type, id }: TaskReference, { q, call }: Context): Promise<T
     .status({ ...call, details: true });
 }
 
-export const getTask: Query<TaskReference, TaskView> = query(TASK, async (task, context) => {
-  const details = await detailsOf(task, context);
-  return {
-    ...details,
-    input: previewJson(details.input),
-    result: "result" in details ? previewJson(details.result) : null,
-    progress: "progress" in details ? previewJson(details.progress ?? undefined) : null,
-  };
-});
+export const getTask: Query<TaskReference & StepFilter, TaskView> = query(
+  { ...TASK, ...STEP_FILTER },
+  async (task, context) => {
+    const details = await detailsOf(task, context);
+    return {
+      ...details,
+      ...timelineView(details, task),
+      input: previewJson(details.input),
+      result: "result" in details ? previewJson(details.result) : null,
+      progress: "progress" in details ? previewJson(details.progress ?? undefined) : null,
+    };
+  },
+);
 
 export const getTaskGraph: Query<TaskReference, TaskGraph> = query(TASK, async (root, context) => {
   const found = [root];

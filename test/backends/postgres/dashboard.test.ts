@@ -88,6 +88,9 @@ describe("the dashboard on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_
     await check("listTasks", { type, state: "failed" }, /order-4101/);
     await check("getTask", { type, id: "order-4100" }, /r-4100/);
     await check("getTaskGraph", { type, id: "after-all" }, /after-all/);
+    const message = { type, id: "after-all", name: "approval", value: "1", messageId: "m" };
+    await check("sendTaskMessage", message, /"duplicate":false/);
+    await check("retryTaskFrom", { type, id: "order-4105", kind: "step", name: "pay", occurrence: 1 }, /has no steps/);
     await check("changeTask", { type, id: "after-all", operation: "cancel" }, /^true$/);
     await check("retryFailedTasks", { type, prefix: "order-4101" }, /^1$/);
     await check("removeFailedTasks", { type }, /^1$/);

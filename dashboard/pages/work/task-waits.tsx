@@ -1,0 +1,39 @@
+/** Describes what a suspended task waits for. */
+import type { ReactNode } from "react";
+import type { TaskReference, TaskWait } from "../../../src/index.ts";
+import { href, Time } from "../../components/index.ts";
+
+const NOUNS: Record<TaskWait["kind"], string> = { step: "step", sleep: "sleep", receive: "message", call: "child" };
+/** The library lists at most this many. */
+const MAX_WAITS = 16;
+
+export function TaskLink({ task: { type, id }, label }: { task: TaskReference; label?: string }): ReactNode {
+  return (
+    <a href={href("tasks", { type, id })} title={`${type} ${id}`}>
+      <bdi>{label ?? `${type} ${id}`}</bdi>
+    </a>
+  );
+}
+
+export function Waits({ waits }: { waits: readonly TaskWait[] }): ReactNode {
+  return (
+    <ul className="waits">
+      {[...waits.entries()].map(([index, { kind, name, dueAt, child }]) => (
+        <li key={index}>
+          {NOUNS[kind]} <strong>{child ? <TaskLink task={child} label={name} /> : <bdi>{name}</bdi>}</strong>
+          {dueAt !== undefined && (
+            <span className="muted">
+              , {kind === "sleep" ? "ends" : "times out"} <Time ms={dueAt} />
+            </span>
+          )}
+        </li>
+      ))}
+      {waits.length >= MAX_WAITS && <li className="muted">The timeline has any further waits.</li>}
+    </ul>
+  );
+}
+
+/** Returns one line for a list of tasks. */
+export function summarizeWaits(waits: readonly TaskWait[]): string {
+  return `for ${waits.map(({ kind, name }) => `${NOUNS[kind]} ${name}`).join(", ")}`;
+}

@@ -1,0 +1,86 @@
+/** Pages the timeline of a task, and defines the routes that send it a message or retry it from a step. */
+import type { PendingMessage, StepKind, TaskReference, TaskStep, TaskTimeline } from "../../index.ts";
+import { invalidArgument, required, type Spec } from "../../shared/arguments/check.ts";
+import { parseJsonExactly } from "../../shared/arguments/exact-json.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import { type Action, action } from "../route.ts";
+import { type Payload, previewJson } from "./payload.ts";
+
+export interface StepRow extends Omit<TaskStep, "result"> {
+  readonly result: Payload | null;
+}
+
+export interface StepFilter {
+  /** A substring of the step's name to search for, ignoring case. */
+  readonly search?: string;
+  /** From 1; default: the last page, which has the latest steps. */
+  readonly page?: number;
+}
+
+export interface TimelineView {
+  readonly steps: readonly StepRow[];
+  /** The number of all steps, whatever the filter. */
+  readonly stepCount: number;
+  readonly page: number;
+  readonly pageCount: number;
+  /** The oldest ones. */
+  readonly pendingMessages: readonly PendingMessage[];
+  readonly pendingCount: number;
+}
+
+interface Message extends TaskReference {
+  readonly name: string;
+  /** JSON text, because a browser would round large integers. Blank for no value. */
+  readonly value: string;
+  readonly messageId: string;
+}
+
+const ROWS = 50;
+export const TASK: Spec<TaskReference> = { type: required(is.text), id: required(is.text) };
+export const STEP_FILTER: Spec<StepFilter> = { search: is.text, page: is.integer(1) };
+
+export function timelineView({ steps = [], pendingMessages = [] }: TaskTimeline, filter: StepFilter): TimelineView {
+  const search = filter.search?.toLowerCase() ?? "";
+  const matches = steps.filter(({ name }) => name.toLowerCase().includes(search));
+  const pageCount = Math.max(1, Math.ceil(matches.length / ROWS));
+  const page = Math.min(filter.page ?? pageCount, pageCount);
+  return {
+    steps: matches.slice((page - 1) * ROWS, page * ROWS).map((step) => ({ ...step, result: previewJson(step.result) })),
+    stepCount: steps.length,
+    page,
+    pageCount,
+    pendingMessages: pendingMessages.slice(0, ROWS),
+    pendingCount: pendingMessages.length,
+  };
+}
+
+export const sendTaskMessage: Action<Message, { duplicate: boolean; warning: string | null }> = action(
+  { ...TASK, name: required(is.text), value: required(is.text), messageId: required(is.text) },
+  async ({ type, id, name, value: text, messageId }, { q, call }) => {
+    let warning: string | null = null;
+    const value = parseValue(text, (message) => (warning = message));
+    const handle = q.tasks.type(type).handle(id);
+    return { ...(await handle.send(name, value, { ...call, id: messageId })), warning };
+  },
+);
+
+/** Returns false if the task is not failed. */
+export const retryTaskFrom: Action<TaskReference & { kind: StepKind; name: string; occurrence: number }, boolean> =
+  action(
+    { ...TASK, kind: required(is.text), name: required(is.text), occurrence: required(is.integer(1)) },
+    ({ type, id, ...from }, { q, call }) => {
+      const handle = q.tasks.type(type).handle(id);
+      return handle.retry({ ...call, from });
+    },
+  );
+
+/** No value is not null, which a handler could not tell from the timeout of its `receive()`. */
+function parseValue(text: string, warn: (message: string) => void): unknown {
+  if (text.trim() === "") return undefined;
+  try {
+    return parseJsonExactly(text, "the value", { warn, refusal: invalidArgument });
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw invalidArgument(`the value must be JSON, such as 7, "text" or {"by":"ada"}: ${error.message}`);
+  }
+}
