@@ -23,7 +23,7 @@ export function withSteps(plan: Plan): Plan {
     atOnce: pick(random, [2, 3, 5]),
     capacity: pick(random, [1, 2, 4]),
     attempts: pick(random, [1, 2, 4]),
-    failing: pick(random, [0, 0.1, 0.3]),
+    failing: pick(random, [0.05, 0.2, 0.4]),
     cancelling: pick(random, [0, 0.2, 0.6]),
     keyed: pick(random, [0, 0, 0.5]),
     waitMs: pick(random, [30, 200, 600]),
