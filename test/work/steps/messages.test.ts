@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { storeErrors } from "../../../src/client/connection/errors.ts";
 import { NonRetryableError } from "../../../src/core.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
+import { etcdErrors } from "../../../src/shared/wire/etcd-errors.ts";
 import { addClient } from "../program.ts";
 import { setUp } from "./fixture.ts";
-import { onWrite, puts, setFull, storedUnder } from "./store-faults.ts";
+import { onWrite, puts, setFull, storedUnder, writesOf } from "./store-faults.ts";
 
 async function receiveAll({ receive }, name = "m") {
   const values = [];
@@ -266,3 +268,23 @@ for (const shiftMs of [-3_600_000]) {
     assert.equal(await run(task.result()), 1);
   });
 }
+
+test("a send for which etcd returns NOSPACE is rejected only if it was not applied", async () => {
+  const { world, q, run } = setUp();
+  const type = q.tasks.define("job", (_, task) => receiveAll(task));
+  const task = await run(type.submit(null));
+  const sender = addClient(world);
+  const txn = sender.store.txn.bind(sender.store);
+  let isApplied = true;
+  sender.store.txn = async (request, options) => {
+    if (writesOf(request).length === 0) return await txn(request, options);
+    if (isApplied) await txn(request, options);
+    throw storeErrors.outcomeUnknown("txn", etcdErrors.noSpace());
+  };
+  const handle = sender.q.tasks.type("job").handle(task.id);
+  assert.deepEqual(await run(handle.send("m", "applied")), { duplicate: false });
+  isApplied = false;
+  await assert.rejects(run(handle.send("m", "rejected")), { code: "NO_SPACE" });
+  type.start();
+  assert.deepEqual(await run(task.result()), ["applied"]);
+});

@@ -2,6 +2,7 @@
  * Sends messages to a task. A message is stored together with its ID and a notice for the workers (`resumer.ts`), on
  * condition that the task is unfinished and the mailbox's totals are unchanged. Those totals number the messages.
  */
+import type { QuorateError } from "../../../../errors.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
@@ -95,19 +96,28 @@ async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: Operat
   const { clock } = typeContext.store;
   const startedAt = clock.now();
   let lostResponse: unknown = null;
+  /** etcd may have applied a write for which it has returned NOSPACE, so the task is read once more. */
+  let noSpace: QuorateError | null = null;
   for (;;) {
     try {
-      const result = await trySend(typeContext, message, clock.now() - startedAt < MAX_FAILING_MS, ctx);
-      if (result !== "conflict") return { duplicate: result === "duplicate" && lostResponse === null };
+      const waitsIfFailing = clock.now() - startedAt < MAX_FAILING_MS;
+      const result = await trySend(typeContext, message, { waitsIfFailing, noSpace }, ctx);
+      if (result !== "conflict") return { duplicate: result === "duplicate" && (lostResponse ?? noSpace) === null };
       await ctx.sleep(backoff.next());
     } catch (error) {
       if (isResponseLost(error) && !ctx.isDone) {
         lostResponse = error;
         continue;
       }
-      // Only these show that the lost write has not delivered the message, and never will.
-      const isCertain = lostResponse === null || hasCode(error, "TASK_FINISHED", "INVALID_ARGUMENT");
-      throw isCertain ? (noSpaceOf(error) ?? error) : outcomeUnknown("the message", error);
+      if (hasCode(error, "OUTCOME_UNKNOWN") && !ctx.isDone) {
+        noSpace = noSpaceOf(error);
+        continue;
+      }
+      // Only these show that an earlier write has not delivered the message, and never will.
+      const isCertain =
+        hasCode(error, "TASK_FINISHED", "INVALID_ARGUMENT") ||
+        (lostResponse === null && (noSpace === null || error === noSpace));
+      throw isCertain ? error : outcomeUnknown("the message", error);
     }
   }
 }
@@ -115,7 +125,7 @@ async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: Operat
 async function trySend(
   typeContext: TaskTypeContext,
   { taskId, name, id, value }: Outgoing,
-  waitsIfFailing: boolean,
+  { waitsIfFailing, noSpace }: { readonly waitsIfFailing: boolean; readonly noSpace: QuorateError | null },
   ctx: OperationContext,
 ): Promise<"sent" | "duplicate" | "conflict"> {
   const { store, keys } = typeContext;
@@ -137,6 +147,7 @@ async function trySend(
     if (current?.modRevision !== recordKv.modRevision) return "conflict";
     throw taskFinished(taskId, record.state);
   }
+  if (noSpace !== null) throw noSpace;
   if (failingKv !== undefined && waitsIfFailing) return "conflict";
   const { messages, bytes } = totalsOf(totalsKv?.value);
   const totals = checkTotals(taskId, { messages: messages + 1, bytes: bytes + value.length });
