@@ -11,15 +11,15 @@
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
-import { invalidArgument } from "../../../shared/arguments/check.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import { byteStringOf, type Encoded } from "../../kv/codec.ts";
-import { deleteOp, putOp, putRequest } from "../../kv/requests.ts";
+import { deleteOp, putOp } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
 import type { TaskGuard } from "./attempt-context.ts";
 import { cancels } from "./cancel.ts";
 import type { TaskOutcome } from "./dependencies.ts";
-import { taskCancelled, taskSuspended, taskTimeout } from "./errors.ts";
+import { Effects } from "./effects.ts";
+import { stepAbandoned, taskCancelled, taskSuspended, taskTimeout } from "./errors.ts";
 import type { TaskKeys } from "./keys.ts";
 import type { Job, Suspension } from "./record.ts";
 import type { DurableContext } from "./steps/context.ts";
@@ -34,8 +34,6 @@ export interface AttemptLimits {
   /** Maximum time between heartbeats. */
   readonly heartbeatMs: number;
 }
-
-const MAX_EFFECTS = 48;
 
 /** The constructor arguments of `Attempt`. */
 export interface AttemptParts<State> {
@@ -56,6 +54,7 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   readonly attempt: number;
   readonly fence: bigint;
   readonly guard: TaskGuard;
+  readonly effectList: Effects = new Effects();
   readonly #codec: TaskCodec;
   readonly #delivery: Delivery<Job>;
   readonly #keys: TaskKeys;
@@ -65,8 +64,6 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
   #onAbort: ((reason: QuorateError) => void) | null = null;
-  readonly #effects: Extract<RequestOp, { type: "put" }>[] = [];
-  #effectBytes = 0;
   #state: State | null;
   #hasSavedState = false;
   #isInterrupted = false;
@@ -114,6 +111,10 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     return this.#controller.signal;
   }
 
+  get timeoutMs(): number {
+    return Math.min(this.#limits.runMs, this.#limits.heartbeatMs);
+  }
+
   get delivery(): Delivery<Job> {
     return this.#delivery;
   }
@@ -140,6 +141,7 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     if (this.#steps !== null) return this.#steps;
     this.#steps = new StepRunner(this.#task.stepParts(), this);
     if (this.#isOver) void this.#steps.close();
+    if (this.#hasSavedState) this.#steps.scheduler.track(this.#lastWrite);
     if (this.#hasNotice) this.#steps.scheduler.notify();
     return this.#steps;
   }
@@ -177,26 +179,35 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
       if (this.#reason !== null) return reject(this.#reason);
       this.#onAbort = reject;
       const onReturn = (result: unknown): void => {
-        this.#steps?.onReturn();
-        resolve(result);
+        if (this.#steps === null) resolve(result);
+        else this.#steps.onReturn().then(() => resolve(result), reject);
       };
-      Promise.resolve(handler()).then(onReturn, reject);
+      const onThrow = (error: unknown): void => {
+        // `closeSteps` has already run for a suspended task.
+        if (this.#suspension !== null) void this.#steps?.onThrow();
+        reject(error);
+      };
+      Promise.resolve(handler()).then(onReturn, onThrow);
     });
   }
 
-  /**
-   * Ends the handler's use of steps. Returns a promise only if it has used any.
-   * @param hasThrown waits for the running steps, so that the next attempt neither overlaps nor repeats them
-   */
+  /** Ends the handler's use of steps. Returns a promise only if it has used any. */
   closeSteps(hasThrown: boolean): Promise<void> | undefined {
     const steps = this.#steps;
     this.#isOver = true;
     if (steps === null) return undefined;
-    const close = (): Promise<void> => steps.close();
+    const close = (): Promise<void> => {
+      const closing = steps.close();
+      if (steps.functions.isAnyRunning) {
+        this.#controller ??= new AbortController();
+        this.#controller.abort(this.#reason ?? stepAbandoned(this.id));
+      }
+      return closing;
+    };
     if (!hasThrown || this.#reason !== null) return close();
     return new Promise((resolve) => {
       this.#onAbort = resolve;
-      void steps.drain().then(resolve);
+      void steps.onThrow().then(resolve);
     }).then(close);
   }
 
@@ -215,12 +226,12 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
 
   /** The writes to commit with the result. */
   get effects(): readonly RequestOp[] {
-    return this.#effects;
+    return this.effectList.operations;
   }
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the effects are too large */
   encodeResult(value: unknown): ByteString {
-    return this.#codec.encodeResult(value, "the result", this.#effectBytes);
+    return this.#codec.encodeResult(value, "the result", this.effectList.bytes);
   }
 
   /** Whether this attempt may have written a checkpoint or a progress value. */
@@ -272,19 +283,9 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   };
 
   readonly effect = (key: string, value: Encoded): void => {
-    if (this.#effects.length === MAX_EFFECTS) {
-      throw invalidArgument(
-        `a task has more than ${MAX_EFFECTS} effects: combine them, or write some earlier with context.guard`,
-      );
-    }
-    const [keyBytes, valueBytes] = [byteStringOf(key, "a key"), byteStringOf(value, "a value")];
-    if (this.#effects.some((effect) => effect.request.key === keyBytes)) {
-      throw invalidArgument(
-        `a task has two effects on ${JSON.stringify(key)}: effects commit together, so pass only the final value`,
-      );
-    }
-    this.#effects.push({ type: "put", request: putRequest(keyBytes, valueBytes) });
-    this.#effectBytes += keyBytes.length + valueBytes.length;
+    const effect = this.effectList.add(key, value);
+    // Later runs skip the function of a step, so its effects are stored with it.
+    this.#steps?.functions.scope?.effects.push(effect);
   };
 
   /** Resolves when the checkpoints and progress reports so far are written or have failed. */

@@ -41,6 +41,11 @@ export function taskSuspended(id: string): QuorateError {
   return new QuorateError("ABORTED", GrpcStatus.cancelled, `the task ${id} is suspended until one of its waits ends`);
 }
 
+/** The reason of the signal of a step that is still running when its handler has ended. */
+export function stepAbandoned(id: string): QuorateError {
+  return new QuorateError("ABORTED", GrpcStatus.cancelled, `the handler of the task ${id} has ended without this step`);
+}
+
 export function taskUnknown(id: string): QuorateError {
   return new QuorateError(
     "TASK_UNKNOWN",

@@ -122,6 +122,10 @@ export class TaskKeys {
   childNotice(id: string, childId: string): ByteString {
     return `${this.notices(id)}c/${encodeId(childId)}`;
   }
+  /** Resumes the task whatever it waits for. */
+  resumeNotice(id: string): ByteString {
+    return `${this.notices(id)}resume`;
+  }
   /** Exists while a retry writes the task's steps. */
   restoring(id: string): ByteString {
     return `${this.notices(id)}retry`;

@@ -6,7 +6,7 @@ import type { SubmitOptions } from "../options.ts";
 export interface TaskStepContext {
   /** An idempotency key for other services. It is unique to this step, and the same in every attempt and `retry()`. */
   readonly key: string;
-  /** The task's signal. */
+  /** The task's signal. It is also aborted if the handler ends without this step. */
   readonly signal: AbortSignal;
 }
 
@@ -32,7 +32,7 @@ export interface ChildTaskType<In, Out> {
 export interface DurableContext<State = unknown> extends TaskContext<State> {
   /**
    * Runs `run` and stores its result, unless the step has finished before. Returns the result as it is stored.
-   * @throws what `run` throws; QuorateError `INVALID_ARGUMENT` if a limit is exceeded
+   * @throws what `run` throws; QuorateError `INVALID_ARGUMENT` if a limit is exceeded, or inside another step
    */
   step<T>(this: void, name: string, run: (step: TaskStepContext) => T | PromiseLike<T>): Promise<T>;
   /** Waits for `ms`, without occupying the worker. */

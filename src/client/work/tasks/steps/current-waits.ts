@@ -15,10 +15,11 @@ const MAX_NOTICES = 100;
 
 /** Returns the keys of the notices that end these waits. */
 export function awaitedNotices(keys: TaskKeys, id: string, waits: readonly TaskWait[]): ByteString[] {
-  return waits.flatMap(({ kind, name, child }) => {
+  const notices = waits.flatMap(({ kind, name, child }) => {
     if (child !== undefined) return [keys.childNotice(id, child.id)];
     return kind === "receive" ? [keys.messageNotice(id, name)] : [];
   });
+  return waits.length === 0 ? notices : [...notices, keys.resumeNotice(id)];
 }
 
 /** Returns what an unclaimed task waits for. The field is absent if it waits only for a worker or a delay. */

@@ -7,6 +7,7 @@
  *     in/failing             asks senders to wait, because their messages keep the task from being archived
  *     id/<message ID>        marks a message as sent
  *     in/c/<child ID>        the outcome of a child, until its step has finished
+ *     w/<run>:<calls>        how long to delay a suspension; see `late-work.ts`
  *     z/<child ID>           that child's result, if it is large; read only on demand
  *
  * Steps, messages and outcomes are one line of JSON, followed by a value in its stored form (`../task-codec.ts`).
@@ -18,6 +19,7 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
+import type { Effect } from "../effects.ts";
 import { encodeJson, type StepKind, type TaskReference } from "../record.ts";
 import type { TaskError } from "../task-error.ts";
 
@@ -63,6 +65,7 @@ export const PATHS = {
   largeResults: "z/",
   largeResult: (childId: string): ByteString => `z/${encodeURIComponent(childId)}`,
   childOf: (outcomePath: ByteString): string => decodeURIComponent(outcomePath.slice("in/c/".length)),
+  delay: (run: string, calls: number): ByteString => `w/${run}:${calls}`,
   step: (step: StepIdentity): ByteString => `s/${idOf(step)}`,
 } as const;
 
@@ -94,6 +97,9 @@ export interface Step extends StepIdentity {
   /** The message that it received, without the value. */
   readonly message?: (Omit<Message, "value"> & { readonly path: ByteString }) | undefined;
   readonly error?: TaskError | undefined;
+  readonly thrown?: ThrownValue | undefined;
+  /** The effects that its function added. */
+  readonly effects?: readonly Effect[] | undefined;
   /** Set if its error failed the task. */
   readonly isFatal?: true | undefined;
   /** The state of a call before `retry()`. Its child may have finished while the task had no inbox. */
@@ -101,6 +107,11 @@ export interface Step extends StepIdentity {
   /** Empty for `undefined`. */
   readonly value: ByteString;
 }
+
+/** What a later run needs, beside `Step.error`, to throw the same: plain data as it is, or an error's class and data. */
+export type ThrownValue =
+  | { readonly value: unknown }
+  | { readonly className: string; readonly properties: Readonly<Record<string, unknown>> };
 
 export interface Message {
   readonly id: string;

@@ -5,18 +5,18 @@
  * handler therefore sees the same winner of a race, and numbers the repeated names of concurrent branches alike.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
-import { NEVER, type Suspension } from "../record.ts";
+import { NEVER } from "../record.ts";
 import { PATHS, type Step } from "./format.ts";
 import type { StepLog } from "./step-log.ts";
 import type { StepPromise } from "./step-promise.ts";
-import { type Ending, endingsOf, suspensionFor } from "./waits.ts";
+import type { Call } from "./step-results.ts";
+import { type Ending, endingsOf, MessageIndex, type OpenWait } from "./waits.ts";
 
 /** Timers follow the monotonic clock, so this bounds the effect of a change to the wall clock. */
 const MAX_TIMER_MS = 60_000;
 
-export interface Wait {
-  readonly step: Step;
-  readonly promise: StepPromise<unknown>;
+export interface Wait extends OpenWait {
+  readonly call: Call;
   readonly end: (ending: Ending) => void;
 }
 
@@ -25,31 +25,45 @@ export interface SchedulerParts {
   readonly log: StepLog;
   /** The due time at which another worker's clock has resumed the task, or 0. This worker's may be behind. */
   readonly resumedAt: number;
+  /** How long the handler must have been idle before it is suspended, in ms. */
+  readonly suspensionDelayMs: () => number;
   /** Returns a write that must precede a suspension, if there is one. */
   readonly prepareSuspension: () => Promise<unknown> | null;
-  readonly onSuspend: (suspension: Suspension, waits: readonly Step[]) => void;
+  /** @param isCertain whether the handler has begun one of the waits since its last result */
+  readonly onSuspend: (waits: readonly Step[], isCertain: boolean) => void;
   readonly onError: (error: unknown) => void;
 }
 
 interface Result {
   readonly position: number;
-  readonly hand: () => void;
+  /** Null while the result is being stored or decoded. */
+  hand: (() => void) | null;
 }
 
 export class Scheduler {
+  /** The number of results that were handed over. */
+  round = 0;
   readonly #parts: SchedulerParts;
   readonly #waits = new Set<Wait>();
-  /** Sorted by descending position, unless `#isUnsorted`. */
+  /** The waits that the handler does not await, until it does. */
+  readonly #dormant = new Map<StepPromise<unknown>, Wait>();
+  /** Sorted by position. */
   readonly #results: Result[] = [];
-  #isUnsorted = false;
-  /** The positions of the results that are still being stored or decoded. */
-  readonly #expected = new Set<number>();
+  /** See `admit`. */
+  readonly #admissions: (() => void)[] = [];
   readonly #activities = new Set<Promise<unknown>>();
+  #messages: MessageIndex | null = null;
   #isScheduled = false;
   #isStopped = false;
+  /** Whether a wait may be able to end that could not at the last check. */
+  #hasChanged = false;
+  #nextDueAt = NEVER;
+  #idleSince: number | null = null;
   #timer: Scheduled | null = null;
   #reading: Promise<void> | null = null;
   #hasNotice = false;
+  /** Whether the waits have not seen the last read. They see it before the next, or a stream of notices would starve them. */
+  #hasUnusedRead = false;
   /** When the last finished read of the inbox began. */
   #readAt = 0;
 
@@ -57,7 +71,99 @@ export class Scheduler {
     this.#parts = parts;
   }
 
-  readonly schedule = (): void => {
+  /** Keeps the task from being suspended until `activity` settles. */
+  track(activity: Promise<unknown>): void {
+    const onSettled = (): void => {
+      this.#activities.delete(activity);
+      this.#schedule();
+    };
+    this.#idleSince = null;
+    this.#activities.add(activity);
+    activity.then(onSettled, onSettled);
+  }
+
+  /** Like `track`, for work whose failure ends the attempt. */
+  perform(work: Promise<unknown>): void {
+    this.track(work.catch(this.#parts.onError));
+  }
+
+  /**
+   * Calls `finish`, which numbers the result of a step, once the waits have had the opportunity to end. They can end only
+   * while no result is queued, so a loop of fast steps would otherwise starve them.
+   */
+  admit(finish: () => void): Promise<void> | void {
+    if (this.#waits.size === 0 || this.#isStopped) return finish();
+    this.#schedule();
+    return new Promise((resolve) => this.#admissions.push(() => resolve(finish())));
+  }
+
+  /** Queues a result. `preparing` resolves with the function that hands it to the handler. */
+  deliver(position: number, preparing: Promise<() => void>): void {
+    const result: Result = { position, hand: null };
+    this.#results.splice(this.#results.findLastIndex((other) => other.position < position) + 1, 0, result);
+    this.perform(preparing.then((hand) => (result.hand = hand)));
+  }
+
+  addWait(wait: Wait): void {
+    this.#waits.add(wait);
+    this.#onChange();
+  }
+
+  /** Reports that the handler has begun to wait for `promise`. */
+  onInterest(promise: StepPromise<unknown>): void {
+    const wait = this.#dormant.get(promise);
+    if (wait === undefined) return;
+    this.#dormant.delete(promise);
+    this.addWait(wait);
+  }
+
+  /** Reports that the inbox has changed. */
+  notify(): void {
+    this.#hasNotice = true;
+    this.#onChange();
+  }
+
+  hasMessage(name: string): boolean {
+    return this.#messageIndex.first(name) !== undefined;
+  }
+
+  /** Reads the inbox. Concurrent calls share a read. */
+  readInbox(): Promise<void> {
+    if (this.#reading !== null) return this.#reading;
+    const startedAt = this.#now;
+    this.#hasNotice = false;
+    this.#reading = this.#parts.log.read(PATHS.inbox).then(() => {
+      this.#reading = null;
+      this.#messages = null;
+      this.#readAt = startedAt;
+      this.#hasUnusedRead = true;
+      this.#onChange();
+    });
+    return this.#reading;
+  }
+
+  /** Hands over no more results. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    this.#admitAll();
+  }
+
+  get #now(): number {
+    return Math.max(this.#parts.clock.wallClock(), this.#parts.resumedAt);
+  }
+
+  get #messageIndex(): MessageIndex {
+    this.#messages ??= new MessageIndex(this.#parts.log);
+    return this.#messages;
+  }
+
+  readonly #onChange = (): void => {
+    this.#hasChanged = true;
+    this.#schedule();
+  };
+
+  #schedule(): void {
     if (this.#isScheduled || this.#isStopped) return;
     this.#isScheduled = true;
     this.#parts.clock.soon(() => {
@@ -68,109 +174,78 @@ export class Scheduler {
         this.#parts.onError(error);
       }
     });
-  };
-
-  /** Keeps the task from being suspended until `activity` settles. */
-  track(activity: Promise<unknown>): void {
-    const onSettled = (): void => {
-      this.#activities.delete(activity);
-      this.schedule();
-    };
-    this.#activities.add(activity);
-    activity.then(onSettled, onSettled);
   }
 
-  /** Like `track`, for work whose failure ends the attempt. */
-  perform(work: Promise<unknown>): void {
-    this.track(work.catch(this.#parts.onError));
-  }
-
-  /** Queues a result. `preparing` resolves with the function that hands it to the handler. */
-  deliver(position: number, preparing: Promise<() => void>): void {
-    this.#expected.add(position);
-    this.perform(
-      preparing.then((hand) => {
-        this.#expected.delete(position);
-        this.#isUnsorted ||= this.#results.length > 0;
-        this.#results.push({ position, hand });
-      }),
-    );
-  }
-
-  addWait(wait: Wait): void {
-    this.#waits.add(wait);
-    this.schedule();
-  }
-
-  /** Reports that the inbox has changed. */
-  notify(): void {
-    this.#hasNotice = true;
-    this.schedule();
-  }
-
-  /** Reads the inbox. Concurrent calls share a read. */
-  readInbox(): Promise<void> {
-    if (this.#reading !== null) return this.#reading;
-    const startedAt = this.#now;
-    this.#hasNotice = false;
-    this.#reading = this.#parts.log.read(PATHS.inbox).then(() => {
-      this.#reading = null;
-      this.#readAt = startedAt;
-    });
-    return this.#reading;
-  }
-
-  /** Hands over no more results. */
-  stop(): void {
-    this.#isStopped = true;
-    this.#timer?.cancel();
-  }
-
-  /** Resolves when all tracked work has ended. */
-  async idle(): Promise<void> {
-    while (this.#activities.size > 0) await Promise.allSettled(this.#activities);
-  }
-
-  get #now(): number {
-    return Math.max(this.#parts.clock.wallClock(), this.#parts.resumedAt);
+  #admitAll(): void {
+    for (const finish of this.#admissions.splice(0)) finish();
   }
 
   #advance(): void {
-    if (this.#isUnsorted) this.#results.sort((a, b) => b.position - a.position);
-    this.#isUnsorted = false;
-    const next = this.#results.at(-1);
-    if (next !== undefined && ![...this.#expected].some((position) => position < next.position)) {
-      this.#results.pop();
+    const [next] = this.#results;
+    if (next === undefined) {
+      const isDue = this.#hasChanged || this.#activities.size === 0 || this.#nextDueAt <= this.#now;
+      if (this.#reading === null && isDue) this.#checkWaits();
+      this.#admitAll();
+    } else if (next.hand !== null) {
+      this.#results.shift();
+      this.round += 1;
       next.hand();
-      return this.schedule();
+      this.#schedule();
     }
-    if (this.#expected.size > 0 || this.#reading !== null) return;
-    const awaited = [...this.#waits].filter(({ promise }) => promise.isAwaited);
-    this.#timer?.cancel();
-    if (awaited.length > 0) this.#attend(awaited);
   }
 
-  #attend(awaited: readonly Wait[]): void {
-    const { clock, log, prepareSuspension, onSuspend } = this.#parts;
-    const now = this.#now;
+  #checkWaits(): void {
+    for (const wait of this.#waits) {
+      if (wait.call.promise.isAwaited) continue;
+      this.#waits.delete(wait);
+      this.#dormant.set(wait.call.promise, wait);
+    }
+    this.#timer?.cancel();
+    this.#hasChanged = false;
+    this.#nextDueAt = NEVER;
+    if (this.#waits.size === 0) return;
+    const { log } = this.#parts;
+    const [waits, now, isIdle] = [[...this.#waits], this.#now, this.#activities.size === 0];
+    const isStale = (this.#hasNotice && !this.#hasUnusedRead) || log.seenRevision === null;
     const needsInbox = ({ step: { kind, dueAt = NEVER } }: Wait): boolean =>
-      kind !== "sleep" && (this.#hasNotice || log.seenRevision === null || (dueAt <= now && dueAt > this.#readAt));
-    if (awaited.some(needsInbox)) return this.perform(this.readInbox());
-    const endings = endingsOf(awaited, log, now, this.#readAt);
+      kind !== "sleep" && (isStale || (dueAt <= now && dueAt > this.#readAt));
+    if (waits.some(needsInbox)) return this.perform(this.readInbox());
+    const mustReadAgain = this.#hasNotice && this.#hasUnusedRead;
+    this.#hasUnusedRead = false;
+    const endings = endingsOf(waits, log, this.#messageIndex, { now, readAt: this.#readAt, isIdle });
     for (const [wait, ending] of endings) {
       this.#waits.delete(wait);
       wait.end(ending);
     }
-    if (endings.length > 0) return;
-    const waits = awaited.map(({ step }) => step);
-    const suspension = suspensionFor(waits);
-    if (this.#activities.size > 0) {
-      if (suspension.dueMs !== NEVER)
-        this.#timer = clock.after(Math.min(MAX_TIMER_MS, suspension.dueMs - now), this.schedule);
-      return;
-    }
+    if (endings.length > 0 || mustReadAgain) this.#onChange();
+    else if (isIdle) this.#suspend(waits);
+    else this.#checkAgain(waits, Number.POSITIVE_INFINITY);
+  }
+
+  #suspend(waits: readonly Wait[]): void {
+    const { clock, suspensionDelayMs, prepareSuspension, onSuspend } = this.#parts;
+    this.#idleSince ??= clock.now();
+    const remainingMs = this.#idleSince - clock.now() + suspensionDelayMs();
+    if (remainingMs > 0) return this.#checkAgain(waits, remainingMs);
     const preparing = prepareSuspension();
-    if (preparing === null) onSuspend(suspension, waits);
-    else this.perform(preparing);
+    if (preparing !== null) return this.perform(preparing);
+    const isCertain = waits.some(({ call }) => call.round === this.round);
+    onSuspend(
+      waits.map(({ step }) => step),
+      isCertain,
+    );
+  }
+
+  /** Sets the timer for the next due wait, or for `withinMs` if that is sooner. */
+  #checkAgain(waits: readonly Wait[], withinMs: number): void {
+    const now = this.#now;
+    for (const { step } of waits) {
+      // A receive that was due before the last read is overtaken, and has a message that it cannot take yet.
+      const { dueAt = NEVER } = step;
+      if (step.kind === "sleep" || dueAt > this.#readAt) this.#nextDueAt = Math.min(this.#nextDueAt, dueAt);
+    }
+    if (this.#nextDueAt === NEVER && withinMs === Number.POSITIVE_INFINITY) return;
+    const delayMs = Math.max(0, Math.min(MAX_TIMER_MS, this.#nextDueAt - now, withinMs));
+    this.#timer = this.#parts.clock.after(delayMs, this.#onChange);
   }
 }

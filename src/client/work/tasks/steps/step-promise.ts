@@ -3,16 +3,26 @@
  * or that has lost a `Promise.race`, must neither suspend the task nor take a message.
  *
  * `await` reads a promise's `constructor`. The combinators of `Promise` do that too, and then call `then` with anonymous
- * functions that all their members share. Once such a function has been called, the combinator waits for no other member.
+ * functions that their members share: `race` both, `any` the first and `all` the second. Once such a function has been
+ * called, the combinator waits for no other member.
+ *
+ * An async function or another promise in between hides all this, so a wait in it counts as awaited until it ends.
+ * `late-work.ts` and `waits.ts` limit the consequences.
  */
 
-/** A call of `then`. The functions are set only if a combinator may have passed them. */
+interface Callbacks {
+  readonly onFulfilled: object;
+  readonly onRejected: object;
+}
+
+/** A call of `then`. `shared` is set only if a combinator may have made it. */
 interface Subscription {
-  readonly shared: { readonly onFulfilled: object; readonly onRejected: object } | null;
+  readonly shared: Callbacks | null;
   readonly derived: StepPromise<unknown>;
 }
 
-const called = new WeakSet<object>();
+/** The shared functions that have been called, each with the pair in which it was passed. */
+const called = new WeakMap<object, Callbacks>();
 
 export class StepPromise<T> extends Promise<T> {
   static {
@@ -42,14 +52,11 @@ export class StepPromise<T> extends Promise<T> {
   }
 
   get isAwaited(): boolean {
-    return (
-      this.#awaits > 0 ||
-      this.#subscriptions.some(
-        ({ shared, derived }) =>
-          (shared === null || !(called.has(shared.onFulfilled) || called.has(shared.onRejected))) &&
-          (derived.isAwaited || !derived.wasAwaited),
-      )
-    );
+    const isLive = ({ shared, derived }: Subscription): boolean =>
+      (shared === null || !(called.has(shared.onFulfilled) || called.has(shared.onRejected))) &&
+      (derived.isAwaited || !derived.wasAwaited);
+    // A wait that is reused in a loop of races is live in its last subscription.
+    return this.#awaits > 0 || this.#subscriptions.findLast(isLive) !== undefined;
   }
 
   /** Whether the handler has ever waited for this promise. */
@@ -57,15 +64,30 @@ export class StepPromise<T> extends Promise<T> {
     return this.#awaits > 0 || this.#subscriptions.length > 0;
   }
 
+  /** Whether only `Promise.race` or `Promise.any` has waited for it, and has settled. */
+  get hasLost(): boolean {
+    const isLost = ({ shared, derived }: Subscription): boolean =>
+      derived.hasLost ||
+      (shared !== null &&
+        (called.has(shared.onFulfilled) || called.get(shared.onRejected)?.onFulfilled === shared.onFulfilled));
+    return this.#awaits === 0 && this.wasAwaited && this.#subscriptions.every(isLost);
+  }
+
+  /** Whether an `await` or an unsettled combinator may be waiting for it, and not only callbacks. */
+  get isJoined(): boolean {
+    const isJoining = ({ shared, derived }: Subscription): boolean =>
+      shared === null ? derived.isJoined : !(called.has(shared.onFulfilled) || called.has(shared.onRejected));
+    return this.#awaits > 0 || this.#subscriptions.some(isJoining);
+  }
+
   fulfil(value: unknown): void {
-    for (const { shared } of this.#subscriptions) if (shared !== null) called.add(shared.onFulfilled);
     this.#resolvers.resolve(value);
   }
 
   /** Rejects the promise of a step. The handler may await it only later, which must not crash the process. */
   fail(error: unknown): void {
     void this.#subscribe(undefined, () => undefined);
-    this.#reject(error);
+    this.#resolvers.reject(error);
   }
 
   // oxlint-disable-next-line unicorn/no-thenable -- this is a promise
@@ -75,19 +97,17 @@ export class StepPromise<T> extends Promise<T> {
   ): Promise<Fulfilled | Rejected> {
     const derived = new StepPromise<Fulfilled | Rejected>(this.#onInterest);
     const shared = onFulfilled?.name === "" && onRejected?.name === "" ? { onFulfilled, onRejected } : null;
-    if (shared !== null) this.#awaits = Math.max(0, this.#awaits - 1);
+    if (shared !== null) {
+      this.#awaits = Math.max(0, this.#awaits - 1);
+      void this.#subscribe(
+        () => called.set(shared.onFulfilled, shared),
+        () => called.set(shared.onRejected, shared),
+      );
+    }
     this.#subscriptions.push({ shared, derived });
     this.#onInterest();
-    this.#subscribe(onFulfilled, onRejected).then(
-      (value) => derived.fulfil(value),
-      (error: unknown) => derived.#reject(error),
-    );
+    this.#subscribe(onFulfilled, onRejected).then(derived.#resolvers.resolve, derived.#resolvers.reject);
     return derived;
-  }
-
-  #reject(error: unknown): void {
-    for (const { shared } of this.#subscriptions) if (shared !== null) called.add(shared.onRejected);
-    this.#resolvers.reject(error);
   }
 
   #subscribe(

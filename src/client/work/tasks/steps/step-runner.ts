@@ -1,38 +1,38 @@
-/**
- * Implements `step`, `sleep`, `receive` and `call` for one run of a handler.
- *
- * A step that throws is not stored at once, so that the next attempt repeats it. If the handler catches the error and
- * continues with another step or a wait, the failure is stored first, so that every later run takes the same path.
- */
+/** Implements `step`, `sleep`, `receive` and `call` for one run of a handler. */
 import { QuorateError } from "../../../../errors.ts";
-import { checkOptions, type Spec } from "../../../../shared/arguments/check.ts";
+import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { delay } from "../../../../shared/arguments/times.ts";
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { hasCode } from "../../../context/operation-context.ts";
-import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import { StepTracer } from "../../../telemetry/step-tracer.ts";
 import type { Delivery } from "../../queue/delivery.ts";
+import type { Effects } from "../effects.ts";
 import type { Job, StepKind, Suspension } from "../record.ts";
-import { toTaskError } from "../task-error.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import { CHILD, type ChildType, childTypeOf, isRejection, startChild } from "./children.ts";
 import type { ChildOptions, TaskReceiveOptions, TaskStepContext } from "./context.ts";
-import { idempotencyKey, PATHS, type Step, stepName, totalsOf, valueOf } from "./format.ts";
+import { PATHS, type Step, stepName, totalsOf } from "./format.ts";
 import { checkStepKeys } from "./key-check.ts";
+import { suspensionDelayMs, watchSuspension } from "./late-work.ts";
 import { Scheduler } from "./scheduler.ts";
-import { checkCapacity, errorOf } from "./step-errors.ts";
+import { StepFunctions } from "./step-functions.ts";
 import type { StepLog } from "./step-log.ts";
 import { StepPromise } from "./step-promise.ts";
-import type { Ending } from "./waits.ts";
+import { type Call, type Finish, StepResults } from "./step-results.ts";
+import { warnNullMessage, warnOvertakenReceive, warnUncaughtCopy } from "./step-warnings.ts";
+import { suspensionFor } from "./waits.ts";
 
-const RECEIVE: Spec<TaskReceiveOptions> = { timeoutMs: is.orInfinity(delay) };
+/** Strict, because a receive whose timeout is ignored would wait for ever. */
+const RECEIVE: Spec<TaskReceiveOptions> = { timeoutMs: is.orInfinity(delay), [STRICT]: true };
 
 /** What the steps need of their attempt. */
 export interface StepHost {
   readonly signal: AbortSignal;
+  readonly effectList: Effects;
+  /** The shorter of `runMs` and `heartbeatMs`. */
+  readonly timeoutMs: number;
   heartbeat(): void;
   abort(reason: QuorateError): void;
   suspend(suspension: Suspension): void;
@@ -46,62 +46,61 @@ export interface StepRunnerParts {
   readonly resumedAt: number;
 }
 
-/** One call of the handler. */
-interface Call {
-  readonly promise: StepPromise<unknown>;
-  readonly decode: (stored: unknown) => unknown;
+/** What differs between the kinds of steps. */
+interface Actions {
+  check(): unknown;
+  readonly decode?: Call["decode"];
+  start(step: Step, call: Call): Promise<void>;
 }
 
 export class StepRunner {
   readonly scheduler: Scheduler;
+  readonly functions: StepFunctions;
   readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
   readonly #tracer = StepTracer.forActiveHandler();
+  readonly #results: StepResults;
   readonly #stored: ReadonlyMap<ByteString, Step>;
   readonly #occurrences = new Map<string, number>();
-  /** The failures that were handed to the handler, but are not stored. */
-  readonly #unstored = new Map<Step, StepPromise<unknown>>();
-  /** The stored failures, by the error that the handler received. */
-  readonly #storedFailures = new Map<unknown, Step>();
-  readonly #thrown = new WeakMap<Step, unknown>();
+  /** The receives of each name that the handler has called together, most recently. */
+  readonly #lastReceives = new Map<string, Call[]>();
   /** The writes of failures, which must precede the side effects of later steps. */
   #storingFailures: Promise<unknown> | null = null;
   /** The submissions of children in flight. */
   readonly #submissions = new Set<Promise<unknown>>();
-  #position = 0;
-  #count = 0;
-  #bytes = 0;
-  #state: "running" | "stopping" | "suspended" | "closed" = "running";
+  #calls = 0;
+  #onLateWork: (() => void) | null = null;
+  /** After a return, the steps that the handler has called may still start. After a throw, they may only finish. */
+  #state: "running" | "returned" | "thrown" | "closed" = "running";
 
   constructor(parts: StepRunnerParts, host: StepHost) {
     const { typeContext, log, resumedAt } = parts;
     this.#parts = parts;
     this.#host = host;
     this.#stored = new Map(log.loaded.map((step) => [PATHS.step(step), step]));
-    for (const { started, finished = started, state, value } of log.loaded) {
-      this.#position = Math.max(this.#position, finished);
-      if (state !== "reset") this.#count += 1;
-      this.#bytes += value.length;
-    }
     this.scheduler = new Scheduler({
       clock: typeContext.store.clock,
       log,
       resumedAt,
-      prepareSuspension: () => this.#storeFailures(),
-      onSuspend: (suspension, waits) => {
-        this.#state = "suspended";
-        this.#tracer?.recordSuspension(waits);
-        host.suspend(suspension);
-      },
+      suspensionDelayMs: () => suspensionDelayMs(log, this.#calls),
+      prepareSuspension: () =>
+        this.#state === "running" && this.#results.hasCaughtFailure ? this.#results.storeFailures() : null,
+      onSuspend: (waits, isCertain) => this.#suspend(waits, isCertain),
       onError: (error) => this.#onError(error),
     });
+    this.#results = new StepResults(parts, this.scheduler);
+    this.functions = new StepFunctions(typeContext.codec, host, this.#results);
   }
 
   readonly step = (name: string, run: (step: TaskStepContext) => unknown): Promise<unknown> =>
     this.#call("step", name, {
       check: () => is.callback(run, "task.step", "run"),
-      start: (step, call) =>
-        this.#run(step, call, (context) => this.#tracer?.run(step, () => run(context)) ?? run(context)),
+      start: async (step, call) => {
+        const outcome = await this.functions.run(step, run, this.#tracer);
+        await this.scheduler.admit(() =>
+          "thrown" in outcome ? this.#results.fail(step, call, outcome.thrown) : this.#finish(step, call, outcome),
+        );
+      },
     });
 
   readonly sleep = (name: string, ms: number): Promise<unknown> =>
@@ -114,11 +113,11 @@ export class StepRunner {
     this.#call("receive", name, {
       check: () => (options = checkOptions("task.receive", options, RECEIVE)),
       start: async (step, call) => {
-        const { log } = this.#parts;
         const { timeoutMs = Number.POSITIVE_INFINITY } = options ?? {};
         if (timeoutMs === Number.POSITIVE_INFINITY) return await this.#storeWait(step, call);
-        await this.scheduler.readInbox();
-        const seen = totalsOf(log.data.get(PATHS.totals)).messages;
+        // Otherwise a loop over a backlog would read all of it for each message.
+        if (!this.scheduler.hasMessage(name)) await this.scheduler.readInbox();
+        const seen = totalsOf(this.#parts.log.data.get(PATHS.totals)).messages;
         await this.#storeWait({ ...step, dueAt: step.startedAt + timeoutMs, seen }, call);
       },
     });
@@ -134,7 +133,7 @@ export class StepRunner {
         else this.#finish(started, call, ending);
       } catch (error) {
         if (!isRejection(error)) throw error;
-        this.#fail(step, call, error);
+        this.#results.fail(step, call, error);
       } finally {
         this.#submissions.delete(starting);
       }
@@ -149,114 +148,132 @@ export class StepRunner {
     });
   };
 
-  /** Called when the handler has returned. */
-  onReturn(): void {
-    if (this.#state === "suspended") this.#warnAboutLateWork();
+  /**
+   * Called when the handler has returned. Resolves when the steps that it has left running are stored, apart from those
+   * that may have lost a race.
+   */
+  async onReturn(): Promise<void> {
+    this.#onLateWork?.();
+    if (this.#state !== "running") return;
+    this.#state = "returned";
+    await this.functions.settled(false);
+    this.#results.recordReturn();
   }
 
-  /** Starts no more steps, and resolves when the running ones are stored. */
-  async drain(): Promise<void> {
-    this.scheduler.stop();
-    if (this.#state === "running") this.#state = "stopping";
-    await this.scheduler.idle();
+  /** Like `onReturn`. It also waits for the other branches, so that the next attempt neither overlaps nor repeats them. */
+  async onThrow(): Promise<void> {
+    this.#onLateWork?.();
+    if (this.#state === "closed") return;
+    this.#state = "thrown";
+    // An error that directly follows one of these is a timeout or a request to stop.
+    const { lastKind } = this.#results;
+    await this.functions.settled(lastKind !== "sleep" && lastKind !== "receive");
   }
 
   /** Stores no more steps, and resolves when no write is in flight. */
   async close(): Promise<void> {
     this.scheduler.stop();
-    if (this.#state !== "suspended") this.#state = "closed";
+    this.#state = "closed";
     await Promise.allSettled(this.#submissions);
     await this.#parts.log.flush();
   }
 
   /** Whether `thrown` is the error of a stored step, which every later attempt would throw again. */
   isStoredFailure(thrown: unknown): boolean {
-    return this.#storedFailures.has(thrown);
+    return this.#results.storedFailure(thrown) !== undefined;
   }
 
   /** Adds the failures to the archive of a task that `thrown` has failed. */
   recordFailure(thrown: unknown): void {
-    const fatal = this.#storedFailures.get(thrown);
-    for (const step of [...this.#unstored.keys(), ...(fatal === undefined ? [] : [fatal])]) {
-      this.#parts.log.annotate({ ...step, isFatal: true });
-    }
+    const failed = this.#results.storedFailure(thrown);
+    const wasSkipped = ({ kind, name, occurrence, state, started }: Step): boolean =>
+      state !== "reset" &&
+      started > (failed?.finished ?? 0) &&
+      occurrence > (this.#occurrences.get(`${kind} ${name}`) ?? 0);
+    const { log, typeContext } = this.#parts;
+    if (failed?.kind === "step" && log.loaded.some(wasSkipped)) warnUncaughtCopy(typeContext.type, failed);
+    this.#results.recordFailure(thrown);
   }
 
   /** Returns the promise of a call, after it has replayed, resumed or started its step. */
-  #call(
-    kind: StepKind,
-    name: string,
-    actions: { check(): unknown; decode?: Call["decode"]; start(step: Step, call: Call): Promise<void> },
-  ): Promise<unknown> {
-    const { typeContext, log } = this.#parts;
-    const promise = new StepPromise<unknown>(this.scheduler.schedule);
-    if (this.#state === "suspended") this.#warnAboutLateWork();
-    if (this.#state !== "running") return promise;
+  #call(kind: StepKind, name: string, actions: Actions): Promise<unknown> {
+    const promise: StepPromise<unknown> = new StepPromise(() => this.scheduler.onInterest(promise));
     try {
-      stepName(name, `task.${kind}`, "name");
-      actions.check();
-      const { decode = (stored) => typeContext.codec.revive(stored, `the step ${JSON.stringify(name)}`) } = actions;
-      const call = { promise, decode };
-      const occurrence = (this.#occurrences.get(`${kind} ${name}`) ?? 0) + 1;
-      this.#occurrences.set(`${kind} ${name}`, occurrence);
-      const identity = { run: log.run, kind, name, occurrence };
-      const stored = this.#stored.get(PATHS.step(identity));
-      this.#host.heartbeat();
-      if (stored === undefined || stored.state === "reset") {
-        checkCapacity(name, this.#count, this.#bytes);
-        this.#count += 1;
-        const times = { started: ++this.#position, startedAt: typeContext.store.clock.wallClock() };
-        const step = { ...identity, state: "waiting", generation: stored?.generation, ...times, value: "" } as const;
-        this.#startIfKeysFit(step, call, () => actions.start(step, call));
-      } else if (stored.finished !== undefined) {
-        this.scheduler.deliver(stored.finished, this.#prepare(stored, call));
-      } else if (stored.restoredFrom !== undefined) {
-        this.#start(() => actions.start(stored, call));
-      } else {
-        this.#wait(stored, call);
-      }
+      const outer = this.functions.scope;
+      if (outer !== undefined) throw nested(kind, outer.name);
+      this.#onLateWork?.();
+      if (this.#state === "running") this.#match(kind, stepName(name, `task.${kind}`, "name"), actions, promise);
     } catch (error) {
       promise.fail(error);
     }
     return promise;
   }
 
-  /** A step whose key does not fit fails like one with an invalid name: its failure could not be stored either. */
-  #startIfKeysFit(step: Step, { promise }: Call, start: () => Promise<void>): void {
-    const checking = checkStepKeys(this.#parts.typeContext, this.#parts.delivery.value.id, step);
-    if (checking === undefined) return this.#start(start);
-    const refuse = (error: unknown): void => {
-      if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
-      promise.fail(error);
-    };
-    this.scheduler.perform(checking.then(() => this.#start(start), refuse));
+  #match(kind: StepKind, name: string, actions: Actions, promise: StepPromise<unknown>): void {
+    const { typeContext, log } = this.#parts;
+    const occurrence = (this.#occurrences.get(`${kind} ${name}`) ?? 0) + 1;
+    this.#occurrences.set(`${kind} ${name}`, occurrence);
+    this.#calls += 1;
+    const identity = { run: log.run, kind, name, occurrence };
+    const found = this.#stored.get(PATHS.step(identity));
+    const stored = found?.state === "reset" ? undefined : found;
+    // A stored wait ignores its duration, which is negative by now if the handler computes it from a deadline.
+    if (stored === undefined || kind === "step" || kind === "call") actions.check();
+    const { decode = (value) => typeContext.codec.revive(value, `the step ${JSON.stringify(name)}`) } = actions;
+    const call = { promise, decode, round: this.scheduler.round, isOvertaken: false, isHanded: false };
+    if (kind === "receive") this.#overtakeReceives(name, call);
+    this.#host.heartbeat();
+    if (stored === undefined) {
+      const start = this.#results.begin(name);
+      const step = { ...identity, state: "waiting", generation: found?.generation, ...start, value: "" } as const;
+      this.#start(step, call, actions);
+    } else if (stored.finished !== undefined) {
+      if (stored.effects !== undefined) this.#host.effectList.restore(stored.effects);
+      this.#results.replay(stored, stored.finished, call);
+    } else if (stored.restoredFrom !== undefined) {
+      this.#start(stored, call, actions);
+    } else {
+      this.#wait(stored, call);
+    }
   }
 
-  #start(start: () => Promise<void>): void {
+  /** See `Call.isOvertaken`. */
+  #overtakeReceives(name: string, call: Call): void {
+    const earlier = this.#lastReceives.get(name) ?? [];
+    if (earlier[0]?.round === call.round) return void earlier.push(call);
+    this.#lastReceives.set(name, [call]);
+    for (const other of earlier) other.isOvertaken = !other.isHanded && other.promise.isAwaited;
+    if (earlier.some(({ isOvertaken }) => isOvertaken)) warnOvertakenReceive(this.#parts.typeContext.type, name);
+  }
+
+  #start(step: Step, call: Call, actions: Actions): void {
+    const { typeContext, delivery } = this.#parts;
     const startIfHeld = async (): Promise<void> => {
       // The claim may have been lost while the event loop was blocked.
-      if (this.#parts.delivery.held && this.#state === "running") await start();
+      if (delivery.held && this.#mayStart) await actions.start(step, call);
     };
-    const storing = this.#storeFailures() ?? this.#storingFailures;
-    this.scheduler.perform(storing === null ? startIfHeld() : storing.then(startIfHeld));
+    const start = (): Promise<void> => {
+      if (this.#results.hasCaughtFailure) this.#storingFailures = this.#storeFailures(this.#storingFailures);
+      return this.#storingFailures?.then(startIfHeld) ?? startIfHeld();
+    };
+    // A step whose key does not fit fails like one with an invalid name: its failure could not be stored either.
+    const refuse = (error: unknown): void => {
+      if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
+      call.promise.fail(error);
+    };
+    const work = checkStepKeys(typeContext, delivery.value.id, step)?.then(start, refuse) ?? start();
+    this.scheduler.perform(work);
+    this.functions.track(step, call.promise, work);
   }
 
-  async #run(step: Step, call: Call, run: (step: TaskStepContext) => unknown): Promise<void> {
-    const host = this.#host;
-    let value: ByteString;
-    try {
-      const result = await run({
-        key: idempotencyKey(step),
-        get signal() {
-          return host.signal;
-        },
-      });
-      if (snoozeDelayOf(result) !== undefined) throw result;
-      value = this.#parts.typeContext.codec.encodeStep(result, `the result of the step ${JSON.stringify(step.name)}`);
-    } catch (error) {
-      return this.#fail(step, call, error);
-    }
-    this.#finish(step, call, { fields: { state: "done", value }, consumed: [] });
+  get #mayStart(): boolean {
+    return this.#state === "running" || this.#state === "returned";
+  }
+
+  async #storeFailures(previous: Promise<unknown> | null): Promise<void> {
+    // A concurrency limiter starts its next step before the error reaches the handler, which may not catch it.
+    await new Promise<void>((resolve) => this.#parts.typeContext.store.clock.soon(resolve));
+    await Promise.all([previous, this.#mayStart && this.#results.storeFailures()]);
   }
 
   async #storeWait(step: Step, call: Call): Promise<void> {
@@ -266,61 +283,24 @@ export class StepRunner {
   }
 
   #wait(step: Step, call: Call): void {
-    this.scheduler.addWait({ step, promise: call.promise, end: (ending) => this.#finish(step, call, ending) });
+    this.scheduler.addWait({ step, call, end: (ending) => this.#finish(step, call, ending) });
   }
 
-  #finish(started: Step, call: Call, { fields, consumed }: Omit<Ending, "at">): void {
+  #finish(step: Step, call: Call, finish: Finish): void {
     if (this.#state === "closed") return;
-    const { log, delivery } = this.#parts;
-    const attempt = fields.state === "failed" ? undefined : delivery.attempt;
-    const step = { ...started, ...fields, ...this.#finishTimes(), attempt, restoredFrom: undefined };
-    this.#bytes += step.value.length;
-    this.#host.heartbeat();
-    this.scheduler.deliver(
-      step.finished,
-      log.write({ step, consumed }).then(() => {
-        if (step.kind !== "step") this.#tracer?.recordWait(step);
-        return this.#prepare(step, call);
-      }),
-    );
-  }
-
-  #fail(started: Step, { promise }: Call, thrown: unknown): void {
-    const step: Step = { ...started, state: "failed", error: toTaskError(thrown), ...this.#finishTimes() };
-    const hand = (): void => {
-      if (snoozeDelayOf(thrown) === undefined) this.#unstored.set(step, promise);
-      this.#thrown.set(step, thrown);
-      promise.fail(thrown);
-    };
-    this.scheduler.deliver(this.#position, Promise.resolve(hand));
-  }
-
-  #finishTimes(): { readonly finished: number; readonly finishedAt: number } {
-    return { finished: ++this.#position, finishedAt: this.#parts.typeContext.store.clock.wallClock() };
-  }
-
-  /** Returns the function that hands the result of a stored step to the handler. */
-  async #prepare(step: Step, { promise, decode }: Call): Promise<() => void> {
-    if (step.state !== "failed") {
-      const value = await decode(valueOf(step));
-      return () => promise.fulfil(value);
+    const { message, value } = finish.fields;
+    if (message !== undefined && value === "null" && step.dueAt !== undefined) {
+      warnNullMessage(this.#parts.typeContext.type, step.name);
     }
-    const error = errorOf(step);
-    this.#storedFailures.set(error, step);
-    return () => promise.fail(error);
+    this.#host.heartbeat();
+    this.#results.finish(step, call, finish, step.kind === "step" ? null : this.#tracer);
   }
 
-  /** Stores the failures that the handler has caught. Returns null if there are none. */
-  #storeFailures(): Promise<unknown> | null {
-    const caught = [...this.#unstored].filter(([, promise]) => promise.wasAwaited).map(([step]) => step);
-    if (caught.length === 0) return null;
-    const writes = caught.map((step) => {
-      this.#unstored.delete(step);
-      this.#storedFailures.set(this.#thrown.get(step), step);
-      return this.#parts.log.write({ step });
-    });
-    this.#storingFailures = Promise.all(writes);
-    return this.#storingFailures;
+  #suspend(waits: readonly Step[], isCertain: boolean): void {
+    if (this.#state !== "running") return;
+    this.#onLateWork = watchSuspension(this.#parts, { calls: this.#calls, isCertain, timeoutMs: this.#host.timeoutMs });
+    this.#tracer?.recordSuspension(waits);
+    this.#host.suspend(suspensionFor(waits));
   }
 
   /** Ends the attempt, because a step cannot be stored or decoded. The handler must not be able to catch that. */
@@ -330,11 +310,10 @@ export class StepRunner {
     if (isRefusal(error) || !(error instanceof QuorateError) || error.code === "MALFORMED") this.#host.abort(reason);
     else void this.#parts.delivery.handBack(reason);
   }
+}
 
-  #warnAboutLateWork(): void {
-    warnOnce(
-      `task ${JSON.stringify(this.#parts.typeContext.type)}: its handler continued after the task was suspended, so that work is ignored and runs again after the wait; put all work that overlaps a wait into task.step()`,
-      "QUORATE_WORK_OUTSIDE_STEP",
-    );
-  }
+function nested(kind: StepKind, outer: string): QuorateError {
+  return invalidArgument(
+    `task.${kind} cannot be called inside the step ${JSON.stringify(outer)}, because later runs skip that step's function; call it from the handler, or from an ordinary async function`,
+  );
 }

@@ -12,32 +12,70 @@ export interface Ending {
   readonly consumed: readonly ByteString[];
 }
 
+/** A sleep, receive or call that has not ended. */
+export interface OpenWait {
+  readonly step: Step;
+  readonly call: { readonly isOvertaken: boolean };
+}
+
+export interface WaitConditions {
+  readonly now: number;
+  /** A receive may time out if it was due by then, because the inbox has been read since. */
+  readonly readAt: number;
+  /** Whether no step or request is in flight. */
+  readonly isIdle: boolean;
+}
+
+/** The messages of a log by name, as of its last read. */
+export class MessageIndex {
+  readonly #log: StepLog;
+  /** The paths under each prefix, newest first. */
+  readonly #paths = new Map<ByteString, ByteString[]>();
+
+  constructor(log: StepLog) {
+    this.#log = log;
+    for (const path of [...log.inboxPaths].sort().reverse()) {
+      if (!path.startsWith(PATHS.allMessages)) continue;
+      const prefix = path.slice(0, path.lastIndexOf("/") + 1);
+      const paths = this.#paths.get(prefix) ?? [];
+      this.#paths.set(prefix, paths);
+      paths.push(path);
+    }
+  }
+
+  /** Returns the path of the oldest message that no step has taken. */
+  first(name: string): ByteString | undefined {
+    const paths = this.#paths.get(PATHS.messages(name)) ?? [];
+    while (paths.length > 0 && !this.#log.inboxPaths.has(paths.at(-1) ?? "")) paths.pop();
+    return paths.at(-1);
+  }
+}
+
 /**
  * Returns the waits that can end now, earliest event first. Each may win a race, after which the others are no longer
  * awaited. So a message is only taken by the first.
- * @param timedOutUpTo a receive may time out if it was due by then, because the inbox has been read since
  */
-export function endingsOf<Wait extends { readonly step: Step }>(
+export function endingsOf<Wait extends OpenWait>(
   waits: readonly Wait[],
   log: StepLog,
-  now: number,
-  timedOutUpTo: number,
+  messages: MessageIndex,
+  conditions: WaitConditions,
 ): readonly (readonly [Wait, Ending])[] {
-  const firstMessages = waits.some(({ step }) => step.kind === "receive") ? firstMessagesIn(log) : null;
-  const endings = waits
-    .flatMap((wait) => {
-      const { step } = wait;
-      const ending =
-        step.kind === "receive"
-          ? endOfReceive(step, log, firstMessages?.get(PATHS.messages(step.name)), timedOutUpTo)
-          : step.kind === "call"
-            ? endOfCall(step, log)
-            : endOfSleep(step, now);
-      return ending === null ? [] : [[wait, ending] as const];
-    })
-    .sort(([a, first], [b, second]) => first.at - second.at || a.step.started - b.step.started);
-  const laterReceive = endings.findIndex(([{ step }], at) => at > 0 && step.kind === "receive");
-  return laterReceive < 0 ? endings : endings.slice(0, laterReceive);
+  const endings: (readonly [Wait, Ending])[] = [];
+  const receives = new Map<string, Wait[]>();
+  for (const wait of waits) {
+    const { step } = wait;
+    if (step.kind === "receive") {
+      if (receives.get(step.name)?.push(wait) === undefined) receives.set(step.name, [wait]);
+      continue;
+    }
+    const ending = step.kind === "call" ? endOfCall(step, log) : endOfSleep(step, conditions.now);
+    if (ending !== null) endings.push([wait, ending]);
+  }
+  for (const [name, named] of receives) endings.push(...endsOfReceives(named, log, messages.first(name), conditions));
+  endings.sort(([a, first], [b, second]) => first.at - second.at || a.step.started - b.step.started);
+  const laterMessage = endings.findIndex(([, { fields }], at) => at > 0 && fields.message !== undefined);
+  return laterMessage < 0 ? endings : endings.slice(0, laterMessage);
 }
 
 export function suspensionFor(waits: readonly Step[]): Suspension {
@@ -51,36 +89,39 @@ export function suspensionFor(waits: readonly Step[]): Suspension {
   };
 }
 
-/** Returns the path of the oldest message under each prefix. */
-function firstMessagesIn(log: StepLog): ReadonlyMap<ByteString, ByteString> {
-  const first = new Map<ByteString, ByteString>();
-  for (const path of log.inboxPaths) {
-    if (!path.startsWith(PATHS.allMessages)) continue;
-    const prefix = path.slice(0, path.lastIndexOf("/") + 1);
-    if (path < (first.get(prefix) ?? "\xff")) first.set(prefix, path);
-  }
-  return first;
-}
-
 function endOfSleep({ dueAt = NEVER }: Step, now: number): Ending | null {
   return dueAt <= now ? { at: dueAt, fields: { state: "done" }, consumed: [] } : null;
 }
 
-function endOfReceive(
-  { dueAt = NEVER, startedAt, seen = 0 }: Step,
+/** Gives the message at `path` to one of the receives of its name, and times out those for which it is too late. */
+function endsOfReceives<Wait extends OpenWait>(
+  receives: readonly Wait[],
   log: StepLog,
   path: ByteString | undefined,
-  timedOutUpTo: number,
-): Ending | null {
-  if (path !== undefined) {
-    const { value, ...message } = decodeItem<Message>(path, log.data.get(path) ?? "");
+  { readAt, isIdle }: WaitConditions,
+): (readonly [Wait, Ending])[] {
+  const first = path === undefined ? null : { ...decodeItem<Message>(path, log.data.get(path) ?? ""), path };
+  const number = path === undefined ? 0 : PATHS.numberOf(path);
+  const endings: (readonly [Wait, Ending])[] = [];
+  let taker: Wait | null = null;
+  for (const wait of receives) {
+    const { dueAt = NEVER, seen = 0 } = wait.step;
     // A message that was already there when the wait began is in time, whatever its sender's clock says.
-    if (message.sentAt <= dueAt || PATHS.numberOf(path) < seen) {
-      const fields = { state: "done", value, message: { ...message, path } } as const;
-      return { at: Math.min(dueAt, Math.max(startedAt, message.sentAt)), fields, consumed: [path] };
+    if (first !== null && (first.sentAt <= dueAt || number < seen)) {
+      if (taker === null || precedes(wait, taker)) taker = wait;
+    } else if (dueAt <= readAt) {
+      endings.push([wait, { at: dueAt, fields: { state: "timedOut", value: "null" }, consumed: [] }]);
     }
   }
-  return dueAt <= timedOutUpTo ? { at: dueAt, fields: { state: "timedOut", value: "null" }, consumed: [] } : null;
+  if (first === null || taker === null || (taker.call.isOvertaken && !isIdle)) return endings;
+  const { value, ...message } = first;
+  const { dueAt = NEVER, startedAt } = taker.step;
+  const at = Math.min(dueAt, Math.max(startedAt, message.sentAt));
+  return [...endings, [taker, { at, fields: { state: "done", value, message }, consumed: [message.path] }]];
+}
+
+function precedes(a: OpenWait, b: OpenWait): boolean {
+  return (Number(a.call.isOvertaken) - Number(b.call.isOvertaken) || a.step.started - b.step.started) < 0;
 }
 
 function endOfCall({ child }: Step, log: StepLog): Ending | null {

@@ -1,0 +1,81 @@
+/**
+ * Repairs a suspension that came too early. Work outside steps is invisible, so a handler that does some while a wait
+ * counts as awaited is suspended, and might never be resumed. The usual cause is a wait in an async function that has
+ * lost a race.
+ *
+ * If the suspended handler continues, its task is resumed with a stored delay. A run that has made the same number of
+ * calls then stays on its worker for that long, which lets the work finish.
+ */
+import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { putOp } from "../../../kv/requests.ts";
+import { clusterContext } from "../../../session/cluster-context.ts";
+import type { Delivery } from "../../queue/delivery.ts";
+import { warnIfLasting } from "../../retried-errors.ts";
+import type { Job } from "../record.ts";
+import type { TaskTypeContext } from "../type-context.ts";
+import { PATHS } from "./format.ts";
+import type { StepLog } from "./step-log.ts";
+
+const MIN_DELAY_MS = 10_000;
+const MAX_DELAY_MS = 300_000;
+
+interface SuspendedRun {
+  readonly typeContext: TaskTypeContext;
+  readonly delivery: Delivery<Job>;
+  readonly log: StepLog;
+}
+
+export interface SuspensionPoint {
+  /** How many steps of all kinds the handler has called in this run. */
+  readonly calls: number;
+  /** See `SchedulerParts.onSuspend`. */
+  readonly isCertain: boolean;
+  /** The shortest timeout of an attempt, in ms. */
+  readonly timeoutMs: number;
+}
+
+export function suspensionDelayMs(log: StepLog, calls: number): number {
+  return Number(log.data.get(PATHS.delay(log.run, calls)) ?? 0);
+}
+
+/** Call this just before a suspension. Returns the function that reports a call, return or throw of the handler. */
+export function watchSuspension(run: SuspendedRun, { calls, isCertain, timeoutMs }: SuspensionPoint): () => void {
+  const { store, type } = run.typeContext;
+  const { clock } = store;
+  const [suspendedAt, usedDelayMs] = [clock.now(), suspensionDelayMs(run.log, calls)];
+  let isAborting = true;
+  let isReported = false;
+  clock.soon(() => (isAborting = false));
+  return () => {
+    if (isReported) return;
+    isReported = true;
+    // The handler has reacted to its signal. That may have interrupted work, or only ended a listener.
+    if (isAborting && (isCertain || usedDelayMs > 0)) return;
+    warnOnce(
+      `task ${JSON.stringify(type)}: its handler continued after the task was suspended, so it runs again and repeats that work; put all work that overlaps a wait into task.step(), and pass waits directly to Promise.race`,
+      "QUORATE_WORK_OUTSIDE_STEP",
+    );
+    const workMs = usedDelayMs + clock.now() - suspendedAt;
+    const delayMs = isAborting
+      ? Math.min(MIN_DELAY_MS, timeoutMs / 2)
+      : Math.min(MAX_DELAY_MS, Math.max(MIN_DELAY_MS, 2 * workMs));
+    if (delayMs <= usedDelayMs) return;
+    resume(run, calls, Math.ceil(delayMs)).catch((error: unknown) =>
+      warnIfLasting(`task type ${JSON.stringify(type)}`, "resume a task that was suspended too early", error),
+    );
+  };
+}
+
+/** The write needs no condition: if the task has finished, its notice makes a worker delete it. */
+async function resume({ typeContext, delivery, log }: SuspendedRun, calls: number, delayMs: number): Promise<void> {
+  const { store, keys } = typeContext;
+  const { signal, value } = delivery;
+  // The suspension deletes earlier notices.
+  if (!signal.aborted) await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
+  const success = [
+    putOp(keys.steps(value.id) + PATHS.delay(log.run, calls), String(delayMs)),
+    putOp(keys.resumeNotice(value.id), ""),
+  ];
+  using ctx = clusterContext(store);
+  await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
+}

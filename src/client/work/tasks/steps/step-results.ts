@@ -1,0 +1,189 @@
+/**
+ * Numbers, stores and decodes the outcomes of the steps in one run of a handler.
+ *
+ * A step that throws is not stored at once, so that the next attempt repeats it. If the handler catches the error and
+ * continues with another step or a wait, the failure is stored first, so that every later run takes the same path.
+ */
+import { snoozeDelayOf } from "../../../context/snooze.ts";
+import type { StepTracer } from "../../../telemetry/step-tracer.ts";
+import { encodeJson, type StepKind } from "../record.ts";
+import { type Step, valueOf } from "./format.ts";
+import type { Scheduler } from "./scheduler.ts";
+import { checkBytes, checkCapacity, errorOf, failureOf } from "./step-errors.ts";
+import type { StepPromise } from "./step-promise.ts";
+import type { StepRunnerParts } from "./step-runner.ts";
+import { warnUnawaitedFailure } from "./step-warnings.ts";
+import type { Ending } from "./waits.ts";
+
+/** A result up to this size is stored even if steps that ran beside it have used up the task's limit. */
+const ALWAYS_STORED_BYTES = 1_024;
+
+/** One call of the handler. */
+export interface Call {
+  readonly promise: StepPromise<unknown>;
+  readonly decode: (stored: unknown) => unknown;
+  /** How many results the handler had got when it made the call. */
+  readonly round: number;
+  /**
+   * Set on an awaited receive if the handler has continued to another one of the same name. It has probably lost a race
+   * inside an async function, so it takes a message only if the handler can do nothing else.
+   */
+  isOvertaken: boolean;
+  isHanded: boolean;
+}
+
+/** How a step ends. */
+export interface Finish extends Pick<Ending, "consumed"> {
+  readonly fields: Ending["fields"] & Pick<Step, "effects">;
+}
+
+export class StepResults {
+  /** The kind of the step whose result the handler got last. */
+  lastKind: StepKind | null = null;
+  readonly #parts: StepRunnerParts;
+  readonly #scheduler: Scheduler;
+  /** The failures that are not stored. */
+  readonly #unstored = new Map<Step, { readonly call: Call; readonly thrown: unknown }>();
+  /** The stored failures, by the error that the handler received. */
+  readonly #storedFailures = new Map<unknown, Step>();
+  #position = 0;
+  #count = 0;
+  #bytes = 0;
+
+  constructor(parts: StepRunnerParts, scheduler: Scheduler) {
+    this.#parts = parts;
+    this.#scheduler = scheduler;
+    for (const step of parts.log.loaded) {
+      this.#position = Math.max(this.#position, step.finished ?? step.started);
+      if (step.state !== "reset") this.#count += 1;
+      this.#bytes += bytesOf(step);
+    }
+  }
+
+  /**
+   * Counts a new step, and returns the fields of its start.
+   * @throws QuorateError `INVALID_ARGUMENT` if the task has reached a limit
+   */
+  begin(name: string): Pick<Step, "started" | "startedAt"> {
+    checkCapacity(name, this.#count, this.#bytes);
+    this.#count += 1;
+    return { started: ++this.#position, startedAt: this.#now };
+  }
+
+  /**
+   * Counts the result of a step's function. It checks the limit again, because concurrent steps all pass it at their start.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
+  reserve(name: string, bytes: number): void {
+    if (bytes > ALWAYS_STORED_BYTES) checkBytes(`the step ${JSON.stringify(name)} cannot be stored`, this.#bytes);
+    this.#bytes += bytes;
+  }
+
+  replay(step: Step, position: number, call: Call): void {
+    this.#scheduler.deliver(position, this.#prepare(step, call));
+  }
+
+  /** Stores a step, and then hands its result to the handler. */
+  finish(started: Step, call: Call, { fields, consumed }: Finish, tracer: StepTracer | null): void {
+    const { log, delivery } = this.#parts;
+    const attempt = fields.state === "failed" ? undefined : delivery.attempt;
+    const step = { ...started, ...fields, ...this.#finishTimes(), attempt, restoredFrom: undefined };
+    if (step.kind !== "step") this.#bytes += bytesOf(step);
+    const prepare = (): Promise<() => void> => {
+      tracer?.recordWait(step);
+      return this.#prepare(step, call);
+    };
+    this.#scheduler.deliver(step.finished, log.write({ step, consumed }).then(prepare));
+  }
+
+  /** Hands an error to the handler without storing it. */
+  fail(started: Step, call: Call, thrown: unknown): void {
+    const step = { ...started, ...failureOf(thrown), ...this.#finishTimes() };
+    if (snoozeDelayOf(thrown) === undefined) this.#unstored.set(step, { call, thrown });
+    const hand = this.#hand(step, call, () => call.promise.fail(thrown));
+    this.#scheduler.deliver(step.finished, Promise.resolve(hand));
+  }
+
+  /** Whether the handler has awaited a failure that is not stored. */
+  get hasCaughtFailure(): boolean {
+    for (const { call } of this.#unstored.values()) if (wasSeen(call)) return true;
+    return false;
+  }
+
+  /** Stores the failures that the handler has awaited. */
+  storeFailures(): Promise<unknown> {
+    const caught = [...this.#unstored].filter(([, { call }]) => wasSeen(call));
+    const writes = caught.map(([step, { thrown }]) => {
+      this.#unstored.delete(step);
+      this.#storedFailures.set(thrown, step);
+      this.#bytes += bytesOf(step);
+      return this.#parts.log.write({ step });
+    });
+    return Promise.all(writes);
+  }
+
+  /** Returns the stored step whose error `thrown` is. Every later attempt would throw it again. */
+  storedFailure(thrown: unknown): Step | undefined {
+    return this.#storedFailures.get(thrown);
+  }
+
+  /** Adds the failures to the archive of a task that `thrown` has failed. */
+  recordFailure(thrown: unknown): void {
+    const fatal = this.#storedFailures.get(thrown);
+    for (const step of [...this.#unstored.keys(), ...(fatal === undefined ? [] : [fatal])]) {
+      this.#parts.log.annotate({ ...step, isFatal: true });
+    }
+  }
+
+  /** Adds the failures to the archive of a task whose handler has returned. */
+  recordReturn(): void {
+    const { log, typeContext } = this.#parts;
+    for (const [step, { call }] of this.#unstored) {
+      log.annotate(step);
+      if (!call.promise.wasAwaited) warnUnawaitedFailure(typeContext.type, step.name, step.error?.message ?? "");
+    }
+  }
+
+  get #now(): number {
+    return this.#parts.typeContext.store.clock.wallClock();
+  }
+
+  #finishTimes(): { readonly finished: number; readonly finishedAt: number } {
+    return { finished: ++this.#position, finishedAt: this.#now };
+  }
+
+  /** Returns the function that hands the result of a stored step to the handler. */
+  async #prepare(step: Step, call: Call): Promise<() => void> {
+    if (step.state !== "failed") {
+      const value = await call.decode(valueOf(step));
+      return this.#hand(step, call, () => call.promise.fulfil(value));
+    }
+    const error = errorOf(step);
+    this.#storedFailures.set(error, step);
+    return this.#hand(step, call, () => call.promise.fail(error));
+  }
+
+  #hand({ kind }: Step, call: Call, settle: () => void): () => void {
+    return () => {
+      this.lastKind = kind;
+      call.isHanded = true;
+      settle();
+    };
+  }
+}
+
+function wasSeen({ isHanded, promise }: Call): boolean {
+  return isHanded && promise.wasAwaited;
+}
+
+/** Returns what a step counts toward the task's limit. */
+export function bytesOf({
+  value,
+  effects,
+  error,
+  thrown,
+}: Pick<Step, "value" | "effects" | "error" | "thrown">): number {
+  return (
+    value.length + (effects === undefined && error === undefined ? 0 : encodeJson([effects, error, thrown]).length)
+  );
+}
