@@ -100,21 +100,23 @@ describe("durable steps", { skip, timeout: 300_000 }, () => {
       await Promise.all([child, parent].map(untilClean));
     });
 
-    test("cancelling suspended parents cancels all their suspended children", async (t) => {
-      const child = serve(t, "sleeper", (_, { sleep }) => sleep("long", 3_600_000));
-      const parent = serve(t, "sleepers", (count, { call }, tasks) => {
-        const sleeper = tasks.type("sleeper");
-        return Promise.all(numbers(count).map(() => call("sleeper", sleeper, null)));
+    for (const change of ["cancel", "cancelAll", "purge"]) {
+      // A child's outcome is written under the prefix that the end of its parent deletes.
+      test(`${change} ends a suspended parent and its children of the same type`, async (t) => {
+        const type = serve(t, change, (count, { call, sleep }, tasks) => {
+          if (count === 0) return sleep("long", 3_600_000);
+          const same = tasks.type(change);
+          return Promise.all(numbers(count).map(() => call("child", same, 0)));
+        });
+        const parent = await type.submit(20, { id: "0" });
+        await until(async () => assert.equal(await fixture.clients[0].kv.count({ prefix: `task/${change}//d/` }), 21));
+        if (change === "cancel") await parent.cancel(LIMIT);
+        else await type[change]({ state: "waiting", ...LIMIT });
+        await until(async () => assert.deepEqual(await type.length(), { blocked: 0, waiting: 0, running: 0 }));
+        if (change !== "purge") assert.partialDeepStrictEqual(await type.counts(), { cancelled: 21, failed: 0 });
+        await untilClean(type);
       });
-      await parent.submitAll([{ input: 30 }, { input: 10 }]);
-      await until(async () => {
-        assert.equal(await fixture.clients[0].kv.count({ prefix: "task/sleeper//d/" }), 40);
-        assert.equal((await parent.length()).running, 0);
-      });
-      assert.equal(await parent.cancelAll(LIMIT), 2);
-      await until(async () => assert.partialDeepStrictEqual(await child.counts(), { waiting: 0, cancelled: 40 }));
-      await Promise.all([child, parent].map(untilClean));
-    });
+    }
 
     test("messages that two clients send with the same IDs are received once, and waits end together", async (t) => {
       const type = serve(t, "votes", async (count, { receive, sleep }) => {

@@ -41,7 +41,8 @@ export async function openShop(t) {
   };
   const server = createServer((request, response) => void serve(request, response).catch(() => response.destroy()));
   await once(server.listen(0, "127.0.0.1"), "listening");
-  const flags = ["--ttl", "2s", "--concurrency", "16", "--endpoints", endpoints];
+  // A worker that lost its session on a loaded machine would repeat a request.
+  const flags = ["--ttl", "5s", "--concurrency", "16", "--endpoints", endpoints];
   const startWorker = () => new RunningCommand(["worker", join(root, "examples/order/handlers.ts"), ...flags]);
   let worker = startWorker();
   t.after(async () => {

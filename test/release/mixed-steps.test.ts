@@ -86,6 +86,24 @@ for (const release of ["e0cf9c7", "597440a"]) {
       await fixture.assertClean();
     });
 
+    test("its idle workers do not take a new child, whatever its options", async () => {
+      const world = new MemoryWorld();
+      const { q } = addClient(world);
+      const oldRuns = [];
+      new released.Quorate(world.client().store).tasks.define("child", (n) => oldRuns.push(n), OPTIONS).start();
+      await world.advance(2_000);
+      const child = q.tasks.define("child", (n) => n, OPTIONS);
+      const options = [{}, { key: "k" }, { delayMs: 500 }, { priority: 0, affinity: "a" }, { attempts: 1 }];
+      const parent = q.tasks.define("parent", (_, { call }) =>
+        Promise.all(options.map((each, n) => call("child", child, n, each))),
+      );
+      parent.start();
+      const task = await world.runUntil(parent.submit(null));
+      await world.advance(20_000);
+      child.start();
+      assert.deepEqual([await world.runUntil(task.result()), oldRuns], [[0, 1, 2, 3, 4], []]);
+    });
+
     test("its clients see their state", async () => {
       const { world, run, old } = await setUp(released);
       const type = old.tasks.type("job");

@@ -41,7 +41,8 @@ export class InTransaction {
 
   /**
    * Checks that everything in `held` is still held, and keeps it from passing to another holder until the transaction
-   * ends. If this call fails, the transaction cannot commit. Commit before you release a lock or return from a handler.
+   * ends. If this call fails, the transaction cannot commit. Commit before you release a lock, and before a handler
+   * returns or waits.
    * @throws QuorateError `FENCED`; `FAILED_PRECONDITION` outside a transaction, on a standby or in another database
    */
   guard(...held: readonly Guardable[]): Promise<void> {

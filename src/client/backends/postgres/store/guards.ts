@@ -114,7 +114,7 @@ export class Guards {
     }
     if (slow.length > 0) {
       const problem = `an open SQL transaction guards ${describe(slow)}, and delays its release or takeover`;
-      const remedy = "commit before you release a lock or return from a handler";
+      const remedy = "commit before you release a lock, or return or wait in a handler";
       warn(`${problem}; it is ended after ${this.timeoutMs} ms (guardTimeoutMs): ${remedy}`, "QUORATE_GUARD_WAIT");
     }
     if (stalled.length > 0) await this.#end(stalled, ctx);
