@@ -1,4 +1,4 @@
-/** Every error code of this version. `docs/errors.md` describes them. */
+/** The error codes of version 0.1. `ErrorCode` has the later ones too, and `docs/errors.md` describes all. */
 export type KnownErrorCode =
   | "ABORTED"
   | "ALREADY_EXISTS"
@@ -119,7 +119,6 @@ export type KnownErrorCode =
   | "TAKEN"
   | "TASK_CANCELLED"
   | "TASK_FAILED"
-  | "TASK_FINISHED"
   | "TASK_UNKNOWN"
   | "TIMEOUT"
   | "TIMEOUT_CONNECTION_LOST"
@@ -151,4 +150,8 @@ export type KnownErrorCode =
  * The `code` of a `QuorateError`. Editors complete the known codes, and any other string is valid too, because
  * applications and later versions add their own. To catch a typo, write `"FENCED" satisfies KnownErrorCode`.
  */
-export type ErrorCode = KnownErrorCode | (string & {});
+export type ErrorCode =
+  | KnownErrorCode
+  // New codes go here, because a released program may handle `KnownErrorCode` exhaustively.
+  | "TASK_FINISHED"
+  | (string & {});

@@ -1,5 +1,5 @@
 /**
- * Checks that `docs/errors.md` and `KnownErrorCode` list exactly the error codes that the sources use, plus the retired
+ * Checks that `docs/errors.md` and `ErrorCode` list exactly the error codes that the sources use, plus the retired
  * ones.
  */
 import assert from "node:assert/strict";
@@ -102,7 +102,7 @@ function readDocumentedRows(): Map<string, Row> {
 /** Codes that are never thrown, but stay listed because existing applications may compare against them. */
 const RETIRED = ["SAGA_OUTPUT"];
 
-test("KnownErrorCode lists exactly the codes used in the sources, plus the retired ones", () => {
+test("ErrorCode lists exactly the codes used in the sources, plus the retired ones", () => {
   const listed = readFileSync(new URL("src/error-codes.ts", root), "utf8").match(/(?<=^ {2}\| ")\w+/gm);
   assert.deepEqual(new Set(listed), new Set([...findAllUsages().map(({ code }) => code), ...RETIRED]));
 });
