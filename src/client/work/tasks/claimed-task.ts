@@ -173,7 +173,8 @@ export class ClaimedTask {
 
   async suspend(suspension: Suspension): Promise<void> {
     const seenRevision = this.#stepLog.seenRevision ?? 0;
-    await suspendTask(this.#typeContext, this.delivery, { suspension, seenRevision }, (fields) =>
+    const hasNotices = this.#resumer.hasNotices(this.delivery.value.id);
+    await suspendTask(this.#typeContext, this.delivery, { suspension, seenRevision, hasNotices }, (fields) =>
       this.#putRecord(fields, this.#stepLog.lastProgress < this.delivery.attempt ? this.#lastReason : undefined),
     );
   }

@@ -11,11 +11,18 @@ import { delayTarget } from "../location.ts";
 import { type Job, MAX_LISTED_WAITS, type Suspension } from "../record.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 
-/** @param seenRevision see `StepLog` */
+interface Suspending {
+  readonly suspension: Suspension;
+  /** See `StepLog`. */
+  readonly seenRevision: number;
+  /** Whether this worker has seen a notice. Deleting a range is slow in a batch, and a resumer acts on any other notice. */
+  readonly hasNotices: boolean;
+}
+
 export async function suspendTask(
   typeContext: TaskTypeContext,
   delivery: Delivery<Job>,
-  { suspension, seenRevision }: { readonly suspension: Suspension; readonly seenRevision: number },
+  { suspension, seenRevision, hasNotices }: Suspending,
   putRecord: (location: MessageLocation & Partial<Suspension>) => RequestOp,
 ): Promise<void> {
   const { store, keys } = typeContext;
@@ -34,7 +41,7 @@ export async function suspendTask(
     const failure = [putOp(due.key, message), putRecord({ ...location, dueMs: now })];
     return [
       { type: "txn", request: { compare, success, failure } },
-      deletePrefixOp(notices),
+      ...(hasNotices ? [deletePrefixOp(notices)] : []),
       ...(key === undefined ? [] : [deleteOp(keys.slot(encodeLimitKey(key), id))]),
     ];
   }, delayed.wakeKeys);
