@@ -16,6 +16,7 @@ const programs = [
   "engines",
   "recipes",
   "postgres",
+  "steps",
   "redis",
   "zookeeper",
   "files",

@@ -153,7 +153,7 @@ export const pgBoss: Subject = {
   },
 };
 
-async function load<Library>(name: string): Promise<Library> {
+export async function load<Library>(name: string): Promise<Library> {
   try {
     return (await import(name)) as Library;
   } catch (error) {

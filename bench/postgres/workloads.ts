@@ -38,7 +38,7 @@ export async function submitBacklog(client: Client, tasks: number): Promise<void
 }
 
 /** Measures the rate and the CPU time of `work`, which handles this many tasks. */
-async function measure(database: Database, tasks: number, work: () => Promise<unknown>): Promise<Run> {
+export async function measure(database: Database, tasks: number, work: () => Promise<unknown>): Promise<Run> {
   const serverMs = database.serverCpuMs();
   const [client, startedAt] = [process.cpuUsage(), performance.now()];
   await work();
