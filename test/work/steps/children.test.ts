@@ -29,19 +29,20 @@ test("maxLength refuses submissions but not children, so parents that fill the q
 test("a call waits while the store is full, and uses no attempt", async () => {
   const { world, q, run } = setUp();
   const child = q.tasks.define("child", () => "ok");
-  const handler = async (_, { step, call }) => {
-    await step("first", () => null);
-    if (runs++ === 0) setFull(world, true);
-    return await call("c", child, null);
-  };
   let runs = 0;
+  const errors = [];
+  const handler = async (_, { call }) => {
+    await call("first", child, null);
+    if (runs++ === 0) setFull(world, true);
+    return await call("second", child, null).catch((error) => errors.push(error.code));
+  };
   const parent = q.tasks.define("parent", handler, ONCE);
   for (const type of [child, parent]) type.start();
   const task = await run(parent.submit(null));
   await world.advance(5_000);
   setFull(world, false);
-  assert.equal(await run(task.result()), "ok");
-  assert.equal((await run(child.counts())).done, 1);
+  assert.deepEqual([await run(task.result()), errors], ["ok", []]);
+  assert.equal((await run(child.counts())).done, 2);
 });
 
 test("parents and then their children can be purged from a full store", async () => {
@@ -140,14 +141,14 @@ test("a parent's retry takes the result of a child that was retried by hand", as
 test("a child that outlives its parent leaves no keys, although no worker of the parent runs", async () => {
   const f = setUp();
   const { q, run, assertClean } = f;
-  const child = q.tasks.define("child", () => "x".repeat(20_000));
+  const child = q.tasks.define("child", () => "x".repeat(40_000));
   const parent = q.tasks.define("parent", (_, { call, sleep }) => Promise.race([call("c", child, 0), sleep("s", 100)]));
   const worker = parent.start();
   const task = await run(parent.submit(null));
   await run(task.result());
   await run(worker.drain());
   child.start();
-  assert.equal((await run((await childOf(f, task)).result())).length, 20_000);
+  assert.equal((await run((await childOf(f, task)).result())).length, 40_000);
   await assertClean("parent");
 });
 
@@ -193,9 +194,9 @@ test("a large result reaches a parent that is retried between the child's writes
   onWrite(worker.store, (writes) =>
     puts(writes, /\/in\/c\//) ? (retrying ??= task.retry().then(() => worker.sleep(500))) : undefined,
   );
-  worker.q.tasks.type("child").work(() => "x".repeat(20_000));
+  worker.q.tasks.type("child").work(() => "x".repeat(40_000));
   await world.advance(2_000);
-  assert.equal((await run(task.result())).length, 20_000);
+  assert.equal((await run(task.result())).length, 40_000);
   await assertClean("parent");
 });
 

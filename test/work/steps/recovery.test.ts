@@ -183,11 +183,16 @@ test("two clients that cancel a task while a message arrives leave a readable ti
   const { promise: hasArchived, resolve } = Promise.withResolvers();
   onWrite(second.store, (writes) => (isFinal(writes) ? (resolve(), second.sleep(100)) : undefined));
   onWrite(first.store, (writes) =>
-    isFinal(writes) ? task.send("m").then(() => Promise.race([cancel(second), hasArchived])) : undefined,
+    isFinal(writes)
+      ? task.send("m", null, { id: "€".repeat(512) }).then(() => Promise.race([cancel(second), hasArchived]))
+      : undefined,
   );
   await run(cancel(first));
   const { steps } = await run(task.status({ details: true }));
-  assert.deepEqual(steps.at(-1).state, "abandoned");
+  assert.deepEqual(
+    steps.map(({ state }) => state),
+    [...Array(12).fill("done"), "abandoned"],
+  );
 });
 
 for (const damage of ["garbage", "{}\n1"]) {
