@@ -255,7 +255,7 @@ test("a task with a reused ID gets no message of the earlier one, even if the wo
   assert.deepEqual(await run(task.result()), ["new"]);
 });
 
-for (const shiftMs of [-3_600_000]) {
+for (const shiftMs of [-3_600_000, 3_600_000]) {
   test(`a message that arrives in time is received if its sender's clock is off by ${shiftMs} ms`, async () => {
     const { world, q, run } = setUp();
     const type = q.tasks.define("job", (_, task) => task.receive("m", { timeoutMs: 10_000 }));

@@ -2,7 +2,6 @@
 import { badValue, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
-import { isRefusal } from "../../../session/errors.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { ExtraOps } from "../../queue/sender.ts";
 import { readRecords } from "../dependencies.ts";
@@ -51,11 +50,6 @@ export function childTypeOf(given: unknown): ChildType {
   const type = (given as { readonly childType?: ChildType } | null | undefined)?.childType;
   if (type !== undefined) return type;
   throw badValue(given, "task.call", "type", "give a task type from q.tasks.define() or q.tasks.type()");
-}
-
-/** Whether `startChild` has certainly submitted nothing, for a reason that the handler should learn. */
-export function isRejection(error: unknown): boolean {
-  return isRefusal(error);
 }
 
 /** Waits while the store is full, like the other writes of a task's holder. */

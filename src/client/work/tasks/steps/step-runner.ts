@@ -11,7 +11,7 @@ import type { Delivery } from "../../queue/delivery.ts";
 import type { Effects } from "../effects.ts";
 import type { Job, StepKind, Suspension } from "../record.ts";
 import type { TaskTypeContext } from "../type-context.ts";
-import { CHILD, type ChildType, childTypeOf, isRejection, startChild } from "./children.ts";
+import { CHILD, type ChildType, childTypeOf, startChild } from "./children.ts";
 import type { ChildOptions, TaskReceiveOptions, TaskStepContext } from "./context.ts";
 import { PATHS, type Step, stepName, totalsOf } from "./format.ts";
 import { checkStepKeys } from "./key-check.ts";
@@ -132,7 +132,7 @@ export class StepRunner {
         if (ending === null) this.#wait(started, call);
         else this.#finish(started, call, ending);
       } catch (error) {
-        if (!isRejection(error)) throw error;
+        if (!isRefusal(error)) throw error;
         this.#results.fail(step, call, error);
       } finally {
         this.#submissions.delete(starting);

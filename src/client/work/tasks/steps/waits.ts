@@ -98,7 +98,7 @@ function endsOfReceives<Wait extends OpenWait>(
   receives: readonly Wait[],
   log: StepLog,
   path: ByteString | undefined,
-  { readAt, isIdle }: WaitConditions,
+  { now, readAt, isIdle }: WaitConditions,
 ): (readonly [Wait, Ending])[] {
   const first = path === undefined ? null : { ...decodeItem<Message>(path, log.data.get(path) ?? ""), path };
   const number = path === undefined ? 0 : PATHS.numberOf(path);
@@ -106,8 +106,8 @@ function endsOfReceives<Wait extends OpenWait>(
   let taker: Wait | null = null;
   for (const wait of receives) {
     const { dueAt = NEVER, seen = 0 } = wait.step;
-    // A message that was already there when the wait began is in time, whatever its sender's clock says.
-    if (first !== null && (first.sentAt <= dueAt || number < seen)) {
+    // A message that was there when the wait began, or before it is due, is in time, whatever its sender's clock says.
+    if (first !== null && (first.sentAt <= dueAt || number < seen || now < dueAt)) {
       if (taker === null || precedes(wait, taker)) taker = wait;
     } else if (dueAt <= readAt) {
       endings.push([wait, { at: dueAt, fields: { state: "timedOut", value: "null" }, consumed: [] }]);
