@@ -13,6 +13,7 @@ import { repair } from "./mutants/repair.ts";
 import { replica } from "./mutants/replica.ts";
 import { replication } from "./mutants/replication.ts";
 import { server } from "./mutants/server.ts";
+import { steps } from "./mutants/steps.ts";
 import { storage } from "./mutants/storage.ts";
 import { threePhase } from "./mutants/three-phase.ts";
 import { transactions } from "./mutants/transactions.ts";
@@ -41,5 +42,6 @@ export const mutants: readonly Mutant[] = [
   ...coordinator,
   ...recipes,
   ...work,
+  ...steps,
   ...fastPaths,
 ];

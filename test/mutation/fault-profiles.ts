@@ -60,6 +60,7 @@ export type ProfileName =
   | "busy sagas"
   | "three-phase"
   | "steps"
+  | "paused workflows"
   | "sagas";
 
 const withMix = (plan: Plan, mix: Partial<OperationMix>): Plan => ({
@@ -427,6 +428,25 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "busy sagas": busyTransactionProfile("sagas"),
   "three-phase": { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, threePhase: true }) },
   steps: { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, steps: true }) },
+
+  /** Workers are paused with their clocks, in the middle of long steps and for longer than their session TTL. */
+  "paused workflows": {
+    shape: ({ seed, cluster }, random) => {
+      const plan = drawPlan(seed, { engine: cluster.engine, steps: true, members: 1, faults: [] });
+      if (plan.recipes === null) return plan;
+      const faults = [0, 1].map(
+        (target): ClientFault => ({
+          kind: "freeze",
+          at: random.between(300, 800) + 1_000 * target,
+          forMs: 4_000,
+          target,
+          members: 0,
+          amount: 0,
+        }),
+      );
+      return { ...plan, recipes: { ...plan.recipes, ttlMs: 2_000, holdMs: 600, faults } };
+    },
+  },
 
   /** Client processes are cut off in the middle of a transfer for longer than their session TTL, and then continue. */
   "lost sessions": {

@@ -1,0 +1,132 @@
+/** Mutants of durable steps: fencing, replay, messages, children and suspension. */
+import type { Mutant } from "../mutant.ts";
+
+const tasks = "src/client/work/tasks";
+const common = { module: "work", engine: "any", profile: "steps" } as const;
+
+export const steps: readonly Mutant[] = [
+  {
+    ...common,
+    name: "step-without-fence",
+    description: "A step is stored without checking the task's claim, so a former holder overwrites a newer result.",
+    source: "Kleppmann 2016, how to do distributed locking",
+    profile: "paused workflows",
+    patches: [
+      {
+        file: `${tasks}/steps/step-log.ts`,
+        text: "      await delivery.write(ops);",
+        replacement: "      await delivery.claim.session.store.txn({ compare: [], success: ops, failure: [] });",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "step-key-changes",
+    description: "A step's idempotency key includes its start time, so another service cannot recognize a repetition.",
+    source: "docs/internals/steps.md, keys",
+    patches: [
+      {
+        file: `${tasks}/steps/step-functions.ts`,
+        text: "      key: idempotencyKey(step),",
+        replacement: '      key: idempotencyKey(step) + ":" + step.startedAt,',
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "retry-drops-steps",
+    description: "A retry does not restore the steps of a failed task, so its finished steps run again.",
+    source: "docs/internals/steps.md, retry",
+    patches: [
+      {
+        file: `${tasks}/steps/restore.ts`,
+        text: "  return orphans;",
+        replacement:
+          '  for (const step of steps) if (step.kind === "step") data.delete(PATHS.step(step));\n  return orphans;',
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "suspension-ignores-notices",
+    description: "A task suspends although a message has arrived since it read its inbox, and is never resumed.",
+    source: "docs/internals/steps.md, no lost wake-up",
+    patches: [
+      {
+        file: `${tasks}/steps/suspend.ts`,
+        text: '    compare.push(comparison(notices, { modRevision: seenRevision + 1 }, "<", prefixEnd(notices)));\n',
+        replacement: "",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "suspension-uses-attempt",
+    description: "A suspension counts as an attempt, so a task that waits often enough fails.",
+    source: "docs/internals/steps.md, the suspend transaction",
+    patches: [
+      {
+        file: "src/client/work/queue/delivery.ts",
+        text: "    const uncount = this.#parts.count.uncountOps();",
+        replacement: "    const uncount = this.#parts.count.countOps();",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "received-message-kept",
+    description: "A receive does not delete its message from the store, so a later run receives it again.",
+    source: "docs/internals/steps.md, message or timeout",
+    patches: [{ file: `${tasks}/steps/step-log.ts`, text: "      values.set(path, null);\n", replacement: "" }],
+  },
+  {
+    ...common,
+    name: "message-id-ignored",
+    description: "A send does not look for the marker of its message's ID, so a repeated send delivers it twice.",
+    source: "docs/internals/steps.md, the send transaction",
+    patches: [
+      { file: `${tasks}/steps/mailbox.ts`, text: '  if (idKv !== undefined) return "duplicate";\n', replacement: "" },
+    ],
+  },
+  {
+    ...common,
+    name: "child-before-its-step",
+    description:
+      "A call stores its step after submitting the child, so a crash in between leaves a child without a call.",
+    source: "docs/internals/steps.md, the call transaction",
+    patches: [
+      { file: `${tasks}/steps/children.ts`, text: "success: [put] }),", replacement: "success: [] })," },
+      {
+        file: `${tasks}/steps/children.ts`,
+        text: "  if (isWritten) return { step, ending: null };",
+        replacement: "  if (isWritten) return await log.write({ step }).then(() => ({ step, ending: null }));",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "cancelled-child-not-reported",
+    description: "A child that is cancelled while no worker holds it reports no outcome, so its parent waits forever.",
+    source: "docs/internals/steps.md, ending a child",
+    patches: [
+      {
+        file: `${tasks}/cancel.ts`,
+        text: "    ...reportWrites(parent, id, () => childOutcome(id, cancelled, finishedAt)).commit,\n",
+        replacement: "",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "children-not-cancelled",
+    description: "Cancelling a suspended task leaves its children running.",
+    source: "docs/internals/steps.md, cancellation",
+    patches: [
+      {
+        file: `${tasks}/cancel.ts`,
+        text: "    await cancelChildren(typeContext, unfinishedChildren(steps, archive.data), ctx);\n",
+        replacement: "",
+      },
+    ],
+  },
+];
