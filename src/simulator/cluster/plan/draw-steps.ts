@@ -11,7 +11,7 @@ const LARGE_BYTES = 34_000;
 /** Steps use only the `Store` interface, so most runs save time with a single member. */
 export function stepsDefaults(seed: number): { readonly members: number; readonly durationMs: number } {
   const random = new SeededRandom(seed ^ 0x7369_7a65);
-  return { members: pick(random, [1, 1, 1, 3]), durationMs: pick(random, [3_000, 4_000, 6_000]) };
+  return { members: random.bernoulli(0.1) ? 3 : 1, durationMs: pick(random, [2_500, 3_000, 4_000]) };
 }
 
 /** Adds client processes that run workflows to a plan. */
@@ -30,6 +30,6 @@ export function withSteps(plan: Plan): Plan {
     ballast: random.bernoulli(0.08) ? LARGE_BYTES : 0,
     wallShiftsMs: Array.from({ length: drawn.programs }, () => random.between(-1, 1) * maxShiftMs),
   };
-  const pace = { thinkMs: pick(random, [100, 300]), holdMs: pick(random, [2, 30, 200]) };
-  return withClientProcesses(plan, { ...drawn, ...pace, steps });
+  const pace = { thinkMs: pick(random, [150, 300]), holdMs: pick(random, [2, 30, 200]) };
+  return withClientProcesses({ ...plan, cluster: { ...plan.cluster, chunking: false } }, { ...drawn, ...pace, steps });
 }

@@ -110,7 +110,7 @@ export class ScriptRun {
 
 /** Returns null if no step or call of this workload may throw the error. */
 function failureOf(error: unknown): Seen | null {
-  if (error instanceof QuorateError && hasCode(error, "TASK_FAILED", "TASK_CANCELLED", "NO_SPACE")) {
+  if (error instanceof QuorateError && hasCode(error, "TASK_FAILED", "TASK_CANCELLED")) {
     return { kind: "child error", code: error.code, text: error.message };
   }
   const { message = "" } = Object(error) as { readonly message?: string };

@@ -71,7 +71,6 @@ function isExplained(view: WorkflowView, run: HandlerRun, { label, seen }: Obser
     );
   }
   if (seen.kind !== "child error") return true;
-  if (seen.code === "NO_SPACE") return children.length === 0 || view.taskOf(run).retries.length > 0;
   const state = seen.code === "TASK_FAILED" ? "failed" : "cancelled";
   return [...view.tasks.values()].some(
     (child) =>
