@@ -25,6 +25,7 @@ const sample = [
   "unknown-decision-reported-as-aborted",
   "three-phase-classic-termination-simulated",
   "id-not-compared",
+  "received-message-kept",
 ] as const;
 /** Failure types that do not identify a violated property. */
 const UNSPECIFIC_FAILURES = ["no exception", "the process died", "timed out"];
