@@ -160,3 +160,56 @@ test("a suspension runs neither catch nor finally", async () => {
   });
   assert.deepEqual(events, ["abort", "finally"]);
 });
+
+test("a wait that one branch awaits still ends after its callbacks have lost a race", async () => {
+  const result = await setUpHandler().resultOf(async (_, { sleep }) => {
+    const long = sleep("long", 10_000);
+    const branch = (async () => await long)();
+    const winner = await Promise.race([
+      long.then(
+        () => "long",
+        () => "failed",
+      ),
+      sleep("short", 1_000).then(() => "short"),
+    ]);
+    await branch;
+    return winner;
+  });
+  assert.equal(result, "short");
+});
+
+test("one deadline ends a loop of races, and the messages that the loop has not reached are kept", async () => {
+  const { world, run, start, pause } = setUpHandler();
+  const { task } = await start(async (_, { step, sleep, receive }) => {
+    const [deadline, bids] = [sleep("deadline", 10_000), []];
+    for (let bid; (bid = await Promise.race([receive("bid"), deadline])) !== undefined; ) {
+      bids.push(await step("record", () => pause(3_000, bid)));
+    }
+    await sleep("pause", 20_000);
+    return [bids, await receive("bid")];
+  });
+  for (const [afterMs, bid] of [
+    [1_000, "a"],
+    [7_000, "b"],
+    [1_000, "c"],
+    [1_500, "late"],
+  ]) {
+    await world.advance(afterMs);
+    await run(task.send("bid", bid));
+  }
+  assert.deepEqual(await run(task.result()), [["a", "b"], "c"]);
+});
+
+test("a timeout wins over a nested Promise.all in every run, even if its messages arrive later", async () => {
+  const { world, run, start } = setUpHandler();
+  const { task } = await start(async (_, { sleep, receive }) => {
+    const votes = Promise.all(["a", "b"].map(async (voter) => await receive(voter)));
+    const outcome = await Promise.race([votes, sleep("limit", 5_000).then(() => "late")]);
+    await sleep("pause", 20_000);
+    return outcome;
+  });
+  await run(task.send("a", 1));
+  await world.advance(10_000);
+  await run(task.send("b", 2));
+  assert.equal(await run(task.result()), "late");
+});

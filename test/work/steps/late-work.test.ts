@@ -91,3 +91,17 @@ test("late work of a cancelled task leaves no keys", async () => {
   await world.advance(5_000);
   await assertClean(name);
 });
+
+test("work that ends in any event-loop iteration around the suspension is not taken for a reaction to the signal", async () => {
+  for (let iterations = 1; iterations <= 3; iterations++) {
+    const { resultOf, store, pause } = setUpHandler();
+    const result = await resultOf(async (_, { receive }) => {
+      const reply = receive("never", { timeoutMs: 86_400_000 });
+      await pause(100);
+      reply.catch(() => undefined);
+      for (let n = 0; n < iterations; n++) await new Promise((resolve) => store.clock.soon(resolve));
+      return iterations;
+    });
+    assert.equal(result, iterations);
+  }
+});

@@ -154,3 +154,18 @@ test("a worker that a step starts can use steps", async () => {
   const work = async () => inner.start() && (await (await inner.submit(null)).result());
   assert.equal(await resultOf((_, { step }) => step("outer", work)), "done");
 });
+
+test("a step is retried even if it throws the same object as an earlier, stored failure", async () => {
+  const error = new Error("unavailable");
+  const result = await setUpHandler().resultOf(async (_, { step, attempt }) => {
+    await step("optional", () => Promise.reject(error)).catch(() => undefined);
+    return await step("required", () => (attempt === 1 ? Promise.reject(error) : "done"));
+  });
+  assert.equal(result, "done");
+});
+
+test("a refused call that the handler never awaits gives a warning", async () => {
+  const { resultOf, warnings } = setUpHandler();
+  await resultOf((_, { step }) => step("outer", () => void step("inner", () => assert.fail())));
+  assert.match(warnings().join(), /QUORATE_STEP_ERROR.*cannot be called inside the step "outer"/);
+});

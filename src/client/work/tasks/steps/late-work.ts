@@ -18,6 +18,8 @@ import type { StepLog } from "./step-log.ts";
 
 const MIN_DELAY_MS = 10_000;
 const MAX_DELAY_MS = 300_000;
+/** More promise callbacks than an abort takes to reach the end of a handler. */
+const REACTION_DEPTH = 100;
 
 interface SuspendedRun {
   readonly typeContext: TaskTypeContext;
@@ -45,7 +47,7 @@ export function watchSuspension(run: SuspendedRun, { calls, isCertain, timeoutMs
   const [suspendedAt, usedDelayMs] = [clock.now(), suspensionDelayMs(run.log, calls)];
   let isAborting = true;
   let isReported = false;
-  clock.soon(() => (isAborting = false));
+  void afterReactions().then(() => (isAborting = false));
   return () => {
     if (isReported) return;
     isReported = true;
@@ -64,6 +66,11 @@ export function watchSuspension(run: SuspendedRun, { calls, isCertain, timeoutMs
       warnIfLasting(`task type ${JSON.stringify(type)}`, "resume a task that was suspended too early", error),
     );
   };
+}
+
+/** Unlike `clock.soon`, it resolves before any timer or I/O event, which could be the end of the handler's work. */
+async function afterReactions(): Promise<void> {
+  for (let n = 0; n < REACTION_DEPTH; n++) await Promise.resolve();
 }
 
 /** The write needs no condition: if the task has finished, its notice makes a worker delete it. */

@@ -55,7 +55,14 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
     const { state, finished = 0, isFatal, child, message, value } = step;
     const put = (changes: Partial<Step>): void =>
       void data.set(PATHS.step(step), encodeItem({ ...step, attempt: undefined, isFatal: undefined, ...changes }));
-    const unfinished = { finished: undefined, finishedAt: undefined, error: undefined, value: "" };
+    const unfinished = {
+      finished: undefined,
+      finishedAt: undefined,
+      error: undefined,
+      thrown: undefined,
+      effects: undefined,
+      value: "",
+    };
     if (isLater(step) || (step === first && state !== "failed")) {
       put({ ...unfinished, state: "reset", generation: (step.generation ?? 0) + 1 });
       // The selected step waits for a new message. The later ones receive theirs again.

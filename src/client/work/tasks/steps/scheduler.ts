@@ -201,23 +201,23 @@ export class Scheduler {
       this.#dormant.set(wait.call.promise, wait);
     }
     this.#timer?.cancel();
+    const isReadFresh = this.#hasUnusedRead;
+    this.#hasUnusedRead = false;
     this.#hasChanged = false;
     this.#nextDueAt = NEVER;
     if (this.#waits.size === 0) return;
     const { log } = this.#parts;
     const [waits, now, isIdle] = [[...this.#waits], this.#now, this.#activities.size === 0];
-    const isStale = (this.#hasNotice && !this.#hasUnusedRead) || log.seenRevision === null;
+    const isStale = (this.#hasNotice && !isReadFresh) || log.seenRevision === null;
     const needsInbox = ({ step: { kind, dueAt = NEVER } }: Wait): boolean =>
       kind !== "sleep" && (isStale || (dueAt <= now && dueAt > this.#readAt));
     if (waits.some(needsInbox)) return this.perform(this.readInbox());
-    const mustReadAgain = this.#hasNotice && this.#hasUnusedRead;
-    this.#hasUnusedRead = false;
     const endings = endingsOf(waits, log, this.#messageIndex, { now, readAt: this.#readAt, isIdle });
     for (const [wait, ending] of endings) {
       this.#waits.delete(wait);
       wait.end(ending);
     }
-    if (endings.length > 0 || mustReadAgain) this.#onChange();
+    if (endings.length > 0 || (this.#hasNotice && isReadFresh)) this.#onChange();
     else if (isIdle) this.#suspend(waits);
     else this.#checkAgain(waits, Number.POSITIVE_INFINITY);
   }

@@ -2,7 +2,7 @@
  * The promise of a step, which knows whether the handler still waits for it. A wait that was started but not awaited yet,
  * or that has lost a `Promise.race`, must neither suspend the task nor take a message.
  *
- * `await` reads a promise's `constructor`. The combinators of `Promise` do that too, and then call `then` with anonymous
+ * `await` reads a promise's `constructor`. The combinators of `Promise` do that too, and then call `then` with built-in
  * functions that their members share: `race` both, `any` the first and `all` the second. Once such a function has been
  * called, the combinator waits for no other member.
  *
@@ -23,6 +23,10 @@ interface Subscription {
 
 /** The shared functions that have been called, each with the pair in which it was passed. */
 const called = new WeakMap<object, Callbacks>();
+
+function isBuiltIn<F extends (value: never) => unknown>(callback: F | null | undefined): callback is F {
+  return callback?.name === "" && /^function ?\(\) ?\{\s*\[native code\]/.test(String(callback));
+}
 
 export class StepPromise<T> extends Promise<T> {
   static {
@@ -96,7 +100,7 @@ export class StepPromise<T> extends Promise<T> {
     onRejected?: ((error: unknown) => Rejected | PromiseLike<Rejected>) | null,
   ): Promise<Fulfilled | Rejected> {
     const derived = new StepPromise<Fulfilled | Rejected>(this.#onInterest);
-    const shared = onFulfilled?.name === "" && onRejected?.name === "" ? { onFulfilled, onRejected } : null;
+    const shared = isBuiltIn(onFulfilled) && isBuiltIn(onRejected) ? { onFulfilled, onRejected } : null;
     if (shared !== null) {
       this.#awaits = Math.max(0, this.#awaits - 1);
       void this.#subscribe(

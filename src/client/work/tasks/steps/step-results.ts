@@ -4,6 +4,7 @@
  * A step that throws is not stored at once, so that the next attempt repeats it. If the handler catches the error and
  * continues with another step or a wait, the failure is stored first, so that every later run takes the same path.
  */
+import { reasonOf } from "../../../context/error-message.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { encodeJson, type StepKind } from "../record.ts";
@@ -46,6 +47,7 @@ export class StepResults {
   readonly #unstored = new Map<Step, { readonly call: Call; readonly thrown: unknown }>();
   /** The stored failures, by the error that the handler received. */
   readonly #storedFailures = new Map<unknown, Step>();
+  #firstRefusal: { readonly promise: StepPromise<unknown>; readonly error: unknown } | null = null;
   #position = 0;
   #count = 0;
   #bytes = 0;
@@ -99,9 +101,17 @@ export class StepResults {
   /** Hands an error to the handler without storing it. */
   fail(started: Step, call: Call, thrown: unknown): void {
     const step = { ...started, ...failureOf(thrown), ...this.#finishTimes() };
+    // An earlier step may have thrown the same object.
+    this.#storedFailures.delete(thrown);
     if (snoozeDelayOf(thrown) === undefined) this.#unstored.set(step, { call, thrown });
     const hand = this.#hand(step, call, () => call.promise.fail(thrown));
     this.#scheduler.deliver(step.finished, Promise.resolve(hand));
+  }
+
+  /** Rejects a call that could not start, and so has no step. */
+  refuse(promise: StepPromise<unknown>, error: unknown): void {
+    this.#firstRefusal ??= { promise, error };
+    promise.fail(error);
   }
 
   /** Whether the handler has awaited a failure that is not stored. */
@@ -140,8 +150,12 @@ export class StepResults {
     const { log, typeContext } = this.#parts;
     for (const [step, { call }] of this.#unstored) {
       log.annotate(step);
-      if (!call.promise.wasAwaited) warnUnawaitedFailure(typeContext.type, step.name, step.error?.message ?? "");
+      if (!call.promise.wasAwaited)
+        warnUnawaitedFailure(typeContext.type, `the step ${JSON.stringify(step.name)}`, step.error?.message ?? "");
     }
+    const refusal = this.#firstRefusal;
+    if (refusal?.promise.wasAwaited === false)
+      warnUnawaitedFailure(typeContext.type, "a step", reasonOf(refusal.error));
   }
 
   get #now(): number {

@@ -204,7 +204,7 @@ export class StepRunner {
       this.#onLateWork?.();
       if (this.#state === "running") this.#match(kind, stepName(name, `task.${kind}`, "name"), actions, promise);
     } catch (error) {
-      promise.fail(error);
+      this.#results.refuse(promise, error);
     }
     return promise;
   }
@@ -259,7 +259,7 @@ export class StepRunner {
     // A step whose key does not fit fails like one with an invalid name: its failure could not be stored either.
     const refuse = (error: unknown): void => {
       if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
-      call.promise.fail(error);
+      this.#results.refuse(call.promise, error);
     };
     const work = checkStepKeys(typeContext, delivery.value.id, step)?.then(start, refuse) ?? start();
     this.scheduler.perform(work);

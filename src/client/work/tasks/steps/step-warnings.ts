@@ -16,8 +16,8 @@ export function warnNullMessage(type: string, name: string): void {
   warn(type, "QUORATE_AMBIGUOUS_RECEIVE", "null message", problem);
 }
 
-export function warnUnawaitedFailure(type: string, name: unknown, reason: string): void {
-  const problem = `the step ${JSON.stringify(String(name))} failed, but its handler returned without awaiting it: ${reason}`;
+export function warnUnawaitedFailure(type: string, subject: string, reason: string): void {
+  const problem = `${subject} failed, but its handler returned without awaiting it: ${reason}`;
   warn(type, "QUORATE_STEP_ERROR", "unawaited failure", problem);
 }
 
