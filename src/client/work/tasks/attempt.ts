@@ -23,7 +23,8 @@ import { stepAbandoned, taskCancelled, taskSuspended, taskTimeout } from "./erro
 import type { TaskKeys } from "./keys.ts";
 import type { Job, Suspension } from "./record.ts";
 import type { DurableContext } from "./steps/context.ts";
-import { type StepHost, StepRunner, type StepRunnerParts } from "./steps/step-runner.ts";
+import type { StepHost, StepRunnerParts } from "./steps/run-parts.ts";
+import { StepRunner } from "./steps/step-runner.ts";
 import type { TaskCodec } from "./task-codec.ts";
 
 /** The timeouts of an attempt, in ms on the worker's clock. */

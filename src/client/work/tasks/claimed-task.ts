@@ -24,8 +24,8 @@ import {
   type Suspension,
 } from "./record.ts";
 import type { Resumer } from "./steps/resumer.ts";
+import type { StepRunnerParts } from "./steps/run-parts.ts";
 import { StepLog } from "./steps/step-log.ts";
-import type { StepRunnerParts } from "./steps/step-runner.ts";
 import { suspendTask } from "./steps/suspend.ts";
 import { attemptsOf, parseCheckpoint } from "./task-codec.ts";
 import { toTaskError, withFailure } from "./task-error.ts";

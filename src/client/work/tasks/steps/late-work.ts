@@ -9,23 +9,15 @@
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
 import { putOp } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
-import type { Delivery } from "../../queue/delivery.ts";
 import { warnIfLasting } from "../../retried-errors.ts";
-import type { Job } from "../record.ts";
-import type { TaskTypeContext } from "../type-context.ts";
 import { PATHS } from "./format.ts";
+import type { StepRunnerParts } from "./run-parts.ts";
 import type { StepLog } from "./step-log.ts";
 
 const MIN_DELAY_MS = 10_000;
 const MAX_DELAY_MS = 300_000;
 /** More promise callbacks than an abort takes to reach the end of a handler. */
 const REACTION_DEPTH = 100;
-
-interface SuspendedRun {
-  readonly typeContext: TaskTypeContext;
-  readonly delivery: Delivery<Job>;
-  readonly log: StepLog;
-}
 
 export interface SuspensionPoint {
   /** How many steps of all kinds the handler has called in this run. */
@@ -41,7 +33,7 @@ export function suspensionDelayMs(log: StepLog, calls: number): number {
 }
 
 /** Call this just before a suspension. Returns the function that reports a call, return or throw of the handler. */
-export function watchSuspension(run: SuspendedRun, { calls, isCertain, timeoutMs }: SuspensionPoint): () => void {
+export function watchSuspension(run: StepRunnerParts, { calls, isCertain, timeoutMs }: SuspensionPoint): () => void {
   const { store, type } = run.typeContext;
   const { clock } = store;
   const [suspendedAt, usedDelayMs] = [clock.now(), suspensionDelayMs(run.log, calls)];
@@ -74,7 +66,7 @@ async function afterReactions(): Promise<void> {
 }
 
 /** The write needs no condition: if the task has finished, its notice makes a worker delete it. */
-async function resume({ typeContext, delivery, log }: SuspendedRun, calls: number, delayMs: number): Promise<void> {
+async function resume({ typeContext, delivery, log }: StepRunnerParts, calls: number, delayMs: number): Promise<void> {
   const { store, keys } = typeContext;
   const { signal, value } = delivery;
   // The suspension deletes earlier notices.

@@ -7,9 +7,9 @@
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import { NEVER } from "../record.ts";
 import { PATHS, type Step } from "./format.ts";
+import type { Call } from "./run-parts.ts";
 import type { StepLog } from "./step-log.ts";
 import type { StepPromise } from "./step-promise.ts";
-import type { Call } from "./step-results.ts";
 import { type Ending, endingsOf, MessageIndex, type OpenWait } from "./waits.ts";
 
 /** Timers follow the monotonic clock, so this bounds the effect of a change to the wall clock. */

@@ -5,9 +5,9 @@ import { checkSize } from "../record.ts";
 import type { TaskCodec } from "../task-codec.ts";
 import type { TaskStepContext } from "./context.ts";
 import { idempotencyKey, type Step } from "./format.ts";
+import type { StepHost } from "./run-parts.ts";
 import type { StepPromise } from "./step-promise.ts";
 import { bytesOf, type Finish, type StepResults } from "./step-results.ts";
-import type { StepHost } from "./step-runner.ts";
 import { currentScope, runInScope, type StepScope } from "./step-scope.ts";
 
 export class StepFunctions {

@@ -9,29 +9,15 @@ import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { encodeJson, type StepKind } from "../record.ts";
 import { type Step, valueOf } from "./format.ts";
+import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { checkBytes, checkCapacity, errorOf, failureOf } from "./step-errors.ts";
 import type { StepPromise } from "./step-promise.ts";
-import type { StepRunnerParts } from "./step-runner.ts";
 import { warnUnawaitedFailure } from "./step-warnings.ts";
 import type { Ending } from "./waits.ts";
 
 /** A result up to this size is stored even if steps that ran beside it have used up the task's limit. */
 const ALWAYS_STORED_BYTES = 1_024;
-
-/** One call of the handler. */
-export interface Call {
-  readonly promise: StepPromise<unknown>;
-  readonly decode: (stored: unknown) => unknown;
-  /** How many results the handler had got when it made the call. */
-  readonly round: number;
-  /**
-   * Set on an awaited receive if the handler has continued to another one of the same name. It has probably lost a race
-   * inside an async function, so it takes a message only if the handler can do nothing else.
-   */
-  isOvertaken: boolean;
-  isHanded: boolean;
-}
 
 /** How a step ends. */
 export interface Finish extends Pick<Ending, "consumed"> {

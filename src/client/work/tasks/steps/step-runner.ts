@@ -7,44 +7,22 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import { StepTracer } from "../../../telemetry/step-tracer.ts";
-import type { Delivery } from "../../queue/delivery.ts";
-import type { Effects } from "../effects.ts";
-import type { Job, StepKind, Suspension } from "../record.ts";
-import type { TaskTypeContext } from "../type-context.ts";
+import type { StepKind } from "../record.ts";
 import { CHILD, type ChildType, childTypeOf, startChild } from "./children.ts";
 import type { ChildOptions, TaskReceiveOptions, TaskStepContext } from "./context.ts";
 import { PATHS, type Step, stepName, totalsOf } from "./format.ts";
 import { checkStepKeys } from "./key-check.ts";
 import { suspensionDelayMs, watchSuspension } from "./late-work.ts";
+import type { Call, StepHost, StepRunnerParts } from "./run-parts.ts";
 import { Scheduler } from "./scheduler.ts";
 import { StepFunctions } from "./step-functions.ts";
-import type { StepLog } from "./step-log.ts";
 import { StepPromise } from "./step-promise.ts";
-import { type Call, type Finish, StepResults } from "./step-results.ts";
+import { type Finish, StepResults } from "./step-results.ts";
 import { warnNullMessage, warnOvertakenReceive, warnUncaughtCopy } from "./step-warnings.ts";
 import { suspensionFor } from "./waits.ts";
 
 /** Strict, because a receive whose timeout is ignored would wait for ever. */
 const RECEIVE: Spec<TaskReceiveOptions> = { timeoutMs: is.orInfinity(delay), [STRICT]: true };
-
-/** What the steps need of their attempt. */
-export interface StepHost {
-  readonly signal: AbortSignal;
-  readonly effectList: Effects;
-  /** The shorter of `runMs` and `heartbeatMs`. */
-  readonly timeoutMs: number;
-  heartbeat(): void;
-  abort(reason: QuorateError): void;
-  suspend(suspension: Suspension): void;
-}
-
-export interface StepRunnerParts {
-  readonly typeContext: TaskTypeContext;
-  readonly delivery: Delivery<Job>;
-  readonly log: StepLog;
-  /** See `SchedulerParts`. */
-  readonly resumedAt: number;
-}
 
 /** What differs between the kinds of steps. */
 interface Actions {
