@@ -61,6 +61,7 @@ export type ProfileName =
   | "three-phase"
   | "steps"
   | "paused workflows"
+  | "cancelled workflows"
   | "sagas";
 
 const withMix = (plan: Plan, mix: Partial<OperationMix>): Plan => ({
@@ -428,6 +429,16 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "busy sagas": busyTransactionProfile("sagas"),
   "three-phase": { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, threePhase: true }) },
   steps: { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, steps: true }) },
+
+  /** A task of every workflow is cancelled, and its children sleep for long enough to be unfinished then. */
+  "cancelled workflows": {
+    shape: ({ seed, cluster }) => {
+      const plan = drawPlan(seed, { engine: cluster.engine, steps: true, members: 1, faults: [] });
+      if (plan.recipes?.steps === undefined) return plan;
+      const steps = { ...plan.recipes.steps, atOnce: 5, cancelling: 1, waitMs: 2_000 };
+      return { ...plan, recipes: { ...plan.recipes, thinkMs: 150, steps, faults: [] } };
+    },
+  },
 
   /** Workers are paused with their clocks, in the middle of long steps and for longer than their session TTL. */
   "paused workflows": {

@@ -108,6 +108,7 @@ export const steps: readonly Mutant[] = [
     name: "cancelled-child-not-reported",
     description: "A child that is cancelled while no worker holds it reports no outcome, so its parent waits forever.",
     source: "docs/internals/steps.md, ending a child",
+    profile: "cancelled workflows",
     patches: [
       {
         file: `${tasks}/cancel.ts`,
@@ -121,6 +122,7 @@ export const steps: readonly Mutant[] = [
     name: "children-not-cancelled",
     description: "Cancelling a suspended task leaves its children running.",
     source: "docs/internals/steps.md, cancellation",
+    profile: "cancelled workflows",
     patches: [
       {
         file: `${tasks}/cancel.ts`,
