@@ -8,6 +8,7 @@ import { OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, getOp, prefixEnd, rangeAt } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { BULK } from "../bulk.ts";
+import type { Delivery } from "../queue/delivery.ts";
 import type { ExtraOps } from "../queue/sender.ts";
 import { purgeTasks } from "./bulk-changes.ts";
 import { cancelChildren } from "./cancel.ts";
@@ -47,10 +48,14 @@ export interface TaskRetryOptions extends CallOptions {
 
 export const RETRY: Spec<TaskRetryOptions> = { ...is.CALL, from: stepSelector };
 
+/** The claim of a parent that retries its child. A former holder must not revive the child of a cancelled task. */
+type ParentClaim = Pick<Delivery, "condition" | "write">;
+
 export async function retryTask(
   typeContext: TaskTypeContext,
   id: string,
   { from, ...call }: TaskRetryOptions,
+  parentClaim?: ParentClaim,
 ): Promise<boolean> {
   using ctx = clusterContext(typeContext.store, call);
   const task = await readFailed(typeContext, id, ctx);
@@ -59,7 +64,7 @@ export async function retryTask(
   if (task.history.input === undefined && task.history.chunks === undefined) {
     throw invalidArgument(`the input of task ${id} was not retained: remove() the task and submit it again`);
   }
-  return await resubmit(typeContext, task, call, ctx, from);
+  return await resubmit(typeContext, task, call, ctx, from, parentClaim);
 }
 
 /**
@@ -137,6 +142,7 @@ async function resubmit(
   call: CallOptions,
   ctx: OperationContext,
   from?: StepSelector,
+  parentClaim?: ParentClaim,
 ): Promise<boolean> {
   const { id, history, modRevision, unchanged, deleteHistory } = task;
   const retained = await readInput(typeContext, history, ctx);
@@ -154,7 +160,11 @@ async function resubmit(
     // sender wait on a full queue instead of failing with `QUEUE_FULL`.
     const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
     const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
-    return typeContext.enqueue(job, options, { compare, success: [...deleteHistory, ...success] });
+    const fence = parentClaim === undefined ? [] : [parentClaim.condition];
+    return typeContext.enqueue(job, options, {
+      compare: [...compare, ...fence],
+      success: [...deleteHistory, ...success],
+    });
   };
   if (data.size === 0) return await enqueue({ compare: [unchanged], success: [] });
   const plan = encodeJson([modRevision, from]);
@@ -164,6 +174,8 @@ async function resubmit(
       await cancelChildren(typeContext, orphans, ctx);
       if (await enqueue(restored)) return true;
     }
+    // Throws if the claim is lost.
+    await parentClaim?.write([]);
     // The retry that has interfered may never finish.
     const current = await readFailed(typeContext, id, ctx);
     if (typeof current === "string" || current.modRevision !== modRevision) return false;

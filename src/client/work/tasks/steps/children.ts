@@ -93,7 +93,7 @@ async function tryStart(parent: Parent, step: Step, submission: Submission): Pro
   if (record === null || record.state === "cancelled") {
     return await submit(parent, { ...waiting, generation: (step.generation ?? 0) + 1 }, submission);
   }
-  if (record.state === "failed") await retryTask(typeContext, child.id, {});
+  if (record.state === "failed") await retryTask(typeContext, child.id, {}, delivery);
   await log.write({ step: waiting });
   return { step: waiting, ending: null };
 }
