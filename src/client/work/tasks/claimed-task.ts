@@ -186,14 +186,14 @@ export class ClaimedTask {
   }
 
   /** Writes the final record in the transaction that deletes the message. */
-  async finish(record: FinishedRecord, options: FinishOptions = {}): Promise<void> {
-    if (this.#log === null && this.#hasSteps) await this.#loadSteps();
+  finish(record: FinishedRecord, options: FinishOptions = {}): Promise<void> {
+    if (this.#log === null && this.#hasSteps) return this.#loadSteps().then(() => this.finish(record, options));
     const { delivery } = this;
     const hasNotices = this.#resumer.hasNotices(delivery.value.id);
     // A task without steps may have been sent messages, which a retry needs.
     const log = record.state === "failed" || hasNotices ? this.#stepLog : this.#log;
     const task = { typeContext: this.#typeContext, delivery, history: this.#history, log, hasNotices };
-    await finishTask(task, record, options);
+    return finishTask(task, record, options);
   }
 
   async #read(key: ByteString, parse = decodeJson): Promise<unknown> {

@@ -89,19 +89,17 @@ async function write(
   const archive = log === null ? null : await log.archive({ isFailed, lease, mayHaveNotices: hasNotices });
   const history = { ...task.history, finishedAt, stepBytes: archive?.stepBytes };
   const { chunks, commit } = finishWrites(keys, { id, token: delivery.token }, record, history, lease);
+  const operations = [...commit];
+  if (result !== null) operations.push(putOp(keys.result(id), result, lease));
+  for (const key of obsoleteKeys(task, isClean)) operations.push(deleteOp(key));
+  operations.push(...effects);
+  if (archive === null && parent === undefined && chunks.length === 0) return await delivery.ackWith(operations);
   const report = reportWrites(parent, id, () =>
     childOutcome(id, record, finishedAt, { result, cause: history.errors?.at(-1)?.error }),
   );
   for (const chunk of [...chunks, ...(archive?.chunks ?? [])]) await delivery.write([chunk]);
   const isResultKept = report.largeResult === null ? [] : [await putLargeResult(delivery, report.largeResult)];
-  const operations = [
-    ...commit,
-    ...(result === null ? [] : [putOp(keys.result(id), result, lease)]),
-    ...obsoleteKeys(task, isClean).map((key) => deleteOp(key)),
-    ...effects,
-    ...report.commit,
-    ...(archive?.commit ?? []),
-  ];
+  operations.push(...report.commit, ...(archive?.commit ?? []));
   await delivery.ackWith(operations, [...(archive?.unchanged ?? []), ...isResultKept]);
 }
 
