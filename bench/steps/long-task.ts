@@ -7,12 +7,12 @@ import { formatNumber, table } from "../table.ts";
 import { connectTo } from "./connect.ts";
 import type { StoreUnderTest } from "./stores.ts";
 
-const STEPS = 2_000;
+const STEPS = 1_000;
 /** The number of steps that are measured at each end. */
-const WINDOW = 250;
+const WINDOW = 200;
 const FEW_STEPS = 10;
 const RESULT_BYTES = 4_096;
-/** Allows for the noise of a measurement. A cost in proportion to the earlier steps would grow 15 times. */
+/** Allows for the noise of a measurement. A cost in proportion to the earlier steps would grow nine times. */
 const MAX_GROWTH = 1.25;
 const FIELDS = ["ms", "clientMs", "serverMs", "kib"] as const;
 

@@ -13,57 +13,59 @@ import { type Client, dbosDirect, dbosQueued, quorate, STEP_NAMES, type Subject 
 
 const MIN_RATIO = 1.5;
 const PEERS = [dbosDirect, dbosQueued];
-/** The target applies to throughput. A single caller shows the latency. */
-const LOADS = [
-  { callers: 128, workflows: 768, hasTarget: true },
-  { callers: 32, workflows: 480, hasTarget: true },
-  { callers: 8, workflows: 200, hasTarget: true },
-  { callers: 1, workflows: 30, hasTarget: false },
-] as const;
-
-type Load = (typeof LOADS)[number];
+const CONCURRENCY = 128;
+/** The target applies to throughput. A single caller shows the latency, and has no target. */
+const CALLERS = [CONCURRENCY, 32, 8, 1];
+/** Callers start workflows for this long. A run ends when the last result is stored. */
+const RUN_MS = 1_000;
+const FIRST_WARM_UP_MS = 2_000;
 
 /** Prints the results, and returns the targets that were missed. */
 export async function compareWorkflows(createDatabase: () => Promise<Database>, rounds: number): Promise<string[]> {
-  const runs: { readonly subject: Subject; readonly load: Load; readonly run: Run }[] = [];
+  const runs: { readonly subject: Subject; readonly callers: number; readonly run: Run }[] = [];
   for (let round = 1; round <= rounds; round++) {
     for (const subject of [quorate, ...PEERS]) {
       await using database = await createDatabase();
-      await using client = await subject.connect(database, LOADS[0].callers);
+      await using client = await subject.connect(database, CONCURRENCY);
       // Opens the connections, and in the first round also lets V8 compile the library.
-      await runAll(client, round === 1 ? LOADS[0] : { ...LOADS[0], workflows: LOADS[0].callers });
-      for (const load of LOADS) {
-        const run = await measure(database, load.workflows, () => runAll(client, load));
-        runs.push({ subject, load, run });
-        console.error(
-          `workflows, round ${round}, ${subject.name}, ${load.callers} at once: ${formatNumber(run.value)}/s`,
-        );
+      await runFor(round === 1 ? FIRST_WARM_UP_MS : 0, client, CONCURRENCY);
+      for (const callers of CALLERS) {
+        let count = 0;
+        const all = await measure(database, 1, async () => (count = await runFor(RUN_MS, client, callers)));
+        const run = { value: all.value * count, clientUs: all.clientUs / count, serverUs: all.serverUs / count };
+        runs.push({ subject, callers, run });
+        console.error(`workflows, round ${round}, ${subject.name}, ${callers} at once: ${formatNumber(run.value)}/s`);
       }
     }
   }
-  return LOADS.flatMap((load) => {
+  return CALLERS.flatMap((callers) => {
+    const hasTarget = callers > 1;
     const medianOf = (subject: Subject, field: keyof Run): number =>
-      median(runs.filter((each) => each.subject === subject && each.load === load).map(({ run }) => run[field]));
+      median(runs.filter((each) => each.subject === subject && each.callers === callers).map(({ run }) => run[field]));
     const ratioTo = (peer: Subject): number => medianOf(quorate, "value") / medianOf(peer, "value");
     const rows = [quorate, ...PEERS].map((subject) => [
       subject.name,
       ...(["value", "clientUs", "serverUs"] as const).map((field) => formatNumber(medianOf(subject, field))),
-      ...(subject === quorate ? [] : [ratioTo(subject).toFixed(2), load.hasTarget ? `≥ ${MIN_RATIO}` : ""]),
+      ...(subject === quorate ? [] : [ratioTo(subject).toFixed(2), hasTarget ? `≥ ${MIN_RATIO}` : ""]),
     ]);
-    const title = `five-step workflows, ${load.callers} at once`;
+    const title = `five-step workflows, ${callers} at once`;
     console.log(`\n${table([[title, "workflows/s", "client µs", "server µs", "Quorate / peer", "target"], ...rows])}`);
     const ratio = Math.min(...PEERS.map(ratioTo));
-    return load.hasTarget && !(ratio >= MIN_RATIO) ? [`${title}: ${ratio.toFixed(2)} times DBOS`] : [];
+    return hasTarget && !(ratio >= MIN_RATIO) ? [`${title}: ${ratio.toFixed(2)} times DBOS`] : [];
   });
 }
 
-async function runAll(client: Client, { callers, workflows }: { callers: number; workflows: number }): Promise<void> {
-  let next = 0;
+/** Returns the number of workflows that have run. */
+async function runFor(ms: number, client: Client, callers: number): Promise<number> {
+  const deadline = performance.now() + ms;
+  let count = 0;
   const call = async (): Promise<void> => {
-    for (let n = next++; n < workflows; n = next++) {
+    do {
+      const n = count++;
       assert.equal((await client.run({ n, text: TEXT })).n, n + STEP_NAMES.length);
-    }
+    } while (performance.now() < deadline);
   };
   await Promise.all(Array.from({ length: callers }, call));
   while (!(await client.isDrained())) await delay(1);
+  return count;
 }
