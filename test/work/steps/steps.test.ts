@@ -201,3 +201,10 @@ test("a suspended task frees the slot of its key", async () => {
   assert.ok(store.clock.now() >= 10_000 && store.clock.now() < 20_000);
   await assertClean("job");
 });
+
+test("options of a step are refused before it runs", async () => {
+  const { q, run } = setUp();
+  const type = q.tasks.define("job", (_, task) => task.step("charge", () => assert.fail("ran"), { attempts: 3 }));
+  type.start();
+  await assert.rejects(run((await run(type.submit(null))).result()), /a step has none; set attempts/);
+});

@@ -1,6 +1,6 @@
 /** Implements `step`, `sleep`, `receive` and `call` for one run of a handler. */
 import { QuorateError } from "../../../../errors.ts";
-import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
+import { badValue, checkOptions, invalidArgument, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { delay } from "../../../../shared/arguments/times.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
@@ -23,6 +23,9 @@ import { suspensionFor } from "./waits.ts";
 
 /** Strict, because a receive whose timeout is ignored would wait for ever. */
 const RECEIVE: Spec<TaskReceiveOptions> = { timeoutMs: is.orInfinity(delay), [STRICT]: true };
+
+/** Other libraries take retries and timeouts here. */
+const NO_STEP_OPTIONS = "a step has none; set attempts, retry and runMs in tasks.define(), or use task.call()";
 
 /** What differs between the kinds of steps. */
 interface Actions {
@@ -70,9 +73,12 @@ export class StepRunner {
     this.functions = new StepFunctions(typeContext.codec, host, this.#results);
   }
 
-  readonly step = (name: string, run: (step: TaskStepContext) => unknown): Promise<unknown> =>
+  readonly step = (name: string, run: (step: TaskStepContext) => unknown, options?: unknown): Promise<unknown> =>
     this.#call("step", name, {
-      check: () => is.callback(run, "task.step", "run"),
+      check: () => {
+        is.callback(run, "task.step", "run");
+        if (options !== undefined) throw badValue(options, "task.step", "options", NO_STEP_OPTIONS);
+      },
       start: async (step, call) => {
         const outcome = await this.functions.run(step, run, this.#tracer);
         await this.scheduler.admit(() =>
