@@ -175,12 +175,13 @@ export class KeyLimiter {
     const needsSlots = concurrency !== undefined || rate !== undefined;
     const compare = chosen.map(({ key, modRevision }) => comparison(key, { modRevision }));
     const success = [...extraOps];
-    const partitions = new Set<number>();
+    // A hidden partition shares the key of its visible one, and a transaction may put a key only once.
+    const wakeKeys = new Set<ByteString>();
     for (const { key, value } of chosen) {
       const { l: lane, p: priority, h: headers } = decodeStored(key, value).envelope;
       const message = rate === undefined ? value : withRateMark(key, value, true);
       const token = messageIdOf(key);
-      partitions.add(lane);
+      wakeKeys.add(layout.wake(lane));
       success.push(deleteOp(key), putOp(layout.message(lane, priority, token), message));
       if (!needsSlots) continue;
       // The task ID is read from a header, because the payload may be stored in chunks.
@@ -188,7 +189,7 @@ export class KeyLimiter {
       if (id === undefined) throw malformed(`the message at ${key}`);
       success.push(putOp(keys.slot(limitKey, id), `${lane}/${priority}/${token}`));
     }
-    for (const partition of partitions) success.push(putOp(layout.wake(partition), ""));
+    for (const wakeKey of wakeKeys) success.push(putOp(wakeKey, ""));
     if (needsSlots) {
       const slots = keys.slots(limitKey);
       compare.push(comparison(slots, { modRevision: revision + 1 }, "<", prefixEnd(slots)));
