@@ -13,10 +13,10 @@ import { isError } from "../../errors.ts";
 import { messageOf } from "../context/error-message.ts";
 import { snoozeDelayOf } from "../context/snooze.ts";
 import { type Destination, destinationAttributes, errorType } from "./attributes.ts";
+import type { Carrier } from "./carrier.ts";
 import { EMPTY_CONTEXT, guarded, registry, runIn, SCOPE, spanOf, withSpan } from "./registry.ts";
 
-/** Headers that may hold a trace context. */
-export type Carrier = Readonly<Record<string, string>>;
+export type { Carrier };
 
 /**
  * The fields that identify a message in a span: the message ID for a queue, the offset for a topic, or the ID for a

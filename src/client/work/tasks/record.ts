@@ -6,7 +6,7 @@ import type { ByteString, Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { comparison } from "../../kv/requests.ts";
-import type { Carrier } from "../../telemetry/tracing.ts";
+import type { Carrier } from "../../telemetry/carrier.ts";
 import { hiddenPartition, isHidden, visiblePartition } from "../queue/layout.ts";
 import type { MessageLocation } from "../queue/sender.ts";
 import type { AttemptFailure } from "./task-error.ts";
