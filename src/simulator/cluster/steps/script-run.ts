@@ -43,7 +43,7 @@ export class ScriptRun {
     } catch (error) {
       const { shared, incarnation } = this.#ctx;
       if (failureOf(error) === null) shared.reportUnexpected(incarnation, `the handler of ${this.#run.id}`, error);
-      throw error;
+      throw withoutPaths(error);
     }
     return this.#result(this.#run.index);
   }
@@ -80,8 +80,7 @@ export class ScriptRun {
       if (random.bernoulli(0.7)) await this.#ctx.sleep(shared.plan.holdMs);
       if (shared.faultsEnded || !random.bernoulli(stepsPlanOf(this.#ctx).failing)) return this.#result(index);
       const error = new (random.bernoulli(0.4) ? NonRetryableError : Error)(`${INJECTED}${index}`);
-      // The stack is stored, and its paths would make a seed's run depend on the directory.
-      throw Object.assign(error, { stack: error.message });
+      throw withoutPaths(error);
     });
     return { kind: "result", execution: result.index };
   }
@@ -106,6 +105,11 @@ export class ScriptRun {
   #result(index: number): FlowResult {
     return { index, ballast: this.#ctx.random.bernoulli(0.15) ? "x".repeat(stepsPlanOf(this.#ctx).ballast) : "" };
   }
+}
+
+/** A stack is stored, and its paths would make a seed's run depend on the directory. */
+function withoutPaths(error: unknown): unknown {
+  return Object.assign(error as Error, { stack: (error as Error).message });
 }
 
 /** Returns null if no step or call of this workload may throw the error. */

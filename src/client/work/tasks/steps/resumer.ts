@@ -30,7 +30,7 @@ const MAX_STAGGER_MS = 1_000;
 /** How long these are left to the client that has begun them. */
 const CANCELLATION_GRACE_MS = 2_000;
 const MAX_CANCELLATION_GRACE_MS = 60_000;
-const RETRY_GRACE_MS = 300_000;
+const RETRY_GRACE_MS = 60_000;
 
 interface Notice {
   readonly modRevision: number;
