@@ -208,3 +208,26 @@ test("options of a step are refused before it runs", async () => {
   type.start();
   await assert.rejects(run((await run(type.submit(null))).result()), /a step has none; set attempts/);
 });
+
+for (const kind of ["step", "call"]) {
+  test(`retry() keeps the failure of a ${kind} whose compensation has started and never finished`, async () => {
+    const { q, run } = setUp();
+    const runs = { ship: 0, refund: 0 };
+    const ship = () => assert.fail(`no courier ${++runs.ship}`);
+    const child = q.tasks.define("child", ship, { attempts: 1 });
+    const handler = async (_, task) => {
+      try {
+        return await (kind === "step" ? task.step("ship", ship) : task.call("ship", child, null));
+      } catch {
+        return await task.step("refund", () => (++runs.refund === 1 ? new Promise(() => undefined) : "refunded"));
+      }
+    };
+    const type = q.tasks.define("job", handler, { attempts: 1, runMs: 5_000 });
+    for (const each of [child, type]) each.start();
+    const task = await run(type.submit(null));
+    await assert.rejects(run(task.result()), /run timeout/);
+    await run(task.retry());
+    assert.equal(await run(task.result()), "refunded");
+    assert.deepEqual(runs, { ship: 1, refund: 2 });
+  });
+}

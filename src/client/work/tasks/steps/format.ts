@@ -79,7 +79,7 @@ export interface StepIdentity {
 }
 
 export interface Step extends StepIdentity {
-  /** A `reset` step was discarded by `retry({ from })`, and only remembers its generation. */
+  /** A `reset` step has no outcome: a retry has discarded it, or only its start is stored. It keeps its generation. */
   readonly state: "waiting" | "done" | "failed" | "timedOut" | "reset";
   /** How often the step was discarded. Each generation has its own idempotency key. */
   readonly generation?: number | undefined;

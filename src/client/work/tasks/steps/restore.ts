@@ -44,9 +44,10 @@ export const stepSelector: Rule = (value, call, name) => {
  * @throws QuorateError `INVALID_ARGUMENT` if the task has no such step
  */
 export function prepareRetry(id: string, data: StepData, from: StepSelector | undefined): TaskReference[] {
-  const steps = stepsIn(data).filter(({ state }) => state !== "reset");
+  const all = stepsIn(data);
+  const steps = all.filter(({ state }) => state !== "reset");
   const first = from === undefined ? undefined : select(id, steps, from);
-  const lastStart = steps.at(-1)?.started ?? 0;
+  const lastStart = all.at(-1)?.started ?? 0;
   // A step that started before `first` had finished cannot depend on it.
   const isLater = ({ started }: Step): boolean => first !== undefined && started > (first.finished ?? first.started);
   const discarded = steps.filter((step) => isLater(step) || (step === first && step.state !== "failed"));

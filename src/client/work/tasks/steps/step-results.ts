@@ -35,6 +35,9 @@ export class StepResults {
   readonly #storedFailures = new Map<unknown, Step>();
   #firstRefusal: { readonly promise: StepPromise<unknown>; readonly error: unknown } | null = null;
   #position = 0;
+  /** The positions of the last failure that the handler has got, and of the last start that is known to be stored. */
+  #lastFailure = 0;
+  #lastStoredStart = 0;
   #count = 0;
   #bytes = 0;
 
@@ -43,6 +46,7 @@ export class StepResults {
     this.#scheduler = scheduler;
     for (const step of parts.log.loaded) {
       this.#position = Math.max(this.#position, step.finished ?? step.started);
+      this.#lastStoredStart = Math.max(this.#lastStoredStart, step.started);
       if (step.state !== "reset") this.#count += 1;
       this.#bytes += bytesOf(step);
     }
@@ -118,6 +122,18 @@ export class StepResults {
     return Promise.all(writes);
   }
 
+  /** Whether nothing in the store would show that the handler has continued past a failure, if `step` never finished. */
+  followsFailure({ kind }: Step): boolean {
+    return kind === "step" && this.#lastFailure > this.#lastStoredStart;
+  }
+
+  /** Stores the start of a step that follows a failure. It may compensate, so `retry()` must then keep that failure. */
+  async storeStart(step: Step): Promise<void> {
+    if (!this.followsFailure(step)) return;
+    this.#lastStoredStart = step.started;
+    await this.#parts.log.write({ step: { ...step, state: "reset" } });
+  }
+
   /** Returns the stored step whose error `thrown` is. Every later attempt would throw it again. */
   storedFailure(thrown: unknown): Step | undefined {
     return this.#storedFailures.get(thrown);
@@ -163,9 +179,10 @@ export class StepResults {
     return this.#hand(step, call, () => call.promise.fail(error));
   }
 
-  #hand({ kind }: Step, call: Call, settle: () => void): () => void {
+  #hand({ kind, state, finished = 0 }: Step, call: Call, settle: () => void): () => void {
     return () => {
       this.lastKind = kind;
+      if (state === "failed") this.#lastFailure = finished;
       call.isHanded = true;
       settle();
     };

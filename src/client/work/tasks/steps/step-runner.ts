@@ -237,7 +237,9 @@ export class StepRunner {
       if (delivery.held && this.#mayStart) await actions.start(step, call);
     };
     const start = (): Promise<void> => {
-      if (this.#results.hasCaughtFailure) this.#storingFailures = this.#storeFailures(this.#storingFailures);
+      if (this.#results.hasCaughtFailure || this.#results.followsFailure(step)) {
+        this.#storingFailures = this.#storeFailures(this.#storingFailures, step);
+      }
       return this.#storingFailures?.then(startIfHeld) ?? startIfHeld();
     };
     // A step whose key does not fit fails like one with an invalid name: its failure could not be stored either.
@@ -254,10 +256,13 @@ export class StepRunner {
     return this.#state === "running" || this.#state === "returned";
   }
 
-  async #storeFailures(previous: Promise<unknown> | null): Promise<void> {
+  async #storeFailures(previous: Promise<unknown> | null, next: Step): Promise<void> {
     // A concurrency limiter starts its next step before the error reaches the handler, which may not catch it.
     await new Promise<void>((resolve) => this.#parts.typeContext.store.clock.soon(resolve));
-    await Promise.all([previous, this.#mayStart && this.#results.storeFailures()]);
+    await Promise.all([
+      previous,
+      ...(this.#mayStart ? [this.#results.storeFailures(), this.#results.storeStart(next)] : []),
+    ]);
   }
 
   async #storeWait(step: Step, call: Call): Promise<void> {
