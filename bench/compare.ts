@@ -1,31 +1,24 @@
 /**
- * Benchmarks Quorate, installed from its npm tarball, against etcd 3.7, BullMQ and redlock. bench/README.md describes
- * the options.
+ * Benchmarks Quorate, installed from its npm tarball, against etcd 3.7, BullMQ and redlock, and prints a Markdown
+ * table. compare/workloads.ts lists the rows, and bench/README.md describes the options.
  */
+import { fork } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { availableParallelism, loadavg, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { REDIS } from "../test/backends/redis/server.ts";
 import { missing } from "../test/support/programs.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { chart } from "./compare/chart.ts";
-import { etcdWorkloads } from "./compare/etcd-workloads.ts";
-import { buildGoPrograms } from "./compare/go-load.ts";
-import { redisWorkloads } from "./compare/redis-workloads.ts";
-import { comparisonRow, growths, markdown, type Result, ratios, scalingRow } from "./compare/results.ts";
-import type { Build, Run, Setup, Workload } from "./compare/workload.ts";
-import { isPrecise } from "./median.ts";
+import type { Job, System } from "./compare/measure.ts";
+import { AGAINST_BUILD, AGAINST_PEERS, markdownRow, type Result, type Samples, SCALING } from "./compare/results.ts";
+import type { Workload } from "./compare/workload.ts";
+import { workloads } from "./compare/workloads.ts";
+import { describeEnvironment } from "./environment.ts";
+import { buildGoProgram, ETCD_SERVER } from "./go-programs.ts";
 import { installPacked } from "./packed.ts";
-import { formatNumber } from "./table.ts";
-
-/**
- * Without --runs, at least MIN_RUNS pairs of runs are measured. More follow until the ratio is precise, up to MAX_RUNS
- * divided by the workload's `stretch`.
- */
-const MIN_RUNS = 5;
-const MAX_RUNS = 32;
 
 const { values } = parseArgs({
   options: {
@@ -33,6 +26,7 @@ const { values } = parseArgs({
     runs: { type: "string" },
     seconds: { type: "string", default: "3" },
     "warm-up": { type: "string", default: "4" },
+    minutes: { type: "string", default: "20" },
     package: { type: "string" },
     against: { type: "string", default: "peer" },
     scale: { type: "boolean", default: false },
@@ -41,40 +35,44 @@ const { values } = parseArgs({
     check: { type: "boolean", default: false },
   },
 });
-const runs = values.runs === undefined ? null : parseIntegerOption("runs", values.runs);
-const seconds = parseIntegerOption("seconds", values.seconds);
-const warmUp = parseIntegerOption("warm-up", values["warm-up"], 0);
-const againstPeer = values.against === "peer" && !values.scale;
+const durations = {
+  runs: values.runs === undefined ? null : parseIntegerOption("runs", values.runs),
+  seconds: parseIntegerOption("seconds", values.seconds),
+  warmUp: parseIntegerOption("warm-up", values["warm-up"], 0),
+  minutes: parseIntegerOption("minutes", values.minutes),
+};
+const againstPeers = values.against === "peer" && !values.scale;
 if (values.against !== "peer" && (values.scale || values.check))
   exitWithUsageError("--against excludes --scale and --check");
-if (values.chart !== undefined && !againstPeer) exitWithUsageError("--chart excludes --scale and --against");
-const available = [...redisWorkloads, ...etcdWorkloads].filter(({ scales }) => !values.scale || scales !== undefined);
-const workloads = values.only?.split(",").map(findWorkload) ?? available;
+if (values.chart !== undefined && !againstPeers) exitWithUsageError("--chart excludes --scale and --against");
+const available = workloads.filter(({ scales }) => !values.scale || scales !== undefined);
+const selected = values.only?.split(",").map(findWorkload) ?? available.filter(({ optional }) => optional !== true);
+const otherBuild = values.against === "peer" || values.against === "none" ? null : locateBuild(values.against);
 
-if (workloads.some(({ peer }) => peer === "etcd")) await buildGoPrograms();
-const missingProgram = againstPeer && workloads.some(({ peer }) => peer !== "etcd") && missing(REDIS);
-if (missingProgram !== false) exitWithUsageError(missingProgram);
-const project = mkdtempSync(join(tmpdir(), "quorate-compare-"));
-process.once("exit", () => rmSync(project, { recursive: true, force: true }));
+const scratch = mkdtempSync(join(tmpdir(), "quorate-compare-"));
+process.once("exit", () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
+const build = locateBuild(values.package ?? (await installPacked(scratch)));
+await preparePrograms();
 
-const build = { ...(await loadBuild(values.package ?? (await installPacked(project)))), profile: values.profile };
-const sides: Pick<Setup, "build" | "scale">[] = [{ build, scale: values.scale ? 10 : 1 }];
-if (values.scale) sides.push({ build, scale: 1 });
-else if (values.against !== "none")
-  sides.push({ build: againstPeer ? null : await loadBuild(values.against), scale: 1 });
-
-console.log(
-  `${availableParallelism()} cores, load ${formatNumber(loadavg()[0] ?? 0)}, Node ${process.version}, ${runs ?? `${MIN_RUNS} to ${MAX_RUNS}`} runs of ${seconds} s`,
-);
+const layout = values.scale ? SCALING : againstPeers ? AGAINST_PEERS : AGAINST_BUILD;
+console.log(`${describeEnvironment()}, runs of ${durations.seconds} s\n`);
+console.log(`${markdownRow(layout.head)}\n${markdownRow(layout.head.map(() => "---"))}`);
 const results: Result[] = [];
-for (const workload of workloads) results.push(await measure(workload));
-if (sides.length > 1) {
-  const rows = results.map((result) =>
-    values.scale ? scalingRow(result) : comparisonRow(result, againstPeer ? undefined : "other build"),
-  );
-  console.log(`\n${markdown(rows)}`);
+for (const workload of selected) {
+  const startedAt = performance.now();
+  const samples = await measureInChild({ id: workload.id, systems: systemsOf(workload), ...durations });
+  console.error(`${workload.id} took ${Math.round((performance.now() - startedAt) / 1_000)} s`);
+  if (samples === null) {
+    console.log(markdownRow([workload.name, "**failed**: see standard error"]));
+    process.exitCode = 1;
+    continue;
+  }
+  const result = { workload, ...samples };
+  const { cells, misses } = layout.row(result);
+  console.log(markdownRow(cells));
+  if (values.check && misses.length > 0) process.exitCode = 1;
+  results.push(result);
   if (values.chart !== undefined) writeFileSync(values.chart, chart(results));
-  if (values.check && rows.some(({ met }) => !met)) process.exitCode = 1;
 }
 
 function findWorkload(id: string): Workload {
@@ -84,35 +82,45 @@ function findWorkload(id: string): Workload {
   );
 }
 
-async function loadBuild(directory: string): Promise<Build> {
+function locateBuild(directory: string): Pick<System, "directory" | "entry"> {
   const entry = ["src/index.ts", "dist/index.js"]
     .map((file) => resolve(directory, file))
     .find((file) => existsSync(file));
   if (entry === undefined) exitWithUsageError(`${directory} is neither a checkout nor an installed package of Quorate`);
-  return { directory: resolve(directory), library: (await import(pathToFileURL(entry).href)) as Build["library"] };
+  return { directory: resolve(directory), entry };
 }
 
-async function measure(workload: Workload): Promise<Result> {
-  await using resources = new AsyncDisposableStack();
-  const { stretch = 1, cold = false } = workload;
-  const systems: { label: string; run: () => Promise<Run>; samples: Run[] }[] = [];
-  for (const side of sides) {
-    const label = systems.length === 0 ? "Quorate" : againstPeer ? workload.peer : "baseline";
-    systems.push({ label, run: await workload.open({ ...side, seconds: seconds * stretch, resources }), samples: [] });
+/** Builds or installs the load generators and the peers that the selected workloads need. */
+async function preparePrograms(): Promise<void> {
+  const peers = new Set(againstPeers ? selected.map(({ peer }) => peer) : []);
+  for (const tool of new Set(selected.flatMap((workload) => workload.tool ?? []))) await buildGoProgram(tool);
+  if (peers.has("etcd")) await buildGoProgram(ETCD_SERVER);
+  const problem = (peers.has("BullMQ") || peers.has("redlock") || peers.has("ioredis")) && missing(REDIS);
+  if (problem !== false) exitWithUsageError(problem);
+}
+
+function systemsOf({ peer }: Workload): System[] {
+  const plain = { ...build, isPeer: false, scale: 1 };
+  const ours = { ...plain, label: "Quorate", profile: values.profile };
+  if (values.scale) {
+    return [
+      { ...ours, label: "ten times the size", scale: 10 },
+      { ...ours, label: "usual size" },
+    ];
   }
-  const result = { workload, ours: systems[0]?.samples ?? [], theirs: systems[1]?.samples ?? [] };
-  const isEnough = (done: number): boolean => {
-    if (done < (runs ?? MIN_RUNS)) return false;
-    if (runs !== null || systems.length === 1 || done >= MAX_RUNS / stretch) return true;
-    return isPrecise(values.scale ? growths(result) : ratios(result));
-  };
-  for (let round = cold ? 0 : -Math.ceil(warmUp / stretch); !isEnough(round); round++) {
-    for (const { label, run, samples } of round % 2 === 0 ? systems : systems.toReversed()) {
-      const sample = await run();
-      if (round >= 0) samples.push(sample);
-      const fields = Object.entries(sample).map(([field, value]) => `${field} ${formatNumber(value as number)}`);
-      console.error(`${workload.id}, ${round < 0 ? "warm-up" : `run ${round + 1}`}, ${label}: ${fields.join(", ")}`);
-    }
-  }
-  return result;
+  if (otherBuild !== null) return [ours, { ...plain, ...otherBuild, label: "other build" }];
+  return againstPeers && peer !== undefined ? [ours, { ...plain, label: peer, isPeer: true }] : [ours];
+}
+
+/** Returns null if the measurement failed. The child process has then printed the reason. */
+async function measureInChild(job: Job): Promise<Samples | null> {
+  // The child's data is in a directory that this process removes, so that a crash leaves nothing behind.
+  const env = { ...process.env, TMPDIR: scratch };
+  const child = fork(join(import.meta.dirname, "compare", "measure.ts"), [JSON.stringify(job)], { env });
+  let samples: Samples | null = null;
+  child.once("message", (message) => {
+    samples = message as Samples;
+  });
+  await once(child, "close");
+  return samples;
 }

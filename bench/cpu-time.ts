@@ -10,6 +10,12 @@ export function cpuMs(processes: readonly { readonly pid: number | null | undefi
   }, 0);
 }
 
+/** Returns the CPU time of this process's children that have exited. */
+export function cpuMsOfExitedChildren(): number {
+  const fields = statOf(process.pid);
+  return ((fields[13] ?? 0) + (fields[14] ?? 0)) * MS_PER_TICK;
+}
+
 /** Returns the CPU time of a Linux process and of its children, whether they are running or have exited. */
 export function cpuMsWithChildren(parent: number): number {
   const children = readdirSync("/proc").flatMap((entry) => {

@@ -1,14 +1,8 @@
-/**
- * Describes the date, the machine and the tool versions. Benchmarks print this so that their results can be
- * interpreted.
- */
-import { availableParallelism, totalmem } from "node:os";
-import { ETCD, H2LOAD, versionOf } from "../test/support/programs.ts";
+/** Describes the date and the machine. Benchmarks print this so that their results can be interpreted. */
+import { availableParallelism, loadavg, totalmem } from "node:os";
 
 export function describeEnvironment(): string {
+  const date = new Date().toISOString().slice(0, 10);
   const memory = Math.round(totalmem() / 2 ** 30);
-  return [
-    `${new Date().toISOString().slice(0, 10)}, ${availableParallelism()} cores, ${memory} GiB, Node ${process.version}`,
-    `etcd: ${versionOf(ETCD)}; h2load: ${versionOf(H2LOAD)}`,
-  ].join("\n");
+  return `${date}, ${availableParallelism()} cores, ${memory} GiB, load ${loadavg()[0]?.toFixed(2)}, Node ${process.version}`;
 }

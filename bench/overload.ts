@@ -9,7 +9,8 @@ import { parseArgs } from "node:util";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { eventually } from "../test/support/eventually.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
-import { buildGoPrograms, goLoad, type LoadFlags } from "./compare/go-load.ts";
+import { buildGoProgram, OVERLOAD_GENERATOR } from "./go-programs.ts";
+import { goLoad, type LoadFlags } from "./overload/go-load.ts";
 import { installPacked } from "./packed.ts";
 import { formatNumber, table } from "./table.ts";
 
@@ -54,7 +55,7 @@ const selected = loads.filter(({ id }) => id === (values.only ?? id));
 if (selected.length === 0)
   exitWithUsageError(`--only is "${values.only}": use one of ${loads.map(({ id }) => id).join()}`);
 
-await buildGoPrograms();
+await buildGoProgram(OVERLOAD_GENERATOR);
 const project = mkdtempSync(join(tmpdir(), "quorate-overload-"));
 process.once("exit", () => rmSync(project, { recursive: true, force: true }));
 const bin = resolve(values.package ?? (await installPacked(project)), "bin", "quorate");

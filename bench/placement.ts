@@ -16,10 +16,10 @@ import { jump } from "../src/client/placement/jump.ts";
 import type { Placement, PlacementNode } from "../src/client/placement/placement.ts";
 import { rendezvous } from "../src/client/placement/rendezvous.ts";
 import { ring } from "../src/client/placement/ring.ts";
+import { importBenchPackage } from "./bench-package.ts";
 import { parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
 import { median } from "./median.ts";
-import { importBenchPackage } from "./recipes/subject.ts";
 import { formatNumber, table } from "./table.ts";
 
 const TARGET_NS = 1_000;

@@ -4,19 +4,15 @@
  *   npm run bench -- redis [--check] [--no-fsync] [--runs 5] [--only TEXT]
  */
 import { parseArgs } from "node:util";
-import { Redis } from "ioredis";
 import { connect } from "../src/client/backends/redis/index.ts";
-import { Redlock } from "../test/backends/redis/redlock.ts";
 import { DURABLE, REDIS, RedisServer } from "../test/backends/redis/server.ts";
 import { missing } from "../test/support/programs.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { median } from "./median.ts";
-import { measureLoops } from "./recipes/measures.ts";
-import { RETRY_JITTER_MS, RETRY_MS } from "./recipes/subject.ts";
-import type { Sample } from "./sample.ts";
+import { connectRedlock, LOCK_TTL_MS, type LockClient } from "./redlock.ts";
+import { measureLoops, type Sample } from "./sample.ts";
 import { formatNumber, table } from "./table.ts";
 
-const TTL_MS = 30_000;
 const RUN_SECONDS = 1;
 
 const WORKLOADS = [
@@ -26,28 +22,16 @@ const WORKLOADS = [
   { name: "64 contenders, 64 clients", clients: 64, contenders: 64, target: 2 },
 ] as const;
 
-interface Client {
-  readonly cycle: () => Promise<void>;
-  close(): Promise<unknown>;
-}
-
 interface Result extends Sample {
   readonly cpuMicros: number;
 }
 
-async function quorate(url: string): Promise<Client> {
-  const q = await connect(url, { sessionTtlMs: TTL_MS, checkSettings: false });
+async function quorate(url: string): Promise<LockClient> {
+  const q = await connect(url, { sessionTtlMs: LOCK_TTL_MS, checkSettings: false });
   return { cycle: async () => await (await q.lock("bench").acquire()).release(), close: () => q.close() };
 }
 
-async function redlock(url: string): Promise<Client> {
-  const redis = new Redis(url);
-  await redis.ping();
-  const locks = new Redlock([redis], { retryCount: -1, retryDelay: RETRY_MS, retryJitter: RETRY_JITTER_MS });
-  return { cycle: async () => await (await locks.lock("bench", TTL_MS)).unlock(), close: () => redis.quit() };
-}
-
-async function measure(clients: readonly Client[], contenders: number): Promise<Result> {
+async function measure(clients: readonly LockClient[], contenders: number): Promise<Result> {
   let cycles = 0;
   const loops = clients.flatMap(({ cycle }) =>
     Array.from({ length: contenders / clients.length }, () => () => {
@@ -68,10 +52,10 @@ function medians(results: readonly Result[]): Result {
 
 /** Alternates the libraries, and discards the first run of each. */
 async function compare(url: string, workload: (typeof WORKLOADS)[number], runs: number): Promise<[Result, Result]> {
-  const open = (library: typeof quorate): Promise<Client[]> =>
+  const open = (library: typeof quorate): Promise<LockClient[]> =>
     Promise.all(Array.from({ length: workload.clients }, () => library(url)));
   const ours = { clients: await open(quorate), results: [] as Result[] };
-  const theirs = { clients: await open(redlock), results: [] as Result[] };
+  const theirs = { clients: await open(connectRedlock), results: [] as Result[] };
   for (let run = 0; run <= runs; run++) {
     for (const { clients, results } of [ours, theirs]) results.push(await measure(clients, workload.contenders));
   }

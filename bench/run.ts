@@ -1,20 +1,16 @@
 /**
  * `npm run bench`: runs one of the benchmarks by name, with its own options.
  *
- *   npm run bench -- kv --only put              npm run bench -- --engines
+ *   npm run bench -- compare --only put
  */
 import { exitWithUsageError } from "./command-line.ts";
 
 const programs = [
   "compare",
-  "kv",
   "startup",
-  "failover",
   "million",
   "overload",
   "simulation",
-  "engines",
-  "recipes",
   "postgres",
   "steps",
   "redis",
@@ -24,12 +20,24 @@ const programs = [
   "brokers",
   "placement",
   "transactions",
-  "work",
   "work-million",
 ];
 
+/** Former benchmarks, and the rows of `compare` that replace them. */
+const replaced = new Map([
+  ["kv", "put,put-1,range"],
+  ["ladder", "put,put-1,range"],
+  ["failover", "freeze,kill"],
+  ["engines", "put-paxos,put-zab,kill-paxos,kill-zab"],
+  ["recipes", "lock-embedded,lock-1,lock-3,lock-contended,counter,counter-high-rate,election"],
+  ["work", "submit,submit-bulk,queue,tasks,latency-queue,latency-tasks"],
+]);
+
 const [first = "", ...rest] = process.argv.slice(2);
 const name = first.replace(/^--/, "");
+if (replaced.has(name)) {
+  exitWithUsageError(`"${name}" is part of "compare": run npm run bench -- compare --only ${replaced.get(name)}`);
+}
 if (!programs.includes(name)) {
   const problem = first === "" ? "specify a benchmark" : `there is no benchmark "${name}"`;
   exitWithUsageError(`${problem}: ${programs.join(", ")} (bench/README.md describes them)`);

@@ -17,8 +17,7 @@ import { POSTGRES, PostgresServer } from "../test/support/postgres-server.ts";
 import { versionOf } from "../test/support/programs.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
-import { measureLoops } from "./recipes/measures.ts";
-import type { Sample } from "./sample.ts";
+import { measureLoops, type Sample } from "./sample.ts";
 import { formatNumber, table } from "./table.ts";
 import {
   BASELINE_METHODS,

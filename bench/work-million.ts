@@ -85,7 +85,7 @@ async function fill(depth: number): Promise<void> {
   filled.push({
     depth,
     cluster,
-    subject: queueSubject("queue", endpoint, library),
+    subject: queueSubject(endpoint, library),
     enqueued: [],
     dequeued: [],
     cpuUs: [],

@@ -1,96 +1,122 @@
-/** Computes medians and ratios of alternating runs, checks them against the targets, and formats the result tables. */
+/** Computes medians and ratios of alternating runs, checks them against the targets, and formats the table's rows. */
 import { isPrecise, median, medianInterval } from "../median.ts";
 import { formatNumber } from "../table.ts";
 import type { Run, Workload } from "./workload.ts";
 
-/**
- * The maximum factor by which server CPU time per operation may grow when the workload is scaled to ten times its size.
- */
-const MAX_GROWTH = 1.5;
+/** The maximum factor by which server CPU time per operation may grow at ten times a workload's size. */
+const MAX_SCALING_GROWTH = 1.5;
+/** The maximum `Run.growthPercent` of a value that counts as level. */
+const MAX_LEVEL_GROWTH_PERCENT = 5;
 
-export interface Result {
-  readonly workload: Omit<Workload, "open">;
+export interface Samples {
   readonly ours: readonly Run[];
-  /** The baseline's runs. `theirs[i]` and `ours[i]` ran back to back. */
+  /** The other system's runs, if there is one. `theirs[i]` and `ours[i]` ran back to back. */
   readonly theirs: readonly Run[];
 }
 
-export interface Row {
-  readonly cells: Readonly<Record<string, string>>;
-  readonly met: boolean;
+export interface Result extends Samples {
+  readonly workload: Workload;
 }
 
-export function medianOf(runs: readonly Run[], field: keyof Run): number {
-  return median(runs.map((run) => run[field] ?? 0));
+/** A table's headings, and the function that gives a result's cells and the targets that it misses. */
+export interface Layout {
+  readonly head: readonly string[];
+  row(result: Result): { readonly cells: readonly string[]; readonly misses: readonly string[] };
 }
 
-/**
- * Returns the ratio of our result to the baseline's for each pair of runs. Pairing cancels out slow changes in the
- * machine's speed.
- */
-export function ratios({ ours, theirs }: Result, of: (run: Run) => number = ({ value }) => value): number[] {
-  return theirs.map((run, index) => of(ours[index] as Run) / of(run));
+/** Returns our result divided by theirs for each pair of runs. Pairing cancels out slow changes in the machine's speed. */
+export function ratios({ ours, theirs }: Samples, field: "value" | "serverUs" = "value"): number[] {
+  return theirs.map((run, index) => (ours[index]?.[field] ?? 0) / (run[field] ?? 0));
+}
+
+/** Returns the ratios of server CPU time per operation. `ours` ran at ten times the size of `theirs`. */
+export function growths(samples: Samples): number[] {
+  return ratios(samples, "serverUs");
 }
 
 export function meetsTarget(result: Result): boolean {
   const { unit, target } = result.workload;
-  if (unit === "MiB") return medianOf(result.ours, "value") <= target;
-  return unit === "ms" ? median(ratios(result)) <= target : median(ratios(result)) >= target;
+  if (target === undefined) return true;
+  if (unit === "MiB") return (medianOf(result.ours, "value") ?? 0) <= target;
+  return unit === "/s" ? median(ratios(result)) >= target : median(ratios(result)) <= target;
 }
 
-export function comparisonRow(result: Result, other: string = result.workload.peer): Row {
-  const { name, peer, unit, target } = result.workload;
-  const slowTail = peer === "etcd" && medianOf(result.ours, "p99Ms") > medianOf(result.theirs, "p99Ms");
-  const value = (runs: readonly Run[]): string =>
-    `${formatNumber(medianOf(runs, "value"))}${unit === "/s" ? "" : " "}${unit}`;
-  const goal = `${unit === "/s" ? "≥" : "≤"} ${target}${unit === "MiB" ? " MiB" : ""}`;
-  const verdict = `${goal}${meetsTarget(result) ? "" : ", **missed**"}${slowTail ? ", **p99 missed**" : ""}`;
-  const cells = {
-    Workload: name,
-    Quorate: value(result.ours),
-    Peer: `${other} ${value(result.theirs)}`,
-    "Ratio (interval)": withInterval(ratios(result)),
-    Pairs: `${result.theirs.length}`,
-    ...(other === peer ? { Target: verdict } : {}),
-    "p99, ms": both(result, "p99Ms"),
-    "Server CPU, µs": both(result, "serverUs"),
-    "Client CPU, µs": both(result, "clientUs"),
+function missesOf(result: Result): string[] {
+  const { workload, ours, theirs } = result;
+  const hasTailTarget = workload.peer === "etcd" && workload.target !== undefined;
+  const isTailSlower = (medianOf(ours, "p99Ms") ?? 0) > (medianOf(theirs, "p99Ms") ?? Number.POSITIVE_INFINITY);
+  return [
+    ...(meetsTarget(result) ? [] : ["missed"]),
+    ...(hasTailTarget && isTailSlower ? ["p99 missed"] : []),
+    ...((medianOf(ours, "growthPercent") ?? 0) > MAX_LEVEL_GROWTH_PERCENT ? ["not level"] : []),
+  ];
+}
+
+const COST_HEAD = ["p99, ms", "Server CPU, µs", "Client CPU, µs"];
+
+export const AGAINST_PEERS: Layout = {
+  head: ["Workload", "Quorate", "Peer", "Ratio (interval)", "Pairs", "Target", ...COST_HEAD],
+  row(result) {
+    const { peer, unit, target } = result.workload;
+    const [name = "", ours = "", theirs = "", ...ratio] = valueCells(result);
+    const goal = target === undefined ? "" : `${unit === "/s" ? "≥" : "≤"} ${target}${unit === "MiB" ? " MiB" : ""}`;
+    const misses = missesOf(result);
+    const peerCell = peer === undefined ? "" : `${peer}: ${theirs}`;
+    return { cells: [name, ours, peerCell, ...ratio, withMisses(goal, misses), ...costCells(result)], misses };
+  },
+};
+
+export const AGAINST_BUILD: Layout = {
+  head: ["Workload", "Quorate", "Other build", "Ratio (interval)", "Pairs", ...COST_HEAD],
+  row: (result) => ({ cells: [...valueCells(result), ...costCells(result)], misses: [] }),
+};
+
+export const SCALING: Layout = {
+  head: ["Workload", "Ten times the", "Growth (interval)", "Pairs", ...COST_HEAD],
+  row(result) {
+    const { name, scales = "" } = result.workload;
+    const growth = growths(result);
+    const misses = median(growth) <= MAX_SCALING_GROWTH ? [] : ["missed"];
+    const cells = [name, scales, withMisses(withInterval(growth), misses), `${growth.length}`, ...costCells(result)];
+    return { cells, misses };
+  },
+};
+
+export function markdownRow(cells: readonly string[]): string {
+  return `| ${cells.join(" | ")} |`;
+}
+
+function valueCells(result: Result): string[] {
+  const { workload, ours, theirs } = result;
+  const format = (runs: readonly Run[]): string => {
+    const [value, growth] = [medianOf(runs, "value"), medianOf(runs, "growthPercent")];
+    if (value === undefined) return "";
+    const trend = growth === undefined ? "" : ` (${growth < 0 ? "" : "+"}${growth.toFixed(1)}% in the last quarter)`;
+    return `${formatNumber(value)}${workload.unit === "/s" ? "" : " "}${workload.unit}${trend}`;
   };
-  return { cells, met: meetsTarget(result) && !slowTail };
+  return [workload.name, format(ours), format(theirs), withInterval(ratios(result)), `${theirs.length || ""}`];
 }
 
-/** Returns the ratios of server CPU time per operation. `ours` ran at ten times the size of `theirs`. */
-export function growths(result: Result): number[] {
-  return ratios(result, ({ serverUs = 0 }) => serverUs);
+/** Each cell has our median, and then theirs. */
+function costCells({ ours, theirs }: Samples): string[] {
+  return (["p99Ms", "serverUs", "clientUs"] as const).map((field) => {
+    const medians = [ours, theirs].filter((runs) => runs.length > 0).map((runs) => medianOf(runs, field));
+    if (medians.every((value) => value === undefined)) return "";
+    return medians.map((value) => (value === undefined ? "n/a" : formatNumber(value))).join(" / ");
+  });
 }
 
-export function scalingRow(result: Result): Row {
-  const growth = growths(result);
-  const met = median(growth) <= MAX_GROWTH;
-  const cells = {
-    Workload: result.workload.name,
-    "Ten times the": result.workload.scales ?? "",
-    "Server CPU, µs": both(result, "serverUs"),
-    "Growth (interval)": `${withInterval(growth)}${met ? "" : ", **missed**"}`,
-    Pairs: `${growth.length}`,
-    "Client CPU, µs": both(result, "clientUs"),
-  };
-  return { cells, met };
+function medianOf(runs: readonly Run[], field: keyof Run): number | undefined {
+  const values = runs.flatMap((run) => run[field] ?? []);
+  return values.length === 0 ? undefined : median(values);
 }
 
-export function markdown(rows: readonly Row[]): string {
-  const head = Object.keys(rows[0]?.cells ?? {});
-  const lines = [head, head.map(() => "---"), ...rows.map(({ cells }) => Object.values(cells))];
-  return lines.map((cells) => `| ${cells.join(" | ")} |`).join("\n");
-}
-
-function both({ ours, theirs }: Result, field: keyof Run): string {
-  return ours[0]?.[field] === undefined
-    ? ""
-    : `${formatNumber(medianOf(ours, field))} / ${formatNumber(medianOf(theirs, field))}`;
+function withMisses(text: string, misses: readonly string[]): string {
+  return [text, ...misses.map((miss) => `**${miss}**`)].join(", ");
 }
 
 function withInterval(values: readonly number[]): string {
+  if (values.length < 2) return values.map(formatNumber).join();
   const [low, high] = medianInterval(values);
   return `${formatNumber(median(values))} (${formatNumber(low)}–${formatNumber(high)}${isPrecise(values) ? "" : ", imprecise"})`;
 }

@@ -1,7 +1,42 @@
-/** The workload interface of the comparison benchmark, and the systems that workloads run on. */
-import { join } from "node:path";
+/** A workload is one row of the comparison. It is measured on two systems: Quorate, and a peer or another build. */
 import type * as library from "../../src/index.ts";
-import { ClusterUnderTest } from "../../test/support/cluster.ts";
+import type { GoProgram } from "../go-programs.ts";
+
+export interface Workload {
+  /** The name for `--only`. */
+  readonly id: string;
+  readonly name: string;
+  /** The system that Quorate is compared with, if any. */
+  readonly peer?: "etcd" | "BullMQ" | "redlock" | "ioredis" | "Raft" | "100,000 keys";
+  /** More is better for `/s`, and less is better for the others. */
+  readonly unit: "/s" | "ms" | "µs" | "MiB";
+  /** The bound on the ratio to the peer. For `MiB`, the bound on the value itself. */
+  readonly target?: number;
+  /** The load generator, unless the clients run in the measuring process. */
+  readonly tool?: GoProgram;
+  /** The quantity that `Setup.scale` multiplies, such as "watchers". Absent if the workload does not scale. */
+  readonly scales?: string;
+  /** `cold` has no warm-up runs. `once` also has only one run, for a result that is slow to get and varies little. */
+  readonly repeat?: "cold" | "once";
+  /** The factor by which counted runs are longer and fewer, so that each includes the servers' periodic work. */
+  readonly stretch?: number;
+  /** If true, the workload runs only when `--only` names it. */
+  readonly optional?: boolean;
+  /** Prepares one system, and returns the function that measures one run of about `seconds`. */
+  open(setup: Setup): Promise<(seconds: number) => Promise<Run>>;
+}
+
+export interface Setup {
+  /** If true, the workload must set up its peer instead of Quorate. */
+  readonly isPeer: boolean;
+  readonly build: Build;
+  /** Multiplies the quantity that `Workload.scales` names. */
+  readonly scale: number;
+  /** The duration of the steady-load workload. */
+  readonly minutes: number;
+  /** Owns the servers and clients until the last run has ended. */
+  readonly resources: AsyncDisposableStack;
+}
 
 export interface Build {
   /** The directory of an installed Quorate package or of a source checkout. */
@@ -11,17 +46,6 @@ export interface Build {
   readonly profile?: string | undefined;
 }
 
-export interface Setup {
-  /** The Quorate build to measure, or null to measure the system that it is compared with (`Workload.peer`). */
-  readonly build: Build | null;
-  /** The length of a run. Workloads with a backlog derive its size from this. */
-  readonly seconds: number;
-  /** Multiplies the number of keys, watchers, leases or workers. */
-  readonly scale: number;
-  /** Owns the servers and clients until the last run has ended. */
-  readonly resources: AsyncDisposableStack;
-}
-
 export interface Run {
   /** The measured result, in the workload's unit. */
   readonly value: number;
@@ -29,43 +53,6 @@ export interface Run {
   /** CPU time per operation, of all server processes together and of the clients. */
   readonly serverUs?: number;
   readonly clientUs?: number;
-}
-
-export interface Workload {
-  readonly id: string;
-  readonly name: string;
-  readonly peer: "etcd" | "BullMQ" | "redlock";
-  readonly unit: "/s" | "ms" | "MiB";
-  /** The minimum ratio to the peer for rates, the maximum ratio for latencies, and the maximum value for memory. */
-  readonly target: number;
-  /** The quantity that `Setup.scale` multiplies, such as "keys". Absent if the workload does not scale. */
-  readonly scales?: string;
-  /** If true, each run starts its own servers, so there is no warm-up. */
-  readonly cold?: boolean;
-  /**
-   * The factor by which runs are lengthened, so that each includes the servers' periodic work. The number of warm-up
-   * runs and the maximum number of runs are divided by it.
-   */
-  readonly stretch?: number;
-  /** Prepares one system, and returns the function that measures one run. */
-  open(setup: Setup): Promise<() => Promise<Run>>;
-}
-
-/** Starts three Quorate members with default settings, or three etcd 3.7 members if `build` is null. */
-export async function startCluster(build: Build | null, resources: AsyncDisposableStack): Promise<ClusterUnderTest> {
-  const profile = build?.profile;
-  const env = profile === undefined ? {} : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${JSON.stringify(profile)}` };
-  const cluster = await ClusterUnderTest.start(
-    build === null
-      ? { target: "etcd-current" }
-      : { target: "quorate", bin: join(build.directory, "bin", "quorate"), env },
-  );
-  resources.defer(() => cluster.stop());
-  if (profile !== undefined) {
-    resources.defer(async () => {
-      console.error(`the leader is process ${(await cluster.leader()).pid}`);
-      await Promise.all(cluster.members.map((member) => member.end("SIGTERM")));
-    });
-  }
-  return cluster;
+  /** How much the value grew towards the end of the run, for a value that must level off. */
+  readonly growthPercent?: number;
 }

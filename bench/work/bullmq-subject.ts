@@ -32,13 +32,12 @@ interface BullWorker {
  * Creates the subject that uses BullMQ with one Redis server.
  * @param keepResults whether completed jobs are retained, like tasks, or removed, like messages
  */
-export async function bullSubject(name: string, port: number, keepResults: boolean): Promise<Subject> {
+export async function bullSubject(port: number, keepResults: boolean): Promise<Subject> {
   const { Queue, Worker } = await bullMq();
   const options = { connection: { host: "127.0.0.1", port }, defaultJobOptions: { removeOnComplete: !keepResults } };
   return {
-    name,
     sender: async (queue) => {
-      const jobs = new Queue(bullName(queue), options);
+      const jobs = new Queue(queue, options);
       await jobs.waitUntilReady();
       return {
         send: async (work) => void (await jobs.add("job", work)),
@@ -47,18 +46,13 @@ export async function bullSubject(name: string, port: number, keepResults: boole
       };
     },
     worker: async (queue, concurrency, handle) => {
-      const worker = new Worker(bullName(queue), ({ data }) => handle(data), { ...options, concurrency });
+      const worker = new Worker(queue, ({ data }) => handle(data), { ...options, concurrency });
       // BullMQ emits an error if a worker is closed while it waits for a job.
       worker.on("error", () => undefined);
       await worker.waitUntilReady();
       return { close: () => worker.close() };
     },
   };
-}
-
-/** Converts a queue name to one that is safe for BullMQ, by replacing slashes. */
-function bullName(queue: string): string {
-  return queue.replaceAll("/", "-");
 }
 
 async function bullMq(): Promise<BullMq> {

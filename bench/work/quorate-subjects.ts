@@ -7,10 +7,9 @@ type Endpoints = string | readonly string[];
 const CONNECT_OPTIONS = { connectTimeoutMs: 60_000 };
 
 /** Creates the subject for Quorate's queues. */
-export function queueSubject(name: string, endpoint: Endpoints, { connect, json }: typeof library): Subject {
+export function queueSubject(endpoint: Endpoints, { connect, json }: typeof library): Subject {
   const codec = json<Payload>();
   return {
-    name,
     sender: async (queue) => {
       const q = await connect(endpoint, CONNECT_OPTIONS);
       const messages = q.queue(queue, { codec });
@@ -34,15 +33,14 @@ async function drainAndClose(worker: { drain(): Promise<void> }, q: library.Quor
 }
 
 /** Creates the subject for Quorate's tasks. Unlike a message, each task stores its result. */
-export function taskSubject(name: string, endpoint: Endpoints, { connect }: typeof library): Subject {
+export function taskSubject(endpoint: Endpoints, { connect }: typeof library): Subject {
   return {
-    name,
     sender: async (queue) => {
       const q = await connect(endpoint, CONNECT_OPTIONS);
       const type = q.tasks.type<Payload, null>(queue);
       return {
         send: async (work) => void (await type.submit(work)),
-        sendAll: async (payloads) => void (await Promise.all(payloads.map((work) => type.submit(work)))),
+        sendAll: async (payloads) => void (await type.submitAll(payloads.map((input) => ({ input })))),
         close: () => q.close(),
       };
     },

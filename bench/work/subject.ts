@@ -1,4 +1,4 @@
-/** The common interface of the queue benchmark's subjects. */
+/** The common interface of the queue libraries that the benchmarks measure. */
 
 /** A message body, about 100 bytes as JSON. */
 export interface Payload {
@@ -22,7 +22,6 @@ export interface Worker {
 }
 
 export interface Subject {
-  readonly name: string;
   sender(queue: string): Promise<Sender>;
   /** @param concurrency the maximum number of concurrent `handle` calls */
   worker(queue: string, concurrency: number, handle: (work: Payload) => Promise<void>): Promise<Worker>;

@@ -56,25 +56,23 @@ func overload(p pool) result {
 		messages[i] = append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(request))), request...)
 	}
 	var sent atomic.Int64
-	r := measure(func() []time.Duration {
-		start := time.Now()
-		inParallel(*clients, func(caller int) {
-			due := func() int64 { return int64(time.Since(start).Seconds()**rate) - sent.Load() }
-			for time.Since(start).Seconds() < *seconds {
-				c := dialPuts(addresses[caller%len(addresses)], start.Add(time.Duration(*seconds*float64(time.Second))))
-				for c.out.Flush() == nil && time.Since(start).Seconds() < *seconds {
-					if due() <= 0 {
-						time.Sleep(10 * time.Millisecond)
-					}
-					for size := 0; size < writeBytes && due() > 0; sent.Add(1) {
-						size += c.put(messages[rand.IntN(*items)])
-					}
+	start := time.Now()
+	inParallel(*clients, func(caller int) {
+		due := func() int64 { return int64(time.Since(start).Seconds()**rate) - sent.Load() }
+		for time.Since(start).Seconds() < *seconds {
+			c := dialPuts(addresses[caller%len(addresses)], start.Add(time.Duration(*seconds*float64(time.Second))))
+			for c.out.Flush() == nil && time.Since(start).Seconds() < *seconds {
+				if due() <= 0 {
+					time.Sleep(10 * time.Millisecond)
 				}
-				c.socket.Close()
+				for size := 0; size < writeBytes && due() > 0; sent.Add(1) {
+					size += c.put(messages[rand.IntN(*items)])
+				}
 			}
-		})
-		return nil
+			c.socket.Close()
+		}
 	})
+	r := result{ElapsedMs: ms(time.Since(start))}
 	r.Operations = int(must(p[0].Get(ctx, "/", clientv3.WithSerializable())).Header.Revision - before)
 	r.Failed = sent.Load() - int64(r.Operations)
 	return r

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
-import { MemberClient } from "../test/support/member-client.ts";
-import type { MemberProcess } from "../test/support/member-process.ts";
+import { MemberClient } from "../../test/support/member-client.ts";
+import type { MemberProcess } from "../../test/support/member-process.ts";
 
 const PUT_TIMEOUT_MS = 10_000;
 /** Acknowledgements within this time of the fault were already in flight, so they do not indicate recovery. */

@@ -1,0 +1,15 @@
+/** All rows of the comparison, in the order in which they run. */
+import { coordinationWorkloads } from "./coordination.ts";
+import { failoverWorkloads } from "./failover.ts";
+import { keyValueWorkloads } from "./key-value.ts";
+import { memoryWorkloads } from "./memory.ts";
+import { queueWorkloads } from "./queues.ts";
+import type { Workload } from "./workload.ts";
+
+export const workloads: readonly Workload[] = [
+  ...failoverWorkloads,
+  ...keyValueWorkloads,
+  ...coordinationWorkloads,
+  ...queueWorkloads,
+  ...memoryWorkloads,
+];
