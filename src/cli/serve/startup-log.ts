@@ -1,5 +1,6 @@
 /** Logs a member's effective settings and its readiness at startup. */
 import type { Logger } from "../../environment.ts";
+import { DEFAULT_HISTORY_BUDGET_BYTES } from "../../server/member/memory-budget.ts";
 import { isTlsUrl } from "../../shared/wire/urls.ts";
 import type { ServeConfig } from "./config.ts";
 
@@ -18,7 +19,7 @@ export function logSettings(logger: Logger, config: ServeConfig): void {
     "snapshot-count": config.snapshotCount,
     "snapshot-catchup-entries": config.snapshotCatchupEntries,
     "quota-backend-bytes": config.quotaBackendBytes,
-    "history-budget-bytes": config.historyBudgetBytes,
+    "history-budget-bytes": config.historyBudgetBytes ?? DEFAULT_HISTORY_BUDGET_BYTES,
     "max-request-bytes": config.maxRequestBytes,
     "max-txn-ops": config.maxTxnOps,
   };

@@ -77,7 +77,10 @@ export interface MemberOptions {
    * reduces to fit the available memory.
    */
   readonly historyBudgetBytes?: number;
-  /** Compaction by age or revision count, in addition to the history budget. Default: off. */
+  /**
+   * Compaction by age or revision count, in addition to the history budget. If neither this nor
+   * `historyBudgetBytes` is given, a busy cluster compacts history that no client has used for 90 s, except 32 MiB.
+   */
   readonly autoCompaction?: AutoCompaction;
   /** Maximum size of a client request in bytes. Default: 1.5 MiB. */
   readonly maxRequestBytes?: number;

@@ -38,6 +38,8 @@ export class ReplicaCounters {
    * leadership.
    */
   endorsedRenewalBatches = 0;
+  /** Compactions of expired history that this member proposed. */
+  historyExpiries = 0;
   leasesRevoked = 0;
   leasesExpired = 0;
   learnersPromoted = 0;

@@ -15,7 +15,13 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** The RPC operations. The numbers are part of the wire format. */
-export const Operation = { renewLease: 1, leaseTimeToLive: 2, changeMembership: 3, retainedIndex: 5 } as const;
+export const Operation = {
+  renewLease: 1,
+  leaseTimeToLive: 2,
+  changeMembership: 3,
+  retainedIndex: 5,
+  neededRevision: 6,
+} as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 
 /** Maximum size of one request or response, in bytes. */

@@ -27,6 +27,8 @@ import { Backpressure } from "./backpressure.ts";
 import { Compactor } from "./compactor.ts";
 import { ReplicaCounters } from "./counters.ts";
 import { expectedMembers } from "./expected-members.ts";
+import { HistoryExpirer } from "./history-expirer.ts";
+import type { HistoryUse } from "./history-use.ts";
 import type { CallOptions, MemberChange, MemberChanged, ProposeOptions, Replica, ReplicaStatus } from "./interface.ts";
 import { LeaderCalls } from "./leader-calls.ts";
 import { leaderHandlers } from "./leader-handlers.ts";
@@ -55,6 +57,7 @@ export class GroupReplica implements Replica {
   readonly memberId: MemberId;
   readonly clusterId: ClusterId;
   readonly watches: WatchHub;
+  readonly historyUse: HistoryUse;
   readonly leasing: Leasing;
   readonly counters: ReplicaCounters = new ReplicaCounters();
   readonly #options: ReplicaOptions;
@@ -73,6 +76,7 @@ export class GroupReplica implements Replica {
   readonly #transfers: Transfers;
   readonly #leaderCalls: LeaderCalls;
   readonly #compactor: Compactor;
+  readonly #expirer: HistoryExpirer;
   readonly #snapshots: Snapshots;
   readonly #trimmer: LogTrimmer;
   readonly #peers: Peers;
@@ -129,9 +133,21 @@ export class GroupReplica implements Replica {
       applied: () => ({ meta: this.#applier.position, freeze: () => this.keyspace.freeze() }),
       failed,
     });
+    this.#expirer = new HistoryExpirer(options, {
+      keyspace: () => this.keyspace,
+      counters: this.counters,
+      rpc: () => this.#rpc,
+      isLeader: () => this.leasing.epoch !== 0,
+      compact: (revision) => this.#compactor.compactTo(revision, this.keyspace),
+    });
+    this.historyUse = this.#expirer.use;
     this.#rpc = new PeerRpc(
       options,
-      new Map([...leaderHandlers(() => this.#leaderCalls), retainedIndexHandler(options.engine)]),
+      new Map([
+        ...leaderHandlers(() => this.#leaderCalls),
+        retainedIndexHandler(options.engine),
+        this.#expirer.handler,
+      ]),
     );
     this.#trimmer = new LogTrimmer(options, this.#rpc, step);
     this.#reconfigurations = new Reconfigurations(step);
@@ -468,6 +484,7 @@ export class GroupReplica implements Replica {
     this.leasing.tick();
     this.#snapshots.tick();
     this.#trimmer.tick(now);
+    this.#expirer.tick(now);
     this.#peers.tick();
     if (this.leasing.epoch !== 0) this.#compactor.tick(now, this.keyspace);
     this.#runIteration();

@@ -3,7 +3,6 @@
  * and commands may be applied between pages. As in etcd, only the last page carries `count` and `more`.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import {
   type ByteString,
   type KeyValue,
@@ -84,7 +83,7 @@ function* readPages(mvcc: Mvcc, request: RangeRequest, maxBytes: number): Genera
   let sent = 0;
   let from = request.key;
   do {
-    if (revision < mvcc.compactRevision) throw etcdErrors.compacted();
+    readableRevision(mvcc, revision);
     const kvs = readPage(mvcc, from, to, revision, total - sent, maxBytes, keysOnly);
     sent += kvs.length;
     const last = kvs.at(-1);

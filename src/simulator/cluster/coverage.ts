@@ -49,6 +49,7 @@ export const fastPathCounters = [
   "failed direct write",
   "lease renewal endorsed",
   "log trimmed",
+  "history expired",
   "watch response paced",
 ] as const;
 

@@ -176,6 +176,7 @@ export class RemoteStore implements ObservedStore {
       inFlight: this.#inFlight,
       stalls,
       checkRevision,
+      readAt: (key, revision) => this.range(rangeRequest(key || "\0", { revision, countOnly: true })),
     });
     identity.onChange((reason) => {
       freshness.reset(identity.revision);

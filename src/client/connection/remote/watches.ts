@@ -3,8 +3,8 @@
  *
  * A watch is on a stream, waiting for one, or paused because its buffer is full. A paused watch is canceled on the
  * member, and resumes after its last revision once the consumer catches up. A slow consumer therefore uses bounded
- * memory and does not delay other watches. If the revisions that it missed are compacted in the meantime, the watch
- * ends with COMPACTED.
+ * memory and does not delay other watches. Meanwhile it reads at that revision periodically, so that the revision does
+ * not expire. If the revisions that it missed are compacted anyway, the watch ends with COMPACTED.
  *
  * A member whose revision is below a watch's either lags or was restored from a backup. A linearizable read decides which
  * (`cluster-identity.ts`). After a restore, all watches end with COMPACTED.
@@ -17,7 +17,7 @@ import { Backoff } from "../backoff.ts";
 import { CallFailure } from "../channel.ts";
 import { historyLost } from "../cluster-change.ts";
 import { storeErrors } from "../errors.ts";
-import type { WatchCall, WatchRequest } from "../store.ts";
+import { KEEP_HISTORY_INTERVAL_MS, type WatchCall, type WatchRequest } from "../store.ts";
 import { classifyFailure } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
@@ -55,6 +55,7 @@ export interface WatchesOptions {
   readonly stalls: StallReporter | undefined;
   /** Starts a linearizable read of this key, which leads to `invalidate` if the cluster was restored. */
   readonly checkRevision: (key: string) => void;
+  readonly readAt: (key: string, revision: number) => Promise<unknown>;
 }
 
 export class Watches {
@@ -68,6 +69,7 @@ export class Watches {
   readonly #streams = new Map<WatchStream, number>();
   /** The watches that are waiting for a stream. */
   #waiting = new Set<RemoteWatch>();
+  #isKeepingHistory = false;
   #isAssigning = false;
   /** Set after a failure, so that the next stream is opened only after a backoff. */
   #needsBackoff = false;
@@ -205,6 +207,7 @@ export class Watches {
         onCanceled: (from, watch, reason) => this.#onCanceled(from, watch, reason),
         onBufferFull: (watch) => {
           watch.isPaused = true;
+          this.#keepHistory();
         },
         checkRevision: (watch) => this.#options.checkRevision(watch.request.key),
       });
@@ -216,6 +219,21 @@ export class Watches {
       this.#needsBackoff = true;
       return null;
     }
+  }
+
+  /** Reads at the last revision of each paused watch, until none is paused. A member does not know of these watches. */
+  #keepHistory(): void {
+    if (this.#isKeepingHistory) return;
+    this.#isKeepingHistory = true;
+    const { clock, readAt } = this.#options;
+    const read = async (): Promise<void> => {
+      const paused = [...this.#all].filter(({ isPaused }) => isPaused);
+      // If the revision is compacted, the watch reports that when it resumes.
+      await Promise.allSettled(paused.map(({ request, nextRevision }) => readAt(request.key, nextRevision - 1)));
+      this.#isKeepingHistory = false;
+      if ([...this.#all].some(({ isPaused }) => isPaused)) this.#keepHistory();
+    };
+    clock.after(KEEP_HISTORY_INTERVAL_MS, () => void read()).deferrable?.();
   }
 
   #detectProgressOrder(stream: WatchStream, { channel }: Connected, token: string): void {

@@ -10,6 +10,7 @@ import { type Command, encodeCommand } from "../../state-machine/command.ts";
 import { type CommandResult, Keyspace } from "../../state-machine/keyspace.ts";
 import { encodeMemberContext, type Member } from "../../state-machine/members.ts";
 import { loadKeyspace } from "../applier.ts";
+import type { HistoryExpiry } from "../history-use.ts";
 import { GroupReplica } from "../replica.ts";
 import { MemoryNetwork, MemoryTransport } from "./memory-network.ts";
 import { MemoryDisk, MemoryStorage } from "./memory-storage.ts";
@@ -35,6 +36,7 @@ export interface TestClusterOptions {
   readonly catchUpEntries?: number;
   readonly catchUpBytes?: number;
   readonly historyBudgetBytes?: number;
+  readonly historyExpiry?: (id: MemberId) => HistoryExpiry | undefined;
   readonly maxPendingBytes?: number;
   readonly maxBacklogBytes?: number;
 }
@@ -147,6 +149,7 @@ export class TestCluster {
         autoCompaction: { mode: "off" },
         quotaBytes: 1 << 30,
       },
+      historyExpiry: this.#options.historyExpiry?.(id),
       strictReconfigCheck: true,
       callTimeoutMs: 7_000,
       tickMs: 10,
