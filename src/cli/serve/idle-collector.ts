@@ -1,6 +1,9 @@
 /**
  * Returns unused heap memory to the system when a member becomes idle after it has started or grown. V8's own memory
  * reducer waits for eight seconds or longer.
+ *
+ * Also limits the garbage in a small heap under a steady load. V8 lets the heap grow to as much as four times its live
+ * size before it collects.
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 
@@ -27,6 +30,12 @@ const PASSES = 2;
  */
 const TRIGGER_BYTES = 80 * MIB;
 
+/** A heap of up to `MAX_GARBAGE_HEAP_BYTES` is collected after it has grown by this much. */
+const GARBAGE_BYTES = 16 * MIB;
+const MAX_GARBAGE_HEAP_BYTES = 192 * MIB;
+/** The minimum number of checks between such collections, which keeps their share of the CPU time below 1%. */
+const GARBAGE_CHECKS = 40;
+
 /** Decides at each check whether to collect. */
 export class IdlePolicy {
   #idleChecks = 0;
@@ -50,14 +59,37 @@ export class IdlePolicy {
   }
 }
 
+/** Decides at each check whether a heap has grown enough to collect it, whatever the load. */
+export class GarbagePolicy {
+  #checks = 0;
+  /** The lowest heap usage since the last collection, including those that V8 started. */
+  #lowestBytes: number = Number.POSITIVE_INFINITY;
+  #lastBytes = 0;
+
+  shouldCollect(usedBytes: number): boolean {
+    const wasCollected = usedBytes < this.#lastBytes - GARBAGE_BYTES;
+    this.#lastBytes = usedBytes;
+    this.#checks = wasCollected ? 0 : this.#checks + 1;
+    this.#lowestBytes = wasCollected ? usedBytes : Math.min(this.#lowestBytes, usedBytes);
+    if (this.#checks < GARBAGE_CHECKS || usedBytes > MAX_GARBAGE_HEAP_BYTES) return false;
+    if (usedBytes < this.#lowestBytes + GARBAGE_BYTES) return false;
+    this.#checks = 0;
+    this.#lowestBytes = usedBytes;
+    return true;
+  }
+}
+
 /** Starts the periodic check. V8's flags are global, so use it only in a process dedicated to the member. */
 export function collectWhenIdle(): void {
   const policy = new IdlePolicy();
+  const garbage = new GarbagePolicy();
   let last = performance.eventLoopUtilization();
   setInterval(() => {
     const { utilization } = performance.eventLoopUtilization(last);
     last = performance.eventLoopUtilization();
-    if (policy.shouldCollect(utilization, getHeapStatistics().total_physical_size)) startShrinkingCollection();
+    const heap = getHeapStatistics();
+    if (policy.shouldCollect(utilization, heap.total_physical_size)) startShrinkingCollection();
+    else if (garbage.shouldCollect(heap.used_heap_size)) startCollection();
   }, CHECK_INTERVAL_MS).unref();
 }
 
@@ -65,13 +97,16 @@ export function collectWhenIdle(): void {
  * Starts an incremental collection, for which Node has no API. `gc()` would block the event loop for the whole marking
  * phase.
  */
-function startShrinkingCollection(): void {
-  setFlagsFromString("--optimize-for-size");
+function startCollection(): void {
   try {
     Buffer.allocUnsafeSlow(TRIGGER_BYTES);
   } catch {
     // The allocation can fail if the address space is limited. V8 has then already run a collection.
-  } finally {
-    setFlagsFromString("--no-optimize-for-size");
   }
+}
+
+function startShrinkingCollection(): void {
+  setFlagsFromString("--optimize-for-size");
+  startCollection();
+  setFlagsFromString("--no-optimize-for-size");
 }
