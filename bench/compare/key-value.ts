@@ -152,7 +152,7 @@ export const keyValueWorkloads: readonly Workload[] = [
     ...rateOf(writing(`${STM} --txn-wr-percent 100`)),
   },
   // By default the tool writes half of a transaction's one key, which it rounds down to none.
-  { id: "stm-read", name: "STM without writes, 20 clients, 1,000 keys", target: 2, ...rateOf(reading(STM)) },
+  { id: "stm-read", name: "STM without writes, 20 clients, 1,000 keys", ...rateOf(reading(STM)) },
   {
     id: "watch",
     name: "Watch events, 1,000 watchers of one key, 10 writers",
