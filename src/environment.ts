@@ -193,4 +193,6 @@ export interface Environment {
   readonly disk: Disk;
   readonly network: Network;
   readonly logger: Logger;
+  /** Returns the CPU time that the process has used, in milliseconds. Absent if work takes no time, as in simulations. */
+  readonly cpuMs?: () => number;
 }

@@ -21,6 +21,7 @@ export class ProxiedLinks {
   readonly #connections = new Set<Connection>();
   readonly #members = new Map<string, MemberProcess>();
   readonly #cuts = new Set<string>();
+  #jitterMs = 0;
 
   /** Starts a proxy in front of `peerPort` of the member `name`. Returns the URL that the other members should use. */
   async addProxy(name: string, peerPort: number): Promise<string> {
@@ -56,6 +57,11 @@ export class ProxiedLinks {
     }
   }
 
+  /** Delays each chunk of bytes by a random time of up to `maxMs`, without reordering. */
+  setJitter(maxMs: number): void {
+    this.#jitterMs = maxMs;
+  }
+
   /** Restores all links. */
   heal(): void {
     this.#cuts.clear();
@@ -70,6 +76,7 @@ export class ProxiedLinks {
   #accept(socket: Socket, to: string, peerPort: number): void {
     const from = this.#callerOf(socket);
     const connection = new Connection(socket, peerPort, { from, to }, (direction) => !this.#cuts.has(key(direction)));
+    connection.delayMs = () => Math.random() * this.#jitterMs;
     this.#connections.add(connection);
     connection.onClosed = () => this.#connections.delete(connection);
     connection.applyCuts();
@@ -104,6 +111,7 @@ class Connection {
   #downstreamClosed = false;
   #upstreamClosed = false;
   onClosed: () => void = () => {};
+  delayMs: () => number = () => 0;
 
   constructor(
     downstream: Socket,
@@ -149,8 +157,8 @@ class Connection {
 
   #dial(): Socket {
     const upstream = connect({ host: "127.0.0.1", port: this.#peerPort, noDelay: true });
-    forward(this.#downstream, upstream, () => this.#isOpen(this.#forward));
-    forward(upstream, this.#downstream, () => this.#isOpen(this.#reverse));
+    forward(this.#downstream, upstream, () => this.#isOpen(this.#forward), this.delayMs);
+    forward(upstream, this.#downstream, () => this.#isOpen(this.#reverse), this.delayMs);
     upstream.on("error", () => {});
     upstream.on("close", () => {
       this.#upstreamClosed = true;
@@ -160,9 +168,18 @@ class Connection {
   }
 }
 
-function forward(source: Socket, sink: Socket, isOpen: () => boolean): void {
-  source.on("data", (chunk) => {
+function forward(source: Socket, sink: Socket, isOpen: () => boolean, delayMs: () => number): void {
+  const delayed: Buffer[] = [];
+  const write = (chunk: Buffer): void => {
     if (!sink.write(chunk)) source.pause();
+  };
+  let lastDueAt = 0;
+  source.on("data", (chunk: Buffer) => {
+    const ms = delayMs();
+    if (ms === 0 && delayed.length === 0) return write(chunk);
+    delayed.push(chunk);
+    lastDueAt = Math.max(lastDueAt, performance.now() + ms);
+    setTimeout(() => write(delayed.shift() as Buffer), lastDueAt - performance.now());
   });
   sink.on("drain", () => {
     if (isOpen()) source.resume();

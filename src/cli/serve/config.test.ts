@@ -317,3 +317,16 @@ test("no flag is both implemented and ignored, and every default value is valid"
     if (fallback !== undefined) assert.doesNotThrow(() => configOf({ flags: { [name]: fallback } }), name);
   }
 });
+
+test("the election timeout is passed on only if it is given, even as its default", () => {
+  const inputs = [
+    {},
+    { flags: { "election-timeout": "1000" } },
+    { env: { QUORATE_ELECTION_TIMEOUT: "1000" } },
+    { file: "election-timeout: 1000" },
+  ];
+  assert.deepEqual(
+    inputs.map((input) => configOf(input).electionMs),
+    [undefined, 1000, 1000, 1000],
+  );
+});

@@ -48,7 +48,8 @@ export function serveConfig(settings: Settings, report: Report = failFast, hasDa
     ...(settings.get("auth-token")?.text === "" ? { authToken: "" } : {}),
     dataDir: read.text("data-dir") || dataDirOf(settings),
     heartbeatMs,
-    electionMs,
+    // Only an explicit timeout turns early failure detection off.
+    ...(read.has("election-timeout") ? { electionMs } : {}),
     snapshotCount: read.integer("snapshot-count"),
     snapshotCatchupEntries: read.integer("snapshot-catchup-entries"),
     quotaBackendBytes: read.integer("quota-backend-bytes"),

@@ -269,7 +269,7 @@ export const flags: readonly Flag[] = [
     name: "election-timeout",
     kind: clamped(50, 50_000, "milliseconds", [5, 50_000]),
     fallback: "1000",
-    help: "milliseconds without a leader before an election starts; at least 5 heartbeats",
+    help: "milliseconds without a leader before an election starts; at least 5 heartbeats; if not set, a steady cluster waits only 350",
   },
   {
     name: "priority",

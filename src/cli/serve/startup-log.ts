@@ -3,6 +3,7 @@ import type { Logger } from "../../environment.ts";
 import { DEFAULT_HISTORY_BUDGET_BYTES } from "../../server/member/memory-budget.ts";
 import { isTlsUrl } from "../../shared/wire/urls.ts";
 import type { ServeConfig } from "./config.ts";
+import { flagNamed } from "./flags.ts";
 
 /**
  * Logs the effective settings, in fields named after the flags. The fields are listed explicitly, so that no secret is
@@ -15,7 +16,7 @@ export function logSettings(logger: Logger, config: ServeConfig): void {
     "advertise-client-urls": config.advertiseClientUrls,
     "initial-advertise-peer-urls": config.initialAdvertisePeerUrls,
     "heartbeat-interval": `${config.heartbeatMs}ms`,
-    "election-timeout": `${config.electionMs}ms`,
+    "election-timeout": `${config.electionMs ?? flagNamed("election-timeout")?.fallback}ms`,
     "snapshot-count": config.snapshotCount,
     "snapshot-catchup-entries": config.snapshotCatchupEntries,
     "quota-backend-bytes": config.quotaBackendBytes,

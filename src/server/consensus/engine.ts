@@ -142,6 +142,11 @@ export type Input =
    * some until it is told otherwise.
    */
   | { readonly type: "watchers"; readonly peer: MemberId; readonly present: boolean }
+  /**
+   * Lets this member suspect `leader` in `epoch` after `limitMs` of silence, or more if its messages have been
+   * irregular (common/silence-detector.ts). Replaces the previous limit. Infinity leaves only the election timeout.
+   */
+  | { readonly type: "silenceLimit"; readonly leader: MemberId; readonly epoch: number; readonly limitMs: number }
   /** Transfers leadership. If `to` is 0n, the leader chooses the best peer. Success is visible as a status change. */
   | { readonly type: "transfer"; readonly id: number; readonly to: MemberId }
   /** All writes up to and including this number are on disk. */

@@ -14,6 +14,7 @@ import type { Checksum } from "../peers/checksum.ts";
 import { createTransport } from "../peers/links.ts";
 import type { Storage, StorageEvents } from "../persistence/storage.ts";
 import { loadKeyspace } from "../replica/applier.ts";
+import type { SilenceOptions } from "../replica/options.ts";
 import { peerAddress } from "../replica/peers.ts";
 import { recoveredMembers } from "../replica/recovered-members.ts";
 import { GroupReplica } from "../replica/replica.ts";
@@ -76,6 +77,9 @@ export interface RunningMember {
  * timeout as clock drift.
  */
 const CLOCK_DRIFT = 0.1;
+/** The shortest silence after which a leader is suspected. It allows for a heartbeat that TCP has to retransmit once. */
+const MIN_SILENCE_MS = 350;
+const MIN_SILENT_HEARTBEATS = 3.5;
 /**
  * Lower bound of the frame size limit. Frames carry snapshot chunks and batches, and a single request may fill a batch.
  */
@@ -229,6 +233,7 @@ async function build(
     maxLearners: options.maxLearners,
     callTimeoutMs: tuning.callTimeoutMs + 2 * (options.electionMs ?? 1_000),
     tickMs: tuning.tickMs,
+    silence: silenceOptions(options.electionMs, settings.heartbeatIntervalMs, tuning),
     maxPendingCommands: tuning.maxPendingCommands,
     maxPendingBytes: tuning.maxPendingBytes,
     maxBacklogBytes: tuning.maxUncommittedBytes / 8,
@@ -345,6 +350,17 @@ async function writeGenesis(
   } finally {
     await storage.close();
   }
+}
+
+/** Returns null if the election timeout is explicit, because no election may then start sooner. */
+function silenceOptions(
+  electionMs: number | undefined,
+  heartbeatMs: number,
+  tuning: MemberTuning,
+): SilenceOptions | null {
+  if (tuning.minSilenceMs !== undefined) return { minMs: tuning.minSilenceMs, heartbeatMs };
+  if (electionMs !== undefined) return null;
+  return { minMs: Math.max(MIN_SILENCE_MS, MIN_SILENT_HEARTBEATS * heartbeatMs), heartbeatMs };
 }
 
 function engineOptions(

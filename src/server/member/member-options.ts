@@ -62,7 +62,10 @@ export interface MemberOptions {
   readonly phase2Quorum?: number;
   /** Interval between leader heartbeats in milliseconds. Default: 100. */
   readonly heartbeatMs?: number;
-  /** Election timeout in milliseconds. Use at least 5 times `heartbeatMs`. Default: 1,000. */
+  /**
+   * Election timeout in milliseconds. Use at least 5 times `heartbeatMs`. Default: 1,000, but a cluster that is not
+   * overloaded replaces a silent leader after as little as 350.
+   */
   readonly electionMs?: number;
   /** Number of log entries that triggers a snapshot. Default: 100,000. */
   readonly snapshotCount?: number;

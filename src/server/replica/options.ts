@@ -37,6 +37,8 @@ export interface ReplicaOptions {
   readonly maxLearners?: number | undefined;
   readonly callTimeoutMs: number;
   readonly tickMs: number;
+  /** Enables failure detection before the election timeout. Default: null. */
+  readonly silence?: SilenceOptions | null;
   /** Limits on the number and the total size of the commands that are waiting for a result. */
   readonly maxPendingCommands: number;
   readonly maxPendingBytes: number;
@@ -53,6 +55,12 @@ export interface ReplicaOptions {
   readonly knownPeers: readonly { readonly id: MemberId; readonly peerUrls: readonly string[] }[];
   readonly diskBytes: () => number;
   readonly events: ReplicaEvents;
+}
+
+export interface SilenceOptions {
+  /** The shortest silence after which a leader is suspected (silence-limits.ts). */
+  readonly minMs: number;
+  readonly heartbeatMs: number;
 }
 
 export interface ReplicaEvents {

@@ -47,6 +47,7 @@ import { Reconfigurations } from "./reconfigurations.ts";
 import { RecoveredAuth } from "./recovered-auth.ts";
 import { Rejections } from "./rejections.ts";
 import { Scheduler } from "./scheduler.ts";
+import { SilenceLimits } from "./silence-limits.ts";
 import { Snapshots } from "./snapshots.ts";
 
 /** Limits per event-loop iteration on the changes replayed to lagging watchers and on the compacted records dropped. */
@@ -83,6 +84,7 @@ export class GroupReplica implements Replica {
   readonly #recoveredAuth: RecoveredAuth;
   readonly #leaderTracker: LeaderTracker;
   readonly #scheduler: Scheduler;
+  readonly #silence: SilenceLimits | null;
   #nextId = 1;
   #isIterating = false;
   /**
@@ -122,6 +124,7 @@ export class GroupReplica implements Replica {
     const step = (input: Input): void => this.#step(input);
     const failed = (error: unknown): void => this.#fail(error);
     this.#proposer = new Proposer(options, { nextId: () => this.#nextId++, watchers: () => this.watches.size, step });
+    this.#silence = options.silence ? new SilenceLimits(options, options.silence, step) : null;
     this.#rejections = new Rejections(clock, () => this.keyspace.revision);
     this.#snapshots = new Snapshots(options, {
       counters: this.counters,
@@ -260,6 +263,7 @@ export class GroupReplica implements Replica {
       case FrameKind.engine:
         return this.#step({ type: "message", from, bytes: payload });
       case FrameKind.forward:
+        if (this.#silence?.receive(from, payload)) return;
         this.#proposer.handleForward(from, payload, this.#engine.status);
         return this.#scheduler.wake();
       case FrameKind.request:
@@ -279,6 +283,7 @@ export class GroupReplica implements Replica {
     this.#step({ type: "linkUp", peer });
     this.#proposer.linkReplaced(peer);
     this.#snapshots.linkUp(peer);
+    this.#silence?.linkUp(peer);
   }
 
   linkLost(peer: MemberId): void {
@@ -428,6 +433,7 @@ export class GroupReplica implements Replica {
   #executeEffects(effects: Effects, now: number): void {
     for (const { level, fields, message } of effects.notices) this.#logger[level](fields, message);
     if (effects.installSnapshot !== null) this.#applier.install(effects.installSnapshot);
+    if (effects.write !== null) this.#silence?.writing(effects.write, now);
     this.#outbox.post(effects.messages);
     if (effects.write !== null) {
       // Send to the peers first, so that their disk writes run in parallel with the local one.
@@ -477,6 +483,7 @@ export class GroupReplica implements Replica {
 
   #tick(): void {
     const now = this.#clock.now();
+    this.#silence?.tick(now, this.keyspace);
     this.#stepWithoutWake({ type: "tick" });
     if (this.#stopped) return;
     this.counters.proposalsFailed += this.#proposer.expire(now, this.#leaderTracker.hasLeader, this.keyspace.revision);

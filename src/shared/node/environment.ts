@@ -26,5 +26,11 @@ export function nodeEnvironment(options: NodeEnvironmentOptions = {}): Environme
     disk: nodeDisk,
     network: options.network ?? nodeNetwork,
     logger: options.logger ?? nullLogger,
+    cpuMs,
   };
+}
+
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1_000;
 }

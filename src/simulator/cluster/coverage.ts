@@ -15,6 +15,7 @@ interface LogCounter {
 const logCounters: readonly LogCounter[] = [
   { name: "election won", pattern: /won the election/ },
   { name: "leader deposed", pattern: /leader becomes a follower/ },
+  { name: "silent leader suspected", pattern: /has been silent for/ },
   { name: "leader lost quorum", pattern: /no response from a quorum/ },
   { name: "leadership transferred", pattern: /\(leadership transfer\)/ },
   { name: "leadership transfer aborted", pattern: /leadership transfer aborted/ },
@@ -51,6 +52,7 @@ export const fastPathCounters = [
   "log trimmed",
   "history expired",
   "watch response paced",
+  "silent leader suspected",
 ] as const;
 
 export class Coverage {

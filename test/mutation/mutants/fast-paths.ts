@@ -8,6 +8,38 @@ const handoff = "src/client/work/queue/handoff.ts";
 
 export const fastPaths: readonly Mutant[] = [
   {
+    name: "shortened-promise-reported-in-full",
+    module: "consensus",
+    description:
+      "A follower with a silence limit keeps its lease promise only for that long, but reports a whole election timeout: the old leader serves stale reads.",
+    source: "docs/internals/consensus.md: promises are explicit",
+    engine: "raft",
+    profile: "leader lease expiry",
+    patches: [
+      {
+        file: "src/server/consensus/raft/heartbeat.ts",
+        text: "sentAt: m.sentAt, leaseDurationMs });",
+        replacement: "sentAt: m.sentAt, leaseDurationMs: leaseDurationMs && s.options.electionTimeoutMs });",
+      },
+    ],
+  },
+  {
+    name: "suspicion-ends-promise",
+    module: "consensus",
+    description:
+      "A follower that suspects its leader drops a longer lease promise that it made under load: the old leader serves stale reads.",
+    source: "Raft thesis §6.4.1",
+    engine: "any",
+    profile: "leader lease expiry",
+    patches: [
+      {
+        file: "src/server/consensus/common/base-engine.ts",
+        text: "    const timeoutMs = Math.round(s.silence.timeoutMs);",
+        replacement: "    const timeoutMs = Math.round(s.silence.timeoutMs);\n    s.grantedLeaseExpiresAt = s.now;",
+      },
+    ],
+  },
+  {
     name: "segment-reused-before-release",
     module: "storage",
     description:

@@ -45,6 +45,8 @@ export interface Protocol<S, L, B> {
   onSnapshotSent(s: S, to: MemberId, index: number, ok: boolean): void;
   onLinkLost(s: S, peer: MemberId): void;
   onLinkUp(s: S, peer: MemberId): void;
+  /** Schedules an election in about `delayMs`, because `s.silence` suspects the leader. */
+  onLeaderSuspected(s: S, delayMs: number): void;
 
   /** Handles a tick while `s.leadership` is null. */
   tickElection(s: S): void;
@@ -163,6 +165,8 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
         return onPeerWaiting(s, input.peer, s.log.lastIndex);
       case "watchers":
         return onWatchers(s, input.peer, input.present);
+      case "silenceLimit":
+        return s.silence.setLimit(input);
       case "transfer":
         return onTransfer(s, input.id, input.to);
       case "durable":
@@ -196,6 +200,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     const s = this.#state;
     const elapsedMs = s.now - s.lastTickAt;
     s.lastTickAt = s.now;
+    if (s.silence.tick(s.leader, s.epoch, s.now, elapsedMs)) this.#onLeaderSuspected();
     // After a pause, messages may be waiting to be delivered, so skip the timeout checks. Never skip them twice in a
     // row: on a machine where every tick is late, they would never run.
     s.paused = elapsedMs > s.options.electionTimeoutMs / 2 && !s.paused;
@@ -204,6 +209,14 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
     expireForwardedReads(s);
     if (s.leadership === null) this.#protocol.tickElection(s);
     else this.#protocol.tickLeader(s, s.leadership);
+  }
+
+  #onLeaderSuspected(): void {
+    const s = this.#state;
+    const timeoutMs = Math.round(s.silence.timeoutMs);
+    s.notice("info", `the leader ${formatId(s.leader)} has been silent for ${timeoutMs} ms`, { timeoutMs });
+    // The delay lets the other followers reach their own next tick, and suspect the leader too.
+    this.#protocol.onLeaderSuspected(s, s.options.heartbeatIntervalMs / 5);
   }
 
   /**

@@ -11,6 +11,7 @@ import type { LeaderReads } from "./leader-reads.ts";
 import { MembershipLog } from "./memberships.ts";
 import { Outbox } from "./outbox.ts";
 import type { BaseProgress } from "./progress.ts";
+import { SilenceDetector } from "./silence-detector.ts";
 import { TransferBackoff } from "./transfer-backoff.ts";
 import { Writes } from "./writes.ts";
 
@@ -89,6 +90,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   /** Set once a write has been in flight for over `diskStallMs`. Cleared once none is older than half of that. */
   diskStalled = false;
   leadership: L | null = null;
+  readonly silence: SilenceDetector;
 
   /** Until this time, this member helps to elect only `leaseHolder`, which may be serving lease reads. */
   grantedLeaseExpiresAt: number;
@@ -116,6 +118,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     this.random = new SeededRandom(options.seed);
     this.incarnation = this.random.uint32() || 1;
     this.transferBackoff = new TransferBackoff(options.electionTimeoutMs);
+    this.silence = new SilenceDetector(options);
     this.forwardedReads = new ForwardedReads(this.incarnation);
     const base = start.snapshot ?? { epoch: 0, index: 0, membership: emptyMembership };
     this.log = new EntryLog(base, start.entries, options.maxMessageBytes);
@@ -221,12 +224,12 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
 
   /**
    * The duration in ms of the lease promise that this member may make now. It is 0 unless the member would honor the
-   * promise after a crash.
+   * promise after a crash. It ends when this member would suspect the leader, so that it does not delay a failover.
    */
   get grantableLeaseMs(): number {
     const { leaseReads, electionTimeoutMs } = this.options;
     if (!leaseReads || this.#savedLeaseMs < electionTimeoutMs) return 0;
-    return this.writes.durable >= this.#leaseWriteNumber ? Math.floor(electionTimeoutMs) : 0;
+    return this.writes.durable >= this.#leaseWriteNumber ? Math.floor(this.silence.timeoutMs) : 0;
   }
 
   /** The number of the write that covers all changes so far, or 0 if they are all durable. */

@@ -50,7 +50,7 @@ export function tickElection(s: PaxosState): void {
     return;
   }
   if (isEarlyElectionDue) {
-    s.earlyElectionAttempts++;
+    if (!s.silence.isAheadOfPeers(s.round, s.now)) s.earlyElectionAttempts++;
     const retryIntervalMs = s.options.heartbeatIntervalMs;
     s.earlyElectionAt =
       s.earlyElectionAttempts < maxEarlyAttempts

@@ -59,6 +59,7 @@ const protocol: Protocol<PaxosState, Leadership, PreviousState> = {
   onSnapshotSent,
   onLinkLost,
   onLinkUp,
+  onLeaderSuspected: scheduleEarlyElection,
   tickElection,
   tickLeader,
   onResume,

@@ -117,6 +117,7 @@ export function onLeaderMessage(s: PaxosState, from: MemberId, round: number): b
     s.proposer = from;
     s.saveState();
   }
+  s.silence.recordMessage(from, round, s.now);
   s.lastLeaderContactAt = s.now;
   s.leaderLinkLost = false;
   // A crashed leader's last message may arrive after the link loss is reported, so only a second message cancels the

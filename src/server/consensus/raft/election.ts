@@ -47,8 +47,10 @@ function isBlockedByLease(s: RaftState, candidate: MemberId): boolean {
  * Returns true if this member must reject `candidate` because of a lease promise or a live leader (leader stickiness,
  * thesis §4.2.3). A leader counts itself as live while a quorum is active.
  *
- * For a follower, the leader is live if a message from it arrived within the minimum election timeout and its link is
- * up. A lost link is treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot
+ * For a follower, the leader is live if a message from it arrived within the minimum election timeout, it is not
+ * suspected (../common/silence-detector.ts), and its link is up.
+ *
+ * A lost link is treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot
  * depose the leader, because the members that are still connected reject the candidate.
  *
  * A lost link does not end the lease promise that lease reads depend on (../common/reads.ts). `grantedLeaseExpiresAt`
@@ -62,6 +64,7 @@ function isBoundToLeader(s: RaftState, candidate: MemberId): boolean {
   if (s.leadership !== null) return isQuorumActive(s, s.leadership);
   // Do not reject the current leader itself: if it is campaigning, it has already stepped down.
   if (s.leader === 0n || s.leader === candidate) return false;
+  if (s.silence.isSuspected) return false;
   return !s.leaderLinkLost && s.now < s.lastLeaderContactAt + s.options.electionTimeoutMs;
 }
 
@@ -83,7 +86,7 @@ export function tickElection(s: RaftState): void {
     return;
   }
   if (isEarly) {
-    s.earlyElectionAttempts++;
+    if (!s.silence.isAheadOfPeers(s.epoch, s.now)) s.earlyElectionAttempts++;
     const retryIntervalMs = s.options.heartbeatIntervalMs;
     s.earlyElectionAt =
       s.earlyElectionAttempts < maxEarlyAttempts

@@ -51,6 +51,7 @@ const protocol: Protocol<RaftState, Leadership, PreviousState> = {
   onSnapshotSent,
   onLinkLost,
   onLinkUp,
+  onLeaderSuspected: scheduleEarlyElection,
   tickElection,
   tickLeader,
   onResume,

@@ -97,6 +97,7 @@ export function onLeaderMessage(s: RaftState, from: MemberId, epoch: number): bo
   } else {
     setLeader(s, from);
   }
+  s.silence.recordMessage(from, epoch, s.now);
   s.lastLeaderContactAt = s.now;
   s.leaderLinkLost = false;
   // A crashed leader's last message may arrive after the link loss is reported, so only a second message cancels the

@@ -27,6 +27,8 @@ export interface ClusterOptions {
   readonly checkDurable?: boolean;
   /** Whether members receive `linkUp` and `linkLost` inputs when peers start and crash. */
   readonly reportLinks?: boolean;
+  /** The `silenceLimit` that a member is given for its leader at each tick. Default: none. */
+  readonly silenceLimitMs?: ((id: MemberId) => number) | undefined;
 }
 
 export const defaultEngine: Omit<EngineOptions, "id" | "seed"> = {

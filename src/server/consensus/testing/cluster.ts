@@ -133,6 +133,11 @@ export class Cluster {
     const tick = (): void => {
       if (member.incarnation !== incarnation || !member.up) return;
       this.after((this.#options.tickMs ?? 25) * (0.9 + 0.2 * this.random.fraction()), tick);
+      const limitMs = this.#options.silenceLimitMs?.(id);
+      if (limitMs !== undefined && !member.paused) {
+        const { leader, epoch } = this.engine(id).status;
+        this.feed(id, { type: "silenceLimit", leader, epoch, limitMs });
+      }
       this.feed(id, { type: "tick" });
     };
     this.after(this.random.fraction() * (this.#options.tickMs ?? 25), tick);

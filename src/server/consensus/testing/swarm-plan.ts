@@ -42,6 +42,8 @@ export interface SwarmPlan {
   readonly targetedRate: number;
   /** The phase 2 (commit) quorum size, for protocols with flexible quorums. Null means a majority. */
   readonly phase2: number | null;
+  /** The silence after which followers may suspect their leader, or null if they wait for the election timeout. */
+  readonly silenceLimitMs: number | null;
 }
 
 /** The scenarios that are enabled more often in runs with lease reads. */
@@ -80,6 +82,7 @@ export function generatePlan(seed: number): SwarmPlan {
     targetedScenarios: targetedScenarioNames.filter(isEnabled),
     targetedRate: random.between(0.01, 0.06),
     phase2: choosePhase2Quorum(seed, members, damage),
+    silenceLimitMs: seed % 3 === 0 ? 200 + (seed % 7) * 50 : null,
   };
 }
 

@@ -30,7 +30,8 @@ export interface SwarmResult {
 export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
   const ids = Array.from({ length: plan.members + plan.joiners }, (_, i) => BigInt(i + 1));
   const random = new SeededRandom(plan.seed);
-  const cluster = new Cluster(protocol, {
+  const { silenceLimitMs } = plan;
+  const cluster: Cluster = new Cluster(protocol, {
     seed: random.uint32(),
     voters: ids.slice(0, plan.members),
     joiners: ids.slice(plan.members),
@@ -46,6 +47,11 @@ export function runSwarm(protocol: EngineKind, plan: SwarmPlan): SwarmResult {
     keepEntries: random.below(20),
     checkDurable: !plan.damage,
     reportLinks: plan.reportLinks,
+    // The limit is withdrawn a third of the time, as under load, so that long and short lease promises overlap.
+    silenceLimitMs:
+      silenceLimitMs === null
+        ? undefined
+        : () => (cluster.time % 1200 < 400 ? Number.POSITIVE_INFINITY : silenceLimitMs),
   });
   // Limit the clock rates so that two clocks diverge by at most `clockDriftMs` during an election timeout of 1000 ms.
   // The divisor 2.2 allows for two clocks that drift in opposite directions, with a 10% margin.

@@ -39,16 +39,17 @@ function canVote(s: ZabState): boolean {
  * Returns true if this member must not support `candidate`, because it has a live leader (leader stickiness) or an
  * unexpired lease promise.
  *
- * A leader is live if a message from it arrived within the minimum election timeout and its link is up. A lost link is
- * treated as a crash, so that a killed leader is replaced immediately. A single broken link cannot depose the leader,
- * because the other members still refuse. The promise behind lease reads (../common/reads.ts) holds until it expires,
- * even if the link is lost.
+ * A leader is live if a message from it arrived within the minimum election timeout, it is not suspected
+ * (../common/silence-detector.ts), and its link is up. A lost link is treated as a crash, so that a killed leader is
+ * replaced immediately. A single broken link cannot depose the leader, because the other members still refuse. The
+ * promise behind lease reads (../common/reads.ts) holds until it expires, even if the link is lost.
  */
 export function isBoundToLeader(s: ZabState, candidate: MemberId): boolean {
   if (s.now < s.grantedLeaseExpiresAt && candidate !== s.leaseHolder) return true;
   if (s.leadership !== null) return s.role === "leader" && isQuorumActive(s, s.leadership);
   // If the candidate is this member's own leader, it has stepped down, so leader stickiness does not apply.
   if (s.role !== "follower" || s.joinedLeader === 0n || s.joinedLeader === candidate) return false;
+  if (s.silence.isSuspected) return false;
   return !s.leaderLinkLost && s.now < s.lastLeaderContact + s.options.electionTimeoutMs;
 }
 

@@ -75,6 +75,7 @@ export function joinLeader(s: ZabState, leader: MemberId, reason: string): void 
  */
 export function recordLeaderContact(s: ZabState, isEstablishedLeader: boolean): void {
   if (s.role === "preCandidate") s.role = "follower";
+  s.silence.recordMessage(s.joinedLeader, s.epoch, s.now);
   s.lastLeaderContact = s.now;
   // A crashed leader's last messages may arrive after its link is reported lost. The first message after a link loss
   // therefore schedules an early election, which a second message cancels.

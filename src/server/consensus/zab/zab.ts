@@ -57,6 +57,9 @@ const protocol: Protocol<ZabState, Leadership, PreviousState> = {
   onSnapshotSent,
   onLinkLost,
   onLinkUp,
+  onLeaderSuspected: (s, delayMs) => {
+    s.earlyElectionAt ??= s.now + delayMs;
+  },
   tickElection,
   tickLeader,
   onResume,

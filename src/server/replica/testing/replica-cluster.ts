@@ -11,6 +11,7 @@ import { type CommandResult, Keyspace } from "../../state-machine/keyspace.ts";
 import { encodeMemberContext, type Member } from "../../state-machine/members.ts";
 import { loadKeyspace } from "../applier.ts";
 import type { HistoryExpiry } from "../history-use.ts";
+import type { SilenceOptions } from "../options.ts";
 import { GroupReplica } from "../replica.ts";
 import { MemoryNetwork, MemoryTransport } from "./memory-network.ts";
 import { MemoryDisk, MemoryStorage } from "./memory-storage.ts";
@@ -39,6 +40,7 @@ export interface TestClusterOptions {
   readonly historyExpiry?: (id: MemberId) => HistoryExpiry | undefined;
   readonly maxPendingBytes?: number;
   readonly maxBacklogBytes?: number;
+  readonly silence?: (id: MemberId) => SilenceOptions | null;
 }
 
 export class TestCluster {
@@ -153,6 +155,7 @@ export class TestCluster {
       strictReconfigCheck: true,
       callTimeoutMs: 7_000,
       tickMs: 10,
+      silence: this.#options.silence?.(id) ?? null,
       maxPendingCommands: 10_000,
       maxPendingBytes: this.#options.maxPendingBytes ?? 64 << 20,
       maxBacklogBytes: this.#options.maxBacklogBytes ?? 16 << 20,

@@ -25,6 +25,8 @@ export function withFastPaths(seed: number, drawn: Omit<ClusterPlan, keyof FastP
     };
     cluster = { ...cluster, tuning: { ...cluster.tuning, historyExpiry } };
   }
+  if (random.bernoulli(0.4))
+    cluster = { ...cluster, tuning: { ...cluster.tuning, minSilenceMs: 3.5 * drawn.heartbeatMs } };
   return cluster;
 }
 

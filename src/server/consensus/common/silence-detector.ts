@@ -1,0 +1,84 @@
+/**
+ * Lets a follower suspect a silent leader before the election timeout.
+ *
+ * The detector is active only while the owner supplies a limit for the current leader (the `silenceLimit` input). Its
+ * timeout is that limit, or twice the longest recent gap between the leader's messages if that is longer. A suspicion
+ * only starts a pre-vote, so the leader stays unless a quorum suspects it.
+ */
+import type { MemberId } from "../../../environment.ts";
+import type { EngineOptions, Input } from "../engine.ts";
+
+const GAP_FACTOR = 2;
+/** The longest gap counts half as much after this many election timeouts. */
+const GAP_HALF_LIFE = 30;
+
+type SilenceLimit = Extract<Input, { type: "silenceLimit" }>;
+
+export class SilenceDetector {
+  readonly #options: EngineOptions;
+  #limit: SilenceLimit | null = null;
+  /** The sender, epoch and arrival time of the last message from a leader. */
+  #leader: MemberId = 0n;
+  #epoch = 0;
+  #heardAt = 0;
+  /** The part of the time since `#heardAt` for which this member was itself paused. */
+  #pausedMs = 0;
+  #longestGapMs = 0;
+  #isSuspected = false;
+
+  constructor(options: EngineOptions) {
+    this.#options = options;
+  }
+
+  /** True from a suspicion until the next message from any leader. */
+  get isSuspected(): boolean {
+    return this.#isSuspected;
+  }
+
+  /** The silence after which the last leader is suspected, in ms. At most the election timeout. */
+  get timeoutMs(): number {
+    const { electionTimeoutMs } = this.#options;
+    const limit = this.#limit;
+    if (limit === null || limit.leader !== this.#leader || limit.epoch !== this.#epoch) return electionTimeoutMs;
+    return Math.min(electionTimeoutMs, Math.max(limit.limitMs, GAP_FACTOR * this.#longestGapMs));
+  }
+
+  setLimit(limit: SilenceLimit): void {
+    this.#limit = limit;
+  }
+
+  recordMessage(leader: MemberId, epoch: number, now: number): void {
+    const gapMs = now - this.#heardAt;
+    // A gap beyond the election timeout is an outage, and says nothing about the usual timing.
+    if (epoch === this.#epoch && gapMs < this.#options.electionTimeoutMs)
+      this.#longestGapMs = Math.max(this.#longestGapMs, gapMs);
+    this.#leader = leader;
+    this.#epoch = epoch;
+    this.#heardAt = now;
+    this.#pausedMs = 0;
+    this.#isSuspected = false;
+  }
+
+  /**
+   * Handles a tick that came `elapsedMs` after the previous one, on a member that follows `leader` in `epoch`. Returns
+   * true if the leader has just become suspected.
+   */
+  tick(leader: MemberId, epoch: number, now: number, elapsedMs: number): boolean {
+    const { electionTimeoutMs, heartbeatIntervalMs } = this.#options;
+    this.#longestGapMs *= 0.5 ** (elapsedMs / (GAP_HALF_LIFE * electionTimeoutMs));
+    // The leader's messages may be waiting to be read after a late tick, so that time is not silence.
+    if (elapsedMs > heartbeatIntervalMs) this.#pausedMs += Math.min(elapsedMs, now - this.#heardAt);
+    if (this.#isSuspected || leader !== this.#leader || epoch !== this.#epoch) return false;
+    const { timeoutMs } = this;
+    this.#isSuspected = timeoutMs < electionTimeoutMs && now - this.#heardAt - this.#pausedMs >= timeoutMs;
+    return this.#isSuspected;
+  }
+
+  /**
+   * Whether a pre-vote in `epoch` may have failed only because other members do not suspect the leader yet. Those
+   * without a limit refuse it for a whole election timeout.
+   */
+  isAheadOfPeers(epoch: number, now: number): boolean {
+    return this.#isSuspected && epoch === this.#epoch && now < this.#heardAt + this.#options.electionTimeoutMs;
+  }
+}
