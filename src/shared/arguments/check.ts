@@ -179,9 +179,7 @@ function read(value: unknown, spec: AnySpec, call: string, name: string, path: s
     if (!Object.hasOwn(spec, key) && !isContext(value)) reportUnknown(value, key, spec, call, path);
   }
   const known: Record<string, unknown> = {};
-  for (const key in spec) {
-    const { newName = key } = spec[key] as Rule;
-    const check = spec[newName] as Rule;
+  for (const { key, newName, check } of fieldsOf(spec)) {
     const given = value[key];
     const isSet = given !== undefined && (given !== null || check.keepsNull);
     if (check.ignoresFalsy && (given === false || given === 0 || given === "") && !spec[STRICT])
@@ -198,6 +196,24 @@ function read(value: unknown, spec: AnySpec, call: string, name: string, path: s
     }
   }
   return known;
+}
+
+interface Field {
+  readonly key: string;
+  readonly newName: string;
+  readonly check: Rule;
+}
+
+const fieldsBySpec = new WeakMap<AnySpec, readonly Field[]>();
+
+/** The result is cached, because enumerating a spec costs more than checking a typical call. */
+function fieldsOf(spec: AnySpec): readonly Field[] {
+  let fields = fieldsBySpec.get(spec);
+  if (fields === undefined) {
+    fields = Object.entries(spec).map(([key, { newName = key }]) => ({ key, newName, check: spec[newName] as Rule }));
+    fieldsBySpec.set(spec, fields);
+  }
+  return fields;
 }
 
 /** Lists the option names for an error message, omitting older names. */
