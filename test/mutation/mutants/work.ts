@@ -206,7 +206,7 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/work/tasks/submitter.ts",
-        text: "      compare: [isAbsent(record), ...(extraOps.compare ?? [])],",
+        text: "      compare: [...(options.id === undefined ? [] : [isAbsent(record)]), ...(extraOps.compare ?? [])],",
         replacement: "      compare: [...(extraOps.compare ?? [])],",
       },
     ],

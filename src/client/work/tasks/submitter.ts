@@ -168,7 +168,8 @@ export class Submitter<In, Out> {
       return new TaskHandle(this.#typeContext, id, true);
     const record = this.#typeContext.keys.record(id);
     const isNew = await this.enqueue(job, options, {
-      compare: [isAbsent(record), ...(extraOps.compare ?? [])],
+      // A generated ID is unique, so it needs no check.
+      compare: [...(options.id === undefined ? [] : [isAbsent(record)]), ...(extraOps.compare ?? [])],
       success: extraOps.success,
     });
     return new TaskHandle(this.#typeContext, id, !isNew);
