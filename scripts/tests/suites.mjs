@@ -42,7 +42,7 @@ export const RULES = [
   ["integration", "test/e2e/cli-{dev,hold,repair,serve,services,task-management,transactions,commands,work}.test.ts"],
   [
     "integration",
-    "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/restart,embedded/shared,sagas/processes}.test.ts",
+    "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/release,embedded/restart,embedded/shared,sagas/processes}.test.ts",
   ],
   ["integration", "test/dashboard/commands.test.ts"],
   ["integration", "test/examples/order.test.ts"],

@@ -63,6 +63,10 @@ export interface Refused {
   readonly refused: QuorateError;
 }
 
+/** A session that makes this many writes in `RATE_CHECK_MS` sends them to the leader. */
+const WRITES_PER_RATE_CHECK = 20;
+const RATE_CHECK_MS = 1_000;
+
 export class ExactlyOnceWriter {
   readonly #session: Leaseholder;
   readonly #generationKey: ByteString;
@@ -70,6 +74,8 @@ export class ExactlyOnceWriter {
   #generationRevision = 0;
   /** The highest revision seen in a response. The next transaction's marker will have a higher one. */
   #lastRevision = 0;
+  #writes = 0;
+  #rateCheckedAt = Number.NEGATIVE_INFINITY;
   #advancing: Promise<void> | null = null;
   /** For each marker key, a promise that resolves when its last pending transaction has finished. */
   readonly #lastByMarkerKey = new PendingMap<Promise<void>, ByteString>();
@@ -118,6 +124,7 @@ export class ExactlyOnceWriter {
     using ctx = new OperationContext(store.clock, {}, this.#session);
     const backoff = new Backoff(store.random);
     const before = this.#lastRevision;
+    this.#preferLeaderIfBusy();
     const txn = (marker.isBatch === true ? store.tryTxn?.bind(store) : undefined) ?? store.txn.bind(store);
     for (;;) {
       // No attempt is in flight here, so stop if the caller has given up. The write must not be applied long after the
@@ -236,6 +243,12 @@ export class ExactlyOnceWriter {
     await this.deleteIf(key, isCreatedAt(key, createRevision));
   }
 
+  /** @internal Like `discard`, but may resolve as soon as no other client can observe the key. */
+  async release(key: ByteString, createRevision: number): Promise<void> {
+    const discard = (): Promise<void> => this.discard(key, createRevision);
+    if (this.#session.store.privateSessions?.deferRelease(key, discard) !== true) await discard();
+  }
+
   /** Like `discard`, but deletes the key if `condition` holds. */
   async deleteIf(key: ByteString, condition: Compare): Promise<void> {
     const request = { compare: [condition], success: [deleteOp(key)], failure: [] };
@@ -261,6 +274,15 @@ export class ExactlyOnceWriter {
    */
   #isOwnMarker(found: KeyValue | null, { value }: Mark, before: number): found is KeyValue {
     return found !== null && found.lease === this.#session.id && found.modRevision > before && found.value === value;
+  }
+
+  /** Sessions that write rarely stay spread over the members, so that few of them wait for a leader that has failed. */
+  #preferLeaderIfBusy(): void {
+    if (++this.#writes % WRITES_PER_RATE_CHECK !== 0) return;
+    const { store } = this.#session;
+    const now = store.clock.now();
+    if (now - this.#rateCheckedAt < RATE_CHECK_MS) store.preferLeader?.();
+    this.#rateCheckedAt = now;
   }
 
   #recordRevision(revision: number): void {
