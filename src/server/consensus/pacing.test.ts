@@ -35,6 +35,17 @@ for (const [name, kind] of engines) {
       cluster.runUntil(() => cluster.haveConverged([fast, slow]), 1.5 * DELAY_MS, "all have applied");
     });
 
+    it("defers for longer while commits keep coming, but for at most five times the delay", () => {
+      const { cluster, slow, commit, lag } = start();
+      const startedAt = cluster.time;
+      do {
+        commit();
+        cluster.run(DELAY_MS / 4);
+      } while (lag(slow) > 0 && cluster.time - startedAt < 10 * DELAY_MS);
+      const delays = (cluster.time - startedAt) / DELAY_MS;
+      assert.ok(delays >= 5 && delays < 6, `${delays}`);
+    });
+
     it("falls back to the slower follower if the faster one stops responding", () => {
       const { cluster, fast, commit } = start();
       cluster.pause(fast);

@@ -40,7 +40,7 @@ export interface MemberTuning {
   readonly maxUncommittedBytes: number;
   /**
    * How long the leader may delay commit notices to a member on which no client is waiting. That member's watchers and
-   * serializable reads lag accordingly.
+   * serializable reads lag accordingly; under steady writes, those reads lag up to five times as long.
    */
   readonly commitNoticeMs: number;
   /** This field and the next two have the same meaning as in `ReplicaOptions`. */

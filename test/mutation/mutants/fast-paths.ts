@@ -157,6 +157,24 @@ export const fastPaths: readonly Mutant[] = [
     ],
   },
   {
+    name: "deferred-entries-counted",
+    module: "replica",
+    description:
+      "A leader that extends a follower's deferral counts the withheld entries as replicated, and commits them.",
+    source: "docs/internals/consensus.md: deferred replication does not change the commit rule",
+    engine: "raft",
+    profile: "default",
+    patches: [
+      {
+        file: "src/server/consensus/common/pacing.ts",
+        text: "    p.deferral = isDeferred ? defer(s, p, delayMs) : null;",
+        replacement:
+          "    const before = p.deferral;\n    p.deferral = isDeferred ? defer(s, p, delayMs) : null;\n" +
+          "    if (before !== null && p.deferral !== null && p.deferral !== before) p.next = 1 + (p.match = lastIndex);",
+      },
+    ],
+  },
+  {
     name: "trim-without-snapshot",
     module: "replica",
     description: "No snapshot is taken for a member that needs trimmed entries: it never catches up.",

@@ -6,16 +6,18 @@
  * index immediately only if it forwarded a proposal or a read within the last election timeout.
  *
  * Anything else may be deferred by up to `maxSendDelayMs`, so that several commits share one message and one fsync.
+ * For a peer without watchers, each new entry or commit restarts that delay, up to `MAX_DELAYS` times its length.
  * This only delays messages, as the network may, so the commit rule is unaffected.
  */
 import type { MemberId } from "../../../environment.ts";
-import type { BaseProgress } from "./progress.ts";
+import type { BaseProgress, Deferral } from "./progress.ts";
 import type { BaseLeadership, EngineState } from "./state.ts";
 
 /**
  * Above this many uncommitted bytes no entries are deferred, because the data outweighs the cost of a message.
  */
 const MAX_DEFERRED_BYTES = 4096;
+const MAX_DELAYS = 5;
 
 /** The protocol-specific operations that `sendPaced` uses to send entries and the commit index to a peer. */
 export interface Sender<S, L, P> {
@@ -53,10 +55,18 @@ export function sendPaced<S extends EngineState, L extends BaseLeadership<P>, P 
       isDeferred = delayMs > 0 && !isDue(s, p);
       if (!isDeferred) sender.sendCommit(s, p, leadership);
     }
-    p.dueAt = isDeferred ? (p.dueAt ?? s.now + delayMs) : null;
-    if (p.dueAt !== null) nextSendAt = Math.min(p.dueAt, nextSendAt ?? p.dueAt);
+    p.deferral = isDeferred ? defer(s, p, delayMs) : null;
+    if (p.deferral !== null) nextSendAt = Math.min(p.deferral.dueAt, nextSendAt ?? p.deferral.dueAt);
   }
   leadership.deferredSendAt = nextSendAt;
+}
+
+function defer(s: EngineState, { deferral, hasWatchers }: BaseProgress, delayMs: number): Deferral {
+  const progress = s.log.lastIndex + s.commit;
+  const dueAt = s.now + delayMs;
+  if (deferral === null) return { dueAt, deadline: s.now + MAX_DELAYS * delayMs, progress };
+  if (hasWatchers || progress === deferral.progress) return deferral;
+  return { dueAt: Math.min(dueAt, deferral.deadline), deadline: deferral.deadline, progress };
 }
 
 /**
@@ -80,7 +90,7 @@ const NO_PEERS: readonly BaseProgress[] = [];
 
 /** Whether sending to this peer can no longer be deferred: the delay has elapsed, or its clients are waiting. */
 function isDue(s: EngineState, p: BaseProgress): boolean {
-  if (p.dueAt !== null && s.now >= p.dueAt) return true;
+  if (p.deferral !== null && s.now >= p.deferral.dueAt) return true;
   return p.sentCommit < p.awaitedIndex || p.next <= p.awaitedIndex || (p.hasWatchers && s.now < p.eagerUntil);
 }
 
@@ -112,7 +122,7 @@ function deferrablePeers(
  * deferral is catching up, and must not be slowed down.
  */
 function canDefer(s: EngineState, p: BaseProgress): boolean {
-  return !p.hasWatchers && (p.dueAt !== null || p.next > s.commit) && isHealthy(p) && !isDue(s, p);
+  return !p.hasWatchers && (p.deferral !== null || p.next > s.commit) && isHealthy(p) && !isDue(s, p);
 }
 
 function isHealthy(p: BaseProgress): boolean {

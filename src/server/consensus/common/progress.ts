@@ -52,8 +52,8 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   awaitedIndex = 0;
   /** Whether the peer has clients that wait for every commit. Assumed until the peer reports otherwise. */
   hasWatchers = true;
-  /** When deferred entries or a deferred commit index must be sent, or null if nothing is deferred. */
-  dueAt: number | null = null;
+  /** Set while entries or the commit index are deferred. */
+  deferral: Deferral | null = null;
   readonly roundTrip: RoundTrip = new RoundTrip();
   /**
    * Until this time, a peer with watchers is sent each new commit index immediately, because it recently forwarded a
@@ -170,4 +170,13 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
     this.#inflight = [];
     this.#inflightBytes = 0;
   }
+}
+
+/** When the messages that are withheld from a peer must be sent (`pacing.ts`). */
+export interface Deferral {
+  readonly dueAt: number;
+  /** The latest time to which `dueAt` may be moved. */
+  readonly deadline: number;
+  /** The sum of the last index and the commit index when `dueAt` was set. It grows whenever either does. */
+  readonly progress: number;
 }
