@@ -6,6 +6,7 @@
  * size before it collects.
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { GrowthPolicy } from "./heap-growth.ts";
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 500;
@@ -83,11 +84,14 @@ export class GarbagePolicy {
 export function collectWhenIdle(): void {
   const policy = new IdlePolicy();
   const garbage = new GarbagePolicy();
+  const growth = new GrowthPolicy();
   let last = performance.eventLoopUtilization();
   setInterval(() => {
     const { utilization } = performance.eventLoopUtilization(last);
     last = performance.eventLoopUtilization();
     const heap = getHeapStatistics();
+    const percent = growth.nextPercent(heap.used_heap_size);
+    if (percent !== null) setFlagsFromString(`--heap-growing-percent=${percent}`);
     if (policy.shouldCollect(utilization, heap.total_physical_size)) startShrinkingCollection();
     else if (garbage.shouldCollect(heap.used_heap_size)) startCollection();
   }, CHECK_INTERVAL_MS).unref();
