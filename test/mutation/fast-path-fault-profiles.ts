@@ -7,6 +7,7 @@ export type FastPathProfileName =
   | "direct writes"
   | "trimmed logs"
   | "paced watches"
+  | "delayed commits"
   | "handoffs"
   | "expiring history";
 
@@ -85,6 +86,22 @@ export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile
         tuning: { ...cluster.tuning, historyExpiry: { ageMs: 300, keptBytes: 0, busyBytesPerSecond: 0 } },
       },
       workload: { ...workload, ...QUIET, clients: 2, keys: 16, thinkMs: 60, watchers: 3 },
+    }),
+  },
+
+  /** The leader waits for all recent writers, who often do not come. */
+  "delayed commits": {
+    faults: [],
+    members: [3, 3],
+    forMs: [2_000, 4_000],
+    shape: ({ cluster, workload, ...plan }) => ({
+      ...plan,
+      cluster: {
+        ...cluster,
+        syncMs: 10,
+        tuning: { ...cluster.tuning, commitDelay: { maxMs: 20, minWriters: 2, share: 1 } },
+      },
+      workload: { ...workload, ...QUIET, clients: 6, thinkMs: 15 },
     }),
   },
 

@@ -234,6 +234,7 @@ async function build(
     callTimeoutMs: tuning.callTimeoutMs + 2 * (options.electionMs ?? 1_000),
     tickMs: tuning.tickMs,
     silence: silenceOptions(options.electionMs, settings.heartbeatIntervalMs, tuning),
+    commitDelay: tuning.commitDelay,
     maxPendingCommands: tuning.maxPendingCommands,
     maxPendingBytes: tuning.maxPendingBytes,
     maxBacklogBytes: tuning.maxUncommittedBytes / 8,

@@ -6,6 +6,7 @@
 import type { TransportLimits } from "../peers/limits.ts";
 import { defaultSegmentBytes } from "../persistence/open-storage.ts";
 import { defaultReusePolicy, type ReusePolicy } from "../persistence/recycled-segments.ts";
+import { type CommitDelayPolicy, defaultCommitDelay } from "../replica/commit-delay.ts";
 import type { HistoryExpiry } from "../replica/history-use.ts";
 
 const MIB = 1024 ** 2;
@@ -43,6 +44,7 @@ export interface MemberTuning {
    * serializable reads lag accordingly; under steady writes, those reads lag up to five times as long.
    */
   readonly commitNoticeMs: number;
+  readonly commitDelay: CommitDelayPolicy;
   /** This field and the next two have the same meaning as in `ReplicaOptions`. */
   readonly maxPendingCommands: number;
   readonly maxPendingBytes: number;
@@ -73,6 +75,7 @@ export const defaultTuning: MemberTuning = {
   maxInflightBytes: 32 * MIB,
   maxUncommittedBytes: 128 * MIB,
   commitNoticeMs: 2,
+  commitDelay: defaultCommitDelay,
   maxPendingCommands: 50_000,
   maxPendingBytes: 128 * MIB,
   maxStateBytes: Number.POSITIVE_INFINITY,

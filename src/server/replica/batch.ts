@@ -40,8 +40,11 @@ export function sizeInBatch(command: Uint8Array): number {
  * commands.
  */
 export function batchWeight(batch: Uint8Array): number {
-  const count = (batch[20] ?? 0) | ((batch[21] ?? 0) << 8) | ((batch[22] ?? 0) << 16);
-  return Math.max(batch.length, count * MIN_COMMAND_WEIGHT);
+  return Math.max(batch.length, commandCount(batch) * MIN_COMMAND_WEIGHT);
+}
+
+export function commandCount(batch: Uint8Array): number {
+  return (batch[20] ?? 0) | ((batch[21] ?? 0) << 8) | ((batch[22] ?? 0) << 16);
 }
 
 export function entryWeight({ kind, data }: Entry): number {

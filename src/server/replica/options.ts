@@ -5,6 +5,7 @@ import type { Engine, SnapshotMeta } from "../consensus/engine.ts";
 import type { Transport } from "../peers/transport.ts";
 import type { GroupStorage } from "../persistence/storage.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
+import type { CommitDelayPolicy } from "./commit-delay.ts";
 import type { CompactorOptions } from "./compactor.ts";
 import type { HistoryExpiry } from "./history-use.ts";
 import type { SnapshotPolicy } from "./snapshot-taker.ts";
@@ -39,6 +40,7 @@ export interface ReplicaOptions {
   readonly tickMs: number;
   /** Enables failure detection before the election timeout. Default: null. */
   readonly silence?: SilenceOptions | null;
+  readonly commitDelay: CommitDelayPolicy;
   /** Limits on the number and the total size of the commands that are waiting for a result. */
   readonly maxPendingCommands: number;
   readonly maxPendingBytes: number;

@@ -73,6 +73,10 @@ export class Proposals {
     return this.#count;
   }
 
+  get waiting(): readonly PendingCommand[] {
+    return this.#waiting;
+  }
+
   get hasWaiting(): boolean {
     return this.#waiting.length > 0;
   }

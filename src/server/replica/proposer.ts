@@ -1,7 +1,7 @@
 /**
  * Moves commands from their callers into the log. The commands of one event-loop iteration are batched. The leader
  * proposes the batch to its own engine, and any other member forwards it to the leader. On the leader, this module also
- * proposes the batches that other members forward.
+ * proposes the batches that other members forward, and may first wait for more commands (`commit-delay.ts`).
  */
 
 import type { Clock, GroupId, MemberId } from "../../environment.ts";
@@ -12,11 +12,14 @@ import type { CommandResult } from "../state-machine/keyspace.ts";
 import {
   type BatchId,
   batchWeight,
+  commandCount,
   decodeForward,
   encodeBatch,
   encodeForwardHeader,
   type ForwardedBatch,
 } from "./batch.ts";
+import { type Backlog, CommitDelay, isFullRound } from "./commit-delay.ts";
+import type { ReplicaCounters } from "./counters.ts";
 import type { ProposeOptions } from "./interface.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { ForwardDeduplicator, Proposals } from "./proposals.ts";
@@ -42,6 +45,8 @@ export interface ProposerPorts {
   readonly nextId: () => number;
   readonly watchers: () => number;
   readonly step: (input: Input) => void;
+  /** Schedules a call of `feed`. */
+  readonly wake: () => void;
 }
 
 export class Proposer {
@@ -53,6 +58,7 @@ export class Proposer {
   readonly #ports: ProposerPorts;
   readonly #proposals: Proposals;
   readonly #hint: WatcherHint;
+  readonly #delay: CommitDelay;
   readonly #deduplicator = new ForwardDeduplicator();
   /**
    * Batches forwarded by other members that are not in the log yet. The queue is bounded, because each member limits
@@ -65,7 +71,7 @@ export class Proposer {
   readonly #submitted = new PendingMap<SubmittedBatch>();
   #notBefore = 0;
 
-  constructor(options: ReplicaOptions, ports: ProposerPorts) {
+  constructor(options: ReplicaOptions, counters: ReplicaCounters, ports: ProposerPorts) {
     this.#self = options.memberId;
     this.#clock = options.environment.clock;
     this.#timeoutMs = options.callTimeoutMs;
@@ -74,6 +80,10 @@ export class Proposer {
     this.#transport = options.transport;
     this.#ports = ports;
     this.#hint = new WatcherHint(options);
+    this.#delay = new CommitDelay(options.commitDelay, this.#clock, () => {
+      counters.commitDelaysExpired++;
+      ports.wake();
+    });
     this.#proposals = new Proposals({ maxCommands: options.maxPendingCommands, maxBytes: options.maxPendingBytes });
   }
 
@@ -106,14 +116,17 @@ export class Proposer {
 
   /**
    * Called at the end of an event-loop iteration. Submits about `allowance` bytes of forwarded commands and the same
-   * amount of local commands, unless there is no leader or the delay after a refusal is still running. First updates
-   * the watcher hint, and fails the commands that are restricted to another epoch.
+   * amount of local commands, unless there is no leader, or the delay after a refusal or the commit delay is still
+   * running. First updates the watcher hint, and fails the commands that are restricted to another epoch.
    */
   feed(status: Status, now: number, revision: number, allowance: number): void {
     const { role, leader, epoch } = status;
     this.#hint.update(status, this.#ports.watchers(), now);
     this.#proposals.refuseOutdated(epoch, revision);
     if (leader === 0n || now < this.#notBefore) return;
+    // A single voter sends no messages, and its log already combines the writes that arrive during a sync.
+    const replicates = role === "leader" && status.membership.voters.length > 1;
+    if (replicates && allowance > 0 && this.#delay.waits(status, this.#backlog(), now)) return;
     for (let left = allowance; role === "leader" && left > 0; ) {
       const queued = this.#forwarded.shift();
       if (queued === undefined) break;
@@ -186,7 +199,9 @@ export class Proposer {
 
   statusChanged({ role }: Status): void {
     this.#notBefore = 0;
-    if (role !== "leader") this.#forwarded = [];
+    if (role === "leader") return;
+    this.#forwarded = [];
+    this.#delay.reset();
   }
 
   /** Called when the connection to `peer` is replaced. Batches sent on the old connection are resent in order. */
@@ -205,7 +220,24 @@ export class Proposer {
   }
 
   stop(revision: number): void {
+    this.#delay.reset();
     this.#proposals.stop(revision);
+  }
+
+  /** Counts the waiting commands, but stops at a full round, because an overloaded member has thousands. */
+  #backlog(): Backlog {
+    const backlog = { commands: 0, bytes: 0 };
+    for (const { forwarded } of this.#forwarded) {
+      if (isFullRound(backlog)) break;
+      backlog.commands += commandCount(forwarded.batch);
+      backlog.bytes += forwarded.batch.length;
+    }
+    for (const { command } of this.#proposals.waiting) {
+      if (isFullRound(backlog)) break;
+      backlog.commands += 1;
+      backlog.bytes += command.length;
+    }
+    return backlog;
   }
 
   #propose(epoch: number, data: Uint8Array, submitted: SubmittedBatch): void {

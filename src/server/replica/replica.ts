@@ -123,7 +123,8 @@ export class GroupReplica implements Replica {
     });
     const step = (input: Input): void => this.#step(input);
     const failed = (error: unknown): void => this.#fail(error);
-    this.#proposer = new Proposer(options, { nextId: () => this.#nextId++, watchers: () => this.watches.size, step });
+    const watchers = (): number => this.watches.size;
+    this.#proposer = new Proposer(options, this.counters, { nextId: () => this.#nextId++, watchers, step, wake });
     this.#silence = options.silence ? new SilenceLimits(options, options.silence, step) : null;
     this.#rejections = new Rejections(clock, () => this.keyspace.revision);
     this.#snapshots = new Snapshots(options, {

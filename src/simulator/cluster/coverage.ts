@@ -49,6 +49,7 @@ export const fastPathCounters = [
   "short direct write",
   "failed direct write",
   "lease renewal endorsed",
+  "commit delay expired",
   "log trimmed",
   "history expired",
   "watch response paced",

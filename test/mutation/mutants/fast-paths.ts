@@ -240,6 +240,15 @@ export const fastPaths: readonly Mutant[] = [
     ],
   },
   {
+    name: "commit-delay-never-expires",
+    module: "replica",
+    description: "Only the first commit delay gets a timer: the leader then waits forever for writers that have left.",
+    source: "docs/internals/requests.md, commit delay",
+    engine: "any",
+    profile: "delayed commits",
+    patches: [{ file: "src/server/replica/commit-delay.ts", text: "    this.#timer = null;\n", replacement: "" }],
+  },
+  {
     name: "history-expires-early",
     module: "replica",
     description: "A member forgets all but its last sample: revisions expire long before their age.",

@@ -10,6 +10,7 @@ import { type Command, encodeCommand } from "../../state-machine/command.ts";
 import { type CommandResult, Keyspace } from "../../state-machine/keyspace.ts";
 import { encodeMemberContext, type Member } from "../../state-machine/members.ts";
 import { loadKeyspace } from "../applier.ts";
+import { defaultCommitDelay } from "../commit-delay.ts";
 import type { HistoryExpiry } from "../history-use.ts";
 import type { SilenceOptions } from "../options.ts";
 import { GroupReplica } from "../replica.ts";
@@ -156,6 +157,7 @@ export class TestCluster {
       callTimeoutMs: 7_000,
       tickMs: 10,
       silence: this.#options.silence?.(id) ?? null,
+      commitDelay: defaultCommitDelay,
       maxPendingCommands: 10_000,
       maxPendingBytes: this.#options.maxPendingBytes ?? 64 << 20,
       maxBacklogBytes: this.#options.maxBacklogBytes ?? 16 << 20,

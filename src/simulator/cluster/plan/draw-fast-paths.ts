@@ -27,6 +27,10 @@ export function withFastPaths(seed: number, drawn: Omit<ClusterPlan, keyof FastP
   }
   if (random.bernoulli(0.4))
     cluster = { ...cluster, tuning: { ...cluster.tuning, minSilenceMs: 3.5 * drawn.heartbeatMs } };
+  if (random.bernoulli(0.3)) {
+    const commitDelay = { maxMs: pick(random, [2, 20]), minWriters: 2, share: pick(random, [0.6, 1]) };
+    cluster = { ...cluster, tuning: { ...cluster.tuning, commitDelay } };
+  }
   return cluster;
 }
 

@@ -35,6 +35,7 @@ export class MemberEndpoint {
   readonly open = async ({ replica, environment, options }: StartOptions): Promise<RunningServer> => {
     const { counters } = replica;
     const coverage = this.#coverage;
+    coverage.track("commit delay expired", () => counters.commitDelaysExpired);
     coverage.track("lease renewal endorsed", () => counters.endorsedRenewalBatches);
     coverage.track("history expired", () => counters.historyExpiries);
     // In a quarter of member starts, pace watch responses even for a single watcher. A real member paces them only when
