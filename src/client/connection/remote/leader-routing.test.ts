@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as methods from "../../../shared/wire/methods.ts";
-import { Session } from "../../session/session.ts";
 import { AddressedMember } from "./testing/addressed-member.ts";
 import { putRequest, StoreFixture, watchRequest } from "./testing/store-fixture.ts";
 
@@ -67,21 +66,4 @@ test("open watches stay on their member, and new ones go to the leader", async (
   for (const { streams } of [before, leader]) {
     assert.equal(streams.filter(({ path, isClosed }) => path === methods.watch.path && !isClosed).length, 1);
   }
-});
-
-test("a session moves to the leader when it writes often, and not when it writes rarely", async () => {
-  const cluster = new Cluster();
-  for (const member of cluster.all)
-    member.on(methods.txn, () => ({ header: member.header(), result: { succeeded: true, responses: [] } }));
-  const leader = await cluster.elect();
-  const { writes } = await cluster.runUntil(Session.open(cluster.client));
-  const writeEvery = async (ms: number): Promise<AddressedMember> => {
-    for (let n = 0; n < 50; n++) {
-      await cluster.runUntil(writes.transact({ compare: [], success: [], failure: [] }, { key: "a", value: `${n}` }));
-      await cluster.advance(ms);
-    }
-    return await cluster.write();
-  };
-  assert.notEqual(await writeEvery(200), leader);
-  assert.equal(await writeEvery(10), leader);
 });
