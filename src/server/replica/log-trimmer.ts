@@ -26,7 +26,7 @@ export function retainedIndexHandler(engine: Engine): [Operation, RpcHandler] {
 
 export class LogTrimmer {
   readonly #options: ReplicaOptions;
-  readonly #requests: PeerRpc;
+  readonly #requests: () => PeerRpc;
   readonly #step: (input: Input) => void;
   /** The indexes at which the last full step began and ended, and the bytes applied since. */
   #stepStart = 0;
@@ -34,7 +34,7 @@ export class LogTrimmer {
   #bytes = 0;
   #dueAt = 0;
 
-  constructor(options: ReplicaOptions, requests: PeerRpc, step: (input: Input) => void) {
+  constructor(options: ReplicaOptions, requests: () => PeerRpc, step: (input: Input) => void) {
     this.#options = options;
     this.#requests = requests;
     this.#step = step;
@@ -52,7 +52,7 @@ export class LogTrimmer {
     if (now < this.#dueAt || this.#stepStart < this.#options.engine.status.firstIndex) return;
     const { clock } = this.#options.environment;
     this.#dueAt = Number.POSITIVE_INFINITY;
-    lowestOfPeers(this.#options, this.#requests, Operation.retainedIndex).then(
+    lowestOfPeers(this.#options, this.#requests(), Operation.retainedIndex).then(
       (index) => {
         this.#dueAt = clock.now() + INTERVAL_MS;
         this.#step({ type: "trim", upTo: Math.min(index, this.#stepStart) });

@@ -24,10 +24,8 @@ import { WatchHub } from "../state-machine/watch-hub.ts";
 import { Applier } from "./applier.ts";
 import { applierEvents } from "./applier-events.ts";
 import { Backpressure } from "./backpressure.ts";
-import { Compactor } from "./compactor.ts";
 import { ReplicaCounters } from "./counters.ts";
 import { expectedMembers } from "./expected-members.ts";
-import { HistoryExpirer } from "./history-expirer.ts";
 import type { HistoryUse } from "./history-use.ts";
 import type { CallOptions, MemberChange, MemberChanged, ProposeOptions, Replica, ReplicaStatus } from "./interface.ts";
 import { LeaderCalls } from "./leader-calls.ts";
@@ -35,7 +33,7 @@ import { leaderHandlers } from "./leader-handlers.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
 import { Transfers } from "./leadership-transfers.ts";
 import { Leasing } from "./leasing.ts";
-import { LogTrimmer, retainedIndexHandler } from "./log-trimmer.ts";
+import { Maintenance } from "./maintenance.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
 import { PeerMeter } from "./peer-meter.ts";
@@ -76,10 +74,8 @@ export class GroupReplica implements Replica {
   readonly #reconfigurations: Reconfigurations;
   readonly #transfers: Transfers;
   readonly #leaderCalls: LeaderCalls;
-  readonly #compactor: Compactor;
-  readonly #expirer: HistoryExpirer;
+  readonly #maintenance: Maintenance;
   readonly #snapshots: Snapshots;
-  readonly #trimmer: LogTrimmer;
   readonly #peers: Peers;
   readonly #recoveredAuth: RecoveredAuth;
   readonly #leaderTracker: LeaderTracker;
@@ -137,23 +133,14 @@ export class GroupReplica implements Replica {
       applied: () => ({ meta: this.#applier.position, freeze: () => this.keyspace.freeze() }),
       failed,
     });
-    this.#expirer = new HistoryExpirer(options, {
-      keyspace: () => this.keyspace,
-      counters: this.counters,
+    const maintenance = new Maintenance(this, options, {
       rpc: () => this.#rpc,
-      isLeader: () => this.leasing.epoch !== 0,
-      compact: (revision) => this.#compactor.compactTo(revision, this.keyspace),
+      step,
+      leaderEpoch: () => this.leasing.epoch,
     });
-    this.historyUse = this.#expirer.use;
-    this.#rpc = new PeerRpc(
-      options,
-      new Map([
-        ...leaderHandlers(() => this.#leaderCalls),
-        retainedIndexHandler(options.engine),
-        this.#expirer.handler,
-      ]),
-    );
-    this.#trimmer = new LogTrimmer(options, this.#rpc, step);
+    this.#maintenance = maintenance;
+    this.historyUse = maintenance.historyUse;
+    this.#rpc = new PeerRpc(options, new Map([...leaderHandlers(() => this.#leaderCalls), ...maintenance.handlers]));
     this.#reconfigurations = new Reconfigurations(step);
     this.leasing = new Leasing({
       clock,
@@ -182,11 +169,6 @@ export class GroupReplica implements Replica {
       maxLearners: options.maxLearners,
       timeoutMs: options.callTimeoutMs,
     });
-    this.#compactor = new Compactor(
-      options.compactor,
-      (command) => this.propose(command, () => {}, { onlyInEpoch: this.leasing.epoch }),
-      logger,
-    );
     this.#peers = new Peers({ self: memberId, transport, clock, logger, known: options.knownPeers });
     this.#peers.update(options.keyspace.members.list());
     const events = applierEvents(this, {
@@ -194,7 +176,7 @@ export class GroupReplica implements Replica {
       reads: this.#reads,
       recoveredAuth: this.#recoveredAuth,
       snapshots: this.#snapshots,
-      trimmer: this.#trimmer,
+      trimmer: maintenance.trimmer,
       peers: this.#peers,
       leaderTracker: this.#leaderTracker,
       reconfigurations: this.#reconfigurations,
@@ -491,10 +473,8 @@ export class GroupReplica implements Replica {
     this.counters.slowReadIndexes += this.#reads.expire(now);
     this.leasing.tick();
     this.#snapshots.tick();
-    this.#trimmer.tick(now);
-    this.#expirer.tick(now);
     this.#peers.tick();
-    if (this.leasing.epoch !== 0) this.#compactor.tick(now, this.keyspace);
+    this.#maintenance.tick(now);
     this.#runIteration();
   }
 
@@ -512,7 +492,7 @@ export class GroupReplica implements Replica {
       this.#promoteIfLeading();
     } else {
       this.leasing.demote();
-      this.#compactor.demote();
+      this.#maintenance.demote();
       this.#snapshots.demote();
     }
     this.#leaderTracker.notifyListeners();
