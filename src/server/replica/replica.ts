@@ -28,11 +28,12 @@ import { ReplicaCounters } from "./counters.ts";
 import { expectedMembers } from "./expected-members.ts";
 import type { HistoryUse } from "./history-use.ts";
 import type { CallOptions, MemberChange, MemberChanged, ProposeOptions, Replica, ReplicaStatus } from "./interface.ts";
-import { LeaderCalls } from "./leader-calls.ts";
+import type { LeaderCalls } from "./leader-calls.ts";
 import { leaderHandlers } from "./leader-handlers.ts";
+import { leaderServices } from "./leader-services.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
 import { Transfers } from "./leadership-transfers.ts";
-import { Leasing } from "./leasing.ts";
+import type { Leasing } from "./leasing.ts";
 import { Maintenance } from "./maintenance.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
@@ -41,7 +42,7 @@ import { PeerRpc } from "./peer-rpc.ts";
 import { Peers } from "./peers.ts";
 import { Proposer } from "./proposer.ts";
 import { Reads } from "./reads.ts";
-import { Reconfigurations } from "./reconfigurations.ts";
+import type { Reconfigurations } from "./reconfigurations.ts";
 import { RecoveredAuth } from "./recovered-auth.ts";
 import { Rejections } from "./rejections.ts";
 import { Scheduler } from "./scheduler.ts";
@@ -141,34 +142,10 @@ export class GroupReplica implements Replica {
     this.#maintenance = maintenance;
     this.historyUse = maintenance.historyUse;
     this.#rpc = new PeerRpc(options, new Map([...leaderHandlers(() => this.#leaderCalls), ...maintenance.handlers]));
-    this.#reconfigurations = new Reconfigurations(step);
-    this.leasing = new Leasing({
-      clock,
-      keyspace: () => this.keyspace,
-      leaderEpoch: () => (this.#isLeader ? this.#engine.status.epoch : 0),
-      propose: (command, epoch, done) => this.propose(command, done, { onlyInEpoch: epoch }),
-      linearize: (done) => this.linearize(done),
-      expired: () => {
-        this.counters.leasesExpired++;
-      },
-    });
-    this.#leaderCalls = new LeaderCalls({
-      clock,
-      counters: this.counters,
-      rpc: this.#rpc,
-      leasing: this.leasing,
-      status: () => this.#engine.status,
-      stopped: () => this.#stopped,
-      members: () => this.keyspace.members,
-      linearize: (done) => this.linearize(done),
-      reconfigure: (plan, done) => {
-        this.#reconfigurations.add(plan, done, this.#deadline({}));
-        wake();
-      },
-      strictReconfigCheck: options.strictReconfigCheck,
-      maxLearners: options.maxLearners,
-      timeoutMs: options.callTimeoutMs,
-    });
+    const leader = leaderServices(this, options, { rpc: this.#rpc, step, wake, stopped: () => this.#stopped });
+    this.leasing = leader.leasing;
+    this.#reconfigurations = leader.reconfigurations;
+    this.#leaderCalls = leader.calls;
     this.#peers = new Peers({ self: memberId, transport, clock, logger, known: options.knownPeers });
     this.#peers.update(options.keyspace.members.list());
     const events = applierEvents(this, {
