@@ -1,4 +1,4 @@
-/** Defines the keys and object names of a file set, as specified in docs/guide/files.md. */
+/** Defines the keys and object names of a file set, as specified in docs/internals/files.md. */
 
 import type { Random } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";

@@ -57,7 +57,8 @@ export interface RangeRequest {
   readonly countOnly: boolean;
   /**
    * Lets a store that counts by scanning, such as PostgreSQL, stop at this many keys and report that as `count`. Use 0 if
-   * `count` is not needed. It is not sent to a cluster, whose counts are always exact.
+   * `count` is not needed. It is not sent to a cluster, whose counts are always exact. Default on PostgreSQL:
+   * with a `limit`, 1,000 or just above the limit.
    */
   readonly maxCount?: number;
   /**

@@ -28,16 +28,20 @@ export interface ConsulOptions extends BackendOptions {
    * `sessionTtlMs` up to that limit, or else 30 s. With less, holders can overlap when an agent leaves the cluster or is removed.
    */
   readonly lockDelayMs?: number;
-  /** The datacenter of all locks, counters and service lookups. Default: the URL's `dc`, then the agent's own. */
+  /**
+   * The datacenter of all locks, counters and service lookups. `connect` rejects an unknown one. Default: the URL's `dc`
+   * or `datacenter`, then the agent's own.
+   */
   readonly datacenter?: string;
   /**
    * The consistency mode of service discovery. With `stale`, any server responds, even without a leader. Locks,
-   * elections and counters always use consistent reads. Default: the URL's mode, then `default`.
+   * elections and counters always use consistent reads. Default: the URL's `?stale`, `?consistent` or `?consistency=`,
+   * then `default`.
    */
   readonly consistency?: ConsulConsistency;
   /**
    * The catalog node that the client's sessions belong to. They end when it is removed, as a crashed server's node is.
-   * Default: the agent's node.
+   * Default: the agent's node or, in another datacenter, a server there.
    */
   readonly sessionNode?: string;
 }

@@ -1,4 +1,4 @@
-/** Defines the stored format of names and offsets. It is documented in `docs/backends/kafka.md` and must not change. */
+/** Defines the stored format of names and offsets, which must not change. See `docs/internals/brokers.md`. */
 import { createHash } from "node:crypto";
 import { badValue } from "../../../shared/arguments/check.ts";
 

@@ -37,7 +37,7 @@ export interface KafkaOptions extends BackendOptions {
   readonly mechanism?: "PLAIN" | "SCRAM-SHA-256" | "SCRAM-SHA-512" | "OAUTHBEARER";
   /**
    * The OAUTHBEARER access token, or a function that returns a current one. The function is called for every new
-   * connection and every re-authentication, so it should cache the token.
+   * connection and every re-authentication, so it should cache the token. If it throws, the login is retried.
    */
   readonly token?: string | (() => string | Promise<string>);
   /** SASL extensions to send with the token, such as Confluent Cloud's `logicalCluster`. */
@@ -93,7 +93,10 @@ export interface KafkaRawFields {
 /** The message that a Kafka consumer receives. */
 export interface KafkaRecordMessage<T = unknown> extends KafkaMessage<T>, KafkaRawFields {}
 
-/** A dead letter of a Kafka consumer group. The members that it adds to `TopicDeadLetter` are not enumerable. */
+/**
+ * A dead letter of a Kafka consumer group. The members that it adds to `TopicDeadLetter` are not enumerable. Retries and
+ * replays keep them unchanged.
+ */
 export interface KafkaDeadLetter<T = unknown> extends TopicDeadLetter<T>, KafkaRawFields {
   /** The original record's timestamp, in Unix milliseconds. */
   readonly publishedAt: number;
@@ -109,6 +112,11 @@ export interface KafkaConsumer<T, Message = KafkaMessage<T>> extends MessageCons
 
 /** A Kafka consumer group's subscription to one topic. */
 export interface KafkaGroup<T> extends ConsumerGroup<T> {
+  /**
+   * Dead letters outlive their topic. If a recreated topic produces one with the same offset, both are kept, and
+   * `list()` gives the earlier one an `offset` such as `"3:1041/<fingerprint>"`, which `replay()` and `drop()`
+   * accept.
+   */
   readonly deadLetters: BulkDeadLetterQueue<KafkaDeadLetter<T>>;
   consumer(options?: KafkaConsumerOptions): KafkaConsumer<T, KafkaRecordMessage<T>>;
   process(

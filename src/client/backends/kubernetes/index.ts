@@ -32,6 +32,9 @@ export interface KubernetesClient extends CoordinationClient {
  * Connects to the cluster of the kubeconfig or pod, and checks the namespace and permissions. Needs the package
  * `@kubernetes/client-node`.
  *
+ * Rotated token and certificate files take effect with the next request. An exec plugin runs again when its credential
+ * expires or is rejected, and its first run counts towards `connectTimeoutMs`.
+ *
  * @param url `kubernetes://NAMESPACE`, or `kubernetes://` for the namespace of the context or pod; optionally `?context=NAME`
  * @throws QuorateError `INVALID_ARGUMENT`, `CONFIG`, `UNAVAILABLE`, `AUTH_FAILED`, `PERMISSION_DENIED`, `NOT_FOUND`
  */

@@ -1,6 +1,6 @@
 /**
- * Defines how holders are stored in a Lease. `docs/backends/kubernetes.md` documents this format, which later versions
- * must still be able to read.
+ * Defines how holders are stored in a Lease. `docs/internals/lock-backends.md` documents this format, which later
+ * versions must still be able to read.
  *
  * A lock and an election with the same name share one Lease. Both must exclude client-go, but not each other. So each
  * records its holder in its own annotation, and `spec` shows the holder that wrote last. client-go keeps annotations

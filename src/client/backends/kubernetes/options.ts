@@ -11,7 +11,10 @@ export const MIN_TTL_MS = 2_000;
 
 /** Options of `connect` for Kubernetes. `sessionTtlMs` must be at least 2000, and is rounded up to whole seconds. */
 export interface KubernetesOptions extends BackendOptions {
-  /** The path of a kubeconfig. Default: the files in `KUBECONFIG`, else `~/.kube/config`, else the pod's service account. */
+  /**
+   * The path of a kubeconfig. Default: the files in `KUBECONFIG`, of which at least one must exist, else
+   * `~/.kube/config`, else the pod's service account, with `KUBERNETES_SERVICE_HOST` and `KUBERNETES_SERVICE_PORT`.
+   */
   readonly kubeconfig?: string | undefined;
   /** The kubeconfig context. Default: the URL's `context` parameter, else `current-context`. */
   readonly context?: string | undefined;

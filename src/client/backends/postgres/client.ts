@@ -12,7 +12,12 @@ import type { PostgresStore } from "./store/postgres-store.ts";
 
 /** The full `Quorate` client, on PostgreSQL. */
 export class PostgresQuorate extends Quorate {
-  /** `fenceSurvivesRestart` and `fenceSurvivesFailover` follow the server's settings, with a delay of up to 10 s. */
+  /**
+   * Two fields follow the server's settings, with a delay of up to 10 s. `fenceSurvivesRestart` is true if `fsync` is
+   * on. `fenceSurvivesFailover` is true if commits also wait for every standby that is connected or named in
+   * `synchronous_standby_names`. It is false with `ANY 1 (a, b)`, although a failover tool that promotes only an
+   * up-to-date standby is safe.
+   */
   override readonly capabilities: Capabilities;
   readonly #store: PostgresStore;
   readonly #mover: Mover;

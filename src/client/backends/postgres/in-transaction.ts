@@ -51,7 +51,10 @@ export class InTransaction {
 
   /**
    * Submits a task if and only if the transaction commits. Until then, use the handle only in `after`. It takes the
-   * options of `submit`, except `debounce`.
+   * options of `submit`, except `debounce`. A transaction can have any number of tasks and messages.
+   *
+   * Some checks use one of Quorate's own connections: `maxLength`, very long IDs and keys, `id` above READ COMMITTED,
+   * and a queue's first `send`.
    * @throws QuorateError `INVALID_ARGUMENT`, `QUEUE_FULL`; `FAILED_PRECONDITION` outside a transaction or in another database
    */
   submit<In, Out, Parsed = In>(

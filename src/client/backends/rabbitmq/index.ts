@@ -29,7 +29,7 @@ export type {
 } from "./options.ts";
 
 /**
- * Connects to a RabbitMQ node or cluster.
+ * Connects to a RabbitMQ node or cluster. `connectTimeoutMs` is divided among the hosts.
  * @param url such as `amqp://user:password@host1,host2/vhost`, or `amqps://` for TLS
  * @throws QuorateError `INVALID_ARGUMENT`, `UNAVAILABLE`, `AUTH_FAILED`, `PERMISSION_DENIED`, `FAILED_PRECONDITION`
  */

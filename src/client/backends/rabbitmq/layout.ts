@@ -1,5 +1,5 @@
 /**
- * The names and routes of a queue on the broker. This is a stored format: see docs/backends/rabbitmq.md.
+ * The names and routes of a queue on the broker. This is a stored format: see docs/internals/brokers.md.
  *
  * RabbitMQ expires only the head of a queue, so all messages of a delay queue must have the same TTL. Level k holds
  * messages for 2^k ticks. The routing key is the delay in binary, and a message visits the level of each set bit:

@@ -18,7 +18,10 @@ export interface RabbitMqOptions extends Omit<BackendOptions, "sessionTtlMs"> {
   readonly password?: string;
   /** Heartbeat timeout in ms, rounded up to seconds. Default: the URL's `heartbeat` (seconds), or 10 s. */
   readonly heartbeatMs?: number;
-  /** How long a call without `timeoutMs` waits for an unreachable or blocked broker, in ms. Default 30 s. */
+  /**
+   * How long a call without `timeoutMs` waits for an unreachable or blocked broker, and how long any send waits once
+   * confirmations stop, in ms. Default 30 s.
+   */
   readonly requestTimeoutMs?: number;
   /** Maximum size of a message body. Set it to the broker's `max_message_size`. Default 16 MiB. */
   readonly maxMessageBytes?: number;

@@ -60,7 +60,7 @@ const OPTIONS: Spec<ZooKeeperOptions> = {
 };
 
 /**
- * Connects to ZooKeeper. Needs the package `node-zookeeper-client`.
+ * Connects to ZooKeeper. Needs the package `node-zookeeper-client`. The servers share `connectTimeoutMs`.
  *
  * @param url `zookeeper://[user:password@]host[:port][,host[:port]…][/chroot][?dialect=kazoo]`, or `zookeepers://` for
  * TLS

@@ -1,4 +1,4 @@
-/** The paths and znode names of Curator's and kazoo's recipes. `docs/backends/zookeeper.md` describes them. */
+/** The paths and znode names of Curator's and kazoo's recipes. `docs/internals/lock-backends.md` describes them. */
 import { createHash, randomUUID } from "node:crypto";
 import { CreateMode } from "./protocol.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Lua for the FIFO wait queue of locks, semaphores and elections: a doubly linked list in the hash `KEYS[1]`.
- * `docs/backends/redis.md` lists its fields.
+ * `docs/internals/lock-backends.md` lists its fields.
  *
  * A waiter gets its fencing token when it joins, and has a deadline that it extends. A release grants the first waiter
  * directly, until that deadline, and notifies it. So a handover needs no request from the waiter, and a crashed waiter
