@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { read, root } from "./page.ts";
 
 test("every guarantee cites test files that exist", () => {
-  const page = read("docs/guarantees.md");
+  const page = read("test/README.md");
   const paths = [...page.matchAll(/`((?:src|test|docs)\/[^`]+)`/g)].map(([, path]) => path ?? "");
   assert.ok(paths.length > 50, `only ${paths.length} files are named`);
   assert.deepEqual(
@@ -22,7 +22,7 @@ test("every guarantee cites test files that exist", () => {
 });
 
 test("every relative link points to an existing file and anchor", () => {
-  const pages = globSync(["*.md", "docs/**/*.md", "bench/*.md", "test/mutation/*.md"], { cwd: root });
+  const pages = globSync(["*.md", "docs/**/*.md", "bench/*.md", "test/*.md", "test/mutation/*.md"], { cwd: root });
   assert.ok(pages.length > 20, `only ${pages.length} pages were found`);
   const broken: string[] = [];
   for (const page of pages) {
