@@ -82,20 +82,22 @@ function findAllUsages(): CodeUsage[] {
 
 interface Row {
   readonly statuses: readonly string[];
-  readonly retryable: string;
+  /** Both values if the page states an exception. */
+  readonly retryable: readonly boolean[];
   readonly advice: string;
 }
 
 function readDocumentedRows(): Map<string, Row> {
   const page = readFileSync(new URL("docs/errors.md", root), "utf8");
-  const rows = [...page.matchAll(/^\| `([A-Z0-9_]+)` \| ([^|]+) \| ([^|]+) \| ([^|]+) \|$/gm)];
+  const rows = [...page.matchAll(/^\| `([A-Z0-9_]+)` \| ([^|]+) \| ([^|]+) \|$/gm)];
   const codes = rows.map(([, code]) => code);
   assert.deepEqual([...new Set(codes)], codes, "docs/errors.md lists an error code twice");
   return new Map(
-    rows.map(([, code = "", statuses = "", retryable = "", advice = ""]) => [
-      code,
-      { statuses: statuses.split(", "), retryable, advice },
-    ]),
+    rows.map(([, code = "", statuses = "", text = ""]) => {
+      const [advice = "", mark] = text.split(" **Retryable");
+      const retryable = mark === undefined ? [false] : mark.startsWith("**, except ") ? [true, false] : [true];
+      return [code, { statuses: statuses.split(", "), retryable, advice }];
+    }),
   );
 }
 
@@ -129,8 +131,7 @@ describe("docs/errors.md", () => {
       const usagesOfCode = usages.filter((usage) => usage.code === code && usage.status !== null);
       if (usagesOfCode.length === 0) continue;
       assert.deepEqual(new Set<string | null>(statuses), new Set(usagesOfCode.map(({ status }) => status)), code);
-      const retryableValues = new Set(usagesOfCode.map((usage) => (usage.retryable === true ? "yes" : "no")));
-      assert.deepEqual(new Set(retryable.match(/\b(?:yes|no)\b/g)), retryableValues, code);
+      assert.deepEqual(new Set(retryable), new Set(usagesOfCode.map((usage) => usage.retryable === true)), code);
       assert.ok(advice.length > 10, code);
     }
   });
