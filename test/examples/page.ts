@@ -42,15 +42,20 @@ export function read(path: string): string {
   return readFileSync(join(root, path), "utf8");
 }
 
-export function codeOn(path: string, page: string = read(path)): readonly Code[] {
+/** Returns every fenced block of a page, with its language and the text between it and the previous block. */
+export function blocksIn(page: string): readonly (Block & { readonly language: string; readonly prose: string })[] {
   let end = 0;
-  const blocks = [...page.matchAll(/^( *```(\w*).*\n)([^]*?)^ *```$/gm)].map((match) => {
+  return [...page.matchAll(/^( *```(\w*).*\n)([^]*?)^ *```$/gm)].map((match) => {
     const [whole, fence = "", language = "", text = ""] = match;
     const prose = page.slice(end, match.index).trimEnd();
     const from = match.index + fence.length;
     end = match.index + whole.length;
     return { language, prose, text, from, to: from + text.length };
   });
+}
+
+export function codeOn(path: string, page: string = read(path)): readonly Code[] {
+  const blocks = blocksIn(page);
   return blocks.flatMap((source, at): Code[] => {
     const { language, prose, from } = source;
     if (!/^([cm]?[tj]s|typescript|javascript)$/.test(language)) return [];

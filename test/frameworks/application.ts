@@ -1,17 +1,18 @@
-/** A temporary application with a real framework and the installed package (`--package`). */
+/** A temporary application, usually with a real framework and the installed package (`--package`). */
 import assert from "node:assert/strict";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { TestContext } from "node:test";
 import { codeOn } from "../examples/page.ts";
 import { eventually } from "../support/eventually.ts";
 import type { Installable } from "../support/install.ts";
-import { missing } from "../support/programs.ts";
+import { missing, type Program } from "../support/programs.ts";
 
 export const WAIT = { withinMs: 30_000 };
-const installed = process.env["QUORATE_TEST_PACKAGE"] ?? "";
+export const installed: string = process.env["QUORATE_TEST_PACKAGE"] ?? "";
 
 const ENVIRONMENT = {
   ...process.env,
@@ -23,10 +24,10 @@ const ENVIRONMENT = {
   DO_NOT_TRACK: "1",
 };
 
-/** Installs `packages`. Returns false if the tests can run, and otherwise the reason to skip them. */
-export function missingFor(packages: Installable): string | false {
+/** Installs `needed` if it has an installer. Returns false if the tests can run, and otherwise the reason to skip them. */
+export function missingFor(needed: Program): string | false {
   const advice = "pass --package; see Testing the package in CONTRIBUTING.md";
-  return missing({ name: "the installed package", advice, probe: ["test", "-d", installed] }) || missing(packages);
+  return missing({ name: "the installed package", advice, probe: ["test", "-d", installed] }) || missing(needed);
 }
 
 export class Running {
@@ -62,11 +63,13 @@ export class Application {
   readonly #t: TestContext;
   readonly #started: Running[] = [];
 
-  constructor(t: TestContext, packages: Installable) {
+  /** Without `packages`, the directory is empty. */
+  constructor(t: TestContext, packages?: Installable) {
     this.#t = t;
     // Hard links, which need the same file system, because Turbopack refuses symbolic links that leave the project.
-    this.directory = mkdtempSync(join(dirname(packages.directory), "application-"));
+    this.directory = mkdtempSync(join(packages ? dirname(packages.directory) : tmpdir(), "application-"));
     t.after(() => this.#remove());
+    if (packages === undefined) return;
     execFileSync("cp", ["-al", join(packages.directory, "node_modules"), this.directory]);
     const { dependencies } = JSON.parse(readFileSync(join(installed, "package.json"), "utf8"));
     for (const name of ["quorate", ...Object.keys(dependencies)]) {
