@@ -27,21 +27,19 @@ test("the configuration reference matches the code", (t) => {
     readFileSync(PAGE, "utf8").replace(/(<!-- Generated[^\n]*\n).*/s, "$1"),
     table(
       ["Flag", "Values", "Default", "Description"],
-      flags.map(({ name, kind, fallback, help }) => [
-        code(`--${name}`),
-        values(kind),
-        fallback === undefined ? "–" : code(fallback),
-        prose(help),
-      ]),
+      flags.map(({ name, kind, fallback, help }) => {
+        const [, description = help, derived = ""] = /^(.*) \(default: (.*)\)$/.exec(help) ?? [];
+        const standard = fallback === undefined ? prose(derived) : code(fallback);
+        return [code(`--${name}`), values(kind), standard, prose(description)];
+      }),
     ),
     "## Ignored and refused settings\n",
-    "Their values are not validated. A setting is refused only if it is enabled and ignoring it would weaken security or split the cluster.\n",
+    "These are ignored with a warning, whatever their value. A few are refused if enabled, because ignoring them would weaken security or split the cluster.\n",
     table(
-      ["Settings", "Result", "Reason"],
+      ["Settings", "Reason"],
       ignoredFlags.map(({ names, refused, reason }) => [
         names.map(code).join(", "),
-        refused === undefined ? "warning" : `refused ${refused}`,
-        prose(reason),
+        refused === undefined ? prose(reason) : `**refused ${refused}:** ${prose(reason)}`,
       ]),
     ),
   ];
