@@ -1,18 +1,26 @@
 // `npm run docs:api`: generates the API reference from doc comments into docs/api, which is not in Git. Fails if an
 // exported symbol has no doc comment, if the public API uses a type that is not exported, or if a comment has a broken
-// link. With --check, it writes nothing.
+// link. With --check, it writes nothing. With --site DIRECTORY, it writes there, with links to the manual (tools/site).
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Application, LogLevel } from "typedoc";
+import { parseArgs } from "node:util";
+import { Application, Comment, Converter, LogLevel } from "typedoc";
+import { SOURCE_LINK, writeSources } from "./api-sources.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-/** The source files of the package's entry points. */
-const entryPoints = Object.values(exports)
-  .filter((target) => typeof target !== "string")
-  .map((target) => join(root, target.default.replace("dist/", "src/").replace(/\.js$/, ".ts")));
-const check = process.argv.includes("--check");
+/** The package's entry points: the name to import, such as `quorate/redis`, by source file. */
+const entryPoints = new Map(
+  Object.entries(exports)
+    .filter(([, target]) => typeof target !== "string")
+    .map(([path, target]) => [
+      target.default.replace("./dist/", "src/").replace(/\.js$/, ".ts"),
+      `quorate${path.slice(1)}`,
+    ]),
+);
+const { check, site } = parseArgs({ options: { check: { type: "boolean" }, site: { type: "string" } } }).values;
+const out = site ?? join(root, "docs", "api");
 
 /**
  * Types that are deliberately not exported. They appear only in constructors and members that the library uses
@@ -32,14 +40,21 @@ const INTERNAL_TYPES = [
 ];
 
 const application = await Application.bootstrap({
-  name: "quorate",
-  entryPoints,
+  name: "Quorate API",
+  entryPoints: [...entryPoints.keys()].map((file) => join(root, file)),
   tsconfig: join(root, "tsconfig.json"),
   readme: "none",
   disableGit: true,
-  sourceLinkTemplate: "../../{path}#L{line}",
-  out: join(root, "docs", "api"),
+  basePath: root,
+  displayBasePath: root,
+  sourceLinkTemplate: SOURCE_LINK,
+  out,
+  navigationLinks: site === undefined ? {} : { Manual: "/" },
   githubPages: false,
+  navigation: { includeFolders: false },
+  // The summary page omits some types, so the links to it would have dead anchors.
+  includeHierarchySummary: false,
+  favicon: join(root, "tools", "site", "logo.svg"),
   excludeExternals: true,
   excludeInternal: true,
   excludePrivate: true,
@@ -50,10 +65,18 @@ const application = await Application.bootstrap({
   skipErrorChecking: true,
   logLevel: LogLevel.Warn,
 });
+// TypeDoc names a module after its file. Use the name that users import.
+application.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
+  for (const module of project.children ?? []) module.name = entryPoints.get(module.sources[0].fileName);
+});
 const project = await application.convert();
 if (project === undefined) process.exit(1);
+project.comment = introduction(project.getChildByName(["quorate"]));
 application.validate(project);
-if (!check) await application.generateOutputs(project);
+if (!check) {
+  await application.generateOutputs(project);
+  writeSources(project, out);
+}
 // Every exported symbol needs a doc comment. Doc comments on the members of a symbol are optional.
 for (const module of project.children ?? []) {
   for (const symbol of module.children ?? []) {
@@ -66,6 +89,21 @@ const symbols = Object.keys(project.reflections).length;
 if (symbols < 500) application.logger.error(`only ${symbols} symbols and members were found`);
 console.log(`api: ${symbols} symbols and members, ${errorCount + warningCount} problems`);
 process.exitCode = application.logger.errorCount + warningCount > 0 ? 1 : 0;
+
+/** Returns the text of the reference's first page, which links to exports of the `main` module. */
+function introduction(main) {
+  const text = (text) => ({ kind: "text", text });
+  const link = (name) => ({ kind: "inline-tag", tag: "@link", text: name, target: main.getChildByName([name]) });
+  return new Comment([
+    text("Each module is an entry point of the package. Most programs call "),
+    link("start"),
+    text(" or "),
+    link("connect"),
+    text(", and then use the methods of "),
+    link("Quorate"),
+    text(". Press `/` to search."),
+  ]);
+}
 
 /**
  * Returns true if the symbol or one of its signatures has a doc comment. A re-export also counts as documented, because
