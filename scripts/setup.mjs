@@ -1,9 +1,10 @@
 // The entry point of the npm scripts. It runs on Node 18 or newer, installs the locked dependencies if necessary, and
 // then runs the script on the project's pinned Node.
 //
-//   node scripts/setup.mjs [--with-tools] [script [arguments]]
+//   node scripts/setup.mjs [--with-tools | --with-site] [script [arguments]]
 //
 // --with-tools also installs tools/, which only the build and the static checks need.
+// --with-site installs tools/ and tools/site/, which only the documentation site needs.
 import { spawnSync } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, resolve, sep } from "node:path";
@@ -14,11 +15,13 @@ import { installationProblem, projectNode } from "./installed.mjs";
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 const args = process.argv.slice(2);
-const withTools = args[0] === "--with-tools";
+const withSite = args[0] === "--with-site";
+const withTools = withSite || args[0] === "--with-tools";
 if (withTools) args.shift();
 
 install(root, "packages and Node");
 if (withTools) install(join(root, "tools"), "build and checking tools");
+if (withSite) install(join(root, "tools", "site"), "site generator");
 
 const [script, ...rest] = args;
 if (script !== undefined) {

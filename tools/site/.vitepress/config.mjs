@@ -1,0 +1,51 @@
+// VitePress's configuration. build.mjs writes the pages before VitePress loads this file.
+import { defineConfig } from "vitepress";
+import { CONTENTS } from "../contents.mjs";
+import { markdown } from "../markdown.mjs";
+import { collectContent } from "../pages.mjs";
+import { outputDirectory, pagesDirectory, repository, urlOf } from "../paths.mjs";
+import { API_LINK, buildSidebar } from "../sidebar.mjs";
+
+export default defineConfig({
+  title: "Quorate",
+  description: "Distributed locks, leader election, job queues and transactions for Node.js",
+  srcDir: pagesDirectory,
+  outDir: outputDirectory,
+  head: [["link", { rel: "icon", href: "/logo.svg" }]],
+  // Put the sidebar's data in one script instead of in every page.
+  metaChunk: true,
+  markdown,
+  // The search index is one large chunk, which loads only when the reader searches.
+  vite: { build: { chunkSizeWarningLimit: 4096 } },
+  themeConfig: {
+    logo: "/logo.svg",
+    nav: [
+      { text: "Tutorial", link: urlOf("docs/tutorial.md") },
+      { text: "Guides", link: urlOf("docs/guide/README.md"), activeMatch: "^/docs/(guide|recipes)/" },
+      { text: "Backends", link: urlOf("docs/backends.md"), activeMatch: "^/docs/backends" },
+      { text: "Operations", link: urlOf("docs/operating.md") },
+      { text: "API", ...API_LINK },
+    ],
+    sidebar: buildSidebar(CONTENTS, collectContent(repository, CONTENTS)).sidebar,
+    outline: [2, 3],
+    externalLinkIcon: true,
+    search: {
+      provider: "local",
+      options: {
+        detailedView: true,
+        // VitePress copies these functions' source to the browser, so they cannot use this file's variables.
+        miniSearch: {
+          // Unlike the default tokenizer, this one keeps an error code such as OUTCOME_UNKNOWN in one piece.
+          options: { tokenize: (text) => text.split(/[^\p{L}\p{N}_]+/u).filter(Boolean) },
+          searchOptions: {
+            combineWith: "AND",
+            boostDocument: (id, term) => {
+              if (/^\/(docs\/internals|src|test|bench|ARCHITECTURE|CHANGELOG)/.test(id)) return 0.3;
+              return term.includes("_") && /^\/docs\/(errors|reference\/warnings)/.test(id) ? 3 : 1;
+            },
+          },
+        },
+      },
+    },
+  },
+});
