@@ -81,6 +81,9 @@ export class QuorateError extends Error {
   /**
    * On the `TIMEOUT` of `acquire`, `run` or `campaign`: the holder, or the oldest one if there are several. Absent if
    * the server did not name one in time. Not enumerable, because `JSON.stringify` rejects its `bigint`.
+   *
+   * A leader is named by its value. Reading the holder delays the error by at most 250 ms, or 1 s with `timeoutMs: 0`.
+   * Calls that time out within 100 ms of each other share a read.
    */
   declare readonly holder?: LockHolder;
 

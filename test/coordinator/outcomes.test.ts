@@ -1,6 +1,6 @@
 /**
  * Runs each failure scenario under each protocol and checks the outcomes against the table in
- * `docs/guide/transactions.md`. `QUORATE_RECORD=1` rewrites the table.
+ * `docs/internals/transactions.md`. `QUORATE_RECORD=1` rewrites the table.
  */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -121,10 +121,10 @@ test("the documented failure table matches the actual outcomes", async () => {
   }
   const head = ["| Failure | 2PC | 3PC | Classic 2PC |", "| --- | --- | --- | --- |"];
   const table = [...head, ...rows].join("\n");
-  const path = new URL("../../docs/guide/transactions.md", import.meta.url);
+  const path = new URL("../../docs/internals/transactions.md", import.meta.url);
   const page = readFileSync(path, "utf8");
   const begin = page.indexOf(head[0] ?? "");
-  assert.ok(begin >= 0, "docs/guide/transactions.md has no table of failures");
+  assert.ok(begin >= 0, "docs/internals/transactions.md has no table of failures");
   const end = page.indexOf("\n\n", begin);
   if (process.env["QUORATE_RECORD"] === "1") {
     writeFileSync(path, page.slice(0, begin) + table + page.slice(end));

@@ -15,6 +15,15 @@ export interface StartOptions extends StartStoreOptions, QuorateOptions {
    * Lets several processes of one user on one machine open the same `dataDir`. One hosts the member, the others attach
    * over a Unix socket, and one of them takes over when the host exits. Set it in every process. It cannot be combined
    * with cluster, listener or TLS options. Default: false.
+   *
+   * - The socket is in `dataDir/lock-shared`, with mode 0700. All processes must run as that folder's owner.
+   * - The endpoint in `q.status()` starts with `embedded:` in the host, and with `shared:` elsewhere. Even an idle
+   *   process takes over.
+   * - A host that closes or exits gives the writes that it has received 500 ms to finish; later ones go to the next
+   *   host. If a key-value write takes longer, or the host is killed, it can reject with `OUTCOME_UNKNOWN`.
+   * - The current host's limits, such as `quotaBackendBytes`, apply. A CLI command with `--data-dir` that becomes the
+   *   host uses the last host's limits. It never creates a data directory.
+   * - `q.files` defaults to `dataDir/files` in every process. Pass that folder as `--storage` to `quorate files`.
    */
   readonly shared?: boolean;
 }
@@ -29,6 +38,9 @@ const START: Spec<StartOptions> = { ...START_STORE, ...QUORATE, shared: is.boole
  * clients while the application's loop is blocked. To form a cluster, pass the same `initialCluster` in each process.
  * `close()` transfers leadership and stops the thread. An idle member does not keep the process alive, and exiting
  * without `close()` loses no acknowledged write.
+ *
+ * On a full disk, `start` waits 5 s for space for the member's first write, then rejects with `DISK_FULL`. Free space
+ * and call it again.
  *
  * @throws QuorateError `INVALID_ARGUMENT` naming the invalid option; `DATA_DIR` if the data directory is in use, belongs
  *   to another member or is not writable; `DATA_CORRUPT`; `DISK_FULL`; `LISTEN` or `PEER_LISTEN` naming the address;

@@ -29,7 +29,12 @@ export interface BlockIdsOptions {
 
 const BLOCK_IDS: Spec<BlockIdsOptions> = { blockSize: is.integer(1) };
 
-/** Generates unique integer IDs. Each generator reserves a block at a time, so IDs have gaps. Reuse the object. */
+/**
+ * Generates unique integer IDs. Each generator reserves a block at a time, so IDs have gaps. Reuse the object.
+ *
+ * Canceling one `next()` does not affect other callers. It fails with `OUTCOME_UNKNOWN` if the cluster is unreachable
+ * for ten minutes: call it again, which may skip one block.
+ */
 export class BlockIds {
   readonly name: string;
   readonly #source: SessionSource;

@@ -23,7 +23,11 @@ import type { SessionSource } from "../session/session.ts";
 import { mismatch } from "./errors.ts";
 import { ExactlyOnceKey } from "./exactly-once-key.ts";
 
-/** A distributed counter. Each addition is applied exactly once, even if its response is lost. */
+/**
+ * A distributed counter. Each addition is applied exactly once, even if its response is lost.
+ *
+ * Calls fail with `MISMATCH` if the counter's key does not contain a number.
+ */
 export class Counter {
   readonly name: string;
   readonly #description: string;

@@ -69,7 +69,12 @@ export class Participation extends Hold {
   }
 }
 
-/** A reusable barrier that participants enter and leave together. A participant that dies counts as having left. */
+/**
+ * A reusable barrier that participants enter and leave together. A participant that dies counts as having left.
+ *
+ * A participant that has been removed, because its session expired or its key was deleted, gets `SESSION_LOST` or
+ * `EVICTED`.
+ */
 export class DoubleBarrier {
   readonly name: string;
   readonly parties: number;

@@ -191,7 +191,11 @@ export interface RateLimiterProvider {
 
 /** A lock, read-write lock or semaphore that can list its holders and waiters. */
 export interface Inspectable<Status> {
-  /** Returns the holders, and the waiters that the server knows, in queue order. */
+  /**
+   * Returns the holders, and the waiters that the server knows, in queue order.
+   *
+   * On backends other than Quorate and etcd, a contender that has no fencing token has `fence: 0n`.
+   */
   status(options?: CallOptions): Promise<Status>;
 }
 

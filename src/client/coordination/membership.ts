@@ -49,7 +49,7 @@ export interface Member {
 export class Membership extends Hold {
   /**
    * Publishes a new value for this member.
-   * @throws QuorateError if the membership has ended
+   * @throws QuorateError if the membership has ended; `EVICTED` if its key was deleted
    */
   async update(value: string, options?: CallOptions): Promise<void> {
     value = is.textOrNumber(value, "membership.update", "value");

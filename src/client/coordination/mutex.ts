@@ -40,14 +40,22 @@ import { type Contender, WaitQueue } from "./wait-queue.ts";
 export interface MutexOptions {
   /** The session to use. Default: the client's shared session. */
   readonly session?: Session;
-  /** How long a crashed holder blocks others, in ms, rounded up to whole seconds. Default: `sessionTtlMs`. */
+  /**
+   * How long a crashed holder blocks others, in ms, rounded up to whole seconds. Default: `sessionTtlMs`.
+   *
+   * Locks, semaphores and elections with the same `ttlMs` share one extra session. The client revokes it within 5 s of
+   * its last use, so do not attach other keys to it. If `session` is given too, `ttlMs` is ignored with a warning.
+   */
   readonly ttlMs?: number;
   /**
    * Lets this object acquire the lock again while holding it. The lock is freed when every acquisition is released. All
    * callers that share the object count as one owner, because JavaScript has no thread identity. Default false.
    */
   readonly reentrant?: boolean;
-  /** Identifies this holder or waiter to other clients. Default: `host:pid`. */
+  /**
+   * Identifies this holder or waiter to other clients. Default: `host:pid`, as for read-write locks, multi-locks and
+   * semaphores; none in `quorate/core` and `quorate/testing`.
+   */
   readonly label?: string;
   /** The key prefix. Default `lock/<name>//`. Use `jobs/` to share the lock with `etcdctl lock jobs`. */
   readonly prefix?: string;
@@ -70,6 +78,9 @@ export type Standing = LockStatus;
 /**
  * A fair (first come, first served) distributed lock. No lock can stop a paused holder from resuming after it has lost
  * the lock, so protect writes with a fencing token (`Hold.fence`) or a `Guard`.
+ *
+ * On an embedded member that no other process can reach, `release()` does not wait for its write, so a watch that
+ * starts right after it may still report the deletion.
  */
 export class Mutex {
   readonly name: string;

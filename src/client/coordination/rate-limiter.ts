@@ -52,6 +52,15 @@ export const RATE_LIMITER: Spec<RateLimiterOptions> = {
 /**
  * A fixed-window rate limiter, shared by all clients and timed by the store. It is not fair and allows bursts. Use it
  * for expensive operations rather than for every request.
+ *
+ * Limiters with one name share one count. If the open window has other settings:
+ *
+ * - With another `limit`, each limiter applies its own, with a warning.
+ * - If the open window is shorter by over a second or 10%, calls fail with `MISMATCH` until it ends.
+ * - In any other window the request counts, with a warning. It fails with `MISMATCH` if that window is full and has
+ *   over a second more to run than `windowMs`.
+ *
+ * Windows that version 0.1 opened are not checked.
  */
 export class RateLimiter {
   readonly name: string;

@@ -79,6 +79,10 @@ export interface PermitContender extends Contender {
 /**
  * A fair (first come, first served) counting semaphore. With several holders, fencing tokens cannot identify a stale
  * one, so protect writes with a `Guard`.
+ *
+ * Once the session of the client that set the limit has ended and no holder or waiter remains, the semaphore has no
+ * keys. Between clients of versions 0.1 and 0.2, a differing limit is detected only while the key
+ * `semaphore/<name>//limit` exists.
  */
 export class Semaphore {
   readonly name: string;
@@ -121,7 +125,11 @@ export class Semaphore {
     return new Permit(this.#queue.description, await timeLockWait(this.#timed, acquiring));
   }
 
-  /** Acquires permits without waiting. Returns null if too few are free or there are waiters. */
+  /**
+   * Acquires permits without waiting. Returns null if too few are free or there are waiters.
+   *
+   * An unsuccessful call briefly appears as a waiter in `status()`.
+   */
   async tryAcquire(rawOptions: AcquireOptions = {}): Promise<Permit | null> {
     const { permits = 1, ...options } = checkOptions("semaphore.tryAcquire", rawOptions, this.#acquireSpec);
     const waiter = await withSession(

@@ -50,7 +50,12 @@ interface ClaimedWorker {
   sequence: number;
 }
 
-/** Generates roughly time-ordered 64-bit IDs that stay unique even if clocks jump. Reuse the object. */
+/**
+ * Generates roughly time-ordered 64-bit IDs that stay unique even if clocks jump. Reuse the object.
+ *
+ * A worker uses only timestamps that it has reserved in the store, beyond all earlier reservations for its number.
+ * Canceling one `next()` does not affect other callers.
+ */
 export class SnowflakeIds {
   readonly name: string;
   readonly #source: SessionSource;

@@ -61,6 +61,20 @@ export interface GlobalTransaction {
   /**
    * Returns the handle of a participant, such as a database or service. For a task type or queue, returns a handle that
    * submits if and only if the transaction commits. All methods of a handle return promises.
+   *
+   * For submitted tasks and messages:
+   *
+   * - The task does not exist until the commit, but `after` can name it in the same transaction.
+   * - `delayMs` counts from the call. `queueMs`, `dedupeMs` and the order within a message group count from the commit.
+   * - With `{ locking: "pessimistic" }`, a transaction that uses the same new `id` as another waits, and gets a
+   *   duplicate. A plain `submit()` ignores locks: if it takes the ID during the commit, its task is the one that is
+   *   kept.
+   * - `maxLength` is checked at the call, so concurrent transactions can exceed it.
+   * - The limit of 1,000,000 bytes includes keys and JSON escapes. Each `id` uses three of the cluster's 128
+   *   comparisons. The call that exceeds a limit rejects with `INVALID_ARGUMENT`.
+   * - They wait for an unreachable participant also with three-phase commit. The warning `QUORATE_SUBMISSIONS_WAITING`
+   *   appears if the coordinator fails to enqueue them, or recovery cannot for a minute.
+   *
    * @param options `isolation` for a database, set on its first use in the transaction; locking for a task type or queue
    * @throws QuorateError `INVALID_ARGUMENT`
    */

@@ -77,6 +77,8 @@ export interface Participant<Handle> {
  * One small record per three-phase transaction, stored at the participant but outside the branch: it can exist before
  * the branch is prepared and after it has finished. Records are opaque ASCII text. Every method must work from any
  * process, and `read` and `replace` must be linearizable.
+ *
+ * Keep the records on the same durable storage as the prepared branches.
  */
 export interface TransactionRecords {
   /**

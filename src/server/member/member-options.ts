@@ -73,6 +73,14 @@ export interface MemberOptions {
   readonly snapshotCatchupEntries?: number;
   /**
    * Quota for live data in bytes. 0 selects the default of 2 GiB, which `start()` reduces to fit the available memory.
+   *
+   * Quota and history together then get two thirds of the heap above 32 MiB, or a third of the memory above 192 MiB,
+   * whichever is less. This assumes one member per process. A reduced quota counts 256 bytes per key instead of 128, in
+   * addition to the key and value, which leaves space to delete it. A directory that is already above its quota opens,
+   * and allows reads and deletes.
+   *
+   * A value that you set is used even if it does not fit, with a warning to `logger`. `quorate serve` likewise keeps
+   * its flags and warns.
    */
   readonly quotaBackendBytes?: number;
   /**

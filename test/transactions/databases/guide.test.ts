@@ -53,9 +53,10 @@ test("database examples in the guide", { skip: missing(POSTGRES), timeout: 600_0
     });
   }
 
-  await t.test("the SQL barrier of saga.md ignores a repeated call", async () => {
-    await run(snippetOn("saga.md"));
-    await run(snippetOn("saga.md"));
+  await t.test("the sql-barrier.ts example ignores a repeated call", async () => {
+    const program = read("examples/frameworks/sql-barrier.ts");
+    await run(program);
+    await run(program);
     await assertOneOrder();
   });
 

@@ -55,6 +55,13 @@ const OPTIONS: Spec<DnsOptions> = {
 /**
  * Starts a DNS server with A, AAAA and SRV records for `<service>.service.<domain>`. It returns SERVFAIL until the
  * services are first loaded, and serves the last known state while the store is unreachable.
+ *
+ * - SRV records are also served as `_<service>._tcp.<domain>`. Service names may contain dots, as in
+ *   `api.eu.service.quorate` and `_api.eu._tcp.quorate`. Instances with invalid addresses are omitted.
+ * - The domain has SOA and NS records. `ns.<domain>` has the listen address, unless that is a wildcard.
+ * - EDNS version 0 is supported. Oversized responses are truncated over UDP and complete over TCP.
+ * - A name outside the domain gets REFUSED, and a malformed query FORMERR or no response.
+ *
  * @throws QuorateError `INVALID_ARGUMENT` for an invalid option; the system error if it cannot listen
  * @example
  * ```ts

@@ -22,7 +22,7 @@ import { smoothWeighted } from "./smooth-weighted.ts";
 
 /**
  * A load balancing policy. `smoothWeighted` is weighted round robin. `peakEwma` compares two random instances by recent
- * latency and load.
+ * latency and load; latency spikes count immediately and decay slowly.
  */
 export type PolicyName = "roundRobin" | "smoothWeighted" | "leastLoaded" | "peakEwma" | "consistentHash";
 

@@ -114,6 +114,28 @@ const KILL_TIMEOUT_MS = 2_000;
  * Transactions can modify rows of InnoDB tables. The server rejects statements that commit implicitly, such as `create
  * table`. `innodb_flush_log_at_trx_commit` must be 1, which is its default.
  *
+ * The result of `query` can also be read as the `[result, fields]` pair of `mysql2`. The isolation level can also be
+ * set with `SET TRANSACTION` in a separate first `query()`; the server's default is `"repeatable read"`. Under
+ * `NO_BACKSLASH_ESCAPES`, strings that need escaping are refused, because `mysql2` escapes with backslashes.
+ *
+ * A direct write to a non-transactional table is refused with `DATABASE_SETTINGS`. After an indirect one, an abort
+ * reports `PARTIALLY_COMMITTED`, even if the statement was interrupted. This detection has limits:
+ *
+ * - Storage engines, triggers and routines are cached for a minute. An indirect write that involves a newer object,
+ *   another database or a table hidden from the user is detected at prepare or rollback, but not if it is interrupted.
+ * - A routine that uses a temporary table can cause a false `PARTIALLY_COMMITTED`.
+ * - A database behind an HTTP participant refuses the same statements, but does not report indirect writes.
+ *
+ * Three-phase commit needs the following table in the default database, and recovery finds only the three-phase
+ * branches of that database. A read-only server, a missing default database or a non-InnoDB table raises
+ * `DATABASE_SETTINGS` before anything is prepared.
+ *
+ * ```sql
+ * CREATE TABLE IF NOT EXISTS quorate_3pc (participant VARBINARY(60), name VARBINARY(60), record MEDIUMBLOB NOT NULL,
+ *   syncs BIGINT NOT NULL DEFAULT 0, PRIMARY KEY (participant, name)) ENGINE=InnoDB;
+ * GRANT SELECT, INSERT, UPDATE, DELETE ON quorate_3pc TO shop;
+ * ```
+ *
  * @param name identifies the database in transaction records: unique, the same in every process, and at most 53
  * characters
  * @param source a `mysql2` pool (which the caller must close), pool options or a URL

@@ -113,7 +113,36 @@ const TERMINATE_TIMEOUT_MS = 2_000;
  * Set the server's `max_prepared_transactions` (default 0) to at least the number of concurrent transactions. Use the
  * same database user in every process: only the user that prepared a transaction, or a superuser, can finish it.
  *
- * @param name identifies the database in transaction records: unique, and the same in every process
+ * The isolation level can also be set with `SET TRANSACTION` as the first statement; the server's default is `"read
+ * committed"`. DDL is allowed in a branch. A branch cannot be prepared after `NOTIFY`, `LISTEN`, or writes through
+ * `postgres_fdw` or to temporary tables.
+ *
+ * A read-only branch is prepared and committed immediately (two disk syncs) to detect pending notifications. If it read
+ * foreign or temporary tables it is rolled back instead, which drops notifications sent by functions and excludes its
+ * reads from later serialization checks.
+ *
+ * Behind PgBouncer:
+ *
+ * - Transaction mode works with fewer server connections than clients. A branch keeps its server connection until it
+ *   commits, for up to 10 s after preparing. Statement mode is refused with `DATABASE_SETTINGS` when a branch begins.
+ * - With a pool wrapper that hides `pg`'s clients, a branch gives up its server connection at prepare, and every commit
+ *   needs a free one.
+ * - Once `PREPARE` or `COMMIT` has been sent through a pooler or such a wrapper, only the server's timeouts on lock
+ *   waits and idle time end the branch. With `track_activities` off, they are the only limit from the start.
+ *
+ * Three-phase commit needs the following table, in `public` regardless of `search_path`. A read-only server or an
+ * unlogged table raises `DATABASE_SETTINGS` before anything is prepared. Records are synced to disk even if
+ * `synchronous_commit` is off. They are written on up to two extra connections with the pool's settings and listeners,
+ * so that they never wait behind branches.
+ *
+ * ```sql
+ * CREATE TABLE IF NOT EXISTS public.quorate_3pc (
+ *   participant text, name text, record text NOT NULL, PRIMARY KEY (participant, name));
+ * GRANT SELECT, INSERT, UPDATE, DELETE ON public.quorate_3pc TO shop;
+ * ```
+ *
+ * @param name identifies the database in transaction records: unique, the same in every process, and at most 60
+ * characters
  * @param source a `pg` pool (which the caller must close), pool options or a URL
  * @param options defaults for transactions on this database
  * @throws QuorateError `INVALID_ARGUMENT`

@@ -1,0 +1,33 @@
+// An idempotency barrier for saga steps, in PostgreSQL. Requires `npm install pg`.
+import { Pool, type PoolClient } from "pg";
+import { sqlBarrier } from "quorate";
+
+const pool = new Pool({ connectionString: process.env.POSTGRES_URL });
+const barrier = sqlBarrier<PoolClient>({
+  dialect: "postgres",
+  async transaction(work) {
+    const client = await pool.connect();
+    try {
+      await client.query("begin");
+      const result = await work(client);
+      await client.query("commit");
+      return result;
+    } catch (error) {
+      await client.query("rollback");
+      throw error;
+    } finally {
+      client.release();
+    }
+  },
+  async query(client, text, values) {
+    const { rows, rowCount } = await client.query(text, [...values]);
+    return { rows, affected: rowCount ?? 0 };
+  },
+});
+await pool.query(barrier.createTable);
+
+// The key is the step's context.key, sent with the request.
+await barrier.once("saga/order/42/place/run", async (client) => {
+  await client.query("insert into orders (id) values (42)");
+});
+await pool.end();
