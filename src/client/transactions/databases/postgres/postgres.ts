@@ -125,6 +125,7 @@ const TERMINATE_TIMEOUT_MS = 2_000;
  *
  * - Transaction mode works with fewer server connections than clients. A branch keeps its server connection until it
  *   commits, for up to 10 s after preparing. Statement mode is refused with `DATABASE_SETTINGS` when a branch begins.
+ * - In session mode, idle clients keep their server connections, so transactions time out if `pool_size` is too small.
  * - With a pool wrapper that hides `pg`'s clients, a branch gives up its server connection at prepare, and every commit
  *   needs a free one.
  * - Once `PREPARE` or `COMMIT` has been sent through a pooler or such a wrapper, only the server's timeouts on lock
