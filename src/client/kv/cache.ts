@@ -98,7 +98,11 @@ export class Cache<Out> implements AsyncDisposable {
     return sorted.map((kv) => new Entry(kv, this.#decoding));
   }
 
-  /** Waits until the cache includes every write acknowledged to any client before this call. */
+  /**
+   * Waits until the cache includes every write acknowledged to any client before this call.
+   *
+   * If it fails with `TIMEOUT` because the cluster is unreachable, the cache may be stale.
+   */
   async refresh(options?: CallOptions): Promise<void> {
     using ctx = new OperationContext(this.#store.clock, checkOptions("cache.refresh", options, is.CALL));
     const { key, rangeEnd } = this.#range;
