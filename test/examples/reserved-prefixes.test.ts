@@ -31,6 +31,6 @@ test("the guide lists every reserved key prefix", () => {
     }
   }
   const table = read("docs/guide/kv.md").split("| Prefixes |")[1] ?? "";
-  const listed = [...table.matchAll(/`([a-z-]+)\/`/g)].map(([, prefix]) => prefix);
+  const listed = [...table.matchAll(/`([a-z-]+)\/`/g)].map(([, prefix = ""]) => prefix);
   assert.deepEqual(listed.sort(), [...used].filter((prefix) => !NOT_PREFIXES.includes(prefix)).sort());
 });
