@@ -24,6 +24,10 @@ import {
  * `RegExp`, `URL`, `undefined`, `NaN`, infinities, and repeated or circular references. As in JSON, an instance of any
  * other class arrives as its `toJSON()` or its fields. The codec also reads plain JSON. With a schema, values are
  * validated on both write and read.
+ *
+ * A view arrives without the rest of a shared buffer. Outside Node, a `Buffer` arrives as a `Uint8Array`. An instance
+ * without fields is rejected, and so is a key named `__proto__` in a value that JSON cannot represent. Errors name the
+ * path of the rejected value.
  * @throws QuorateError `NOT_JSON`, `INVALID_VALUE`; `INVALID_ARGUMENT` for a function, symbol, promise or error
  */
 export function structured<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, Out> {

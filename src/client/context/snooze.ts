@@ -29,6 +29,12 @@ export class SnoozeError extends Error {
  * Ends a task or `process` handler by throwing a `SnoozeError`. The handler runs again after `delayMs`, with the same
  * attempt number. A `catch` block around the call must rethrow the error.
  *
+ * A snooze is not a failure: it emits no event and adds nothing to `errors`. The task is `waiting` with a `dueAt`, and
+ * can be cancelled. Its effects are discarded, `queueMs` no longer applies, and its next start counts toward
+ * `perKey.rate`.
+ *
+ * A negative or `NaN` delay throws `INVALID_ARGUMENT`, which fails only that attempt. `Retry-After` holds seconds or a
+ * date, so convert it to ms.
  * @example
  * ```ts
  * if (response.status === 429) return snooze(30_000);

@@ -33,7 +33,10 @@ export interface WorkerInfo {
   readonly running: number;
   /** When it registered in this session, in Unix milliseconds by its own clock. Null for an earlier release. */
   readonly startedAt: number | null;
-  /** When it last renewed its session, in Unix milliseconds, to within a second. */
+  /**
+   * When it last renewed its session, in Unix milliseconds, to within a second. A live worker renews after a third of
+   * its TTL.
+   */
   readonly lastSeenAt: number;
 }
 

@@ -171,8 +171,12 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Advances virtual time by `ms` milliseconds, without waiting in real time. Time in which a healthy cluster is idle is
-   * skipped.
+   * Advances virtual time by `ms` milliseconds, without waiting in real time. Time in which a healthy cluster is idle
+   * is skipped.
+   *
+   * No time is skipped during a partition, while a member is paused, or for 30 virtual seconds after a fault. `play`
+   * skips none either. While time is skipped, the trimming of topics and idle recovery passes of transactions can run
+   * up to two virtual minutes late.
    */
   async advance(ms: number): Promise<void> {
     ms = is.duration(ms, "cluster.advance", "ms");

@@ -10,7 +10,10 @@ import type { Layout } from "./layout.ts";
 
 /** Options of `Queue.consumer`. */
 export interface ConsumerOptions {
-  /** Maximum number of claimed but unsettled messages; default 16. */
+  /**
+   * Maximum number of claimed but unsettled messages; default 16. By default, `process` adapts it to the handler's
+   * speed, between twice `concurrency` and 512.
+   */
   readonly prefetch?: number;
   /**
    * The visibility timeout in ms. A message that is not settled within this time is redelivered, unless `extend`

@@ -102,7 +102,11 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     this.ended = endedPromise(host, Promise.all(runs));
   }
 
-  /** Adds a listener for failed messages. Without one, dead-lettered messages are logged to standard error. */
+  /**
+   * Adds a listener for failed messages. Without one, dead-lettered messages are logged to standard error. It is called
+   * for each failed attempt, and for each message that the consumer dead-letters because it cannot be decoded or has no
+   * attempts left. A message on which you call `reject()` is not logged.
+   */
   on(event: "failed", listener: (event: MessageFailed) => unknown): this {
     this.#consumer.failures?.on(event, listener);
     return this;

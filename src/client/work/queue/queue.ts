@@ -321,7 +321,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
 
   /**
    * Runs `handle` for each message. If `handle` returns, the message is acknowledged. If it throws, the message is
-   * retried later, or dead-lettered after its last attempt.
+   * retried later, or dead-lettered after its last attempt. The next handler starts before the acknowledgement is
+   * confirmed.
    */
   process(handle: (message: Delivery<Out>) => Promise<unknown>, options: ProcessorOptions = {}): Processor<Out> {
     is.callback(handle, "queue.process", "handle");
@@ -370,7 +371,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
 
   /**
    * Deletes the ready and delayed messages, and returns their number. Messages that a consumer holds, and dead letters,
-   * are kept. Not atomic.
+   * are kept. Not atomic. Deduplication IDs are kept too. A message sent during the call may or may not be deleted.
+   * Unknown options are rejected, as by the bulk calls of `deadLetters`.
    */
   purge(options?: QueuePurgeOptions): Promise<number> {
     return purgeQueue(this.#sessions.store, this.layout, options);

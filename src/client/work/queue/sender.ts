@@ -52,7 +52,10 @@ export interface SendOptions extends CallOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** Messages with the same affinity go to the same consumer, as long as it keeps up. */
   readonly affinity?: string;
-  /** Delays the message, and replaces an earlier one with the same debounce key that is not due yet. Not with `id`. */
+  /**
+   * Delays the message, and replaces an earlier one with the same debounce key that is not due yet. Not with `id`. The
+   * new message has its own ID, so `duplicate` is false. It replaces the earlier one even if the queue is full.
+   */
   readonly debounce?: DebounceOptions;
 }
 

@@ -21,7 +21,11 @@ export type ScheduleOptions = When & {
   readonly input?: unknown;
   /** How to handle missed runs; default `"once"`. */
   readonly missed?: Missed;
-  /** With `"skip"`, no task is submitted while an earlier one is waiting, running or being retried; default `"allow"`. */
+  /**
+   * With `"skip"`, no task is submitted while an earlier one is waiting, running or being retried; default `"allow"`.
+   * This takes precedence over `missed`, so `"all"` catches up only as long as each task finishes before the next is
+   * submitted. Triggered tasks count too. A failed task that you retry after a later one was submitted does not count.
+   */
   readonly overlap?: Overlap;
   /** The key to which the task type's `perKey` limits apply. */
   readonly key?: string;

@@ -27,7 +27,10 @@ export interface TaskContext<State = unknown> {
   readonly signal: AbortSignal;
   /** The latest checkpoint of this or an earlier attempt, or null if there is none. */
   readonly state: State | null;
-  /** Returns the outcomes of the tasks listed in `after`, in the same order. */
+  /**
+   * Returns the outcomes of the tasks listed in `after`, in the same order. A task that has since expired, was removed
+   * or is being retried has the state `unknown`.
+   */
   dependencies(this: void): Promise<readonly TaskOutcome[]>;
   /**
    * Saves state for the next attempt. State over 1.3 MB is skipped with a warning.
@@ -35,7 +38,8 @@ export interface TaskContext<State = unknown> {
    */
   checkpoint(this: void, state: State): Promise<void>;
   /**
-   * Reports progress to `TaskHandle.progress`.
+   * Reports progress to `TaskHandle.progress`. On a terminal, `quorate task submit --wait` shows a fraction or
+   * `{ done, total }` as a progress bar.
    * @throws QuorateError `FENCED`
    */
   progress(this: void, value: unknown): Promise<void>;
@@ -43,7 +47,9 @@ export interface TaskContext<State = unknown> {
   heartbeat(this: void): void;
   readonly guard: TaskGuard;
   /**
-   * Adds a write that commits atomically with the result, exactly once. It is discarded if the attempt fails.
+   * Adds a write that commits atomically with the result, exactly once. It is discarded if the attempt fails. An effect
+   * that a step's function adds is stored with the step. An invalid effect, or effects over 1.3 MB, fail the task
+   * without a retry.
    * @throws QuorateError `INVALID_ARGUMENT` for a repeated key or more than 48 effects (etcd allows 128 operations per
    * transaction)
    */

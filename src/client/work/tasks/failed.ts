@@ -42,7 +42,10 @@ interface FailedTask {
 
 /** Options of `TaskHandle.retry`. */
 export interface TaskRetryOptions extends CallOptions {
-  /** Repeats this step and those that started after it had finished; default: only the step that failed. */
+  /**
+   * Repeats this step and those that started after it had finished; default: only the step that failed. If the step is
+   * a `receive`, it waits for a new message; later ones get their messages again.
+   */
   readonly from?: StepSelector;
 }
 

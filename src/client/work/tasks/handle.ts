@@ -55,9 +55,12 @@ export type TaskDetails<Out, In = unknown> = TaskStatus<Out> &
     /** When the last finished attempt started. */
     readonly startedAt?: number;
     readonly finishedAt?: number;
-    /** Failed attempts, oldest first. An attempt whose worker crashed has no entry. */
+    /**
+     * Failed attempts, oldest first. An attempt whose worker crashed has no entry. Each error has its stack and causes,
+     * truncated to 8 KiB. Beyond 48 KiB in total, the first and the latest remain.
+     */
     readonly errors: readonly AttemptFailure[];
-    /** The task's dependencies. */
+    /** The task's dependencies. A done or cancelled task retains the first 128 KiB of the list. */
     readonly after: readonly TaskReference[];
   };
 
@@ -80,7 +83,8 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   }
 
   /**
-   * Waits for the handler's result. A client's waiters share one watch per task type.
+   * Waits for the handler's result. A client's waiters share one watch per task type. The message of `TASK_FAILED`
+   * gives the reason, and its `cause` the handler's last error.
    * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`, `TASK_UNKNOWN`; `INVALID_VALUE` if this client lacks the result's codec
    */
   async result(options?: CallOptions): Promise<Out> {
@@ -125,7 +129,8 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
 
   /**
    * Submits a failed task again with the same ID and input. Its attempts and errors are reset, and its finished steps
-   * are kept.
+   * are kept. It keeps its priority, key, attempt limit and dependencies, but not its checkpoint, `affinity`, `delayMs`
+   * or `queueMs`. A failed child is retried with its own finished steps.
    * @returns false if the task is not in the `failed` state
    * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if its input was not retained, or it has no step `from`
    */
@@ -136,7 +141,9 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   }
 
   /**
-   * Sends a message that the handler takes with `receive(name)`. It is kept until then, or until the task finishes.
+   * Sends a message that the handler takes with `receive(name)`. It is kept until then, or until the task finishes. An
+   * `id` that the task has already been sent, under any name, is ignored and gives `{ duplicate: true }`. The task must
+   * have been submitted.
    * @throws QuorateError `TASK_UNKNOWN`, `TASK_FINISHED`; `INVALID_ARGUMENT` if a limit is exceeded; `OUTCOME_UNKNOWN`,
    * after which you should send it again with the same `id`
    */
@@ -251,7 +258,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
 
   /**
    * Changes the delay or priority of a task that is blocked or waiting, even for a retry. Its dependencies and per-key
-   * limits still apply.
+   * limits still apply. A postponed task gives up its `perKey` slot, unless it is waiting for a retry.
    * @returns false if the task is running, is being cancelled or has finished, or for `delayMs` if it is suspended
    * @throws QuorateError `TASK_UNKNOWN`
    */

@@ -13,12 +13,21 @@ import { type StandardSchema, standardSchema } from "./schema.ts";
 
 /** Concurrency and rate limits for tasks that share a key, across all workers. Use the same values in every client. */
 export interface KeyLimits {
-  /** Maximum number of concurrent tasks, including those waiting for a retry; default: no limit. */
+  /**
+   * Maximum number of concurrent tasks, including those waiting for a retry; default: no limit. Passing a slot on to
+   * the next task takes one or two round trips.
+   */
   readonly concurrency?: number;
-  /** Maximum number of handler starts per time window, including retries; default: no limit. */
+  /**
+   * Maximum number of handler starts per time window, including retries; default: no limit. A retry that finds the
+   * window full is admitted again, and a less urgent task that was already admitted can start first.
+   */
   readonly rate?: {
     readonly limit: number;
-    /** Minimum window length in ms, rounded up to whole seconds. */
+    /**
+     * Minimum window length in ms, rounded up to whole seconds. A window is a lease, so on etcd it lasts at least the
+     * minimum TTL (2 s by default).
+     */
     readonly windowMs: number;
   };
 }
@@ -47,16 +56,27 @@ export interface TaskOptions {
   /** Queue length at which `submit` waits or fails with `QUEUE_FULL`; default: no limit. */
   readonly maxLength?: number;
   /**
-   * Encodes inputs, results, checkpoints and progress, such as `structured()` from `quorate/codec`; default: plain JSON.
-   * Tasks that were submitted as plain JSON still run. Set it in the workers first. The schema of `json(schema)` or
-   * `structured(schema)` validates only the input, like the option `schema`.
+   * Encodes inputs, results, checkpoints and progress, such as `structured()` from `quorate/codec`; default: plain
+   * JSON. Tasks that were submitted as plain JSON still run. Set it in the workers first. The schema of `json(schema)`
+   * or `structured(schema)` validates only the input, like the option `schema`.
+   *
+   * Your own codec must accept all those values. If it refuses a result or a progress value, `null` is stored with a
+   * warning, and a refused checkpoint is skipped; `structured()` falls back to plain JSON. A top-level `undefined` or
+   * `null` bypasses the codec, so a handler that returns nothing has the result `null`. An object whose only key is
+   * `$quorate.text` or `$quorate.bytes` is reserved for encoded values.
+   *
+   * In a client that lacks your own codec, `result()` and `dependencies()` throw `INVALID_VALUE`, and `status()`
+   * returns the stored form.
    */
   readonly codec?: Codec<unknown>;
 }
 
 /** Settings of a task type whose input is validated. */
 export interface ValidatedTaskOptions<In = unknown, Parsed = In> extends TaskOptions {
-  /** Validates the input in `submit` and again in the worker. The handler receives the schema's output. */
+  /**
+   * Validates the input in `submit` and again in the worker. The handler receives the schema's output. With a codec, it
+   * validates the decoded input. Unlike a codec's schema, it also types the input.
+   */
   readonly schema: StandardSchema<In, Parsed>;
 }
 
@@ -78,7 +98,10 @@ export const TASK: Spec<ValidatedTaskOptions> = {
 export interface SubmitOptions extends CallOptions {
   /** Task ID. Submitting an existing ID returns the existing task; default: a generated ID. */
   readonly id?: string;
-  /** Maximum number of attempts for this task; default: the type's `attempts`. */
+  /**
+   * Maximum number of attempts for this task; default: the type's `attempts`. The staggering of final attempts after a
+   * crash still follows the type's `attempts`.
+   */
   readonly attempts?: number;
   /** 0 (highest) to 9; default 5. */
   readonly priority?: number;
@@ -98,8 +121,13 @@ export interface SubmitOptions extends CallOptions {
   /** `all` (default): fail as soon as a task in `after` does not succeed. `settled`: start when all have finished. */
   readonly join?: Join;
   /**
-   * Delays the task. A later submission with the same debounce key, before the delay ends, replaces its input and options
-   * and restarts the delay. Both get handles to the same task. Not with `id`.
+   * Delays the task. A later submission with the same debounce key, before the delay ends, replaces its input and
+   * options and restarts the delay. Both get handles to the same task. Not with `id`. The later handle has `duplicate`
+   * set. The delay is `windowMs`, or `delayMs` if that is longer.
+   *
+   * Once the task is due, cancelled or rescheduled, the next submission creates a new task. So does one whose `after`
+   * leads to the pending task. If `debounce` is invalid or is combined with `id`, the task is submitted without it,
+   * with a warning. A transaction rejects it.
    */
   readonly debounce?: DebounceOptions;
 }

@@ -24,10 +24,10 @@ export interface TaskPageOptions extends CallOptions {
   readonly cursor?: string | null;
   /**
    * "newest" starts with the tasks that entered `state` last, or were submitted last; see `TaskPage.sortedBy`. Default:
-   * the order in which they are stored.
+   * the order in which they are stored. Unfinished tasks selected by `prefix` are ordered by submission.
    */
   readonly order?: "newest";
-  /** Adds each task's times and input. */
+  /** Adds each task's times and input. A large input is omitted. */
   readonly details?: boolean;
 }
 
@@ -38,7 +38,8 @@ export interface TaskPage {
   readonly cursor: string | null;
   /**
    * Set with `order: "newest"`. "id" means that there were too many tasks to sort by time. They are then in descending
-   * ID order, which for generated IDs is newest submission first.
+   * ID order, which for generated IDs is newest submission first. The store sorts at most 25,000 tasks by time, and
+   * done tasks only among at most 4,000 others.
    */
   readonly sortedBy?: "time" | "id";
 }

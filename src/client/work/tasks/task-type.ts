@@ -132,7 +132,8 @@ export class TaskType<In, Out, Parsed = In> {
 
   /**
    * Validates all tasks, then submits them in batches. Returns their handles in order. Not atomic: give each task an
-   * `id`, so that the call can be repeated after an error.
+   * `id`, so that the call can be repeated after an error. A batch has 1,024 tasks, and `timeoutMs` applies to each
+   * batch.
    */
   submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out, NoInfer<In>>[]> {
     return this.#submitter.submitAll(tasks, options);
@@ -233,7 +234,10 @@ export class TaskType<In, Out, Parsed = In> {
     return { blocked, waiting, running };
   }
 
-  /** Yields unfinished tasks and retained finished tasks, in ID order. */
+  /**
+   * Yields unfinished tasks and retained finished tasks, in ID order. With `state`, it skips the backlog of other
+   * states.
+   */
   list(options?: TaskListOptions): AsyncGenerator<TaskSummary, void, undefined> {
     return listTasks(this.#typeContext, options);
   }
@@ -253,24 +257,32 @@ export class TaskType<In, Out, Parsed = In> {
     return pageOfTasks(this.#typeContext, options);
   }
 
-  /** Retries failed tasks as `TaskHandle.retry` does, dependencies first, and returns their number. Not atomic. */
+  /**
+   * Retries failed tasks as `TaskHandle.retry` does, dependencies first, and returns their number. Not atomic. Unknown
+   * options are rejected.
+   */
   retryFailed(options?: FailedTasksOptions): Promise<number> {
     return retryFailed(this.#typeContext, options);
   }
 
-  /** Deletes failed tasks and returns their number. Not atomic. */
+  /** Deletes failed tasks and returns their number. Not atomic. Unknown options are rejected. */
   removeFailed(options?: FailedTasksOptions): Promise<number> {
     return removeFailed(this.#typeContext, options);
   }
 
-  /** Cancels tasks as `TaskHandle.cancel` does, by default all that are not running. Returns their number. Not atomic. */
+  /**
+   * Cancels tasks as `TaskHandle.cancel` does, by default all that are not running. Returns their number. Not atomic.
+   * Tasks submitted during the call are left out, and a task counts as running once it is claimed. Unknown options are
+   * rejected.
+   */
   cancelAll(options?: CancelAllOptions): Promise<number> {
     return cancelAll(this.#typeContext, options);
   }
 
   /**
-   * Deletes the tasks in the given states, and returns their number. Running tasks are never deleted. Not atomic. Waiting
-   * for a deleted task fails with `TASK_UNKNOWN`.
+   * Deletes the tasks in the given states, and returns their number. Running tasks are never deleted. Not atomic.
+   * Waiting for a deleted task fails with `TASK_UNKNOWN`. Tasks submitted during the call are left out. Unknown options
+   * are rejected.
    */
   purge(options: TaskPurgeOptions): Promise<number> {
     return purgeTasks(this.#typeContext, options);

@@ -27,11 +27,18 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** Options of a task worker. */
 export interface TaskWorkerOptions {
-  /** Maximum number of concurrent tasks; default 1. */
+  /**
+   * Maximum number of concurrent tasks; default 1. The worker prefetches more only while its handlers finish within
+   * about 20 ms.
+   */
   readonly concurrency?: number;
   /** Older name of `concurrency`. */
   readonly capacity?: number;
-  /** Drains this client's earlier workers of the type, such as one that a hot reload left running; default false. */
+  /**
+   * Drains this client's earlier workers of the type, such as one that a hot reload left running; default false. Their
+   * running tasks finish. Without it, a second worker causes a warning, unless both have the same handler function or
+   * were started without an `await` in between.
+   */
   readonly replace?: boolean;
 }
 

@@ -25,6 +25,7 @@ export interface Retention {
   readonly retainMs?: number;
   /**
    * Minimum number of message bytes to retain, divided among the partitions. `retainMs` can delete messages earlier.
+   * About 1,000 more messages per partition can remain.
    */
   readonly retainBytes?: number;
   /**

@@ -28,10 +28,24 @@ export interface ChildTaskType<In, Out> {
 /**
  * The context passed to a task handler. After a wait or a failure the handler restarts from the top, and finished steps
  * return their stored results. Steps are matched by name, and repeated names by the order of their calls.
+ *
+ * If an async function or a nested `Promise.all` is a member of a `Promise.race`, the task cannot always see which
+ * waits have lost. A losing `receive` can then still take a message, although a later `receive` of the same name has
+ * priority over it, with a warning. A losing wait can also suspend the task during work outside steps. When that work
+ * ends, the task is resumed and repeats it, with a warning. If the worker stops first, or the aborted `signal` ends the
+ * work, the task can stay suspended until the wait ends.
  */
 export interface DurableContext<State = unknown> extends TaskContext<State> {
   /**
    * Runs `run` and stores its result, unless the step has finished before. Returns the result as it is stored.
+   *
+   * If a step throws, the steps that are still running finish before the attempt fails. If the handler catches the
+   * error and continues with another step or a wait, later runs get a copy with its `name`, `code`, `cause` and up to
+   * 4 KiB of properties that are plain data. `instanceof` holds for built-in classes, `QuorateError` and
+   * `NonRetryableError`.
+   *
+   * When the handler returns, the task first stores the steps that it has left running. It does not wait for those that
+   * have lost a race or that an async function awaits, but aborts their `signal`.
    * @throws what `run` throws; QuorateError `INVALID_ARGUMENT` if a limit is exceeded, or inside another step
    */
   step<T>(this: void, name: string, run: (step: TaskStepContext) => T | PromiseLike<T>): Promise<T>;
@@ -42,7 +56,9 @@ export interface DurableContext<State = unknown> extends TaskContext<State> {
   /** Returns null if no message arrives in time. */
   receive<T = unknown>(this: void, name: string, options: TaskReceiveOptions): Promise<T | null>;
   /**
-   * Submits a child task exactly once and waits for its result, without occupying the worker.
+   * Submits a child task exactly once and waits for its result, without occupying the worker. The child's `keepMs`
+   * matters only if it finishes while this task is `failed`. The call fails if the child's result would exceed this
+   * task's limit on results.
    * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`; `TASK_UNKNOWN` if the child was purged
    */
   call<In, Out>(

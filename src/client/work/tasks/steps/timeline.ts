@@ -35,7 +35,10 @@ export interface PendingMessage {
 
 /** Each field is absent if it would be empty. */
 export interface TaskTimeline {
-  /** The stored steps, in the order in which they started. A `step` appears once it has finished. */
+  /**
+   * The stored steps, in the order in which they started. A `step` appears once it has finished. Results over 4 KiB are
+   * omitted. The steps are kept for `keepMs`.
+   */
   readonly steps?: readonly TaskStep[];
   /** The messages that an unfinished or failed task has not received, oldest first. */
   readonly pendingMessages?: readonly PendingMessage[];
