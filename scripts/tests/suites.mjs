@@ -22,7 +22,6 @@ export const RULES = [
   // Fast, self-contained tests that the rules below would otherwise assign to the integration suite.
   ["quick", "behaviour-embedded"],
   ["quick", "test/interop/etcd3-npm.test.ts"],
-  ["quick", "test/simulation/partition-latency.test.ts"],
 
   // Tests that need more than `npm ci` provides, such as etcd, a database, a proxy, Chromium, openssl, script(1), root,
   // tools/ or git history.
@@ -45,7 +44,13 @@ export const RULES = [
     "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/release,embedded/restart,embedded/shared,sagas/processes}.test.ts",
   ],
   ["integration", "test/dashboard/commands.test.ts"],
-  ["integration", "test/examples/order.test.ts"],
+  ["integration", "test/examples/{order,programs,workers}.test.ts"],
+  ["integration", "test/e2e/{bootstrap-id,cli-recipes,etcd-variables}.test.ts"],
+  ["integration", "test/{coordinator/submissions,embedded/exit,files/swarm,sagas/faults}.test.ts"],
+  ["integration", "test/{template/cli,work/queue-cost}.test.ts"],
+  ["integration", "src/cli/backup/{incomplete,snapshot-restore}.test.ts"],
+  ["integration", "src/client/api/many-schedules.test.ts"],
+  ["integration", "src/client/transactions/protocol/three-phase/exhaustive.test.ts"],
   ["integration", "src/server/persistence/corruption.test.ts"],
   ["integration", "src/simulator/cluster/determinism.test.ts"],
 ];
