@@ -3,7 +3,7 @@ import type { Mutant } from "../mutant.ts";
 
 const leasing = "src/server/replica/leasing.ts";
 const lessor = "src/server/state-machine/lessor.ts";
-const replicaFile = "src/server/replica/replica.ts";
+const leaderServices = "src/server/replica/leader-services.ts";
 const txn = "src/server/state-machine/txn.ts";
 
 export const leases: readonly Mutant[] = [
@@ -71,9 +71,9 @@ export const leases: readonly Mutant[] = [
     profile: "leases",
     patches: [
       {
-        file: replicaFile,
-        text: "      propose: (command, epoch, done) => this.propose(command, done, { onlyInEpoch: epoch }),",
-        replacement: "      propose: (command, _epoch, done) => this.propose(command, done),",
+        file: leaderServices,
+        text: "    propose: (command, epoch, done) => replica.propose(command, done, { onlyInEpoch: epoch }),",
+        replacement: "    propose: (command, _epoch, done) => replica.propose(command, done),",
       },
     ],
   },
@@ -91,11 +91,10 @@ export const leases: readonly Mutant[] = [
         replacement: "    return this.#epoch;",
       },
       {
-        file: replicaFile,
-        text: "      propose: (command, epoch, done) => this.propose(command, done, { onlyInEpoch: epoch }),",
+        file: leaderServices,
+        text: "    propose: (command, epoch, done) => replica.propose(command, done, { onlyInEpoch: epoch }),",
         replacement:
-          "      propose: (command, _epoch, done) =>\n" +
-          "        this.propose(command, done, { onlyInEpoch: this.#engine.status.epoch }),",
+          "    propose: (command, _epoch, done) => replica.propose(command, done, { onlyInEpoch: engine.status.epoch }),",
       },
     ],
   },
