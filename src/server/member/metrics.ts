@@ -3,7 +3,7 @@
  * (https://prometheus.io/docs/instrumenting/exposition_formats/).
  *
  * Callers keep the series that they update, and other values are read during the scrape. prom-client resolves labels on
- * every update, which is too slow for the request path: see docs/performance.md.
+ * every update, which is too slow for the request path: see docs/internals/measurements.md.
  */
 export type Labels = Readonly<Record<string, string>>;
 
