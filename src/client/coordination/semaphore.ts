@@ -81,7 +81,7 @@ export interface PermitContender extends Contender {
  * one, so protect writes with a `Guard`.
  *
  * Once the session of the client that set the limit has ended and no holder or waiter remains, the semaphore has no
- * keys. Between clients of versions 0.1 and 0.2, a differing limit is detected only while the key
+ * keys. Between early 0.1 and later clients, a differing limit is detected only while the key
  * `semaphore/<name>//limit` exists.
  */
 export class Semaphore {
