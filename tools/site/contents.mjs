@@ -1,7 +1,8 @@
 // The site's table of contents. Every page must be listed, or the build fails.
 //
 // An entry is a path in the repository, or a [label, path] pair. The default label is the page's title. A group has a
-// label and `items`. If it names an `index` page, each row of that page's table becomes a subgroup.
+// label and `items`, and is collapsed unless it is `open`. If it names an `index` page, each row of the table on that
+// page becomes a subgroup.
 
 const guides = (...names) => names.map((name) => `docs/guide/${name}.md`);
 
@@ -20,7 +21,6 @@ export const CONTENTS = [
   },
   {
     label: "Guides",
-    open: true,
     items: [
       ["Index and conventions", "docs/guide/README.md"],
       ...guides("start", "testing"),
