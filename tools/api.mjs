@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { Application, Comment, Converter, LogLevel } from "typedoc";
+import { Application, Comment, Converter, LogLevel, OptionDefaults } from "typedoc";
 import { SOURCE_LINK, writeSources } from "./api-sources.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -51,6 +51,7 @@ const application = await Application.bootstrap({
   out,
   navigationLinks: site === undefined ? {} : { Manual: "/" },
   githubPages: false,
+  highlightLanguages: [...OptionDefaults.highlightLanguages, "sql"],
   navigation: { includeFolders: false },
   // The summary page omits some types, so the links to it would have dead anchors.
   includeHierarchySummary: false,
