@@ -73,7 +73,7 @@ describe("the commit delay", () => {
 
   it("does not delay a large command", async () => {
     const { cluster, put } = await afterWriters(30);
-    assert.equal(await cluster.settle(put("v".repeat(16 * 1024))), COMMIT_MS);
+    assert.equal(await cluster.settle(put("v".repeat(1024))), COMMIT_MS);
   });
 
   it("is off if commits take less than a millisecond", async () => {

@@ -28,9 +28,12 @@ export interface Backlog {
   bytes: number;
 }
 
-/** Whether the commands outweigh the fixed cost of a round, so that waiting for more would gain little. */
+/**
+ * Whether the commands outweigh the fixed cost of a round, so that waiting for more would gain little. Large commands
+ * are usually batches that a client has already collected, as queue and task workers do.
+ */
 export function isFullRound({ commands, bytes }: Backlog): boolean {
-  return commands >= 32 || bytes >= 16 * 1024;
+  return commands >= 32 || bytes >= 16 * 1024 || bytes > 1024 * commands;
 }
 
 /** No command waits while commits are faster than this, because the wait would dominate its latency. */
