@@ -3,7 +3,17 @@
 //
 // With --keep DIR, the tarball's installation stays in DIR/node_modules/quorate, for `npm test -- --package`.
 import assert from "node:assert/strict";
-import { cpSync, existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -186,7 +196,11 @@ test("TypeScript: the examples compile in a strict ES module project", () => {
   cpSync(join(root, "examples"), app.path("examples"), { recursive: true });
   app.write("examples/package.json", '{ "type": "module" }');
   const options = "--noEmit --strict --module nodenext --target es2023 --lib es2024,esnext.disposable,dom --types node";
-  app.run(node, [tsc, ...options.split(" "), ...globSync("examples/**/*.ts", { cwd: app.directory })]);
+  const files = globSync("examples/**/*.ts", { cwd: app.directory });
+  // One example imports `pg`. Only the examples can see these types, so the package's declarations must still do without.
+  mkdirSync(app.path("examples/node_modules/@types"), { recursive: true });
+  symlinkSync(join(root, "node_modules/@types/pg"), app.path("examples/node_modules/@types/pg"), "junction");
+  app.run(node, [tsc, ...options.split(" "), ...files]);
 });
 
 for (const [version, compiler, module] of [
