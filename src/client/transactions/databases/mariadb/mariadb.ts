@@ -119,12 +119,8 @@ const KILL_TIMEOUT_MS = 2_000;
  * `NO_BACKSLASH_ESCAPES`, strings that need escaping are refused, because `mysql2` escapes with backslashes.
  *
  * A direct write to a non-transactional table is refused with `DATABASE_SETTINGS`. After an indirect one, an abort
- * reports `PARTIALLY_COMMITTED`, even if the statement was interrupted. This detection has limits:
- *
- * - Storage engines, triggers and routines are cached for a minute. An indirect write that involves a newer object,
- *   another database or a table hidden from the user is detected at prepare or rollback, but not if it is interrupted.
- * - A routine that uses a temporary table can cause a false `PARTIALLY_COMMITTED`.
- * - A database behind an HTTP participant refuses the same statements, but does not report indirect writes.
+ * reports `PARTIALLY_COMMITTED`, even if the statement was interrupted.
+ * docs/internals/database-sessions.md lists the limits of this detection.
  *
  * Three-phase commit needs the following table in the default database, and recovery finds only the three-phase
  * branches of that database. A read-only server, a missing default database or a non-InnoDB table raises
