@@ -120,8 +120,9 @@ describe("Redis as it is deployed", { skip: missing(REDIS), concurrency: true, t
     await using server = await RedisServer.start();
     const url = await startTwemproxy(t, [server], true);
     const settings = { url, RESP: 2, disableClientInfo: true, socket: { reconnectStrategy: false } } as const;
-    const client = await createClient(settings).connect();
-    t.after(() => client.destroy());
+    // The client must close before the proxy stops, because it reports a lost connection as an uncaught error.
+    using cleanup = new DisposableStack();
+    const client = cleanup.adopt(await createClient(settings).connect(), (open) => open.destroy());
     await using q = await connect(client, PATIENT);
     await using _lock = await q.lock("own").acquire(LIMIT);
     assert.match((await client.get("own")) ?? "", /^quorate:/);
