@@ -182,8 +182,8 @@ describe("the CLI on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_000, c
   test("migrate creates the schema once", async () => {
     const env = inSchema("migrated");
     await fails(2, /the role "absent" does not exist/, "migrate --grant absent", env);
-    assert.equal(await succeeds("migrate", env), 'schema "migrated" is at version 1 (created)\n');
-    assert.equal(await succeeds("migrate", env), 'schema "migrated" is at version 1 (up to date)\n');
+    assert.equal(await succeeds("migrate", env), 'schema "migrated" is at version 2 (created)\n');
+    assert.equal(await succeeds("migrate", env), 'schema "migrated" is at version 2 (up to date)\n');
     await pool.query("CREATE ROLE latecomer LOGIN");
     assert.match(await succeeds("migrate --grant latecomer", env), /granted access to "latecomer"/);
     await succeeds("put a 1 --user latecomer", env);

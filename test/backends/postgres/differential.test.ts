@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { connect } from "../../../src/client/backends/postgres/index.ts";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
-import { comparison, getOp, putOp } from "../../../src/client/kv/requests.ts";
+import { comparison, deleteOp, getOp, isAbsent, putOp } from "../../../src/client/kv/requests.ts";
 import * as arbitrary from "../../../src/server/state-machine/testing/arbitraries.ts";
 import { nodeClock } from "../../../src/shared/node/clock.ts";
 import { nodeRandom } from "../../../src/shared/node/random.ts";
@@ -42,6 +42,22 @@ const smallWrite = fc.tuple(conditions, conditions, puts).map(([outer, inner, [f
   const nested = { type: "txn", request: { compare: inner, success: rest, failure: [] } };
   return ["txn", { compare: outer, success: first ? [nested, first] : [nested], failure: [getOp("a/b")] }];
 });
+
+const rangeEnd = fc.constantFrom("", "", "\0", ...KEYS);
+/** A write as a queue makes it: it creates keys that it expects to be absent, and reads or deletes others. */
+const creation = fc
+  .tuple(key, rangeEnd, fc.oneof(fc.constant(null), key), fc.constantFrom(0n, 0n, -3n, -3n, -3n, 1n), fc.boolean())
+  .chain(([absent, end, other, id, isSwapped]) => {
+    const access = fc.tuple(fc.constantFrom(getOp, deleteOp), key).map(([op, name]) => op(name));
+    return fc.tuple(fc.array(access, { maxLength: 2 }), access).map(([before, after]) => {
+      const branches = [[...before, putOp(other ?? absent, "new", id), getOp(absent)], [after]];
+      const [success, failure] = isSwapped && other !== null ? branches.toReversed() : branches;
+      return { type: "txn", request: { compare: [isAbsent(absent, end)], success, failure } };
+    });
+  });
+const batchOfCreations = fc
+  .array(creation, { minLength: 1, maxLength: 3 })
+  .map((success) => ["txn", { compare: [], success, failure: [] }]);
 
 /** Removes what legitimately differs between the stores, and the classes of their records. */
 function comparable(value) {
@@ -110,26 +126,31 @@ describe("the PostgreSQL store", { skip: missing(POSTGRES) }, () => {
     await fc.assert(property, { numRuns: Number(process.env["QUORATE_TEST_RUNS"] ?? 15), endOnFailure: true });
   });
 
-  test("applies small writes, and reports them to a watch of any range, as a member does", async () => {
-    const property = fc.asyncProperty(fc.array(smallWrite, { minLength: 60, maxLength: 80 }), async (calls) => {
-      await using q = await connect(server.connectionString, { schema: randomUUID(), connectTimeoutMs: 60_000 });
-      await using model = new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() });
-      using _keepAlive = setInterval(() => undefined, 1_000);
-      // The last write ends the history of every range.
-      const last = { compare: [], success: KEYS.map((name) => putOp(name, "last")), failure: [] };
-      let revision = 0;
-      for (const request of [["grantLease", 600, -3n], ...calls, ["txn", last]]) {
-        const [actual, expected] = await Promise.all([outcomeOf(q.store, request), outcomeOf(model, request)]);
-        assert.deepEqual({ request, outcome: actual }, { request, outcome: expected });
-        revision = expected.revision;
-      }
-      for (const [at, start] of KEYS.entries()) {
-        for (const rangeEnd of ["", "\0", ...KEYS.slice(at + 1)]) {
-          const range = { key: start, rangeEnd };
-          assert.deepEqual(await history(q.store, revision, range), await history(model, revision, range));
+  for (const { kind, write, numRuns } of [
+    { kind: "small writes", write: smallWrite, numRuns: 2 },
+    { kind: "batches that create keys", write: batchOfCreations, numRuns: 4 },
+  ]) {
+    test(`applies ${kind}, and reports them to a watch of any range, as a member does`, async () => {
+      const property = fc.asyncProperty(fc.array(write, { minLength: 60, maxLength: 80 }), async (calls) => {
+        await using q = await connect(server.connectionString, { schema: randomUUID(), connectTimeoutMs: 60_000 });
+        await using model = new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() });
+        using _keepAlive = setInterval(() => undefined, 1_000);
+        // The last write ends the history of every range.
+        const last = { compare: [], success: KEYS.map((name) => putOp(name, "last")), failure: [] };
+        let revision = 0;
+        for (const request of [["grantLease", 600, -3n], ...calls, ["txn", last]]) {
+          const [actual, expected] = await Promise.all([outcomeOf(q.store, request), outcomeOf(model, request)]);
+          assert.deepEqual({ request, outcome: actual }, { request, outcome: expected });
+          revision = expected.revision;
         }
-      }
+        for (const [at, start] of KEYS.entries()) {
+          for (const end of ["", "\0", ...KEYS.slice(at + 1)]) {
+            const range = { key: start, rangeEnd: end };
+            assert.deepEqual(await history(q.store, revision, range), await history(model, revision, range));
+          }
+        }
+      });
+      await fc.assert(property, { numRuns, endOnFailure: true });
     });
-    await fc.assert(property, { numRuns: 2, endOnFailure: true });
-  });
+  }
 });

@@ -10,7 +10,8 @@ import type { Connection } from "./pg.ts";
  * @throws QuorateError `PERMISSION_DENIED`, or `FAILED_PRECONDITION` if the schema belongs to another program or is too new
  */
 export async function ensureSchema(connection: Connection, schema: Schema): Promise<void> {
-  if ((await versionOf(connection, schema)) >= SCHEMA_VERSION) return;
+  const found = await versionOf(connection, schema);
+  if (found >= SCHEMA_VERSION) return;
   await connection.query("BEGIN ISOLATION LEVEL READ COMMITTED");
   try {
     // The application's timeouts are not meant for this. A paused client must not keep the others waiting.
@@ -25,7 +26,7 @@ export async function ensureSchema(connection: Connection, schema: Schema): Prom
     await connection.query("COMMIT");
   } catch (error) {
     await connection.query("ROLLBACK").catch(() => undefined);
-    throw explain(error, schema);
+    throw explain(error, schema, found);
   }
 }
 
@@ -46,11 +47,13 @@ export async function versionOf(connection: Connection, schema: Schema): Promise
   return Number(version);
 }
 
-function explain(error: unknown, { id }: Schema): unknown {
+function explain(error: unknown, { id }: Schema, version: number): unknown {
   const state = sqlStateOf(error);
-  const problem = `cannot create the schema ${id}: ${(error as Error).message}`;
+  const action =
+    version > 0 ? `upgrade the schema ${id} from version ${version} to ${SCHEMA_VERSION}` : `create the schema ${id}`;
+  const problem = `cannot ${action}: ${(error as Error).message}`;
   if (state === "42501") {
-    const remedy = "grant CREATE, or have an administrator run the output of `quorate migrate --print`";
+    const remedy = `${version > 0 ? "connect once as its owner" : "grant CREATE"}, or have an administrator run the output of \`quorate migrate --print\``;
     return new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, `${problem}; ${remedy}`, {
       cause: error,
     });

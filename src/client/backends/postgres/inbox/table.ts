@@ -6,7 +6,7 @@ import type { Reply } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Database, Statement } from "../connection/database.ts";
 import { sqlStateOf } from "../connection/errors.ts";
-import { Plan } from "../store/plan.ts";
+import { planOf } from "../store/plan.ts";
 import { txnResult } from "../store/results.ts";
 import { numberArray, type Reader } from "../store/wire.ts";
 
@@ -91,8 +91,8 @@ export class InboxTable {
    * @throws QuorateError `CONFLICT` if another client has moved one of the rows
    */
   async move(ids: readonly string[], request: TxnRequest, ctx: OperationContext): Promise<Reply<TxnResult>> {
-    const plan = new Plan(request, true);
-    const { header, body } = await this.#database.call(MOVE, [numberArray(ids.map(BigInt)), ...plan.parameters()], ctx);
+    const plan = planOf(request, true);
+    const { header, body } = await this.#database.call(MOVE, [numberArray(ids.map(BigInt)), ...plan.parameters], ctx);
     if (!body.hasMore)
       throw new QuorateError("CONFLICT", GrpcStatus.aborted, "another client has moved the rows", { retryable: true });
     return { ...txnResult(plan, body, header.revision), header };

@@ -1,4 +1,7 @@
-/** The versions of the schema. A released migration never changes: add another. */
+/**
+ * The versions of the schema. To change a released table or function, add a migration. Functions that a migration
+ * replaces move to it, because all pending migrations run in one transaction.
+ */
 
 import { adminFunctions } from "./admin.ts";
 import { guardFunctions } from "./guard.ts";
@@ -10,7 +13,8 @@ import { leaseFunctions } from "./leases.ts";
 import type { Schema } from "./schema.ts";
 import { smallWriteProcedure } from "./small-write.ts";
 import { sharedFunctions, tables } from "./tables.ts";
-import { readFunctions, writeFunctions } from "./transactions.ts";
+import { readFunctions } from "./transactions.ts";
+import { writeFunctions } from "./writes.ts";
 
 /** Entry n upgrades version n to n + 1, and records that in the table `meta`. */
 const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
@@ -18,8 +22,6 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
     tables,
     sharedFunctions,
     leasedKeyFunctions,
-    readFunctions,
-    writeFunctions,
     smallWriteProcedure,
     leaseFunctions,
     historyFunctions,
@@ -28,6 +30,8 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
     adminFunctions,
     keyLimitFunctions,
   ],
+  // Version 1 had these functions without the steps `insert` and `deleteKey`. Its clients can use them unchanged.
+  [readFunctions, writeFunctions, ({ id }) => `UPDATE ${id}.meta SET version = 2 WHERE true;\n`],
 ];
 
 export const SCHEMA_VERSION: number = MIGRATIONS.length;

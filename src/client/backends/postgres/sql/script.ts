@@ -31,7 +31,7 @@ END $quorate_migrate$;
 export function grantScript({ id }: Schema, role: string): string {
   const sql = upgradeSql(schemaNamed(DEFAULT_SCHEMA), 0);
   const created = (kinds: string): string => {
-    const matches = sql.matchAll(new RegExp(`CREATE (?:${kinds}) "${DEFAULT_SCHEMA}"\\.(\\w+)`, "g"));
+    const matches = sql.matchAll(new RegExp(`CREATE (?:OR REPLACE )?(?:${kinds}) "${DEFAULT_SCHEMA}"\\.(\\w+)`, "g"));
     return [...new Set(Array.from(matches, ([, name]) => `\n  ${id}.${name}`))].join(",");
   };
   const to = `TO "${role.replaceAll('"', '""')}"`;

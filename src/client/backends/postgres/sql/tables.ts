@@ -51,7 +51,12 @@ CREATE TABLE ${s}.log (
   events bytea NOT NULL,
   PRIMARY KEY (revision, prefix, part)
 ) WITH (${VACUUM});
-ALTER TABLE ${s}.log ALTER events SET STORAGE EXTERNAL;
+-- Compressing a large batch with lz4 costs less than writing it out. The default method would cost more.
+DO $$ BEGIN
+  ALTER TABLE ${s}.log ALTER events SET COMPRESSION lz4;
+EXCEPTION WHEN feature_not_supported THEN
+  ALTER TABLE ${s}.log ALTER events SET STORAGE EXTERNAL;
+END $$;
 
 INSERT INTO ${s}.meta VALUES (1, 1, 0, NULL, 0);
 INSERT INTO ${s}.log (revision, event_count, prefix, events) VALUES (1, 0, '', '');

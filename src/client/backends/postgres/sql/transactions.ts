@@ -1,14 +1,23 @@
 /**
- * The functions that run a transaction. The client flattens it into parallel arrays (`store/plan.ts`), and each step
- * runs one statement over a slice of them. Results are assigned to `ignored` because PERFORM starts the executor, which
- * an assignment avoids.
+ * The functions that run a transaction's comparisons and reads. The client flattens it into parallel arrays
+ * (`store/plan.ts`), and each step runs one statement over a slice of them.
  */
 import { CompareResult, CompareTarget } from "../../../../shared/wire/kv.ts";
 import { keysOfLease } from "./leased-keys.ts";
-import { PINNED_PLANS, RAISED, type Schema, USE_READ_COMMITTED } from "./schema.ts";
+import { PINNED_PLANS, RAISED, type Schema } from "./schema.ts";
 
 /** The kinds of step. */
-export const STEP = { compare: 0, compareRange: 1, read: 2, specialRead: 3, put: 4, delete: 5 } as const;
+export const STEP = {
+  compare: 0,
+  compareRange: 1,
+  read: 2,
+  specialRead: 3,
+  put: 4,
+  deleteRange: 5,
+  /** A put of a key that the transaction's comparisons prove to be absent. */
+  insert: 6,
+  deleteKey: 7,
+} as const;
 
 /** The bits of an operation's flags. Higher bits hold a read's count limit, or a write's position in the request. */
 export const FLAG = { keysOnly: 1, leasedOnly: 2, prevKv: 1, keepValue: 2, keepLease: 4 } as const;
@@ -21,7 +30,7 @@ export const PARAMETERS = `parents int[], steps int[], branches int[], keys byte
 export const ARGUMENTS = "parents, steps, branches, keys, ends, vals, flags, numbers, extras, seen";
 
 /** `steps` has three entries per step: its kind, its last operation, and a branch that all its operations are in. */
-const FOR_EACH_STEP = `FOR step IN 2 .. cardinality(steps) / 3 - 1 LOOP
+export const FOR_EACH_STEP = `FOR step IN 2 .. cardinality(steps) / 3 - 1 LOOP
     first := last + 1;
     last := steps[3 * step + 2];
     CONTINUE WHEN NOT taken[steps[3 * step + 3]];`;
@@ -34,14 +43,25 @@ function slices(...arrays: readonly string[]): string {
 }
 
 /**
+ * Returns a subquery over the current step's slice of each array, by column name. In a select list, `unnest` streams its
+ * rows. In FROM it would copy each array to a tuplestore first.
+ * @param isNumbered adds the column `i`, the operation's index
+ */
+export function rows(columns: Readonly<Record<string, string>>, isNumbered = false): string {
+  const list = Object.entries(columns).map(([name, array]) => `unnest(${slices(array)}) AS ${name}`);
+  return `(SELECT ${[...list, ...(isNumbered ? ["generate_series(first, last) AS i"] : [])].join(", ")})`;
+}
+
+/**
  * Evaluates all comparisons, and sets `taken` and `last`. Transaction n has the branches 2n (success) and 2n + 1
  * (failure), and 1 is the root. The first two steps hold the comparisons of single keys and of ranges, and may be empty.
  */
-function takeBranches(s: string): string {
-  return `last := steps[2];
+export function takeBranches(s: string): string {
+  return `first := 1;
+  last := steps[2];
   IF last > 0 THEN
     SELECT array_agg(c.txn) INTO failed
-    FROM unnest(branches[:last], keys[:last], vals[:last], flags[:last], numbers[:last]) c(txn, key, val, test, number)
+    FROM ${rows({ txn: "branches", key: "keys", val: "vals", test: "flags", number: "numbers" })} c
     LEFT JOIN ${s}.kv ON kv.key = c.key
     WHERE NOT ${s}.holds(c.test, c.number, c.val, coalesce(create_revision, 0), coalesce(mod_revision, 0),
       coalesce(version, 0), coalesce(lease, 0), value);
@@ -58,7 +78,7 @@ function takeBranches(s: string): string {
   END LOOP;`;
 }
 
-function readSteps(s: string): string {
+export function readSteps(s: string): string {
   return `WHEN ${STEP.read} THEN
       result := result || ${s}.read_ranges(taken, first, ${slices("branches", "keys", "ends", "flags", "numbers")});
     WHEN ${STEP.specialRead} THEN
@@ -71,7 +91,7 @@ export function readFunctions({ id: s }: Schema): string {
     CASE WHEN ${flags} & ${FLAG.keysOnly} = 0 THEN value ELSE '' END)`;
   return `
 -- "test" is 4 * target + operator, with etcd's numbers. A comparison of a missing key's value never holds.
-CREATE FUNCTION ${s}.holds(test int, number bigint, val bytea, created bigint, modified bigint, version bigint,
+CREATE OR REPLACE FUNCTION ${s}.holds(test int, number bigint, val bytea, created bigint, modified bigint, version bigint,
   lease bigint, value bytea) RETURNS bool LANGUAGE sql IMMUTABLE
 RETURN coalesce((test & 3 <> 3) = (sign(CASE test >> 2
   WHEN 0 THEN btint8cmp(version, number) WHEN 1 THEN btint8cmp(created, number) WHEN 2 THEN btint8cmp(modified, number)
@@ -79,7 +99,7 @@ RETURN coalesce((test & 3 <> 3) = (sign(CASE test >> 2
   = CASE test & 3 WHEN 1 THEN 1 WHEN 2 THEN -1 ELSE 0 END), false);
 
 -- Stops at the first key that fails. A range can have millions, so a task listing's test of values avoids "holds".
-CREATE FUNCTION ${s}.range_holds(start bytea, range_end bytea, test int, number bigint, val bytea) RETURNS bool
+CREATE OR REPLACE FUNCTION ${s}.range_holds(start bytea, range_end bytea, test int, number bigint, val bytea) RETURNS bool
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
   IF test >= ${TEST_LEASED_ONLY} THEN
@@ -101,7 +121,7 @@ BEGIN
 END $$;
 
 -- Reads ranges in key order. A negative limit means none.
-CREATE FUNCTION ${s}.read_ranges(taken bool[], first int, branches int[], keys bytea[], ends bytea[], flags int[],
+CREATE OR REPLACE FUNCTION ${s}.read_ranges(taken bool[], first int, branches int[], keys bytea[], ends bytea[], flags int[],
   limits bigint[]) RETURNS bytea LANGUAGE plpgsql STABLE AS $$
 BEGIN
   RETURN (
@@ -120,7 +140,7 @@ END $$;
 -- Reads one range in another order, with filters or at a past revision. The options are the limit, the revision, the
 -- sort target, the direction, and the bounds of the modification and create revisions. For a past revision it also
 -- returns the later events, which the client undoes, and one more row for each.
-CREATE FUNCTION ${s}.read_special(i int, start bytea, range_end bytea, flags int, current bigint, options bigint[])
+CREATE OR REPLACE FUNCTION ${s}.read_special(i int, start bytea, range_end bytea, flags int, current bigint, options bigint[])
 RETURNS bytea LANGUAGE plpgsql STABLE AS $$
 DECLARE
   undo bytea := '';
@@ -163,7 +183,7 @@ BEGIN
 END $$;
 
 -- Stable, so that all its statements share one snapshot. It takes no lock.
-CREATE FUNCTION ${s}.read(${PARAMETERS})
+CREATE OR REPLACE FUNCTION ${s}.read(${PARAMETERS})
 RETURNS bytea LANGUAGE plpgsql STABLE ${PINNED_PLANS} AS $$
 DECLARE
   head record := ${s}.head(seen);
@@ -180,120 +200,6 @@ BEGIN
     END CASE;
   END LOOP;
   RETURN ${s}.header(head.cluster_id, head.revision, seen) || substring(array_send(taken) FROM 21) || result;
-END $$;
-`;
-}
-
-export function writeFunctions({ id: s, channel, writeLock }: Schema): string {
-  return `
--- An event is its position in the request, the new version of the key, and the previous version if there is one.
-CREATE FUNCTION ${s}.append_log(new_revision bigint, prefixes bytea[], new_events bytea[]) RETURNS void
-LANGUAGE plpgsql AS $$
-DECLARE
-  payload text;
-  ignored text;
-BEGIN
-  WITH logged AS (
-    INSERT INTO ${s}.log (revision, event_count, prefix, events)
-    SELECT new_revision, count(*), e.prefix, string_agg(e.event, '') FROM unnest(prefixes, new_events) e(prefix, event)
-    GROUP BY e.prefix RETURNING prefix)
-  SELECT string_agg(encode(prefix, 'hex'), ' ') INTO payload FROM logged;
-  ignored := pg_notify('${channel}', CASE WHEN length(payload) < 7000 THEN payload ELSE '' END);
-END $$;
-
-CREATE FUNCTION ${s}.apply(${PARAMETERS}, OUT cluster_id bigint, OUT revision bigint, OUT result bytea)
-LANGUAGE plpgsql ${PINNED_PLANS} SET lock_timeout = '4s' AS $$
-DECLARE
-  head record;
-  next bigint;
-  failed int[];
-  taken bool[];
-  first int;
-  last int;
-  done record;
-  prefixes bytea[];
-  events bytea[];
-  ignored text;
-BEGIN
-  ignored := pg_advisory_xact_lock(${writeLock});
-  head := ${s}.head(seen);
-  next := head.revision + 1;
-  ${takeBranches(s)}
-  result := substring(array_send(taken) FROM 21);
-  ${FOR_EACH_STEP}
-    CASE steps[3 * step + 1]
-    WHEN ${STEP.put} THEN
-      WITH put AS MATERIALIZED (
-        SELECT p.i, p.flags, p.key, coalesce(old.create_revision, next) AS created, coalesce(old.version, 0) + 1 AS version,
-          CASE WHEN p.flags & ${FLAG.keepLease} = 0 THEN p.lease ELSE coalesce(old.lease, 0) END AS lease,
-          CASE WHEN p.flags & ${FLAG.keepValue} = 0 THEN p.value ELSE coalesce(old.value, '') END AS value,
-          ${s}.encode_kv(old.key, old.create_revision, old.mod_revision, old.version, old.lease, old.value) AS previous
-        FROM unnest(${slices("branches", "keys", "vals", "flags", "numbers")})
-          WITH ORDINALITY p(branch, key, value, flags, lease, i)
-        LEFT JOIN ${s}.kv old ON old.key = p.key WHERE taken[p.branch]),
-      inserted AS (INSERT INTO ${s}.kv SELECT key, created, next, version, lease, value FROM put WHERE version = 1),
-      updated AS (UPDATE ${s}.kv SET mod_revision = next, version = put.version, lease = put.lease, value = put.value
-        FROM put WHERE put.version > 1 AND kv.key = put.key)
-      SELECT array_agg(${s}.log_prefix(key)) AS prefixes,
-        array_agg(int4send(put.flags >> ${FLAG_BITS}) || ${s}.encode_kv(key, created, next, version, lease, value)
-          || coalesce(previous, '')) AS events,
-        string_agg('P'::bytea || int4send(first + i::int - 1) || previous, '')
-          FILTER (WHERE put.flags & ${FLAG.prevKv} <> 0) AS result,
-        bool_or(version = 1 AND put.flags & ${FLAG.keepValue | FLAG.keepLease} <> 0) AS lacks_key,
-        array_agg(lease) FILTER (WHERE lease <> 0) AS leases
-      INTO done FROM put;
-      IF done.lacks_key THEN RAISE 'key not found' USING ERRCODE = '${RAISED.keyNotFound}'; END IF;
-      IF done.leases IS NOT NULL THEN
-        IF NOT done.leases <@ ARRAY(SELECT id FROM ${s}.lease WHERE id = ANY (done.leases)) THEN
-          RAISE 'lease not found' USING ERRCODE = '${RAISED.leaseNotFound}';
-        END IF;
-      END IF;
-      prefixes := prefixes || done.prefixes;
-      events := events || done.events;
-      result := result || coalesce(done.result, '');
-    WHEN ${STEP.delete} THEN
-      WITH deleted AS (
-        DELETE FROM ${s}.kv USING unnest(${slices("branches", "keys", "ends", "flags")})
-          WITH ORDINALITY d(branch, start, range_end, flags, i)
-        WHERE taken[d.branch] AND key >= d.start AND key < d.range_end
-        RETURNING d.i, d.flags, key, lease, create_revision,
-          ${s}.encode_kv(key, create_revision, mod_revision, version, lease, value) AS previous)
-      SELECT array_agg(${s}.log_prefix(key)) AS prefixes,
-        array_agg(int4send(deleted.flags >> ${FLAG_BITS}) || ${s}.encode_kv(key, 0, next, 0, 0, '') || previous) AS events,
-        string_agg(CASE WHEN deleted.flags & ${FLAG.prevKv} = 0 THEN 'D'::bytea || int4send(first + i::int - 1)
-          ELSE 'E'::bytea || int4send(first + i::int - 1) || previous END, '') AS result,
-        string_agg(create_revision || ':' || encode(key, 'hex'), ' ')
-          FILTER (WHERE lease <> 0 AND ${s}.is_guarded(key, create_revision)) AS guarded,
-        NULL::bigint[] AS leases
-      INTO done FROM deleted;
-      IF done.guarded IS NOT NULL THEN RAISE 'guarded' USING ERRCODE = '${RAISED.guarded}', DETAIL = done.guarded; END IF;
-      prefixes := prefixes || done.prefixes;
-      events := events || done.events;
-      result := result || coalesce(done.result, '');
-    ${readSteps(s)}
-    END CASE;
-  END LOOP;
-  cluster_id := head.cluster_id;
-  IF events IS NULL THEN
-    revision := head.revision;
-  ELSE
-    revision := next;
-    ignored := ${s}.append_log(next, prefixes, events);
-  END IF;
-END $$;
-
--- Commits without waiting for the disk, which releases the write lock early. The procedure's final commit then waits,
--- so concurrent writers share one flush.
-CREATE PROCEDURE ${s}.write(${PARAMETERS}, INOUT response bytea) LANGUAGE plpgsql AS $$
-DECLARE
-  applied record;
-  ignored text;
-BEGIN
-  ${USE_READ_COMMITTED}
-  ignored := set_config('synchronous_commit', 'off', true);
-  applied := ${s}.apply(${ARGUMENTS});
-  COMMIT;
-  response := ${s}.header(applied.cluster_id, applied.revision, seen) || applied.result;
 END $$;
 `;
 }

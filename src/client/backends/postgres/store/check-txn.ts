@@ -2,7 +2,7 @@
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { formatByteSize } from "../../../../shared/wire/byte-size.ts";
-import { CompareResult, CompareTarget, type TxnRequest } from "../../../../shared/wire/kv.ts";
+import { CompareResult, CompareTarget, type RequestOp, type TxnRequest } from "../../../../shared/wire/kv.ts";
 import { checkTxnRequest, DEFAULT_MAX_TXN_OPS } from "../../../../shared/wire/validate-request.ts";
 import { checkRequest } from "../../../connection/remote/check-request.ts";
 import { MAX_KEY_BYTES, NO_END } from "./wire.ts";
@@ -29,7 +29,12 @@ function checkedSize({ compare, success, failure }: TxnRequest, call: string): n
     }
     size += key.length + rangeEnd.length + value.length;
   }
-  for (const op of [...success, ...failure]) {
+  return size + checkedOpsSize(success, call) + checkedOpsSize(failure, call);
+}
+
+function checkedOpsSize(ops: readonly RequestOp[], call: string): number {
+  let size = 0;
+  for (const op of ops) {
     if (op.type === "txn") size += checkedSize(op.request, call);
     else if (op.type !== "empty") size += op.request.key.length;
     if (op.type !== "put") continue;

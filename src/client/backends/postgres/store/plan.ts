@@ -8,180 +8,248 @@ import { assert } from "../../../../errors.ts";
 import {
   type ByteString,
   type Compare,
+  CompareResult,
   CompareTarget,
+  type DeleteRangeRequest,
+  type PutRequest,
+  type RangeRequest,
   type RequestOp,
   type TxnRequest,
 } from "../../../../shared/wire/kv.ts";
 import { FLAG, FLAG_BITS, STEP, TEST_LEASED_ONLY } from "../sql/transactions.ts";
 import { needsNoValues, queryFor, skipsUnleased } from "./ranges.ts";
-import { byteaArray, endOf, numberArray } from "./wire.ts";
+import { bigintArray, byteaArray, endOf, intArray, numberArray } from "./wire.ts";
 
 const ROOT_BRANCH = 1;
 const LEVELS = { range: 0, put: 1, deleteRange: 2 } as const;
 const LEVELS_PER_ROUND = 3;
+const KINDS = Object.keys(STEP).length;
+const NO_COMPARISONS: readonly Compare[] = [];
 
-/** One entry of the parallel arrays. */
-export interface Entry {
-  readonly kind: number;
-  readonly level: number;
-  /** For a comparison, the number of its transaction. */
-  readonly branch: number;
-  readonly key: ByteString;
-  readonly end: ByteString;
-  readonly value: ByteString;
-  readonly flags: number;
-  readonly number: number | bigint;
+/**
+ * Transactions and operations are numbered from 1 and 0, depth first and with the failure branch before the success
+ * branch. A plan stays in memory while its request waits for the write lock, so it has no object per operation.
+ */
+export interface Plan {
+  readonly request: TxnRequest;
+  /** The arguments of the SQL functions `read` and `write`. */
+  readonly parameters: readonly unknown[];
+  readonly txnCount: number;
+  /** For each entry of the arrays, the number of its operation, or -1 for a comparison. */
+  readonly operations: readonly number[];
+  /** The branches that contain a put. */
+  readonly putBranches: readonly number[];
 }
 
-export type PlannedOp =
-  | { readonly op: Extract<RequestOp, { type: "range" | "put" | "deleteRange" }>; readonly entry: Entry }
-  | { readonly txn: PlannedTxn };
+/** @param isWrite false if the request has no put or delete */
+export function planOf(request: TxnRequest, isWrite: boolean): Plan {
+  return new Planner(isWrite).plan(request);
+}
 
-export interface PlannedTxn {
-  /** The number of the success branch. The failure branch is the next. */
-  readonly branch: number;
-  readonly success: readonly PlannedOp[];
-  readonly failure: readonly PlannedOp[];
+/** The entries of one kind and level, as parallel arrays. */
+class Group {
+  readonly kind: number;
+  readonly operations: number[] = [];
+  /** For a comparison, the number of its transaction. */
+  readonly branches: number[] = [];
+  readonly keys: ByteString[] = [];
+  readonly ends: ByteString[] = [];
+  readonly values: ByteString[] = [];
+  readonly flags: number[] = [];
+  readonly numbers: (number | bigint)[] = [];
+
+  constructor(kind: number) {
+    this.kind = kind;
+  }
+
+  add(operation: number, branch: number, key: ByteString, end: ByteString): this {
+    this.operations.push(operation);
+    this.branches.push(branch);
+    this.keys.push(key);
+    this.ends.push(end);
+    return this;
+  }
+
+  withArguments(flags: number, number: number | bigint = 0, value: ByteString = ""): void {
+    this.flags.push(flags);
+    this.numbers.push(number);
+    this.values.push(value);
+  }
 }
 
 /** The highest levels at which a key or range is read and written. */
 interface Access {
   readonly key: ByteString;
+  /** Empty for a single key. */
   readonly end: ByteString;
   read: number;
   written: number;
 }
 
-export class Plan {
-  readonly root: PlannedTxn;
-  readonly isWrite: boolean;
-  /** In the order of the arrays. */
-  readonly entries: Entry[] = [];
+class Planner {
+  readonly #isWrite: boolean;
+  readonly #compares = new Group(STEP.compare);
+  readonly #rangeCompares = new Group(STEP.compareRange);
+  /** By level, and then by kind. */
+  readonly #groups: (Group | undefined)[] = [];
   readonly #parents: number[] = [];
   readonly #extras: number[] = [];
+  readonly #putBranches: number[] = [];
   readonly #keys = new Map<ByteString, Access>();
   readonly #ranges: Access[] = [];
+  #operationCount = 0;
 
-  /** @param isWrite false if the request has no put or delete */
-  constructor(request: TxnRequest, isWrite: boolean) {
-    this.isWrite = isWrite;
-    this.root = this.#addTxn(request, ROOT_BRANCH);
-    this.entries.sort((a, b) => a.level - b.level || a.kind - b.kind);
+  constructor(isWrite: boolean) {
+    this.#isWrite = isWrite;
   }
 
-  get branchCount(): number {
-    return 2 * this.#parents.length + 1;
-  }
-
-  /** The arguments of the SQL functions `read` and `write`. */
-  parameters(): unknown[] {
-    const { entries } = this;
-    return [
-      numberArray(this.#parents),
-      numberArray(this.#steps()),
-      numberArray(entries.map(({ branch }) => branch)),
-      byteaArray(entries.map(({ key }) => key)),
-      byteaArray(entries.map(({ end }) => end)),
-      byteaArray(entries.map(({ value }) => value)),
-      numberArray(entries.map(({ flags }) => flags)),
-      numberArray(entries.map(({ number }) => number)),
+  plan(request: TxnRequest): Plan {
+    this.#addTxn(request, ROOT_BRANCH);
+    const groups = [this.#compares, this.#rangeCompares, ...this.#groups.filter((group) => group !== undefined)];
+    const column = <T>(of: (group: Group) => T[]): T[] => groups.reduce<T[]>((all, group) => all.concat(of(group)), []);
+    const ends = column((group) => group.ends);
+    ends.length = ends.findLastIndex((end) => end !== "") + 1;
+    const parameters = [
+      intArray(this.#parents),
+      intArray(stepsOf(groups)),
+      intArray(column((group) => group.branches)),
+      byteaArray(column((group) => group.keys)),
+      byteaArray(ends),
+      byteaArray(column((group) => group.values)),
+      intArray(column((group) => group.flags)),
+      bigintArray(column((group) => group.numbers)),
       numberArray(this.#extras),
     ];
+    const operations = column((group) => group.operations);
+    return { request, parameters, txnCount: this.#parents.length, operations, putBranches: this.#putBranches };
   }
 
-  #steps(): number[] {
-    const countOf = (kind: number): number => this.entries.findLastIndex((entry) => entry.kind <= kind) + 1;
-    const compares = countOf(STEP.compareRange);
-    const steps = [STEP.compare, countOf(STEP.compare), ROOT_BRANCH, STEP.compareRange, compares, ROOT_BRANCH];
-    let previous: Entry | undefined;
-    for (const [at, entry] of this.entries.entries()) {
-      if (at < compares) continue;
-      const { kind, level, branch } = entry;
-      if (kind !== previous?.kind || level !== previous.level || kind === STEP.specialRead) {
-        steps.push(kind, at + 1, branch);
-      } else {
-        steps[steps.length - 2] = at + 1;
-        if (branch !== previous.branch) steps[steps.length - 1] = ROOT_BRANCH;
-      }
-      previous = entry;
-    }
-    return steps;
-  }
-
-  #addTxn(request: TxnRequest, parent: number): PlannedTxn {
+  #addTxn({ compare, success, failure }: TxnRequest, parent: number): void {
     const number = this.#parents.push(parent);
-    for (const compare of request.compare) this.#addCompare(compare, number);
-    const branch = 2 * number;
+    for (const comparison of compare) this.#addCompare(comparison, number);
     // Only one branch runs, so their order is free. A failure branch usually reads what the other would write.
-    const failure = request.failure.map((op) => this.#addOp(op, branch + 1));
-    return { branch, success: request.success.map((op) => this.#addOp(op, branch)), failure };
+    for (const op of failure) this.#addOp(op, 2 * number + 1, NO_COMPARISONS);
+    for (const op of success) this.#addOp(op, 2 * number, compare);
   }
 
   #addCompare(compare: Compare, txn: number): void {
-    const { target, result, key, rangeEnd, version, createRevision, modRevision, lease } = compare;
-    this.entries.push({
-      kind: rangeEnd === "" ? STEP.compare : STEP.compareRange,
-      level: -1,
-      branch: txn,
-      key,
-      end: rangeEnd === "" ? "" : endOf(compare),
-      value: target === CompareTarget.value ? compare.value : "",
-      flags: 4 * target + result + (rangeEnd !== "" && compare.leasedOnly === true ? TEST_LEASED_ONLY : 0),
-      number: [version, createRevision, modRevision, 0, BigInt.asIntN(64, lease)][target] ?? 0,
-    });
+    const { target, result, key, rangeEnd } = compare;
+    const flags = 4 * target + result + (rangeEnd !== "" && compare.leasedOnly === true ? TEST_LEASED_ONLY : 0);
+    (rangeEnd === "" ? this.#compares : this.#rangeCompares)
+      .add(-1, txn, key, rangeEnd === "" ? "" : endOf(compare))
+      .withArguments(flags, comparedNumber(compare), target === CompareTarget.value ? compare.value : "");
   }
 
-  #addOp(op: RequestOp, branch: number): PlannedOp {
+  /** @param held the comparisons that hold if this branch runs */
+  #addOp(op: RequestOp, branch: number, held: readonly Compare[]): void {
     assert(op.type !== "empty", "an empty operation passed validation");
-    if (op.type === "txn") return { txn: this.#addTxn(op.request, branch) };
-    const { key } = op.request;
-    const position = this.entries.length << FLAG_BITS;
-    let entry: Entry;
-    if (op.type === "put") {
-      const { value, lease, prevKv, ignoreValue, ignoreLease } = op.request;
-      const options =
-        (prevKv ? FLAG.prevKv : 0) | (ignoreValue ? FLAG.keepValue : 0) | (ignoreLease ? FLAG.keepLease : 0);
-      const level = this.#levelOf(op.type, key, "");
-      const number = BigInt.asIntN(64, lease);
-      entry = { kind: STEP.put, level, branch, key, end: "", value, flags: position | options, number };
-    } else if (op.type === "deleteRange") {
-      const level = this.#levelOf(op.type, key, op.request.rangeEnd);
-      const flags = position | (op.request.prevKv ? FLAG.prevKv : 0);
-      entry = { kind: STEP.delete, level, branch, key, end: endOf(op.request), value: "", flags, number: 0 };
-    } else {
-      const { maxRows, maxCount, special } = queryFor(op.request);
-      // A read of the past undoes logged events, so it runs before this transaction's writes, which are not logged yet.
-      const level = this.isWrite && op.request.revision <= 0 ? this.#levelOf(op.type, key, op.request.rangeEnd) : 0;
-      const options =
-        (needsNoValues(op.request) ? FLAG.keysOnly : 0) | (skipsUnleased(op.request) ? FLAG.leasedOnly : 0);
-      const flags = (maxCount << FLAG_BITS) | options;
-      const kind = special === null ? STEP.read : STEP.specialRead;
-      const number = special === null ? maxRows : this.#extras.push(...special) - special.length + 1;
-      entry = { kind, level, branch, key, end: endOf(op.request), value: "", flags, number };
-    }
-    this.entries.push(entry);
-    return { op, entry };
+    if (op.type === "txn") this.#addTxn(op.request, branch);
+    else if (op.type === "put") this.#addPut(op.request, branch, held);
+    else if (op.type === "deleteRange") this.#addDelete(op.request, branch);
+    else this.#addRead(op.request, branch);
   }
 
-  #levelOf(type: keyof typeof LEVELS, key: ByteString, rangeEnd: ByteString): number {
+  #addPut(
+    { key, value, lease, prevKv, ignoreValue, ignoreLease }: PutRequest,
+    branch: number,
+    held: readonly Compare[],
+  ): void {
+    const options =
+      (prevKv ? FLAG.prevKv : 0) | (ignoreValue ? FLAG.keepValue : 0) | (ignoreLease ? FLAG.keepLease : 0);
+    const isNew = provesAbsent(held, key) && (this.#keys.get(key)?.written ?? -1) < 0;
+    const kind = isNew && options === 0 ? STEP.insert : STEP.put;
+    const operation = this.#operationCount++;
+    this.#group(this.#levelOf("put", key, ""), kind)
+      .add(operation, branch, key, "")
+      .withArguments((operation << FLAG_BITS) | options, lease, value);
+    if (this.#putBranches.at(-1) !== branch) this.#putBranches.push(branch);
+  }
+
+  #addDelete(request: DeleteRangeRequest, branch: number): void {
+    const end = request.rangeEnd === "" ? "" : endOf(request);
+    const operation = this.#operationCount++;
+    this.#group(this.#levelOf("deleteRange", request.key, end), end === "" ? STEP.deleteKey : STEP.deleteRange)
+      .add(operation, branch, request.key, end)
+      .withArguments((operation << FLAG_BITS) | (request.prevKv ? FLAG.prevKv : 0));
+  }
+
+  #addRead(request: RangeRequest, branch: number): void {
+    const { key, rangeEnd, revision } = request;
+    const end = endOf(request);
+    const { maxRows, maxCount, special } = queryFor(request);
+    // A read of the past undoes logged events, so it runs before this transaction's writes, which are not logged yet.
+    const level = this.#isWrite && revision <= 0 ? this.#levelOf("range", key, rangeEnd === "" ? "" : end) : 0;
+    const options = (needsNoValues(request) ? FLAG.keysOnly : 0) | (skipsUnleased(request) ? FLAG.leasedOnly : 0);
+    const number = special === null ? maxRows : this.#extras.push(...special) - special.length + 1;
+    this.#group(level, special === null ? STEP.read : STEP.specialRead)
+      .add(this.#operationCount++, branch, key, end)
+      .withArguments((maxCount << FLAG_BITS) | options, number);
+  }
+
+  #group(level: number, kind: number): Group {
+    return (this.#groups[level * KINDS + kind] ??= new Group(kind));
+  }
+
+  /** @param end the exclusive end, or empty for a single key */
+  #levelOf(type: keyof typeof LEVELS, key: ByteString, end: ByteString): number {
     const isRead = type === "range";
-    const end = endOf({ key, rangeEnd });
-    let after = -1;
-    const follow = (other: Access): void => {
-      if (other.key < end && key < other.end) after = Math.max(after, other.written, isRead ? -1 : other.read);
-    };
-    let access = rangeEnd === "" ? this.#keys.get(key) : undefined;
-    this.#ranges.forEach(follow);
-    if (rangeEnd !== "") this.#keys.forEach(follow);
-    else if (access !== undefined) follow(access);
+    let access = end === "" ? this.#keys.get(key) : undefined;
+    let after = access === undefined ? -1 : lastConflict(access, isRead);
+    for (const range of this.#ranges) {
+      const level = lastConflict(range, isRead);
+      if (level > after && key < range.end && (end === "" ? range.key <= key : range.key < end)) after = level;
+    }
+    if (end !== "") {
+      for (const other of this.#keys.values()) {
+        const level = lastConflict(other, isRead);
+        if (level > after && key <= other.key && other.key < end) after = level;
+      }
+    }
     const level = LEVELS[type] + LEVELS_PER_ROUND * Math.ceil((after + 1 - LEVELS[type]) / LEVELS_PER_ROUND);
     if (access === undefined) {
       access = { key, end, read: -1, written: -1 };
-      if (rangeEnd === "") this.#keys.set(key, access);
+      if (end === "") this.#keys.set(key, access);
       else this.#ranges.push(access);
     }
     if (isRead) access.read = Math.max(access.read, level);
     else access.written = level;
     return level;
   }
+}
+
+function lastConflict({ read, written }: Access, isRead: boolean): number {
+  return isRead ? written : Math.max(read, written);
+}
+
+function comparedNumber({ target, version, createRevision, modRevision, lease }: Compare): number | bigint {
+  if (target === CompareTarget.create) return createRevision;
+  if (target === CompareTarget.mod) return modRevision;
+  if (target === CompareTarget.lease) return lease;
+  return target === CompareTarget.version ? version : 0;
+}
+
+function provesAbsent(held: readonly Compare[], key: ByteString): boolean {
+  for (const compare of held) {
+    const { target, result, createRevision, rangeEnd, leasedOnly } = compare;
+    if (createRevision !== 0 || target !== CompareTarget.create || result !== CompareResult.equal) continue;
+    if (rangeEnd === "" ? compare.key === key : leasedOnly !== true && compare.key <= key && key < endOf(compare)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+/** Returns three numbers for each step: its kind, its last entry, and a branch that contains all its operations. */
+function stepsOf(groups: readonly Group[]): number[] {
+  const steps: number[] = [];
+  let last = 0;
+  for (const { kind, branches } of groups) {
+    if (kind === STEP.specialRead) {
+      for (const branch of branches) steps.push(kind, ++last, branch);
+    } else {
+      const [first = ROOT_BRANCH] = branches;
+      steps.push(kind, (last += branches.length), branches.every((branch) => branch === first) ? first : ROOT_BRANCH);
+    }
+  }
+  return steps;
 }

@@ -57,7 +57,7 @@ import { Guards } from "./guards.ts";
 import { keyLimitOf } from "./key-limit.ts";
 import { Maintenance } from "./maintenance.ts";
 import { Notifications } from "./notifications.ts";
-import { Plan } from "./plan.ts";
+import { planOf } from "./plan.ts";
 import { txnResult } from "./results.ts";
 import { smallWriteParameters, smallWriteResult } from "./small-write.ts";
 import { readStatus } from "./status.ts";
@@ -306,8 +306,9 @@ export class PostgresStore implements ObservedStore {
         small = null;
         ctx.throwIfDone();
       }
-      const plan = new Plan(request, !isRead(request));
-      const { header, body } = await this.database.call(plan.isWrite ? WRITE : READ, plan.parameters(), ctx);
+      const isWrite = !isRead(request);
+      const plan = planOf(request, isWrite);
+      const { header, body } = await this.database.call(isWrite ? WRITE : READ, plan.parameters, ctx);
       return { ...txnResult(plan, body, header.revision), header };
     };
     return await this.#run(what, options, attempt, waitsForGuards);

@@ -182,7 +182,8 @@ export class Watches {
   #buffer(watch: RemoteWatch, events: readonly WatchEvent[]): void {
     const { key, without, prevKv } = watch.request;
     const rangeEnd = this.#watches.get(watch) ?? "";
-    const matching = events.filter(({ type, kv }) => kv.key >= key && kv.key < rangeEnd && !without.includes(type));
+    const inRange = events.filter(({ kv }) => kv.key >= key && kv.key < rangeEnd);
+    const matching = (prevKv ? withCommittedPrevKvs(inRange) : inRange).filter(({ type }) => !without.includes(type));
     if (matching.length > 0) this.#notifications.listen();
     for (const [revision, batch] of Map.groupBy(matching, ({ kv }) => kv.modRevision)) {
       watch.addEvents(revision, prevKv ? batch : batch.map((event) => ({ ...event, prevKv: null })));
@@ -198,6 +199,18 @@ export class Watches {
       this.#readAll();
     });
   }
+}
+
+/** As in etcd, an event's `prevKv` is from the previous revision, even if its transaction put the key and then deleted it. */
+function withCommittedPrevKvs(events: readonly WatchEvent[]): readonly WatchEvent[] {
+  const isOverwrite = ({ kv, prevKv }: WatchEvent): boolean => prevKv?.modRevision === kv.modRevision;
+  if (!events.some(isOverwrite)) return events;
+  const committed = new Map<ByteString, WatchEvent["prevKv"]>();
+  return events.map((event) => {
+    if (isOverwrite(event)) return { ...event, prevKv: committed.get(event.kv.key) ?? null };
+    committed.set(event.kv.key, event.prevKv);
+    return event;
+  });
 }
 
 function end(watch: RemoteWatch, error: QuorateError): void {

@@ -1,4 +1,5 @@
 /** Encodes the parameters of Quorate's SQL functions, and decodes their responses. */
+import { conversion } from "../../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, WatchEvent } from "../../../../shared/wire/kv.ts";
 
 /**
@@ -8,7 +9,8 @@ import type { ByteString, KeyValue, WatchEvent } from "../../../../shared/wire/k
 export const MAX_KEY_BYTES = 2_600;
 /** Greater than every key. */
 export const NO_END: ByteString = "\xff".repeat(MAX_KEY_BYTES + 1);
-const BYTEA_OID = 17;
+const OID = { bytea: 17, bigint: 20, int: 23 } as const;
+const ARRAY_HEADER_BYTES = 20;
 
 /** Returns the exclusive end of a range, which in etcd's notation may be a single key or unbounded. */
 export function endOf({ key, rangeEnd }: { readonly key: ByteString; readonly rangeEnd: ByteString }): ByteString {
@@ -20,15 +22,46 @@ export function numberArray(items: readonly (number | bigint)[]): string {
   return `{${items.join(",")}}`;
 }
 
-/** Encodes a `bytea[]` in PostgreSQL's binary format. */
+/** Allocates an array in PostgreSQL's binary format, and writes its header. Each element follows its length. */
+function binaryArray(type: keyof typeof OID, length: number, dataBytes: number): { out: Buffer; view: DataView } {
+  const out = Buffer.allocUnsafe(ARRAY_HEADER_BYTES + 4 * length + dataBytes);
+  const view = new DataView(out.buffer, out.byteOffset, out.length);
+  [1, 0, OID[type], length, 1].forEach((field, index) => view.setInt32(4 * index, field));
+  return { out, view };
+}
+
 export function byteaArray(items: readonly ByteString[]): Buffer {
-  const header = [1, 0, BYTEA_OID, items.length, 1];
-  const out = Buffer.allocUnsafe(items.reduce((size, item) => size + 4 + item.length, 4 * header.length));
-  let at = 0;
-  for (const field of header) at = out.writeInt32BE(field, at);
+  const dataBytes = items.reduce((size, item) => size + item.length, 0);
+  const { out, view } = binaryArray("bytea", items.length, dataBytes);
+  let at = ARRAY_HEADER_BYTES;
   for (const item of items) {
-    at = out.writeInt32BE(item.length, at);
-    if (item !== "") at += out.write(item, at, "latin1");
+    view.setInt32(at, item.length);
+    conversion.write(out, at + 4, item);
+    at += 4 + item.length;
+  }
+  return out;
+}
+
+/** @param items must fit in 32 bits */
+export function intArray(items: readonly number[]): Buffer {
+  const { out, view } = binaryArray("int", items.length, 4 * items.length);
+  let at = ARRAY_HEADER_BYTES;
+  for (const item of items) {
+    view.setInt32(at, 4);
+    view.setInt32(at + 4, item);
+    at += 8;
+  }
+  return out;
+}
+
+/** @param items integers; an unsigned one keeps its 64 bits */
+export function bigintArray(items: readonly (number | bigint)[]): Buffer {
+  const { out, view } = binaryArray("bigint", items.length, 8 * items.length);
+  let at = ARRAY_HEADER_BYTES;
+  for (const item of items) {
+    view.setInt32(at, 8);
+    view.setBigInt64(at + 4, BigInt(item));
+    at += 12;
   }
   return out;
 }
@@ -44,28 +77,34 @@ export function bytesOf(text: string | null | undefined): Buffer {
 
 export class Reader {
   readonly #bytes: Buffer;
+  readonly #view: DataView;
   #at = 0;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   get hasMore(): boolean {
     return this.#at < this.#bytes.length;
   }
 
+  byte(): number {
+    return this.#view.getUint8(this.#advance(1));
+  }
+
   int(): number {
-    return this.#bytes.readInt32BE(this.#advance(4));
+    return this.#view.getInt32(this.#advance(4));
   }
 
   /** Reads a non-negative `bigint` column that is below 2^53. */
   number(): number {
     const at = this.#advance(8);
-    return this.#bytes.readUInt32BE(at) * 2 ** 32 + this.#bytes.readUInt32BE(at + 4);
+    return this.#view.getUint32(at) * 2 ** 32 + this.#view.getUint32(at + 4);
   }
 
   bigint(): bigint {
-    return this.#bytes.readBigInt64BE(this.#advance(8));
+    return this.#view.getBigInt64(this.#advance(8));
   }
 
   bytes(length: number): Buffer {
@@ -77,7 +116,7 @@ export class Reader {
   }
 
   byteString(length: number): ByteString {
-    return this.#bytes.toString("latin1", this.#advance(length), this.#at);
+    return conversion.slice(this.#bytes, this.#advance(length), this.#at);
   }
 
   /** Reads the output of the SQL function `encode_kv`. */
