@@ -28,7 +28,7 @@ export function guardFunctions({ id: s, writeLock }: Schema): string {
   return `
 -- Runs in the user's transaction, whose role needs only USAGE on the schema. Returns '${HELD}', or 'unknown' if the client
 -- must ask the store.
-CREATE FUNCTION ${s}.guard(held text, cluster text, store_role text, idle_ms text) RETURNS text
+CREATE OR REPLACE FUNCTION ${s}.guard(held text, cluster text, store_role text, idle_ms text) RETURNS text
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp ${PINNED_PLANS} AS $$
 DECLARE
   isolation text := current_setting('transaction_isolation');
@@ -74,27 +74,28 @@ BEGIN
   RETURN CASE WHEN is_held AND found_cluster IS NOT NULL THEN '${HELD}' ELSE 'unknown' END;
 END $$;
 
-CREATE FUNCTION ${s}.fail_guard() RETURNS text LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION ${s}.fail_guard() RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
   RAISE 'a Quorate guard failed, so this transaction must roll back' USING ERRCODE = '${GUARD_RAISED.failed}';
 END $$;
 
 -- Checks the keys on the store's connection, after "guard". Advisory locks are local to a database, so seeing them also
 -- shows that the user's transaction is in this one.
-CREATE FUNCTION ${s}.check_guards(held text, seen bigint) RETURNS bytea LANGUAGE plpgsql ${PINNED_PLANS} AS $$
+CREATE OR REPLACE FUNCTION ${s}.check_guards(held text, seen bigint) RETURNS bytea LANGUAGE plpgsql ${PINNED_PLANS} AS $$
 DECLARE
   head record := ${s}.head(seen);
 BEGIN
   RETURN int8send(head.cluster_id) || int8send(0) || int4send(CASE
-    WHEN EXISTS (SELECT FROM ${HELD_KEYS} WHERE NOT EXISTS (SELECT FROM ${s}.kv JOIN ${s}.lease ON id = kv.lease
-      WHERE kv.key = h.key AND kv.create_revision = h.created AND expires > clock_timestamp())) THEN ${CHECKED.lost}
+    WHEN EXISTS (SELECT FROM ${HELD_KEYS} WHERE NOT EXISTS (SELECT FROM ${s}.kv
+      WHERE kv.key = h.key AND kv.create_revision = h.created
+        AND (SELECT expires > clock_timestamp() FROM ${s}.lease WHERE id = kv.lease))) THEN ${CHECKED.lost}
     WHEN EXISTS (SELECT FROM ${HELD_KEYS} WHERE NOT ${s}.is_guarded(h.key, h.created)) THEN ${CHECKED.notGuardedHere}
     ELSE ${CHECKED.held} END);
 END $$;
 
 -- Terminates the backends that guard the keys. Returns the process ID of each, which is 0 for a prepared transaction,
 -- and whether it was terminated.
-CREATE FUNCTION ${s}.end_guards(held text, seen bigint) RETURNS bytea LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION ${s}.end_guards(held text, seen bigint) RETURNS bytea LANGUAGE plpgsql AS $$
 DECLARE
   response bytea := int8send((${s}.head(seen)).cluster_id) || int8send(0);
   backend int;

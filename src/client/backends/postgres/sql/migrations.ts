@@ -25,14 +25,21 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
     smallWriteProcedure,
     leaseFunctions,
     historyFunctions,
-    guardFunctions,
     inboxSql,
     adminFunctions,
     keyLimitFunctions,
   ],
-  // Version 1 had these functions without the steps `insert` and `deleteKey`. Its clients can use them unchanged.
-  [readFunctions, writeFunctions, ({ id }) => `UPDATE ${id}.meta SET version = 2 WHERE true;\n`],
+  // Adds the steps `insert` and `deleteKey`, and avoids full scans. Clients of version 1 can use these functions too.
+  [readFunctions, writeFunctions, guardFunctions, finishVersion2],
 ];
+
+function finishVersion2({ id: s }: Schema): string {
+  return `
+-- The first caller on a connection decides the plan for all others, and not every caller pins its plans.
+ALTER FUNCTION ${s}.head SET enable_seqscan = off;
+UPDATE ${s}.meta SET version = 2 WHERE true;
+`;
+}
 
 export const SCHEMA_VERSION: number = MIGRATIONS.length;
 

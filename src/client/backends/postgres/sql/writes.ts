@@ -20,6 +20,14 @@ function intPair(high: string, low: string): string {
   return `int8send((${high})::bigint << 32 | ${low})`;
 }
 
+/**
+ * Returns the condition of an inner join with `kv`. With `=`, a plan that is made while the table is almost empty would
+ * scan all of it, and the connection keeps that plan when the table grows.
+ */
+function hasKey(key: string): string {
+  return `kv.key BETWEEN ${key} AND ${key}`;
+}
+
 /** Appends the events in `done` to those of the earlier steps. */
 const COLLECT_EVENTS = `prefixes := prefixes || done.prefixes;
       events := events || done.events;`;
@@ -61,7 +69,7 @@ function putStep(s: string): string {
         LEFT JOIN ${s}.kv old ON old.key = p.key WHERE taken[p.branch]),
       inserted AS (INSERT INTO ${s}.kv SELECT key, created, next, version, lease, value FROM put WHERE version = 1),
       updated AS (UPDATE ${s}.kv SET mod_revision = next, version = put.version, lease = put.lease, value = put.value
-        FROM put WHERE put.version > 1 AND kv.key = put.key)
+        FROM put WHERE put.version > 1 AND ${hasKey("put.key")})
       SELECT array_agg(${s}.log_prefix(key)) AS prefixes,
         array_agg(int4send(put.flags >> ${FLAG_BITS}) || ${s}.encode_kv(key, created, next, version, lease, value)
           || coalesce(previous, '')) AS events,
@@ -139,7 +147,7 @@ BEGIN
     CASE steps[3 * step + 1]
     ${insertStep(s)}
     ${putStep(s)}
-    ${deleteStep(s, STEP.deleteKey, { start: "keys" }, "key = d.start")}
+    ${deleteStep(s, STEP.deleteKey, { start: "keys" }, hasKey("d.start"))}
     ${deleteStep(s, STEP.deleteRange, { start: "keys", range_end: "ends" }, "key >= d.start AND key < d.range_end")}
     ${readSteps(s)}
     END CASE;
