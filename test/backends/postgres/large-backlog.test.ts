@@ -1,7 +1,7 @@
 /** Checks what keeps the cost of a request independent of the backlog and of the number of clients. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { after, before, describe, test } from "node:test";
+import { after, before, describe, mock, test } from "node:test";
 import { connect } from "../../../src/client/backends/postgres/index.ts";
 import { comparison, prefixRange, putRequest, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { getOverview } from "../../../src/dashboard/routes/overview.ts";
@@ -139,6 +139,30 @@ describe("PostgreSQL with a large backlog", { skip: missing(POSTGRES) }, () => {
     await queue.send("fits");
     await assert.rejects(queue.send("too many"), { code: "QUEUE_FULL" });
     await assert.rejects(q.queue("orders", { maxLength: 10 }).send("too many"), { code: "QUEUE_FULL" });
+  });
+
+  test("a watch that tolerates delay gets the client's own writes without a read for each", async () => {
+    const schema = randomUUID();
+    await using writer = await open(schema);
+    await using q = await connect(server.connectionString, { schema, pollMs: 600_000, connectTimeoutMs: 60_000 });
+    const request = { key: "watched", rangeEnd: "", startRevision: 0, prevKv: false, without: [], progress: false };
+    const watch = q.store.watch({ ...request, toleratesDelay: true });
+    await watch.ready;
+    const batches = watch[Symbol.asyncIterator]();
+    const nextValue = async () => (await batches.next()).value.events[0].kv.value;
+    // The second event can only come from a notification, so the client is listening.
+    for (const value of ["first", "second"]) {
+      await writer.kv.put("watched", value);
+      assert.equal(await nextValue(), value);
+    }
+
+    const call = mock.method(q.store.database, "call");
+    const values = Array.from({ length: 20 }, (_, n) => `own ${n}`);
+    for (const value of values) await q.kv.put("watched", value);
+    await writer.kv.put("watched", "last");
+    for (const value of [...values, "last"]) assert.equal(await nextValue(), value);
+    const reads = call.mock.calls.filter(({ arguments: [statement] }) => statement.name === "changes").length;
+    assert.ok(reads >= 1 && reads <= 4, `the client read the log ${reads} times`);
   });
 
   test("a client listens for notifications only while a watch needs them", async () => {

@@ -22,7 +22,10 @@ export interface PgClient {
   end(): Promise<void>;
   on(event: "error" | "end", listener: () => void): unknown;
   on(event: "notice", listener: (notice: { readonly routine?: string; readonly message?: string }) => void): unknown;
-  on(event: "notification", listener: (notification: { readonly payload?: string }) => void): unknown;
+  on(
+    event: "notification",
+    listener: (notification: { readonly payload?: string; readonly processId: number }) => void,
+  ): unknown;
 }
 
 /** The columns of a row, as text. */

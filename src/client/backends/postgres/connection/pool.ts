@@ -64,6 +64,12 @@ export class Pool {
     }
   }
 
+  /** Whether one of the connections is to this server process. Behind a pooler, none is known to be. */
+  isConnectedTo(processId: number): boolean {
+    for (const { client } of this.#all) if (client.processID === processId) return true;
+    return false;
+  }
+
   /** Replaces all connections, the busy ones when their work ends. They may lead to a former primary. */
   renew(): void {
     this.#closeIdle(Number.POSITIVE_INFINITY, 0);

@@ -25,8 +25,11 @@ export interface NotificationSettings {
 }
 
 export class Notifications {
-  /** Called with the prefixes of the keys that were written, or with null if any may have been. */
-  onChange: (prefixes: readonly ByteString[] | null) => void = () => undefined;
+  /**
+   * Called with the prefixes of the keys that were written, or with null if any may have been, and with whether this
+   * client is known to have written them.
+   */
+  onChange: (prefixes: readonly ByteString[] | null, isOwn: boolean) => void = () => undefined;
   readonly #dialler: Dialler;
   readonly #hasOwnUrl: boolean;
   readonly #database: Database;
@@ -84,9 +87,10 @@ export class Notifications {
       await opened;
       // A pooler in transaction mode would accept LISTEN, and deliver nothing.
       if (!this.#hasOwnUrl && !(await connection.isDirect())) return this.close();
-      connection.client.on("notification", ({ payload = "" }) => {
+      connection.client.on("notification", ({ payload = "", processId }) => {
         this.onChange(
           payload === "" ? null : payload.split(" ").map((hex) => Buffer.from(hex, "hex").toString("latin1")),
+          this.#database.pool.isConnectedTo(processId),
         );
       });
       await connection.query(`LISTEN ${this.#database.schema.channel}`);
@@ -96,7 +100,7 @@ export class Notifications {
       connection.client.on("end", () => this.#connection === connection && this.#reconnect());
       this.#failures = 0;
       this.#check(connection);
-      this.onChange(null);
+      this.onChange(null, false);
     } catch (error) {
       this.#connection?.destroy();
       // The calls and the polls report an outage of the server itself.

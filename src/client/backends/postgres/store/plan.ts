@@ -24,6 +24,8 @@ const ROOT_BRANCH = 1;
 const LEVELS = { range: 0, put: 1, deleteRange: 2 } as const;
 const LEVELS_PER_ROUND = 3;
 const KINDS = Object.keys(STEP).length;
+/** Fewer inserts join the puts of their level, because another statement would cost more than they save. */
+const MIN_SEPARATE_INSERTS = 32;
 const NO_COMPARISONS: readonly Compare[] = [];
 
 /**
@@ -49,6 +51,7 @@ export function planOf(request: TxnRequest, isWrite: boolean): Plan {
 /** The entries of one kind and level, as parallel arrays. */
 class Group {
   readonly kind: number;
+  readonly level: number;
   readonly operations: number[] = [];
   /** For a comparison, the number of its transaction. */
   readonly branches: number[] = [];
@@ -58,8 +61,9 @@ class Group {
   readonly flags: number[] = [];
   readonly numbers: (number | bigint)[] = [];
 
-  constructor(kind: number) {
+  constructor(kind: number, level = -1) {
     this.kind = kind;
+    this.level = level;
   }
 
   add(operation: number, branch: number, key: ByteString, end: ByteString): this {
@@ -187,7 +191,7 @@ class Planner {
   }
 
   #group(level: number, kind: number): Group {
-    return (this.#groups[level * KINDS + kind] ??= new Group(kind));
+    return (this.#groups[level * KINDS + kind] ??= new Group(kind, level));
   }
 
   /** @param end the exclusive end, or empty for a single key */
@@ -243,9 +247,12 @@ function provesAbsent(held: readonly Compare[], key: ByteString): boolean {
 function stepsOf(groups: readonly Group[]): number[] {
   const steps: number[] = [];
   let last = 0;
-  for (const { kind, branches } of groups) {
+  for (const [at, { kind, level, branches }] of groups.entries()) {
+    const followsPuts = groups[at - 1]?.kind === STEP.put && groups[at - 1]?.level === level;
     if (kind === STEP.specialRead) {
       for (const branch of branches) steps.push(kind, ++last, branch);
+    } else if (followsPuts && branches.length < MIN_SEPARATE_INSERTS) {
+      steps.splice(-2, 2, (last += branches.length), ROOT_BRANCH);
     } else {
       const [first = ROOT_BRANCH] = branches;
       steps.push(kind, (last += branches.length), branches.every((branch) => branch === first) ? first : ROOT_BRANCH);

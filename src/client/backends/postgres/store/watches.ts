@@ -56,7 +56,7 @@ export class Watches {
     this.#clock = clock;
     this.#inFlight = inFlight;
     this.#notifications = notifications;
-    notifications.onChange = (prefixes) => this.changed(prefixes);
+    notifications.onChange = (prefixes, isOwn) => this.#onChange(prefixes, isOwn);
     database.identity.onChange((reason) => {
       this.#lastRead = 0;
       this.#freshness.reset(0);
@@ -98,8 +98,10 @@ export class Watches {
   }
 
   /** Reads the log if a watch may cover a key with one of the prefixes. Null means any key. */
-  changed(prefixes: readonly ByteString[] | null): void {
+  #onChange(prefixes: readonly ByteString[] | null, isOwn: boolean): void {
     for (const [{ request }, rangeEnd] of this.#watches) {
+      // A sender's read of its own handoff would compete with the consumer's, which starts the handler.
+      if (isOwn && request.toleratesDelay === true) continue;
       const covers = (prefix: ByteString): boolean =>
         prefix < rangeEnd && prefix >= request.key.slice(0, prefix.length);
       if (prefixes !== null && !prefixes.some(covers)) continue;
