@@ -5,6 +5,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import type zookeeper from "node-zookeeper-client";
 import { connect } from "../../../src/client/backends/zookeeper/index.ts";
+import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { acquire, EXCLUSIVE, LIMIT } from "../conformance/steps.ts";
 import { LONG_TIMEOUTS, type ZooKeeperServer } from "./server.ts";
@@ -88,22 +89,35 @@ export function longQueues(context: () => { server: ZooKeeperServer; admin: zook
     await assert.rejects(a.semaphore(name, { permits: COUNT + 1 }).acquire(LIMIT), { code: "MISMATCH" });
   });
 
-  test("when a lock's path is recreated, its waiters are evicted and the new holder is respected", async () => {
-    const { server, admin } = context();
-    await using q = await connect(server.url, LONG_TIMEOUTS);
-    const { read, write } = q.readWriteLock("recreated");
-    await write.acquire(LIMIT);
-    const waiters = Array.from({ length: 40 }, () => q.readWriteLock("recreated").write.acquire());
-    void Promise.allSettled(waiters);
-    await q.counter("unused").get(LIMIT);
-    const replace = admin.transaction();
-    for (const child of await promisify(admin.getChildren.bind(admin))("/recreated"))
-      replace.remove(`/recreated/${child}`);
-    replace.remove("/recreated").create("/recreated").create("/recreated/x-__WRIT__0000000000");
-    await promisify(replace.commit.bind(replace))();
-    assert.equal(await read.tryAcquire(LIMIT), null);
-    for (const waiter of waiters) await assert.rejects(waiter, { code: "EVICTED" });
-  });
+  for (const isDisconnected of [false, true]) {
+    const when = `when a lock's path is recreated${isDisconnected ? " during a disconnection" : ""}`;
+    test(`${when}, its waiters are evicted and the new holder is respected`, async () => {
+      const { server, admin } = context();
+      using proxy = await FaultProxy.start(server.port);
+      await using q = await connect(`zookeeper://127.0.0.1:${proxy.port}`, LONG_TIMEOUTS);
+      const name = `recreated-${isDisconnected}`;
+      const path = `/${name}`;
+      const { read, write } = q.readWriteLock(name);
+      await write.acquire(LIMIT);
+      const waiters = Array.from({ length: 40 }, () => q.readWriteLock(name).write.acquire(LIMIT));
+      void Promise.allSettled(waiters);
+      const listAll = async (): Promise<string[]> => {
+        const children = await promisify(admin.getChildren.bind(admin))(path);
+        assert.equal(children.length, 1 + waiters.length);
+        return children;
+      };
+      const replace = admin.transaction();
+      for (const child of await eventually("all waiters have joined", listAll, { withinMs: 15_000 })) {
+        replace.remove(`${path}/${child}`);
+      }
+      replace.remove(path).create(path).create(`${path}/x-__WRIT__0000000000`);
+      if (isDisconnected) proxy.killSilently();
+      await promisify(replace.commit.bind(replace))();
+      if (isDisconnected) proxy.disconnect();
+      assert.equal(await read.tryAcquire(LIMIT), null);
+      for (const waiter of waiters) await assert.rejects(waiter, { code: "EVICTED" });
+    });
+  }
 
   test("readers and writers of several clients exclude each other while waiters give up", async () => {
     const clients = await Promise.all([1, 2, 3].map(() => connect(context().server.url, LONG_TIMEOUTS)));

@@ -82,6 +82,11 @@ export class WaitQueue {
     if (index !== -1) this.#own.splice(index, 1);
   }
 
+  /** Whether one of the session's znodes is known to have been deleted. */
+  isDropped(own: Entry): boolean {
+    return !this.#own.includes(own);
+  }
+
   isListed({ name }: Entry): boolean {
     return this.#listed.has(name);
   }
@@ -140,9 +145,11 @@ export class WaitQueue {
     const ready = this.length > SHORT_LIST ? this.#lastListing : Promise.resolve();
     const done = ready.then(async () => {
       if (this.#nextListing?.done === done) this.#nextListing = null;
+      const createdBefore = [...this.#own];
       const response = await connection.send(connection.protocol.getChildren(this.#parent, false), Status.noNode);
       const entries = entriesOf(response?.children ?? [], this.#roles);
       this.#listed = new Map(entries.map((entry) => [entry.name, entry]));
+      for (const own of createdBefore) if (!this.isListed(own)) this.drop(own.name);
       this.#coveredThrough = entries.at(-1)?.sequence ?? -1;
       this.#parentZxid = response?.stat.czxid ?? null;
     });

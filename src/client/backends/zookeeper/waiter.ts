@@ -28,6 +28,8 @@ export class Waiter extends Contender {
     // Once another client's znode is deleted, those ahead of it usually are too, so it is not worth trying the next.
     let mayBeStale = this.#waitedForOthers;
     for (;;) {
+      // If the parent was recreated, another contender's listing names new znodes that only seem to be ahead.
+      if (queue.isDropped(own)) this.#assertPresent(false);
       // Waiting for the session's own znode needs no listing, whatever lies between the two.
       this.ownBlocker = queue.ownBlocker(own);
       const blockers = this.ownBlocker === undefined ? queue.listedBlockers(own) : [];
