@@ -32,7 +32,6 @@ export async function runInParallel(stages, { cores, cwd, signal }, onFileEnd) {
       if (kind === undefined) return;
       const job = queues[kind].shift();
       const started = performance.now();
-      const events = [];
       const env = { ...process.env, ...job.stage.env };
       const preloads = kind === "cpuBound" ? [LOWER_PRIORITY] : [];
       if (usesFastCheck(job.file)) {
@@ -41,13 +40,39 @@ export async function runInParallel(stages, { cores, cwd, signal }, onFileEnd) {
       if (job.stage.env.QUORATE_TEST_PACKAGE !== undefined) preloads.push(pathToFileURL(join(cwd, USE_PACKAGE)).href);
       const execArgv = preloads.flatMap((url) => ["--import", url]);
       const { timeout } = job.stage;
-      for await (const event of run({ files: [job.file], concurrency: 1, timeout, cwd, signal, env, execArgv })) {
-        events.push(event);
-      }
+      const events = await runFile(job.file, { timeout, cwd, signal, env, execArgv });
       onFileEnd(job, events, (performance.now() - started) / 1_000);
     }
   };
   await Promise.all(Array.from({ length: slots }, (_, slot) => runSlot(slot)));
+}
+
+/**
+ * Returns the events of one file. Node applies `timeout` only to tests, and would wait forever for a process that has left
+ * a socket open. The file therefore also fails, and its process is stopped, if it runs no test for that long.
+ */
+async function runFile(file, { signal, ...options }) {
+  const idle = new AbortController();
+  const running = new Set();
+  const timer = setTimeout(() => {
+    if (running.size > 0) return;
+    const problem = `no test has run for ${options.timeout / 1_000} s, and the process has not exited`;
+    idle.abort(new Error(`${problem}: close every client, server and timer that the tests start`));
+  }, options.timeout);
+  const events = [];
+  const stream = run({ ...options, files: [file], concurrency: 1, signal: AbortSignal.any([signal, idle.signal]) });
+  for await (const event of stream) {
+    events.push(event);
+    const { type, data } = event;
+    // Node reports the file itself as a test too.
+    if ((type !== "test:dequeue" && type !== "test:complete") || data.name === file) continue;
+    const id = `${data.nesting} ${data.name}`;
+    if (type === "test:dequeue") running.add(id);
+    else running.delete(id);
+    timer.refresh();
+  }
+  clearTimeout(timer);
+  return events;
 }
 
 /**

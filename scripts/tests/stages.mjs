@@ -19,7 +19,7 @@ const OTHER_TARGETS = ["embedded", "etcd", "etcd-current", "postgres", "pgbounce
  * @property {string} name
  * @property {string[]} files
  * @property {boolean} cpuBound false if the tests mostly wait for clusters
- * @property {number} timeout per file, in milliseconds
+ * @property {number} timeout per test, in milliseconds
  * @property {Record<string, string>} env additional environment variables for the tests
  */
 
