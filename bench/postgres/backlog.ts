@@ -16,6 +16,8 @@ import { QUEUE, quorate, TIMEOUTS } from "./subjects.ts";
 import { submitBacklog } from "./workloads.ts";
 
 const SMALL_BACKLOG = 10_000;
+/** Enough tasks for a worker's memory to level off. */
+const LONG_RUN = 100_000;
 const MAX_CPU_RATIO = 1.5;
 const MAX_RSS_MIB = 200;
 const MAX_PAGE_MS = 1_000;
@@ -48,13 +50,13 @@ export async function measureBacklog(
   await build({ entryPoints, outfile: WORKER, bundle: true, platform: "node", format: "esm", packages: "external" });
   await using large = await createDatabase();
   console.error(`submitting ${formatNumber(waiting)} tasks`);
-  await fill(large, waiting + (rounds + 1) * SMALL_BACKLOG);
+  await fill(large, waiting + rounds * SMALL_BACKLOG + 2 * LONG_RUN);
   const runs: Record<"small" | "large", Drained[]> = { small: [], large: [] };
   for (let round = 0; round < rounds; round++) {
     await using small = await createDatabase();
     await fill(small, SMALL_BACKLOG);
-    runs.small.push(await drain(small));
-    runs.large.push(await drain(large));
+    runs.small.push(await drain(small, SMALL_BACKLOG));
+    runs.large.push(await drain(large, SMALL_BACKLOG));
   }
   const row = (tasks: number, drained: readonly Drained[]): string[] => [
     `${formatNumber(tasks)} waiting tasks`,
@@ -64,11 +66,12 @@ export async function measureBacklog(
   ];
   const cpuOf = (drained: readonly Drained[]): number => median(drained.map((run) => run.clientUs + run.serverUs));
   const ratio = cpuOf(runs.large) / cpuOf(runs.small);
-  const rssMib = Math.max(...runs.large.map((run) => run.rssMib));
   const header = ["backlog", "client µs", "server µs", "RSS MiB", "young generation MiB"];
   console.log(`\n${table([header, row(SMALL_BACKLOG, runs.small), row(waiting, runs.large)])}`);
   console.log(`CPU per task: ${ratio.toFixed(2)} times; target ≤ ${MAX_CPU_RATIO}`);
-  const limited = await drain(large, [SMALL_YOUNG_GENERATION]);
+  const { rssMib } = await drain(large, LONG_RUN);
+  const limited = await drain(large, LONG_RUN, [SMALL_YOUNG_GENERATION]);
+  console.log(`RSS after ${formatNumber(LONG_RUN)} tasks: ${formatNumber(rssMib)} MiB; target < ${MAX_RSS_MIB}`);
   console.log(`RSS with ${SMALL_YOUNG_GENERATION}: ${formatNumber(limited.rssMib)} MiB`);
   const pages = await timePages(large, rounds, "");
   await addDoneTasks(large, waiting);
@@ -108,9 +111,9 @@ async function addDoneTasks(database: Database, tasks: number): Promise<void> {
   await database.sql("VACUUM ANALYZE");
 }
 
-async function drain(database: Database, flags: readonly string[] = []): Promise<Drained> {
+async function drain(database: Database, tasks: number, flags: readonly string[] = []): Promise<Drained> {
   const serverMs = database.serverCpuMs();
-  const args = [...flags, WORKER, database.url, `${SMALL_BACKLOG}`];
+  const args = [...flags, WORKER, database.url, `${tasks}`];
   const { stdout } = await promisify(execFile)(process.execPath, args);
   const { handled, cpuUs, ...memory } = JSON.parse(stdout) as Record<
     "handled" | "cpuUs" | "rssMib" | "youngMib",
