@@ -17,7 +17,7 @@ export const RULES = [
   ["soak", "src/client/transactions/protocol/exhaustive.test.ts"],
   ["soak", "test/mutation/sample.test.ts"],
   ["soak", "{chaos,conformance,interop}-*"],
-  ["soak", "behaviour-pgbouncer"],
+  ["soak", "behaviour-{paxos,zab,pgbouncer}"],
 
   // Fast, self-contained tests that the rules below would otherwise assign to the integration suite.
   ["quick", "behaviour-embedded"],
