@@ -3,10 +3,16 @@ import { createHash } from "node:crypto";
 import type { KeyValue, Quorate } from "../../src/index.ts";
 import { coordination } from "./scenarios/coordination.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
+import { taskFeatures } from "./scenarios/task-features.ts";
 import { transactions } from "./scenarios/transactions.ts";
 import { work } from "./scenarios/work.ts";
 
-export const SCENARIOS: Readonly<Record<string, Scenario>> = { ...coordination, ...transactions, ...work };
+export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  ...coordination,
+  ...transactions,
+  ...taskFeatures,
+  ...work,
+};
 export const ROOT = { name: "root", password: "root password" };
 /** A user that may only read keys under `public/`. */
 export const READER = { name: "reader", password: "pässword" };

@@ -4,24 +4,16 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { describe, type TestContext, test } from "node:test";
+import { describe, test } from "node:test";
 import * as api from "../../src/index.ts";
 import { quorate } from "../e2e/command.ts";
-import { type Contents, READER, ROOT, readHistory, readKeys, SCENARIOS, type StoredKey } from "./contents.ts";
-import { CURRENT, ENGINES, FIXTURES, readJson, releases, unpack } from "./releases.ts";
+import { READER, ROOT, readKeys, type StoredKey } from "./contents.ts";
+import { assertWhole, CLIENT, OPTIONS, openFixture, resumeAll } from "./fixture.ts";
+import { CURRENT, ENGINES, releases } from "./releases.ts";
 import { Server } from "./server.ts";
 
-const CLIENT = { sessionTtlMs: 60_000 };
-/** Scenarios run concurrently, because several wait for the same leases to expire. */
-const OPTIONS = { concurrency: true, timeout: 600_000 };
 /** This release has no snapshot files, and its backups omit users and all keys that are attached to a lease. */
 const FIRST_RELEASE = "e0cf9c7";
-
-async function assertWhole(q: api.Quorate, { keys, history, compactedAt, revision }: Contents): Promise<void> {
-  assert.deepEqual(await readKeys(q, revision), keys);
-  assert.deepEqual(await readHistory(q, compactedAt, revision), history);
-  await assert.rejects(readKeys(q, compactedAt - 1), { code: "COMPACTED" });
-}
 
 async function assertPermissions({ url }: Server): Promise<void> {
   await using anonymous = await api.connect(url);
@@ -32,37 +24,15 @@ async function assertPermissions({ url }: Server): Promise<void> {
   await assert.rejects(reader.kv.get("last"), { code: "PERMISSION_DENIED" });
 }
 
-async function resumeAll(
-  t: TestContext,
-  q: api.Quorate,
-  { runs }: Contents,
-  { hasLeases = true, isBackup = false } = {},
-): Promise<void> {
-  await Promise.all(
-    runs.map(({ scenario, name, saved }) =>
-      t.test(name, async () => {
-        const steps = SCENARIOS[scenario];
-        assert.ok(steps !== undefined, `the recorded scenario "${scenario}" was removed`);
-        await steps.resume({ api, q, name, saved, hasLeases, isBackup });
-      }),
-    ),
-  );
-}
-
 function unleased(keys: readonly StoredKey[]): Record<string, string> {
   return Object.fromEntries(keys.filter(({ lease }) => lease === "0").map(({ key, valueHash }) => [key, valueHash]));
 }
 
 for (const release of releases()) {
   describe(`data written by ${release}`, () => {
-    function open(name: string): { directory: string; contents: Contents } {
-      const directory = unpack(join(FIXTURES, release, `${name}.tar.gz`));
-      return { directory, contents: readJson(directory, "contents.json") };
-    }
-
     for (const engine of ENGINES) {
       test(`opens the data directory of a ${engine} member`, OPTIONS, async (t) => {
-        const { directory, contents } = open(engine);
+        const { directory, contents } = openFixture(release, engine);
         await using server = await Server.create(join(directory, "data"));
         await server.start(CURRENT, [`--engine=${engine}`]);
         await assertPermissions(server);
@@ -79,14 +49,14 @@ for (const release of releases()) {
     }
 
     test("opens the data directory of an embedded member", OPTIONS, async (t) => {
-      const { directory, contents } = open("embedded");
+      const { directory, contents } = openFixture(release, "embedded");
       await using q = await api.start({ ...CLIENT, dataDir: join(directory, "data") });
       await assertWhole(q, contents);
       await resumeAll(t, q, contents);
     });
 
     test("restores a backup", OPTIONS, async (t) => {
-      const { directory, contents } = open("backup");
+      const { directory, contents } = openFixture(release, "backup");
       await using server = await Server.create();
       await server.start(CURRENT);
       await server.cli(CURRENT, "restore", join(directory, "backup.jsonl"));
@@ -100,7 +70,7 @@ for (const release of releases()) {
     if (release === FIRST_RELEASE) return;
 
     test("restores a snapshot file", OPTIONS, async (t) => {
-      const { directory, contents } = open("snapshot-file");
+      const { directory, contents } = openFixture(release, "snapshot-file");
       await using server = await Server.create(join(directory, "data"));
       const flags = [`--data-dir=${server.dataDir}`, `--initial-advertise-peer-urls=${server.peerUrl}`];
       const restored = await quorate(["snapshot", "restore", join(directory, "snapshot.db"), ...flags]);

@@ -7,10 +7,13 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, globSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { cpSync, existsSync, globSync, mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Quorate } from "../../src/index.ts";
+import { PostgresServer } from "../support/postgres-server.ts";
 import { type Contents, READER, ROOT, type Run, readHistory, readKeys, SCENARIOS } from "./contents.ts";
+import { crashWithInboxRows, dump } from "./postgres.ts";
 import { checkOut, ENGINES, FIXTURES, importEntryPoint, temporaryDirectory } from "./releases.ts";
 import type { Api } from "./scenarios/scenario.ts";
 import { Server } from "./server.ts";
@@ -29,12 +32,18 @@ const realNow = Date.now;
 const backdatedByMs = realNow() - Date.UTC(2025, 0, 2);
 Date.now = () => realNow() - backdatedByMs;
 
+// Failed tasks store their stack traces, which would contain the paths of this checkout.
+Error.stackTraceLimit = 0;
+
 const checkout = given === undefined ? checkOut(commit) : resolve(given);
 const api = await importEntryPoint<Api>(checkout, ".");
+const codecs = await importEntryPoint(checkout, "./codec");
 const output = temporaryDirectory();
 
 for (const engine of ENGINES) await recordMember(engine);
 await recordEmbedded();
+await recordPostgres();
+await recordMigrations();
 await recordSaved("backup", ["backup"], "backup.jsonl");
 await recordSaved("snapshot-file", ["snapshot", "save"], "snapshot.db");
 writeFileSync(join(output, "surface.txt"), `${(await recordSurface(checkout)).join("\n")}\n`);
@@ -83,6 +92,33 @@ async function recordEmbedded(): Promise<void> {
   pack("embedded", directory, contents);
 }
 
+async function recordPostgres(): Promise<void> {
+  const directory = temporaryDirectory();
+  await using stack = new AsyncDisposableStack();
+  const server = stack.adopt(await PostgresServer.start(), (started) => started.stop());
+  const q = await (await importEntryPoint(checkout, "./postgres")).connect(server.connectionString, CLIENT);
+  const compactedAt = await compact(q);
+  const contents = await readContents(q, await writeScenarios(q, "postgres"), compactedAt);
+  await crashWithInboxRows(q, server);
+  await dump(server, join(directory, "dump.sql"));
+  pack("postgres", directory, contents);
+}
+
+/** Writes the text of each PostgreSQL migration, and their checksums in the format of `sha256sum`. */
+async function recordMigrations(): Promise<void> {
+  const load = (file: string) => import(join(checkout, "src/client/backends/postgres/sql", file));
+  const [{ SCHEMA_VERSION, upgradeSql }, { schemaNamed }] = [await load("migrations.ts"), await load("schema.ts")];
+  const directory = join(output, "migrations");
+  mkdirSync(directory);
+  let checksums = "";
+  for (let version = 1; version <= SCHEMA_VERSION; version++) {
+    const sql = upgradeSql(schemaNamed("quorate"), version - 1, version);
+    writeFileSync(join(directory, `${version}.sql`), sql);
+    checksums += `${createHash("sha256").update(sql).digest("hex")}  ${version}.sql\n`;
+  }
+  writeFileSync(join(directory, "SHA256SUMS"), checksums);
+}
+
 /**
  * Populates a cluster with users and every scenario, saves it to `file` with the subcommand `save`, and packs the
  * result as the fixture `name`.
@@ -128,7 +164,7 @@ async function writeScenarios(q: Quorate, prefix: string): Promise<Run[]> {
   const runs: Run[] = [];
   for (const [scenario, steps] of Object.entries(SCENARIOS)) {
     const name = `${prefix}-${scenario}`;
-    runs.push({ scenario, name, saved: (await steps.write({ api, q, name })) ?? "" });
+    runs.push({ scenario, name, saved: (await steps.write({ api, codecs, q, name })) ?? "" });
   }
   return runs;
 }

@@ -20,6 +20,12 @@ export function releases(): string[] {
   return readdirSync(FIXTURES).filter((name) => !name.startsWith("."));
 }
 
+/** Returns the releases that have an entry point, such as `quorate/postgres`. */
+export function releasesWith(specifier: string): string[] {
+  const surfaceOf = (release: string): string => readFileSync(join(FIXTURES, release, "surface.txt"), "utf8");
+  return releases().filter((release) => surfaceOf(release).includes(`export ${specifier} `));
+}
+
 /** Creates a directory that is removed when the process exits. */
 export function temporaryDirectory(): string {
   return mkdtempSync(join(scratch, "d"));

@@ -39,8 +39,6 @@ export interface BackendFixture {
   readonly skip?: string | false;
   /** The module that exports `connect`. */
   readonly module: URL;
-  /** Set if no release has this backend. */
-  readonly isUnreleased?: boolean;
   /**
    * The `sessionTtlMs` of clients that are meant to lose their locks. The suite's other clients ask for 120 s, of
    * which the server must grant at least 40 s.

@@ -4,20 +4,18 @@ import { join } from "node:path";
 import { before, describe } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
-import { checkOut, entryPoints, missingHistory, releases } from "../../release/releases.ts";
+import { checkOut, entryPoints, missingHistory, releasesWith } from "../../release/releases.ts";
 import type { SuiteContext } from "./context.ts";
 import { type Client, connectTo } from "./fixture.ts";
 import { acquire, assertIncreasing, assertTaken, EXCLUSIVE, LIMIT, roundTrips } from "./steps.ts";
 
-/** The release that has no outside backends. */
-const BEFORE_BACKENDS = "e0cf9c7";
 const ROUNDS = 4;
 
 export function releasedClients(suite: SuiteContext): void {
   // `test/release` covers the built-in client.
   const backend = /\/backends\/(\w+)\/index\.ts$/.exec(suite.fixture.module.pathname)?.[1];
-  if (backend === undefined || suite.fixture.isUnreleased) return;
-  for (const release of releases().filter((name) => name !== BEFORE_BACKENDS)) {
+  if (backend === undefined) return;
+  for (const release of releasesWith(`quorate/${backend}`)) {
     describe(release, { skip: missingHistory(release), concurrency: true }, () => {
       let module: URL;
       before(() => {

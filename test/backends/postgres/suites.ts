@@ -11,7 +11,6 @@ export function fixtureFor(route: Route, options?: PostgresServerOptions): Backe
     name: route === "postgres" ? "PostgreSQL" : "PostgreSQL behind PgBouncer",
     skip: missingPostgres(route),
     module: MODULE,
-    isUnreleased: true,
     shortTtlMs: 3_000,
     shortSession: { sessionTtlMs: 3_000 },
     hasLocks: true,

@@ -7,7 +7,7 @@ import { schemaNamed } from "../../../src/client/backends/postgres/sql/schema.ts
 import { grantScript, migrationScript } from "../../../src/client/backends/postgres/sql/script.ts";
 import { checkOut, importEntryPoint, missingHistory } from "../../release/releases.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
-import { missing } from "../../support/programs.ts";
+import { missing, output } from "../../support/programs.ts";
 
 const VERSION_1 = "69ab53d7";
 const LIMIT = { timeoutMs: 60_000 };
@@ -51,6 +51,18 @@ describe("a schema of version 1", { skip: missing(POSTGRES) || missingHistory(VE
     await using restarted = await earlier.connect(server.connectionString, options);
     await using _worker = restarted.tasks.type("double").work((n) => 2 * n, { concurrency: 16 });
     assert.deepEqual(await resultsOf(await q.tasks.type("double").submitAll(inputs)), doubled);
+  });
+
+  test("has the same tables and functions after its upgrade as a new schema", async () => {
+    const definitionAfter = async (...versions) => {
+      for (const version of versions) await (await version.connect(server.connectionString, PATIENT)).close();
+      const args = ["--schema-only", "--schema=quorate", server.connectionString];
+      const dump = await output(server.program("pg_dump"), args);
+      await server.query("DROP SCHEMA quorate CASCADE");
+      // Each dump has a random key for psql. Only new schemas compress the log, because that change locks the table.
+      return dump.split("\n").filter((line) => !/^\\(un)?restrict |log ALTER COLUMN events SET/.test(line));
+    };
+    assert.deepEqual(await definitionAfter(earlier, { connect }), await definitionAfter({ connect }));
   });
 
   test("that the role does not own is refused with the remedy, and the printed SQL upgrades it", async () => {

@@ -1,3 +1,5 @@
+import assert from "node:assert/strict";
+import type * as Codecs from "../../../src/client/codec/index.ts";
 import type * as Library from "../../../src/index.ts";
 
 export type Api = typeof Library;
@@ -8,6 +10,11 @@ export interface Context {
   readonly q: Library.Quorate;
   /** Unique to this run of the scenario. */
   readonly name: string;
+}
+
+export interface WriteContext extends Context {
+  /** The release's `quorate/codec`. */
+  readonly codecs: typeof Codecs;
 }
 
 export interface ResumeContext extends Context {
@@ -22,12 +29,15 @@ export interface ResumeContext extends Context {
 /** State that a release writes and the current code resumes from. The result must not depend on the date. */
 export interface Scenario {
   /** Writes the state. It may leave work in flight, because the client then disconnects as if it had crashed. */
-  write(context: Context): Promise<string | void>;
+  write(context: WriteContext): Promise<string | void>;
   resume(context: ResumeContext): Promise<void>;
 }
 
 export const HOUR_MS = 3_600_000;
+export const CENTURY_MS = 100 * 365 * 24 * HOUR_MS;
 export const WAIT = { timeoutMs: 120_000 };
+
+export const notAgain = (): never => assert.fail("a completed step ran again");
 
 /** Resolves once `begin` has called `hang`, which never returns. */
 export function untilHanging(begin: (hang: () => Promise<never>) => Promise<unknown>): Promise<void> {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Participant, TransactionRecords } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
-import { HOUR_MS, type Scenario, untilHanging, WAIT } from "./scenario.ts";
+import { HOUR_MS, notAgain, type Scenario, untilHanging, WAIT } from "./scenario.ts";
 
 type Step = (step: "prepare" | "commit" | "abort", transaction: string) => Promise<void>;
 
@@ -40,7 +40,7 @@ function recordsIn(map: Map<string, string>): TransactionRecords {
  * Returns a scenario in which the coordinator crashes during the step `crashAt`. Recovery must then apply `outcome` to
  * both participants.
  */
-function inDoubt(crashAt: "prepare" | "commit", outcome: "abort" | "commit", protocol?: "3pc"): Scenario {
+function inDoubt(crashAt: "prepare" | "commit", outcome: "abort" | "commit", protocol?: "3pc", addWork?): Scenario {
   return {
     async write({ q, name }) {
       let saved = "";
@@ -53,6 +53,7 @@ function inDoubt(crashAt: "prepare" | "commit", outcome: "abort" | "commit", pro
         return q.transaction(
           async (tx) => {
             await tx.on(q.kv).put(name, "written");
+            await addWork?.(tx, q, name);
             await tx.on({ ...external, records: recordsIn(records) }).touch();
           },
           { timeoutMs: HOUR_MS, ...(protocol && { protocol }) },
@@ -88,12 +89,27 @@ function inDoubt(crashAt: "prepare" | "commit", outcome: "abort" | "commit", pro
   };
 }
 
-const notAgain = (): never => assert.fail("a completed step ran again");
+/** Returns a scenario in which the coordinator crashes after its decision, before it has enqueued a task. */
+function withOutbox(): Scenario {
+  const transaction = inDoubt("commit", "commit", undefined, (tx, q, name) =>
+    tx.on(q.tasks.type(name)).submit("from the outbox", { id: "t" }),
+  );
+  return {
+    ...transaction,
+    async resume(context) {
+      await transaction.resume(context);
+      const type = context.q.tasks.define(context.name, (input) => input);
+      await using _worker = type.start();
+      assert.equal(await type.handle("t").result(WAIT), "from the outbox");
+    },
+  };
+}
 
 export const transactions: Readonly<Record<string, Scenario>> = {
   "decided-transaction": inDoubt("commit", "commit"),
   "undecided-transaction": inDoubt("prepare", "abort"),
   "three-phase-transaction": inDoubt("commit", "commit", "3pc"),
+  outbox: withOutbox(),
   saga: {
     async write({ api, q, name }) {
       await untilHanging((hang) => {

@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { collect, HOUR_MS, type Scenario, untilHanging, WAIT } from "./scenario.ts";
+import { CENTURY_MS, collect, HOUR_MS, type Scenario, untilHanging, WAIT } from "./scenario.ts";
 
 /** Large enough to be stored in several chunks, each with different content. */
 const LARGE = ["a", "b", "c", "d", "e", "f", "g"].map((letter) => letter.repeat(80_000)).join("");
-const CENTURY_MS = 100 * 365 * 24 * HOUR_MS;
 
 interface Receiver<Message> extends AsyncDisposable {
   receive(options: { max: number; timeoutMs: number }): Promise<readonly Message[]>;

@@ -1,7 +1,26 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { globSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { SCHEMA_VERSION } from "./migrations.ts";
+import { SCHEMA_VERSION, upgradeSql } from "./migrations.ts";
+import { schemaNamed } from "./schema.ts";
+
+const FIXTURES = join(import.meta.dirname, "../../../../../test/release/fixtures");
+
+test("every released migration has its released text, and that text has its checksum", () => {
+  const lists = globSync("*/migrations/SHA256SUMS", { cwd: FIXTURES }).map((list) => join(FIXTURES, list));
+  assert.ok(lists.length > 0);
+  for (const list of lists) {
+    for (const line of readFileSync(list, "utf8").trim().split("\n")) {
+      const [checksum, file] = line.split("  ");
+      const released = readFileSync(join(dirname(list), file), "utf8");
+      assert.equal(createHash("sha256").update(released).digest("hex"), checksum, `${file} differs from ${list}`);
+      const version = Number.parseInt(file, 10);
+      assert.deepEqual(upgradeSql(schemaNamed("quorate"), version - 1, version).split("\n"), released.split("\n"));
+    }
+  }
+});
 
 test("the table of format versions lists every version of the schema", () => {
   const page = readFileSync(new URL("../../../../../docs/compatibility.md", import.meta.url), "utf8");

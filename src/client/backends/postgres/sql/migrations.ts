@@ -1,6 +1,6 @@
 /**
- * The versions of the schema. To change a released table or function, add a migration. Functions that a migration
- * replaces move to it, because all pending migrations run in one transaction.
+ * The versions of the schema. The text of a released migration never changes: `migrations.test.ts` compares it with the
+ * copy in the release's fixtures. To change a table or function, add a migration.
  */
 
 import { adminFunctions } from "./admin.ts";
