@@ -7,21 +7,24 @@ import { test } from "node:test";
 import { type Finding, fuzz } from "./engine/fuzz.ts";
 import { missingTools } from "./engine/tools.ts";
 
+/**
+ * Without coverage guidance, the fuzzer would almost never match four specific bytes. Each bit has its own comparison,
+ * because guessing a whole byte takes millions of inputs on some seeds.
+ */
+const BIT_COMPARISONS = [11, 22, 33, 44].flatMap((byte, at) =>
+  Array.from({ length: 8 }, (_, bit) => `(bytes[${at}] & ${1 << bit}) === ${byte & (1 << bit)}`),
+);
+
 /** For each target: a file, the text that the defect is inserted before, and the condition that triggers it. */
 const SITES = {
-  // Without coverage guidance, the fuzzer would almost never match four specific bytes.
-  hpack: [
-    "hpack/decoder.ts",
-    "const fields:",
-    "bytes[0] === 11 && bytes[1] === 22 && bytes[2] === 33 && bytes[3] === 44",
-  ],
+  hpack: ["hpack/decoder.ts", "const fields:", ["bytes.length >= 4", ...BIT_COMPARISONS].join(" && ")],
   http2: ["http2/connection.ts", "const { openStream }", "type > 100"],
   log: ["persistence/replay.ts", "group.apply(record);", "record.epoch > 100"],
   snapshot: ["state-machine/loader.ts", "if (chunk.length - at >= length)", "length > 1000"],
 } as const;
 
 const DEFECTS: readonly (readonly [title: string, target: keyof typeof SITES, code: string, Finding, RegExp])[] = [
-  ["a crash behind four comparisons", "hpack", "null.planted", "crash", /TypeError.*planted/],
+  ["a crash behind four specific bytes", "hpack", "null.planted", "crash", /TypeError.*planted/],
   ["a crash that the connection catches", "http2", "null.planted", "crash", /TypeError.*planted/],
   ["an endless loop behind checksums", "log", "for (;;) {}", "hang", /libFuzzer: timeout/],
   ["a buffer of a declared length", "snapshot", "new Uint8Array(length)", "allocation", /FINDING: allocation/],
