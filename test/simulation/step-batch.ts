@@ -1,10 +1,12 @@
-/** Tests durable steps on simulated clusters with seeds 1 to 1,000, in batches that each fit the time limit of a command. */
+/** Tests durable steps on simulated clusters with seeds 1 to 1,000. Each batch has its own file, so that it fits a slice of CI. */
 import { test } from "node:test";
 import { assertReached, simulate } from "./simulate.ts";
 
 const BATCH = 250;
 
-for (let first = 1; first <= 1_000; first += BATCH) {
+/** @param batch 1 to 4 */
+export function testStepBatch(batch: number): void {
+  const first = (batch - 1) * BATCH + 1;
   test(`durable steps violate no guarantee in seeds ${first} to ${first + BATCH - 1}`, () => {
     const report = simulate("--steps", "--seed", String(first), "--seeds", String(BATCH));
     assertReached(report, [

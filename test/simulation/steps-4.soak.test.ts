@@ -1,0 +1,3 @@
+import { testStepBatch } from "./step-batch.ts";
+
+testStepBatch(4);
