@@ -14,6 +14,8 @@ import { Server } from "./server.ts";
 
 /** This release has no snapshot files, and its backups omit users and all keys that are attached to a lease. */
 const FIRST_RELEASE = "e0cf9c7";
+/** These releases do not mark the sessions of an embedded member's own process, so a restart cannot end them. */
+const UNMARKED_SESSIONS = [FIRST_RELEASE, "597440a"];
 
 async function assertPermissions({ url }: Server): Promise<void> {
   await using anonymous = await api.connect(url);
@@ -52,7 +54,7 @@ for (const release of releases()) {
       const { directory, contents } = openFixture(release, "embedded");
       await using q = await api.start({ ...CLIENT, dataDir: join(directory, "data") });
       await assertWhole(q, contents);
-      await resumeAll(t, q, contents);
+      await resumeAll(t, q, contents, { hasSessions: UNMARKED_SESSIONS.includes(release) });
     });
 
     test("restores a backup", OPTIONS, async (t) => {

@@ -22,7 +22,8 @@ type Assignable<From extends To, To> = [From, To];
 type MemberNames<T> = T extends object ? keyof T : never;
 // TypeScript compares the parameters of methods bivariantly, and those of function types strictly.
 type Call<F> = F extends (...args: infer A) => unknown ? (...args: A) => unknown : unknown;
-type Calls<T> = { [K in keyof T]: Call<T[K]> };
+// Mapping unknown would give {}, to which unknown is not assignable.
+type Calls<T> = unknown extends T ? unknown : { [K in keyof T]: Call<T[K]> };
 `;
 
 /**
@@ -110,14 +111,21 @@ function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTyp
 
   const pairs: string[] = [];
   for (const [, , kind, parameters] of declared) {
-    if (kind !== "interface" && kind !== "type") pairs.push(`typeof ${local}, typeof Released${local}`);
-    if (kind === "function" || kind === "const") continue;
+    if (kind === "function" || kind === "const") {
+      pairs.push(`typeof ${local}, typeof Released${local}`);
+      continue;
+    }
     const samples = parameters
       ?.replace(/<.*?>/g, "")
       .split(",")
       .map((text, index) => (/extends/.test(text) ? "any" : `{ t${index}: 1 }`));
     const current = samples === undefined ? local : `${local}<${samples.join(", ")}>`;
     const released = `Released${current}`;
+    if (kind === "class") {
+      // TypeScript would infer `unknown` for a type parameter that the constructor's arguments do not mention.
+      const value = samples?.includes("any") ? local : current;
+      pairs.push(`typeof ${value}, typeof Released${value}`);
+    }
     // Assignability alone misses the removal of an optional member.
     pairs.push(`MemberNames<${released}>, MemberNames<${current}>`);
     if (!oneWay.inputs.test(name)) pairs.push(`${current}, ${released}`, `${current}, Calls<${released}>`);

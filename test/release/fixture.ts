@@ -25,14 +25,14 @@ export async function resumeAll(
   t: TestContext,
   q: api.Quorate,
   { runs }: Contents,
-  { hasLeases = true, isBackup = false } = {},
+  { hasLeases = true, isBackup = false, hasSessions = hasLeases } = {},
 ): Promise<void> {
   await Promise.all(
     runs.map(({ scenario, name, saved }) =>
       t.test(name, async () => {
         const steps = SCENARIOS[scenario];
         assert.ok(steps !== undefined, `the recorded scenario "${scenario}" was removed`);
-        await steps.resume({ api, q, name, saved, hasLeases, isBackup });
+        await steps.resume({ api, q, name, saved, hasLeases, hasSessions, isBackup });
       }),
     ),
   );

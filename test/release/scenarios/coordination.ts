@@ -94,11 +94,11 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       const { fence } = await q.lock(name, { session }).acquire();
       return `${session.id} ${fence}`;
     },
-    async resume({ q, name, saved, hasLeases, isBackup }) {
+    async resume({ q, name, saved, hasSessions, isBackup }) {
       const [savedLease = 0n, fence = 0n] = saved.split(" ").map(BigInt);
       const [lease = 0n] = isBackup ? await leasesUnder(q, `lock/${name}//`) : [savedLease];
       const locks = [q.lock(name), q.lock(`${name}-b`), q.readWriteLock(name).write, q.semaphore(name, { permits: 1 })];
-      if (hasLeases) {
+      if (hasSessions) {
         for (const lock of locks) assert.equal(await lock.tryAcquire(), null);
         assert.equal((await q.election(name).leader())?.value, "old");
         assert.equal((await q.rankedElection(`${name}-ranked`).leader())?.value, "old");
@@ -123,8 +123,9 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       const isQueued = async (): Promise<void> => assert.equal((await semaphore.standing()).length, 2);
       await eventually("the waiter is queued", isQueued, { withinMs: WAIT.timeoutMs });
     },
-    async resume({ q, name }) {
+    async resume({ q, name, hasSessions }) {
       const semaphore = q.semaphore(name, { permits: 3 });
+      if (!hasSessions) return assert.deepEqual(await semaphore.standing(), []);
       assert.partialDeepStrictEqual(await semaphore.standing(), [
         { label: "holder", permits: 2 },
         { label: "waiter", permits: 2 },
@@ -157,8 +158,9 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       await services.register({ service: name, id: "a", address: "127.0.0.1", port: 80, tags: ["v1"] });
       await q.services.maintenance(name, "a", "new disks");
     },
-    async resume({ q, name, isBackup }) {
-      if (isBackup) await q.services.register({ service: name, id: "a", address: "127.0.0.1", port: 80, tags: ["v1"] });
+    async resume({ q, name, hasSessions, isBackup }) {
+      if (isBackup || !hasSessions)
+        await q.services.register({ service: name, id: "a", address: "127.0.0.1", port: 80, tags: ["v1"] });
       const [found] = await q.services.instances(name, { states: "all" });
       assert.deepEqual(
         [found?.port, found?.tags, found?.state, found?.reason],

@@ -20,6 +20,8 @@ export interface WriteContext extends Context {
 export interface ResumeContext extends Context {
   /** False after restoring a backup that holds neither leases nor the keys attached to them. */
   readonly hasLeases: boolean;
+  /** False if opening the data ends the writer's sessions, as an embedded member does with those of 0.2 and later. */
+  readonly hasSessions: boolean;
   /** True after restoring a backup, which gives leases new IDs and skips service registrations. */
   readonly isBackup: boolean;
   /** The value that `write` returned. */

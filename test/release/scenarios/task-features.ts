@@ -101,7 +101,9 @@ export const taskFeatures: Readonly<Record<string, Scenario>> = {
       return (await type.submit("replaced", { debounce })).id;
     },
     async resume({ q, name, saved }) {
-      const type = q.tasks.type<string, string>(name, { perKey: { concurrency: 1, rate: { limit: 100, windowMs: HOUR_MS } } });
+      const type = q.tasks.type<string, string>(name, {
+        perKey: { concurrency: 1, rate: { limit: 100, windowMs: HOUR_MS } },
+      });
       assert.equal((await type.submit("debounced", { debounce: { key: "d", windowMs: 1 } })).id, saved);
       await using _worker = type.work<string>((input, { state, attempt }) => `${state ?? input} ${attempt}`);
       assert.deepEqual(
