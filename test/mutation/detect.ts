@@ -3,6 +3,9 @@ import type { Level, Mutant } from "./mutant.ts";
 import { type Failure, SeedProcess } from "./seed-process.ts";
 import type { Target } from "./target.ts";
 
+/** Every mutant must be detected within this many seeds. */
+export const MAX_SEEDS = 2_000;
+
 export interface DetectOptions {
   readonly target: Target;
   /** The maximum number of seeds to try, starting from seed 1. */
@@ -10,6 +13,8 @@ export interface DetectOptions {
   /** The number of additional seeds to run after the first detection, to estimate the detection rate. */
   readonly rateSeeds: number;
   readonly timeoutMs: number;
+  /** Ends the search before the next seed. */
+  readonly signal?: AbortSignal;
 }
 
 export interface Detection {
@@ -86,6 +91,7 @@ export async function detect(mutant: Mutant, options: DetectOptions, controls: C
   const process = new SeedProcess({ mutant, level: target.level, timeoutMs });
   const controlFailures: number[] = [];
   const runSeed = async (seed: number): Promise<Failure | null> => {
+    options.signal?.throwIfAborted();
     const failure = await process.run(seed, target);
     if (failure === null) return null;
     if (BROKEN_PATCH.test(failure.message)) throw new Error(`its patch does not run: ${failure.message}`);

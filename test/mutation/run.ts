@@ -13,7 +13,7 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { engines } from "../../src/server/consensus/engines.ts";
 import { mutants } from "./catalogue.ts";
-import { Controls, detect, type MutantResult } from "./detect.ts";
+import { Controls, detect, MAX_SEEDS, type MutantResult } from "./detect.ts";
 import type { Level, Mutant } from "./mutant.ts";
 import { describeResult, table } from "./table.ts";
 import { describeTarget, type Target, targetOf } from "./target.ts";
@@ -28,7 +28,7 @@ const { values } = parseArgs({
     level: { type: "string" },
     engine: { type: "string" },
     wild: { type: "boolean", default: false },
-    seeds: { type: "string", default: "2000" },
+    seeds: { type: "string", default: `${MAX_SEEDS}` },
     jobs: { type: "string", default: `${availableParallelism()}` },
     rate: { type: "string", default: "0" },
     timeout: { type: "string", default: "60" },

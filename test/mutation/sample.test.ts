@@ -1,6 +1,6 @@
 /**
- * Runs a sample of quickly detected mutants from different modules and protocols, so that `npm test` checks that the
- * detection itself still works. `npm run test:mutation` runs all mutants.
+ * Checks that mutants from different modules and protocols are detected within a few seeds, and by a named property.
+ * `detection.soak.test.ts` runs all mutants.
  */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
