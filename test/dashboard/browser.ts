@@ -3,7 +3,11 @@ import { execFileSync } from "node:child_process";
 import { type Browser, chromium, type Page } from "playwright-core";
 import type { Program } from "../support/programs.ts";
 
-export const CHROMIUM: Program = { name: "chromium", package: "chromium", probe: ["chromium", "--version"] };
+export const CHROMIUM: Program = {
+  name: "chromium",
+  package: "chromium fonts-liberation",
+  probe: ["chromium", "--version"],
+};
 
 const DISABLED = ["gpu", "quic", "background-networking", "component-update", "sync"];
 

@@ -16,7 +16,13 @@ const skip =
   missing({ name: "python3", package: "python3", probe: ["python3", "--version"] }) ||
   missing({ name: "perl", package: "perl-base", probe: ["perl", "-v"] });
 const noSystemd =
-  skip || missing({ name: "systemd", package: "systemd", probe: ["systemd-analyze", "--version"], optional: true });
+  skip ||
+  missing({
+    name: "systemd",
+    advice: "use a system with systemd",
+    probe: ["systemd-analyze", "--version"],
+    optional: true,
+  });
 
 const LISTENER = `
 import socket, struct, sys

@@ -7,10 +7,14 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import type { Program } from "./programs.ts";
+import { INSTALL_TIMEOUT_MS, type Program, provide } from "./programs.ts";
 
 const CACHE = process.env["QUORATE_TEST_CACHE"] ?? join(homedir(), ".cache", "quorate-tests");
-const INSTALL_TIMEOUT_MS = 900_000;
+/** The system packages that a tool's installations need, in order to be installed or to run. */
+const PREREQUISITES: Readonly<Record<string, Program>> = {
+  mvn: { name: "Maven and a JDK", package: "maven default-jdk-headless", probe: ["which", "mvn", "javac"] },
+  python3: { name: "Python's venv", package: "python3-venv", probe: ["python3", "-c", "import ensurepip"] },
+};
 
 export interface Installable extends Program {
   readonly directory: string;
@@ -55,6 +59,7 @@ function installable(name: string, tool: string, script: string, args: readonly 
   const directory = join(CACHE, `${tool}-${digest}`);
   const marker = join(directory, ".installed");
   const install = (): void => {
+    if (PREREQUISITES[tool] !== undefined) provide(PREREQUISITES[tool]);
     if (existsSync(marker)) return;
     mkdirSync(CACHE, { recursive: true });
     console.error(`installing ${name} in ${directory}`);

@@ -1,16 +1,18 @@
 /**
  * Third-party programs that the test suites run, such as clients and load generators. If a program is missing, its
  * tests are skipped with a prominent banner. With `CI=true`, a missing program is an error unless it is optional,
- * because CI installs them.
+ * because CI installs them: `.ci/run` sets `QUORATE_TEST_APT=1`, with which a missing Debian package is installed.
  */
 import { execFile, execFileSync } from "node:child_process";
+import { join } from "node:path";
 
 const TIMEOUT_MS = 60_000;
+export const INSTALL_TIMEOUT_MS = 900_000;
 
 export interface Program {
   /** The display name, such as `etcdctl`. */
   readonly name: string;
-  /** The Debian package that provides the program. */
+  /** The Debian packages that provide the program, separated by spaces. */
   readonly package?: string;
   /** Installation instructions, for a program without a Debian package. */
   readonly advice?: string;
@@ -22,7 +24,7 @@ export interface Program {
   readonly install?: () => void;
 }
 
-export const ETCD: Program = { name: "etcd", package: "etcd-server", probe: ["etcd", "--version"] };
+export const ETCD: Program = { name: "etcd", package: "etcd-server etcd-client", probe: ["etcd", "--version"] };
 export const ETCDCTL: Program = { name: "etcdctl", package: "etcd-client", probe: ["etcdctl", "version"] };
 export const H2LOAD: Program = { name: "h2load", package: "nghttp2-client", probe: ["h2load", "--version"] };
 export const HAPROXY: Program = { name: "haproxy", package: "haproxy", probe: ["haproxy", "-v"] };
@@ -40,9 +42,7 @@ export const PYTHON_ETCD3: Program = {
  */
 export function missing(program: Program): string | false {
   try {
-    program.install?.();
-    const [file, ...args] = program.probe;
-    execFileSync(file, args, { stdio: "ignore", timeout: TIMEOUT_MS });
+    provide(program);
     return false;
   } catch (error) {
     const reason = `${program.name} is missing: ${program.advice ?? `apt-get install ${program.package}`}`;
@@ -50,6 +50,21 @@ export function missing(program: Program): string | false {
     const line = "!".repeat(80);
     console.error(`\n${line}\n!!! SKIPPED: ${reason}\n${line}\n`);
     return reason;
+  }
+}
+
+/** Installs `program` if necessary and possible. Throws if it is then still missing. */
+export function provide(program: Program): void {
+  program.install?.();
+  const [file, ...args] = program.probe;
+  const probe = (): unknown => execFileSync(file, args, { stdio: "ignore", timeout: TIMEOUT_MS });
+  try {
+    probe();
+  } catch (error) {
+    if (program.package === undefined || process.env["QUORATE_TEST_APT"] !== "1") throw error;
+    const script = join(import.meta.dirname, "install-debian.sh");
+    execFileSync(script, program.package.split(" "), { stdio: ["ignore", 2, 2], timeout: INSTALL_TIMEOUT_MS });
+    probe();
   }
 }
 
