@@ -1,85 +1,53 @@
-// Runs test files in parallel. Most cluster tests wait for a lease, an election or a restart, so there are more slots
-// than cores. CPU-bound tests use at most one slot per core, and run at a lower priority.
-import { join } from "node:path";
-import { run } from "node:test";
-import { pathToFileURL } from "node:url";
-import { usesFastCheck } from "./stages.mjs";
+// Runs jobs in parallel. Most cluster tests wait for a lease, an election or a restart, so there is one more slot than
+// there are cores, and more are added while CPU time is spare. CPU-bound jobs use at most one slot per core.
+import { spareMeter } from "./cpu.mjs";
 
-const LOWER_PRIORITY = "data:text/javascript,import{setPriority}from'node:os';setPriority(10)";
-const SEEDED_PROPERTIES = "test/support/seeded-properties.ts";
-const USE_PACKAGE = "test/behaviour/use-package.ts";
+const MAX_SLOTS_PER_CORE = 5;
+const CHECK_MS = 2_000;
+/** A job is added if at least this share of the CPU time was spare since the previous check. */
+const SPARE_SHARE = 0.25;
 
 /**
- * @typedef {object} Job
- * @property {import("./stages.mjs").Stage} stage
- * @property {string} file
+ * Calls `runJob` for each job, in the given order within each kind, and resolves when all calls have ended.
+ * @template {{ cpuBound: boolean }} Job
+ * @param {readonly Job[]} jobs
+ * @param {{ cores: number, signal: AbortSignal, spareShare?: () => number }} options after an abort, no job starts
+ * @param {(job: Job) => Promise<void>} runJob
  */
+export function runInParallel(jobs, { cores, signal, spareShare = spareMeter() }, runJob) {
+  const cpu = { queue: jobs.filter((job) => job.cpuBound), running: 0 };
+  const io = { queue: jobs.filter((job) => !job.cpuBound), running: 0 };
+  return new Promise((resolve, reject) => {
+    const timer = setInterval(() => spareShare() >= SPARE_SHARE && startNext(MAX_SLOTS_PER_CORE * cores), CHECK_MS);
+    fillSlots();
 
-/**
- * Runs every file of every stage. Calls `onFileEnd(job, events, seconds)` as each file finishes.
- * @param {{ cores: number, cwd: string, signal: AbortSignal }} options
- */
-export async function runInParallel(stages, { cores, cwd, signal }, onFileEnd) {
-  const jobs = stages.flatMap((stage) => stage.files.map((file) => ({ stage, file })));
-  const queues = {
-    cpuBound: jobs.filter(({ stage }) => stage.cpuBound),
-    ioBound: jobs.filter(({ stage }) => !stage.cpuBound),
-  };
-  const slots = 2 * cores;
-  const runSlot = async (slot) => {
-    while (!signal.aborted) {
-      const kind = kindsOf(slot, cores).find((candidate) => queues[candidate].length > 0);
-      if (kind === undefined) return;
-      const job = queues[kind].shift();
-      const started = performance.now();
-      const env = { ...process.env, ...job.stage.env };
-      const preloads = kind === "cpuBound" ? [LOWER_PRIORITY] : [];
-      if (usesFastCheck(job.file)) {
-        preloads.push(pathToFileURL(join(cwd, SEEDED_PROPERTIES)).href);
-      }
-      if (job.stage.env.QUORATE_TEST_PACKAGE !== undefined) preloads.push(pathToFileURL(join(cwd, USE_PACKAGE)).href);
-      const execArgv = preloads.flatMap((url) => ["--import", url]);
-      const { timeout } = job.stage;
-      const events = await runFile(job.file, { timeout, cwd, signal, env, execArgv });
-      onFileEnd(job, events, (performance.now() - started) / 1_000);
+    function fillSlots() {
+      while (startNext(cores + 1));
+      if (cpu.running + io.running > 0) return;
+      clearInterval(timer);
+      resolve();
     }
-  };
-  await Promise.all(Array.from({ length: slots }, (_, slot) => runSlot(slot)));
-}
 
-/**
- * Returns the events of one file. Node applies `timeout` only to tests, and would wait forever for a process that has left
- * a socket open. The file therefore also fails, and its process is stopped, if it runs no test for that long.
- */
-async function runFile(file, { signal, ...options }) {
-  const idle = new AbortController();
-  const running = new Set();
-  const timer = setTimeout(() => {
-    if (running.size > 0) return;
-    const problem = `no test has run for ${options.timeout / 1_000} s, and the process has not exited`;
-    idle.abort(new Error(`${problem}: close every client, server and timer that the tests start`));
-  }, options.timeout);
-  const events = [];
-  const stream = run({ ...options, files: [file], concurrency: 1, signal: AbortSignal.any([signal, idle.signal]) });
-  for await (const event of stream) {
-    events.push(event);
-    const { type, data } = event;
-    // Node reports the file itself as a test too.
-    if ((type !== "test:dequeue" && type !== "test:complete") || data.name === file) continue;
-    const id = `${data.nesting} ${data.name}`;
-    if (type === "test:dequeue") running.add(id);
-    else running.delete(id);
-    timer.refresh();
-  }
-  clearTimeout(timer);
-  return events;
-}
+    function startNext(slots) {
+      const kind = signal.aborted ? undefined : nextKind(slots);
+      if (kind === undefined) return false;
+      kind.running++;
+      runJob(kind.queue.shift())
+        .catch(reject)
+        .finally(() => {
+          kind.running--;
+          fillSlots();
+        });
+      return true;
+    }
 
-/**
- * Returns the queues that a slot takes jobs from, in order of preference. Only the first `cores` slots take CPU-bound
- * jobs, and all but the last of those prefer them.
- */
-function kindsOf(slot, cores) {
-  if (slot >= cores) return ["ioBound"];
-  return slot < cores - 1 ? ["cpuBound", "ioBound"] : ["ioBound", "cpuBound"];
+    /** CPU-bound jobs always get all cores but one. They get the last core too when no other job can start. */
+    function nextKind(slots) {
+      const canStartCpu = (limit) => cpu.queue.length > 0 && cpu.running < limit;
+      if (canStartCpu(Math.max(1, cores - 1))) return cpu;
+      if (cpu.running + io.running >= slots) return undefined;
+      if (io.queue.length > 0) return io;
+      return canStartCpu(cores) ? cpu : undefined;
+    }
+  });
 }

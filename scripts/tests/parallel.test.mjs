@@ -1,45 +1,64 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { describe, test } from "node:test";
+import { test } from "node:test";
+import { setImmediate as settle } from "node:timers/promises";
 import { runInParallel } from "./parallel.mjs";
 
-const TIMEOUT_MS = 15_000;
-
-/** Runs a test file, and returns whether it passed and the messages of its failures. */
-async function outcomeOf(t, source) {
-  // With this variable, `run()` of node:test would assume a nested call and run nothing.
-  delete process.env.NODE_TEST_CONTEXT;
-  const cwd = mkdtempSync(join(tmpdir(), "quorate-runner-"));
-  t.after(() => rmSync(cwd, { recursive: true }));
-  const file = join(cwd, "example.test.mjs");
-  writeFileSync(file, `import { test } from "node:test";\n${source}`);
-  const stage = { name: "example", files: [file], cpuBound: false, timeout: TIMEOUT_MS, env: {} };
-  const events = [];
-  await runInParallel([stage], { cores: 1, cwd, signal: t.signal }, (_job, reported) => events.push(...reported));
-  return {
-    passed: events.findLast(({ type }) => type === "test:summary").data.success,
-    failures: events.filter(({ type }) => type === "test:fail").map(({ data }) => data.details.error.message),
+/** Starts 20 jobs of each given kind on two cores. `end` finishes a running job. */
+function start(t, kinds) {
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const jobs = kinds.flatMap((kind) =>
+    Array.from({ length: 20 }, (_, n) => ({ name: `${kind}${n}`, cpuBound: kind === "cpu" })),
+  );
+  const running = new Map();
+  const machine = { spare: 0 };
+  const abort = new AbortController();
+  const options = { cores: 2, signal: abort.signal, spareShare: () => machine.spare };
+  const ended = runInParallel(jobs, options, ({ name }) => new Promise((resolve) => running.set(name, resolve)));
+  const end = async (name) => {
+    running.get(name)();
+    running.delete(name);
+    await settle();
   };
+  return { machine, abort, ended, end, names: () => [...running.keys()] };
 }
 
-describe("the test runner", { concurrency: true }, () => {
-  for (const [result, ending] of [
-    ["passed", ""],
-    ["timed out", "await new Promise(() => {});"],
-  ]) {
-    test(`stops and fails a file that stays alive after its test has ${result}`, async (t) => {
-      const body = `setInterval(() => console.log("retrying"), 50); ${ending}`;
-      const { passed, failures } = await outcomeOf(t, `test("leaks", { timeout: 100 }, async () => { ${body} });`);
-      assert.equal(passed, false);
-      assert.match(failures.join("\n"), /no test has run for 15 s, and the process has not exited/);
-    });
-  }
+test("a busy machine runs one CPU-bound job and two others, each kind in order", async (t) => {
+  const { end, names } = start(t, ["io", "cpu"]);
+  t.mock.timers.tick(60_000);
+  assert.deepEqual(names(), ["cpu0", "io0", "io1"]);
+  await end("cpu0");
+  await end("io1");
+  assert.deepEqual(names(), ["io0", "cpu1", "io2"]);
+});
 
-  test("waits for a test that has a longer timeout of its own", async (t) => {
-    const wait = `new Promise((resolve) => setTimeout(resolve, ${TIMEOUT_MS + 1_000}))`;
-    const source = `test("waits", { timeout: 60_000 }, () => ${wait});`;
-    assert.deepEqual(await outcomeOf(t, source), { passed: true, failures: [] });
-  });
+test("an idle machine gets more jobs up to a limit, and they are not replaced once it is busy", async (t) => {
+  const { machine, end, names } = start(t, ["io"]);
+  machine.spare = 0.5;
+  t.mock.timers.tick(2_000);
+  assert.equal(names().length, 4);
+  t.mock.timers.tick(60_000);
+  assert.equal(names().length, 10);
+  machine.spare = 0;
+  await end("io0");
+  t.mock.timers.tick(60_000);
+  assert.equal(names().length, 9);
+});
+
+test("CPU-bound jobs never outnumber the cores, and the run ends after the last one", async (t) => {
+  const { machine, ended, end, names } = start(t, ["cpu"]);
+  machine.spare = 1;
+  for (let n = 0; n < 20; n++) {
+    t.mock.timers.tick(2_000);
+    assert.equal(names().length, Math.min(2, 20 - n));
+    await end(`cpu${n}`);
+  }
+  await ended;
+});
+
+test("no job starts after an abort", async (t) => {
+  const { abort, ended, end, names } = start(t, ["io", "cpu"]);
+  abort.abort();
+  for (const name of names()) await end(name);
+  await ended;
+  assert.deepEqual(names(), []);
 });

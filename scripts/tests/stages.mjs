@@ -1,8 +1,10 @@
 // Groups the test files into stages, each with the engine and the target that its tests use.
 import { existsSync, globSync, readFileSync } from "node:fs";
-import { join, relative, resolve, sep } from "node:path";
+import { basename, join, relative, resolve, sep } from "node:path";
 
 const MINUTE_MS = 60_000;
+/** This file runs once per file of mutants, as `mutants-<file>`. */
+const MUTANT_DETECTION = "test/mutation/detection.soak.test.ts";
 const CPU_BOUND_STAGES = ["simulation", "mutation"];
 /** These stages run once per consensus engine: as `<stage>` with the default one, and as `<stage>-<engine>` with the others. */
 const ENGINE_STAGES = ["conformance", "interop", "behaviour", "chaos"];
@@ -28,7 +30,7 @@ const OTHER_TARGETS = ["embedded", "etcd", "etcd-current", "postgres", "pgbounce
  * @param {string} root the checkout's directory
  * @param {readonly string[]} engines engine names, the default first
  * @param {NodeJS.ProcessEnv} env if it sets an engine or a target, stages for the others are omitted
- * @returns {Stage[]} the slowest first, so that short stages fill the idle slots at the end
+ * @returns {Stage[]}
  */
 export function findStages(root, engines, env) {
   const filesOf = (directory) =>
@@ -45,8 +47,14 @@ export function findStages(root, engines, env) {
   const stages = [cpuBoundStage("unit", filesOf("src"), 15), cpuBoundStage("scripts", filesOf("scripts"), 5)];
   // The steady load runs for an hour, so it has a stage of its own, with a longer timeout.
   const isSteadyLoad = (file) => file.endsWith("steady-load.soak.test.ts");
-  const byFolder = Map.groupBy(filesOf("test"), (file) =>
-    isSteadyLoad(file) ? "steady-load" : relative(root, file).split(sep)[1],
+  const [detection] = globSync(MUTANT_DETECTION, { cwd: root }).map((file) => join(root, file));
+  for (const file of globSync("test/mutation/mutants/*.ts", { cwd: root })) {
+    const group = basename(file, ".ts");
+    stages.push({ ...cpuBoundStage(`mutants-${group}`, [detection], 15), env: { QUORATE_TEST_MUTANTS: group } });
+  }
+  const byFolder = Map.groupBy(
+    filesOf("test").filter((file) => file !== detection),
+    (file) => (isSteadyLoad(file) ? "steady-load" : relative(root, file).split(sep)[1]),
   );
   for (const [name, files] of byFolder) {
     const stage =
@@ -73,9 +81,7 @@ export function findStages(root, engines, env) {
   }
   const properties = [...new Set(stages.flatMap(({ files }) => files))].filter(usesFastCheck);
   stages.push({ ...cpuBoundStage("properties", properties, 15), env: { QUORATE_PROPERTY_SEED: "sources" } });
-  const first = ["chaos", "transactions", "behaviour", "e2e"];
-  const rank = ({ name }) => (first.indexOf(name.split("-")[0]) + first.length + 1) % (first.length + 1);
-  return stages.sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name));
+  return stages.sort((a, b) => a.name.localeCompare(b.name));
 }
 
 /**
@@ -88,15 +94,30 @@ export function withPackage(stages, directory) {
   if (!existsSync(join(directory, "dist", "index.js")) || existsSync(join(directory, "src"))) {
     throw new Error(`--package ${directory} is not an installed package: give a project's node_modules/quorate`);
   }
-  const usesPackage = ({ name }) => ["behaviour", "frameworks"].includes(name.split("-")[0]);
   if (!stages.some(usesPackage)) {
     throw new Error("--package applies only to the behaviour stages and to frameworks: select one of them");
   }
-  return stages.map((stage) =>
-    usesPackage(stage)
-      ? { ...stage, name: `${stage.name} (package)`, env: { ...stage.env, QUORATE_TEST_PACKAGE: directory } }
-      : stage,
-  );
+  return stages.map((stage) => (usesPackage(stage) ? onPackage(stage, directory) : stage));
+}
+
+/**
+ * Returns the stages of a full run: all of them, on the package in `directory` where that applies. `behaviour-embedded`
+ * also runs on the sources, as in the quick suite.
+ * @returns {Stage[]}
+ */
+export function allStages(root, engines, directory) {
+  return findStages(root, engines, {}).flatMap((stage) => {
+    if (!usesPackage(stage)) return [stage];
+    return stage.name === "behaviour-embedded" ? [stage, onPackage(stage, directory)] : [onPackage(stage, directory)];
+  });
+}
+
+function usesPackage({ name }) {
+  return ["behaviour", "frameworks"].includes(name.split("-")[0]);
+}
+
+function onPackage(stage, directory) {
+  return { ...stage, env: { ...stage.env, QUORATE_TEST_PACKAGE: directory } };
 }
 
 /** Whether a test file contains property-based tests. */

@@ -4,6 +4,19 @@ import { matchesGlob, relative } from "node:path";
 /** The command that runs each suite. */
 export const SUITES = { quick: "npm test", integration: "npm run test:integration", soak: "npm run test:soak" };
 
+/** Self-contained tests of 4 to 20 CPU seconds. `npm test` has no time for them, but `--changed` and every CI run do. */
+export const BESIDE_QUICK = [
+  "src/client/coordination/swarm.test.ts",
+  "src/server/{consensus/failover,persistence/crash,replica/replica,state-machine/watch-hub}.test.ts",
+  "src/server/member/access/{passwords,revocation,tokens}.test.ts",
+  "src/simulator/cluster/{checkers/linearizability,recipes/run,regressions}.test.ts",
+  "src/simulator/testkit/{idle-time,test-cluster}.test.ts",
+  "test/{dashboard/work-routes,examples/snippets,interop/etcd3-npm,nestjs/handlers}.test.ts",
+  "test/{embedded/cluster,embedded/fake-timers,storage/real-disk,telemetry/telemetry}.test.ts",
+  "test/work/{attempts,queue-options,task-management,task-model/task-model,topics}.test.ts",
+  "test/work/steps/{recovery,step-attempts}.test.ts",
+];
+
 /**
  * Each rule is a suite and a glob for a stage name or a file path. The first match wins, and a file without a match is
  * in the quick suite.
@@ -21,7 +34,6 @@ export const RULES = [
 
   // Fast, self-contained tests that the rules below would otherwise assign to the integration suite.
   ["quick", "behaviour-embedded"],
-  ["quick", "test/interop/etcd3-npm.test.ts"],
 
   // Tests that need more than `npm ci` provides, such as etcd, a database, a proxy, Chromium, openssl, script(1), root,
   // tools/ or git history.
@@ -37,6 +49,7 @@ export const RULES = [
   ["integration", "src/client/connection/grpc/grpc-dialler.test.ts"],
 
   // Tests that are too slow for the quick suite.
+  ...BESIDE_QUICK.map((glob) => ["integration", glob]),
   ["integration", "{behaviour,behaviour-*,chaos,simulation}"],
   ["integration", "test/e2e/cli-{dev,hold,repair,serve,services,task-management,transactions,commands,work}.test.ts"],
   [
@@ -60,6 +73,14 @@ export function matches(glob, stage, path) {
   return matchesGlob(glob.includes("/") ? path : stage.name, glob);
 }
 
+export function suiteOf(stage, path) {
+  return RULES.find(([, glob]) => matches(glob, stage, path))?.[0] ?? "quick";
+}
+
+export function isBesideQuick(stage, path) {
+  return suiteOf(stage, path) === "integration" && BESIDE_QUICK.some((glob) => matches(glob, stage, path));
+}
+
 /**
  * Narrows the stages to the files of one suite.
  * @param {import("./stages.mjs").Stage[]} stages
@@ -69,7 +90,6 @@ export function selectSuite(stages, suite, root) {
   if (!Object.hasOwn(SUITES, suite)) {
     throw new Error(`unknown suite "${suite}": use one of ${Object.keys(SUITES).join(", ")}`);
   }
-  const suiteOf = (stage, path) => RULES.find(([, glob]) => matches(glob, stage, path))?.[0] ?? "quick";
   return stages
     .map((stage) => ({ ...stage, files: stage.files.filter((file) => suiteOf(stage, relative(root, file)) === suite) }))
     .filter(({ files }) => files.length > 0);

@@ -21,7 +21,12 @@ function list(...args) {
 }
 
 test("each combination of file, engine, target and seed is in exactly one suite", () => {
+  const mutantGroups = Array.from(
+    source("test/mutation/catalogue.ts").matchAll(/mutants\/(.*)\.ts"/g),
+    ([, name]) => name,
+  );
   const expected = globSync("{src,scripts,test}/**/*.test.*", { cwd: root }).flatMap((path) => {
+    if (path.endsWith("detection.soak.test.ts")) return mutantGroups.map((group) => `${path} ${group}`);
     const variants = ["default"];
     if (/^test.(behaviour|chaos|conformance|interop)\b/.test(path)) variants.push(...engineNames.slice(1));
     if (/^test.behaviour\b/.test(path)) variants.push("embedded", "etcd", "etcd-current", "postgres", "pgbouncer");
@@ -30,7 +35,7 @@ test("each combination of file, engine, target and seed is in exactly one suite"
   });
   const actual = jobsOf(Object.values(suites).flat()).map(
     ({ path, stage: { env } }) =>
-      `${path} ${env.QUORATE_TEST_ENGINE ?? env.QUORATE_TEST_TARGET ?? env.QUORATE_PROPERTY_SEED ?? "default"}`,
+      `${path} ${env.QUORATE_TEST_ENGINE ?? env.QUORATE_TEST_TARGET ?? env.QUORATE_PROPERTY_SEED ?? env.QUORATE_TEST_MUTANTS ?? "default"}`,
   );
   assert.ok(expected.length > 0);
   assert.deepEqual(actual.toSorted(), expected.toSorted());
@@ -104,7 +109,9 @@ function emptyPackage(t) {
 }
 
 test("with --package, a behaviour test imports the package instead of the sources", (t) => {
-  const args = [join(root, "scripts/test.mjs"), "--package", emptyPackage(t), "test/behaviour/work.test.ts"];
+  const directory = emptyPackage(t);
+  const options = ["--package", directory, "--results", join(directory, "results")];
+  const args = [join(root, "scripts/test.mjs"), ...options, "test/behaviour/work.test.ts"];
   const env = { ...process.env, QUORATE_TEST_ENGINE: "raft", QUORATE_TEST_TARGET: "embedded" };
   const { status, stdout } = spawnSync(process.execPath, args, { env, encoding: "utf8" });
   assert.equal(status, 1);

@@ -1,0 +1,91 @@
+// A job is one test file with the settings of one stage. This module lists jobs and runs one.
+import { join, relative, sep } from "node:path";
+import { run } from "node:test";
+import { pathToFileURL } from "node:url";
+import { usesFastCheck } from "./stages.mjs";
+
+const LOWER_PRIORITY = "data:text/javascript,import{setPriority}from'node:os';setPriority(10)";
+const SEEDED_PROPERTIES = "test/support/seeded-properties.ts";
+const USE_PACKAGE = "test/behaviour/use-package.ts";
+/** The assumed durations of a file that has none recorded. */
+const UNRECORDED = { seconds: 10, cpuSeconds: 3 };
+const UNRECORDED_SOAK = { seconds: 180, cpuSeconds: 90 };
+
+/**
+ * @typedef {object} Job
+ * @property {string} id the stage's name and the path, such as `chaos-zab: test/chaos/kill.test.ts`
+ * @property {import("./stages.mjs").Stage} stage
+ * @property {string} file the absolute path
+ * @property {string} path relative to the checkout, with forward slashes
+ * @property {boolean} cpuBound
+ * @property {number} seconds the expected elapsed time
+ * @property {number} cpuSeconds the expected CPU time
+ */
+
+/**
+ * @param {Map<string, import("./results.mjs").Duration>} durations
+ * @returns {Job[]}
+ */
+export function jobsOf(stages, root, durations = new Map()) {
+  return stages.flatMap((stage) =>
+    stage.files.map((file) => {
+      const path = relative(root, file).replaceAll(sep, "/");
+      const id = `${stage.name}${stage.env.QUORATE_TEST_PACKAGE === undefined ? "" : " (package)"}: ${path}`;
+      const expected = durations.get(id) ?? (path.includes(".soak.") ? UNRECORDED_SOAK : UNRECORDED);
+      return { id, stage, file, path, cpuBound: stage.cpuBound, ...expected };
+    }),
+  );
+}
+
+/** Orders jobs so that short ones fill the idle slots at the end of a run. */
+export function longestFirst(jobs) {
+  return jobs.toSorted((a, b) => b.seconds - a.seconds || b.stage.timeout - a.stage.timeout);
+}
+
+/**
+ * Runs a job and returns the events of node:test. Node applies `timeout` only to tests, and would wait forever for a
+ * process that has left a socket open. The file therefore also fails, and its process is stopped, if it runs no test
+ * for that long.
+ * @param {Job} job
+ * @param {{ cwd: string, signal: AbortSignal }} options
+ */
+export async function runJob({ file, stage }, { cwd, signal }) {
+  const { timeout } = stage;
+  const execArgv = preloadsOf(file, stage, cwd).flatMap((url) => ["--import", url]);
+  const idle = new AbortController();
+  const running = new Set();
+  const timer = setTimeout(() => {
+    if (running.size > 0) return;
+    const problem = `no test has run for ${timeout / 1_000} s, and the process has not exited`;
+    idle.abort(new Error(`${problem}: close every client, server and timer that the tests start`));
+  }, timeout);
+  const events = [];
+  const stream = run({
+    files: [file],
+    concurrency: 1,
+    timeout,
+    cwd,
+    env: { ...process.env, ...stage.env },
+    execArgv,
+    signal: AbortSignal.any([signal, idle.signal]),
+  });
+  for await (const event of stream) {
+    events.push(event);
+    const { type, data } = event;
+    // Node reports the file itself as a test too.
+    if ((type !== "test:dequeue" && type !== "test:complete") || data.name === file) continue;
+    const id = `${data.nesting} ${data.name}`;
+    if (type === "test:dequeue") running.add(id);
+    else running.delete(id);
+    timer.refresh();
+  }
+  clearTimeout(timer);
+  return events;
+}
+
+function preloadsOf(file, stage, root) {
+  const preloads = stage.cpuBound ? [LOWER_PRIORITY] : [];
+  if (usesFastCheck(file)) preloads.push(pathToFileURL(join(root, SEEDED_PROPERTIES)).href);
+  if (stage.env.QUORATE_TEST_PACKAGE !== undefined) preloads.push(pathToFileURL(join(root, USE_PACKAGE)).href);
+  return preloads;
+}
