@@ -1,5 +1,5 @@
-// Tests the package as users get it: installed from a tarball and from a git URL, on several versions of Node, in
-// bundles, with TypeScript and with jest. Needs dist/ built and tools/ installed. The git install uses the last commit.
+// Tests the package as users get it: installed from a tarball, on several versions of Node, in bundles, with TypeScript
+// and with jest. Needs dist/ built and tools/ installed. test/frameworks/git-install.test.ts installs it from a git URL.
 //
 // With --keep DIR, the tarball's installation stays in DIR/node_modules/quorate, for `npm test -- --package`.
 import assert from "node:assert/strict";
@@ -222,12 +222,4 @@ test("the library and the Nest module work in jest without configuration", () =>
     "--runInBand",
     "spec.js",
   ]);
-});
-
-test("installing from a git URL with npm on Node 20 provides the library and the CLI", () => {
-  const fromGit = new Application(join(temporary, "from-git"));
-  const commit = fromGit.run("git", ["rev-parse", "HEAD"], { cwd: root });
-  fromGit.install([`git+${pathToFileURL(root)}#${commit}`], nodeOf("unsupported"));
-  assert.equal(fromGit.run(node, ["main.mjs"]), "done");
-  assert.equal(fromGit.run(node, ["node_modules/.bin/quorate", "--version"]), manifest.version);
 });
