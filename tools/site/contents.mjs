@@ -129,6 +129,7 @@ export const CONTENTS = [
     label: "Development",
     items: [
       "CONTRIBUTING.md",
+      "SECURITY.md",
       "test/README.md",
       "src/server/consensus/scenarios/README.md",
       "test/mutation/README.md",

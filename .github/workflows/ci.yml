@@ -1,0 +1,59 @@
+# Runs .ci/run in parallel parts: the usual run for each change, and the full run every night or on request.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
+
+jobs:
+  test:
+    name: part ${{ matrix.part }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1, 2, 3, 4]
+    # The tests use Debian 12's servers. Those of GlusterFS and of full disks mount file systems.
+    container:
+      image: golang:1.26-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The compatibility tests check out the releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory '*'
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Run the tests
+        shell: bash
+        env:
+          PART: ${{ matrix.part }}/${{ strategy.job-total }}
+        run: |
+          if [[ $FULL == true ]]; then .ci/run --full --part "$PART"; else .ci/run --part "$PART"; fi
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: results-${{ matrix.part }}
+          path: test-results
+          overwrite: true
