@@ -14,9 +14,10 @@ export const CURRENT_ETCD: Program = {
     if (existsSync(CURRENT_ETCD_PATH)) return;
     console.error(`building ${CURRENT_ETCD_PATH}`);
     // Test files run in parallel. They must neither build at the same time, nor find a partly written binary.
+    // The lock is on the directory, because Go itself locks go.mod.
     const build = "[ -e etcd ] || { go build -buildvcs=false -o etcd.partial && mv etcd.partial etcd; }";
     const cwd = dirname(CURRENT_ETCD_PATH);
-    execFileSync("flock", ["go.mod", "sh", "-c", build], { cwd, stdio: ["ignore", 2, 2], timeout: INSTALL_TIMEOUT_MS });
+    execFileSync("flock", [".", "sh", "-c", build], { cwd, stdio: ["ignore", 2, 2], timeout: INSTALL_TIMEOUT_MS });
   },
   probe: [CURRENT_ETCD_PATH, "--version"],
 };
