@@ -20,7 +20,7 @@ const SITES = {
   hpack: ["hpack/decoder.ts", "const fields:", ["bytes.length >= 4", ...BIT_COMPARISONS].join(" && ")],
   http2: ["http2/connection.ts", "const { openStream }", "type > 100"],
   log: ["persistence/replay.ts", "group.apply(record);", "record.epoch > 100"],
-  snapshot: ["state-machine/loader.ts", "if (chunk.length - at >= length)", "length > 1000"],
+  snapshot: ["state-machine/loader.ts", "if (chunk.length - offset >= length)", "length > 1000"],
 } as const;
 
 const DEFECTS: readonly (readonly [title: string, target: keyof typeof SITES, code: string, Finding, RegExp])[] = [
