@@ -154,4 +154,5 @@ export type ErrorCode =
   | KnownErrorCode
   // New codes go here, because a released program may handle `KnownErrorCode` exhaustively.
   | "TASK_FINISHED"
+  | "RESULT_NOT_STORED"
   | (string & {});

@@ -18,10 +18,14 @@ import { MAX_OPS_PER_WRITE } from "../session/txn-batcher.ts";
 
 /** Payloads up to this many bytes are stored inline with the message. */
 const MAX_INLINE_BYTES = 64 * 1_024;
-const CHUNK_BYTES = 256 * 1_024;
+export const CHUNK_BYTES: number = 256 * 1_024;
 const MAX_CHUNKS = MAX_OPS_PER_WRITE - 8;
+/** The limit of a message, and of a task's input, result and checkpoint. */
+export const MAX_PAYLOAD_BYTES: number = MAX_CHUNKS * CHUNK_BYTES;
 /** Keeps each range response within the size limit of every store. */
 const CHUNKS_PER_READ = 8;
+
+export type ReadRange = (request: RangeRequest) => Promise<readonly KeyValue[]>;
 
 export interface Chunks {
   /** Number of chunks, or 0 if the payload is stored inline with the message. */
@@ -65,7 +69,7 @@ export async function putChunks(
   const count = values.length;
   if (count > MAX_CHUNKS) {
     throw invalidArgument(
-      `message is ${payload.length} bytes, limit is ${MAX_CHUNKS * CHUNK_BYTES}; store the payload externally and send a reference`,
+      `message is ${payload.length} bytes, limit is ${MAX_PAYLOAD_BYTES}; store the payload externally and send a reference`,
     );
   }
   const compare: Compare[] = [];
@@ -98,11 +102,7 @@ export async function putChunks(
  * Reads and joins the `count` chunks under `prefix`.
  * @throws QuorateError `MALFORMED` if any are missing
  */
-export async function readChunks(
-  read: (request: RangeRequest) => Promise<readonly KeyValue[]>,
-  prefix: ByteString,
-  count: number,
-): Promise<ByteString> {
+export async function readChunks(read: ReadRange, prefix: ByteString, count: number): Promise<ByteString> {
   const rangeEnd = prefixEnd(prefix);
   const chunks: ByteString[] = [];
   for (let from = prefix; chunks.length < count; ) {

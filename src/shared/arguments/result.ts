@@ -1,53 +1,92 @@
 /**
  * Serializes a handler's result or reported data as JSON. The handler has already done its work, so nothing here
- * throws. As much of the value is stored as JSON and the size limit allow, and any loss causes one warning per handler.
+ * throws. A value that JSON changes causes one warning per handler. One that cannot be stored whole is not stored, and its
+ * readers get an error.
  */
 
-import { isError } from "../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { describe } from "./describe.ts";
 import { type DateWarning, describeLoss } from "./json.ts";
 import { warnOnce } from "./warning.ts";
 
-/** Limits on copying an object graph, such as an HTTP client's response, which references its sockets. */
-const MAX_COPIED_VALUES = 200_000;
+/** Limits on copying an object graph. Repeated references can make its JSON exponentially larger than the graph. */
+const MAX_REPEATED_VALUES = 200_000;
+const MAX_COPIED_VALUES = 5_000_000;
 const MAX_COPIED_DEPTH = 100;
 
 const encoder = new TextEncoder();
 
+/** A value that was not stored. */
+export interface NotStored {
+  /** Completes "the result ...", for example "has 9 bytes as JSON, limit is 8". */
+  readonly problem: string;
+}
+
 /**
  * Returns what `JSON.stringify` returns. Where that throws, a BigInt becomes a decimal string, and a circular reference
- * or a getter that throws is omitted. Above `maxBytes`, the largest fields or else the whole value become null.
+ * or a getter that throws is omitted.
  * @param description names the value in the warning: `task "resize": the result`
  */
-export function stringifyResult(
+export function serializeResult(
   value: unknown,
   description: string,
-  maxBytes: number = Infinity,
   dates?: DateWarning & { readonly name: string },
-): string | undefined {
+): string | undefined | NotStored {
   if (value === undefined) return undefined;
-  let text: string | undefined;
   try {
-    text = JSON.stringify(value);
+    const text: string | undefined = JSON.stringify(value);
     const loss = describeLoss(value, dates);
     if (loss !== null) warnLossy(description, `loses data as JSON (${loss}): use plain data`);
+    return text;
   } catch (error) {
     const why = isError(error) ? String(error.message).split("\n")[0] : describe(error);
+    const copier = new Copier();
+    const copied = copier.copy(value, "", []);
+    const text = copier.isCut ? undefined : attempt(() => JSON.stringify(copied ?? null));
+    if (typeof text !== "string") return { problem: `is too large or too deeply nested to convert to JSON (${why})` };
     warnLossy(description, `is stored only as far as JSON allows (${why}): use plain data`);
-    text = JSON.stringify(copy(value, "", [], { values: MAX_COPIED_VALUES }));
+    return text;
   }
-  // A UTF-16 code unit takes at most three bytes in UTF-8, so short text need not be encoded to check its size.
+}
+
+export function tooLarge(bytes: number, maxBytes: number): NotStored {
+  return { problem: `has ${bytes} bytes as JSON, limit is ${maxBytes}` };
+}
+
+/**
+ * Returns the error for the reader of a value that was not stored.
+ * @param description names the value: `the result of task 7`
+ */
+export function resultNotStored(description: string, { problem }: NotStored): QuorateError {
+  return new QuorateError("RESULT_NOT_STORED", GrpcStatus.dataLoss, notStoredMessage(description, problem));
+}
+
+/** Warns once per `description` that a value is not stored. */
+export function warnNotStored(description: string, { problem }: NotStored): void {
+  warnOnce(notStoredMessage(description, problem), "QUORATE_LOSSY_RESULT", `${description} is not stored`);
+}
+
+function notStoredMessage(description: string, problem: string): string {
+  return `${description} was not stored, because it ${problem}; store the data separately and pass a reference`;
+}
+
+/** Makes every read of `target[name]` throw `error`, which includes copying `target` and converting it to JSON. */
+export function withUnreadable<Target extends object>(target: Target, name: string, error: QuorateError): Target {
+  const get = (): never => {
+    throw error;
+  };
+  return Object.defineProperty(target, name, { get, enumerable: true, configurable: true });
+}
+
+/** Like `serializeResult`, but shortens a value that it cannot return whole. */
+export function stringifyResult(value: unknown, description: string, maxBytes: number = Infinity): string | undefined {
+  const text = serializeResult(value, description);
+  if (typeof text === "object") return "null";
   if (text === undefined || 3 * text.length <= maxBytes) return text;
   const bytes = byteLength(text);
   if (bytes <= maxBytes) return text;
-  warnTooLarge(description, bytes, maxBytes, "it is stored as null, or with its largest fields set to null");
+  warnNotStored(description, tooLarge(bytes, maxBytes));
   return withoutLargestFields(JSON.parse(text), bytes - maxBytes);
-}
-
-/** @param consequence what happens in place of storing the value */
-export function warnTooLarge(description: string, bytes: number, maxBytes: number, consequence: string): void {
-  const message = `${description} has ${bytes} bytes as JSON, limit is ${maxBytes}, so ${consequence}; store the data separately and pass a reference`;
-  warnOnce(message, "QUORATE_LOSSY_RESULT", `${description} is too large`);
 }
 
 /** Warns once per `description` that a value is not stored as it was given. */
@@ -72,21 +111,35 @@ function withoutLargestFields(value: unknown, excessBytes: number): string {
   return "null";
 }
 
-/** Returns a plain copy of `given` that `JSON.stringify` can serialize without throwing. */
-function copy(given: unknown, key: string, ancestors: readonly object[], budget: { values: number }): unknown {
-  const toJson = attempt(() => (given as { toJSON?: unknown } | null)?.toJSON);
-  const value = typeof toJson === "function" ? attempt(() => toJson.call(given, key)) : given;
-  if (typeof value === "bigint") return String(value);
-  if (typeof value !== "object" || value === null) return typeof value === "function" ? undefined : value;
-  if (ancestors.includes(value) || ancestors.length === MAX_COPIED_DEPTH) return undefined;
-  const path = [...ancestors, value];
-  return attempt(() => {
-    const keys = Array.isArray(value) ? Array.from(value.keys(), String) : Object.keys(value);
-    budget.values -= keys.length;
-    if (budget.values < 0) return undefined;
-    const field = (name: string): unknown => attempt(() => copy(Reflect.get(value, name), name, path, budget));
-    return Array.isArray(value) ? keys.map(field) : Object.fromEntries(keys.map((name) => [name, field(name)]));
-  });
+/** Makes a plain copy that `JSON.stringify` can serialize without throwing. */
+class Copier {
+  /** Whether a limit has left out a part of the value. */
+  isCut = false;
+  readonly #seen = new Set<object>();
+  #values = 0;
+  #repeats = 0;
+
+  copy(given: unknown, key: string, ancestors: readonly object[]): unknown {
+    const toJson = attempt(() => (given as { toJSON?: unknown } | null)?.toJSON);
+    const value = typeof toJson === "function" ? attempt(() => toJson.call(given, key)) : given;
+    if (typeof value === "bigint") return String(value);
+    if (typeof value !== "object" || value === null) return typeof value === "function" ? undefined : value;
+    if (ancestors.includes(value)) return undefined;
+    const path = [...ancestors, value];
+    return attempt(() => {
+      const names = Array.isArray(value) ? null : Object.keys(value);
+      const { length } = names ?? (value as unknown[]);
+      this.#values += length;
+      if (this.#seen.has(value)) this.#repeats += length;
+      this.#seen.add(value);
+      this.isCut ||=
+        this.#values > MAX_COPIED_VALUES || this.#repeats > MAX_REPEATED_VALUES || path.length > MAX_COPIED_DEPTH;
+      if (this.isCut) return undefined;
+      const field = (name: string): unknown => attempt(() => this.copy(Reflect.get(value, name), name, path));
+      if (names === null) return Array.from({ length }, (_, at) => field(String(at)));
+      return Object.fromEntries(names.map((name) => [name, field(name)]));
+    });
+  }
 }
 
 /** Returns undefined if `read` throws, as getters, proxies and `toJSON` can. */

@@ -10,7 +10,7 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { checkJson, type DateWarning } from "../../../shared/arguments/json.ts";
-import { stringifyResult, warnLossy, warnTooLarge } from "../../../shared/arguments/result.ts";
+import { stringifyResult, tooLarge, warnLossy, warnNotStored } from "../../../shared/arguments/result.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { byteStringOfText, bytesOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -139,7 +139,7 @@ export class TaskCodec {
     if (!this.#isWrapped(stored)) return this.#stringify(stored, name, maxBytes);
     const encoded = encodeJson(stored);
     if (encoded.length <= maxBytes) return encoded;
-    warnTooLarge(`${this.#description}: ${name}`, encoded.length, maxBytes, "it is stored as null");
+    warnNotStored(`${this.#description}: ${name}`, tooLarge(encoded.length, maxBytes));
     return "null";
   }
 
@@ -168,7 +168,7 @@ export class TaskCodec {
     if (stored === UNENCODABLE) return null;
     const encoded = this.#isWrapped(stored) ? ENCODED_CHECKPOINT + encodeJson(stored) : this.#stringify(stored, name);
     if (encoded.length <= MAX_VALUE_BYTES) return encoded;
-    warnTooLarge(`${this.#description}: ${name}`, encoded.length, MAX_VALUE_BYTES, "the previous checkpoint is kept");
+    warnNotStored(`${this.#description}: ${name}`, tooLarge(encoded.length, MAX_VALUE_BYTES));
     return null;
   }
 
@@ -222,8 +222,7 @@ export class TaskCodec {
   }
 
   #stringify(value: unknown, name: string, maxBytes?: number): ByteString {
-    const dates = this.#codec === undefined ? { ...this.#dates, name } : undefined;
-    return byteStringOfText(stringifyResult(value, `${this.#description}: ${name}`, maxBytes, dates) ?? "null");
+    return byteStringOfText(stringifyResult(value, `${this.#description}: ${name}`, maxBytes) ?? "null");
   }
 }
 

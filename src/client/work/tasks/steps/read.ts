@@ -1,14 +1,13 @@
 /** Reads the steps and the mailbox of an unfinished task. */
-import type { ByteString, Compare, KeyValue, RangeRequest } from "../../../../shared/wire/kv.ts";
+import type { ByteString, Compare } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { comparison, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
+import type { ReadRange } from "../../chunks.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import { PATHS, type StepData } from "./format.ts";
 
 /** The limits of a task bound the size of a page, because it has no large results of children. */
 const PAGE = 1_000;
-
-export type ReadRange = (request: RangeRequest) => Promise<readonly KeyValue[]>;
 
 export interface StepSnapshot {
   readonly data: StepData;
