@@ -34,7 +34,7 @@ export type { ProcessIdentity } from "./client/connection/process-identity.ts";
 export type { ClusterMember, ClusterStatus, MemberStatus } from "./client/connection/remote/cluster-status.ts";
 export type { RemoteLimits, RemoteStoreOptions, UserCredentials } from "./client/connection/remote/options.ts";
 export { RemoteStore } from "./client/connection/remote/remote-store.ts";
-export type { RetryPolicy } from "./client/connection/retry-policy.ts";
+export type { RetryOptions, RetryPolicy } from "./client/connection/retry-policy.ts";
 export type {
   CallOptions,
   Consistency,
@@ -209,6 +209,7 @@ export {
   type StepContext,
   type StepOptions,
   type StepRetry,
+  type StepRetryOptions,
   saga,
 } from "./client/transactions/saga/plan.ts";
 export type { SagaAudit, SagaEvent, SagaState, StepRecord } from "./client/transactions/saga/record.ts";

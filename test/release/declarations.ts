@@ -9,6 +9,8 @@ export interface OneWayTypes {
   readonly inputs: RegExp;
   /** Types that are only returned by the library, so they may gain required members. */
   readonly outputs: RegExp;
+  /** Members of classes and outputs, by type name, that a stub of an earlier release no longer has to match. */
+  readonly outputMembers: Readonly<Record<string, readonly string[]>>;
 }
 
 interface Exported {
@@ -16,6 +18,9 @@ interface Exported {
   /** The .d.ts file that declares it. */
   readonly file: string;
 }
+
+/** Types that are still exported, but that the other declarations have replaced with a stricter type. */
+const SUCCESSORS: Readonly<Record<string, string>> = { RetryPolicy: "RetryOptions", StepRetry: "StepRetryOptions" };
 
 const PRELUDE = `
 type Assignable<From extends To, To> = [From, To];
@@ -106,7 +111,7 @@ function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTyp
   const source = readFileSync(file, "utf8");
   const declaration = declarationOf(name);
   const declared = [...source.matchAll(declaration)];
-  const redirect = `import { ${name} } from "${specifier}";\nexport { ${name} };\n`;
+  const redirect = `import { ${SUCCESSORS[name] ?? name} as ${name} } from "${specifier}";\nexport { ${name} };\n`;
   writeFileSync(file, source.replace(declaration, `$1 Released${name}`) + redirect);
 
   const pairs: string[] = [];
@@ -129,10 +134,17 @@ function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTyp
     // Assignability alone misses the removal of an optional member.
     pairs.push(`MemberNames<${released}>, MemberNames<${current}>`);
     if (!oneWay.inputs.test(name)) pairs.push(`${current}, ${released}`, `${current}, Calls<${released}>`);
-    if (kind !== "class" && !oneWay.outputs.test(name)) pairs.push(`${released}, ${current}`);
+    if (kind !== "class" && !oneWay.outputs.test(name)) {
+      pairs.push(`${released}, ${current}`);
+      continue;
+    }
+    // A program cannot implement all of a class or an output, but it can stub its members.
+    const excluded = oneWay.outputMembers[name]?.map((member) => `"${member}"`).join(" | ") ?? "never";
+    pairs.push(`${released}, Pick<${current}, Exclude<keyof ${released}, ${excluded}>>`);
   }
   return [
-    `import type { ${name} as ${local}, Released${name} as Released${local} } from ${JSON.stringify(file.replace(/\.d\.ts$/, ".js"))};`,
+    `import type { ${name} as ${local} } from "${specifier}";`,
+    `import type { Released${name} as Released${local} } from ${JSON.stringify(file.replace(/\.d\.ts$/, ".js"))};`,
     ...pairs.map((pair) => `{ type Check = Assignable<${pair}>; }`),
   ];
 }

@@ -1,6 +1,6 @@
 /** Checks that programs that compiled against a release's type declarations also compile against the current ones. */
 import assert from "node:assert/strict";
-import { globSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { output, run } from "../support/programs.ts";
@@ -16,6 +16,17 @@ const LIMIT = { timeoutMs: 300_000 };
 const ONE_WAY: OneWayTypes = {
   inputs: /Options$/,
   outputs: /^(RunningMember|TransactionStats|QueueLength|KafkaGroup|RabbitMqClient)$/,
+  outputMembers: {
+    // Instances of internal classes, which a program cannot create.
+    RunningMember: ["replica"],
+    Session: ["writes"],
+    // Programs of 0.2 call members of these results and handler arguments that a stub of 0.1 does not supply.
+    KafkaGroup: ["deadLetters", "consumer", "process"],
+    RabbitMqClient: ["queue"],
+    Tasks: ["define"],
+    TaskType: ["work"],
+    TaskDefinition: ["work"],
+  },
 };
 
 /**
@@ -23,6 +34,13 @@ const ONE_WAY: OneWayTypes = {
  * call returns one, so a program cannot have an instance.
  */
 const UNOBTAINABLE_CLASSES = ["Wait", "Entrance"];
+
+/** The files in programs/ that compile on each release. A later release is checked with all of them. */
+const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
+  e0cf9c7: ["stubs-0.1.ts"],
+  "597440a": ["stubs-0.1.ts"],
+  ec2a199: ["stubs-0.2.ts"],
+};
 
 /** Emits a checkout's published declarations. Returns the file for each import specifier. */
 async function emitDeclarations(checkout: string, outDir: string): Promise<Record<string, string>> {
@@ -40,24 +58,30 @@ async function emitDeclarations(checkout: string, outDir: string): Promise<Recor
   );
 }
 
+/** Type-checks the files in `include` against the declarations in `entries`. */
+function typeCheck(project: string, entries: Record<string, string>, include: string[]): ReturnType<typeof run> {
+  const paths = Object.fromEntries(Object.entries(entries).map(([specifier, file]) => [specifier, [file]]));
+  const compilerOptions = { paths, noUnusedLocals: false, isolatedDeclarations: false };
+  writeFileSync(join(project, "checks.json"), JSON.stringify({ extends: "./tsconfig.json", compilerOptions, include }));
+  return run(TSC, ["-p", join(project, "checks.json")], LIMIT);
+}
+
 for (const release of releases()) {
-  test(`the types, class members and examples of ${release} type-check against the current declarations`, {
+  test(`the types, class members, stubs and examples of ${release} type-check against the current declarations`, {
     skip: missingHistory(release),
   }, async () => {
     const project = checkOut(release);
     const released = await emitDeclarations(project, join(project, "released"));
+    for (const program of PROGRAMS[release] ?? Object.values(PROGRAMS).flat()) {
+      cpSync(join(import.meta.dirname, "programs", program), join(project, "programs", program));
+    }
+    const onRelease = await typeCheck(project, released, ["programs"]);
+    assert.equal(onRelease.code, 0, `the programs must compile on ${release} itself:\n${onRelease.stdout}`);
     eraseClasses(released, UNOBTAINABLE_CLASSES);
     const current = await emitDeclarations(CURRENT, join(project, "current"));
     const checks = compatibilityChecks(released, ONE_WAY);
     writeFileSync(join(project, "checks.ts"), checks);
-    const paths = Object.fromEntries(Object.entries(current).map(([specifier, file]) => [specifier, [file]]));
-    const config = {
-      extends: "./tsconfig.json",
-      compilerOptions: { paths, noUnusedLocals: false },
-      include: ["checks.ts", "examples"],
-    };
-    writeFileSync(join(project, "checks.json"), JSON.stringify(config));
-    const { code, stdout, stderr } = await run(TSC, ["-p", join(project, "checks.json")], LIMIT);
+    const { code, stdout, stderr } = await typeCheck(project, current, ["checks.ts", "examples", "programs"]);
     const lines = checks.split("\n");
     const report = stdout.replace(/^.*checks\.ts\((\d+),\d+\):/gm, (_, line) => `${lines[Number(line) - 1]}\n`);
     assert.equal(code, 0, report + stderr);

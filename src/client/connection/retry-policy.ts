@@ -6,7 +6,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { delay } from "../../shared/arguments/times.ts";
 
 /** Exponential backoff with jitter: attempt n is followed by 50-100% of `baseMs · factor^(n - 1)`, at most `maxMs`. */
-export interface RetryPolicy {
+export interface RetryOptions {
   /** Initial delay in ms. Default 1 s. */
   readonly baseMs?: number;
   /** Multiplier per attempt. Default 2. */
@@ -17,17 +17,26 @@ export interface RetryPolicy {
   readonly mostMs?: number;
 }
 
+/**
+ * Older name of `RetryOptions`, without the type check of `maxMs` and of unknown names. An index signature stands for
+ * `maxMs`, so that `Required<RetryPolicy>` accepts the fields of both 0.1 and 0.2.
+ */
+export interface RetryPolicy extends Omit<RetryOptions, "maxMs"> {
+  // oxlint-disable-next-line typescript/no-explicit-any -- interfaces and classes are assignable only to an index signature of `any`
+  readonly [name: string]: any;
+}
+
 /** The hint for callers who put the number of attempts in the retry policy. */
 const ATTEMPTS_HINT = "set attempts in the options of the queue, consumer group or task type";
 
-export const RETRY: Spec<RetryPolicy> = {
+export const RETRY: Spec<RetryOptions> = {
   baseMs: delay,
   factor: is.countLimit,
   maxMs: delay,
   mostMs: olderNameOf("maxMs"),
 };
 
-const POLICY = nested<RetryPolicy>({
+const POLICY = nested<RetryOptions>({
   ...RETRY,
   [MISPLACED]: { attempts: ATTEMPTS_HINT, maxattempts: ATTEMPTS_HINT, retries: ATTEMPTS_HINT },
 });
@@ -37,7 +46,7 @@ export const retryPolicy: Rule = (value, call, name) => POLICY(value, call, name
 
 /** Returns the delay in ms before the next attempt, after `attempt` failed attempts. */
 export function retryDelayMs(
-  { baseMs = 1_000, factor = 2, maxMs = 300_000 }: RetryPolicy,
+  { baseMs = 1_000, factor = 2, maxMs = 300_000 }: RetryOptions,
   attempt: number,
   random: Random,
 ): number {

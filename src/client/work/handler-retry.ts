@@ -3,7 +3,7 @@ import type { Random } from "../../environment.ts";
 import type { Rule } from "../../shared/arguments/check.ts";
 import { delay } from "../../shared/arguments/times.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
-import { type RetryPolicy, retryDelayMs, retryPolicy } from "../connection/retry-policy.ts";
+import { type RetryOptions, retryDelayMs, retryPolicy } from "../connection/retry-policy.ts";
 import { reasonOf } from "../context/error-message.ts";
 
 /**
@@ -13,7 +13,7 @@ import { reasonOf } from "../context/error-message.ts";
 export type RetryFunction = (attempt: number, error: unknown) => number;
 
 /** The `retry` option of a handler. A policy's fields can be read from either form. */
-export type HandlerRetry = RetryPolicy | (RetryFunction & { readonly [Name in keyof RetryPolicy]?: never });
+export type HandlerRetry = RetryOptions | (RetryFunction & { readonly [Name in keyof RetryOptions]?: never });
 
 export const handlerRetry: Rule = (value, call, name) =>
   typeof value === "function" ? value : retryPolicy(value, call, name);

@@ -1,7 +1,16 @@
 /**
  * Adds the current name of a renamed field to a result. It is not enumerable, so code that compares, serializes or sums
  * the fields of a result sees only the older name.
+ *
+ * A method that returns such a result has two overloads, so that callers can rely on the field while stubs may omit it.
+ * A call resolves to the first, whose result is a type parameter. TypeScript erases that parameter when it compares a
+ * stub with the overloads, which leaves the second to check the stub. Both declare the parameter, or a stub's arguments
+ * would get no contextual types.
  */
+
+/** The result of a stub, which may omit the field `Name`. Types that are derived from the method can still read it. */
+// oxlint-disable-next-line typescript/no-explicit-any -- only `any` lets an optional field be read as if it were required
+export type StubResult<Result, Name extends keyof Result> = Omit<Result, Name> & { readonly [Field in Name]?: any };
 
 export function withAlias<Result extends object, Name extends string, Value>(
   result: Result,

@@ -5,7 +5,7 @@
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
-import { type RetryPolicy, retryDelayMs } from "../../connection/retry-policy.ts";
+import { type RetryOptions, retryDelayMs } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
@@ -18,7 +18,7 @@ import type { RabbitMqOptions } from "./options.ts";
 
 type Role = "publish" | "consume";
 
-const BACKOFF: RetryPolicy = { baseMs: 50, maxMs: 2_000 };
+const BACKOFF: RetryOptions = { baseMs: 50, maxMs: 2_000 };
 /** A request without a response for this long counts as failing. */
 const SILENCE_MS = 5_000;
 /** How long closing waits for the broker. */

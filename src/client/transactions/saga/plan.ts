@@ -18,7 +18,7 @@ import {
   type Spec,
 } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { RETRY, type RetryPolicy } from "../../connection/retry-policy.ts";
+import { RETRY, type RetryOptions, type RetryPolicy } from "../../connection/retry-policy.ts";
 
 /** The context passed to saga steps and compensations. */
 export interface StepContext<Outputs> {
@@ -49,7 +49,7 @@ export interface CompensationContext<Outputs, Out> extends StepContext<Outputs> 
 }
 
 /** The retry limit and backoff of a step. */
-export interface StepRetry extends RetryPolicy {
+export interface StepRetryOptions extends RetryOptions {
   /**
    * The maximum number of attempts, which may be `Infinity`. The default is 5, or 30 for compensations and for steps
    * after the pivot.
@@ -57,7 +57,10 @@ export interface StepRetry extends RetryPolicy {
   readonly attempts?: number;
 }
 
-const STEP_RETRY = nested<StepRetry>({ ...RETRY, attempts: is.countLimit });
+/** Older name of `StepRetryOptions`. Like `RetryPolicy`, it does not check `maxMs` and unknown names. */
+export interface StepRetry extends RetryPolicy, Pick<StepRetryOptions, "attempts"> {}
+
+const STEP_RETRY = nested<StepRetryOptions>({ ...RETRY, attempts: is.countLimit });
 
 /**
  * Validates a step's retry policy. Rejects `retry: false` and `retry: 0`, because a caller could expect them to turn
@@ -82,9 +85,9 @@ export interface StepOptions<Input, Outputs, Out> {
    * if there is nothing to undo.
    */
   readonly compensate?: (input: Input, context: CompensationContext<Outputs, Out>) => unknown;
-  readonly retry?: StepRetry;
+  readonly retry?: StepRetryOptions;
   /** Retry policy of `compensate`. */
-  readonly compensateRetry?: StepRetry;
+  readonly compensateRetry?: StepRetryOptions;
   /** Timeout of each attempt, in ms; default 30 s. On timeout, the signal is aborted and the attempt fails. */
   readonly timeoutMs?: number;
 }
@@ -105,8 +108,8 @@ export interface Step {
   readonly compensate: ((input: unknown, context: CompensationContext<unknown, unknown>) => unknown) | null;
   readonly attempts: number;
   readonly compensateAttempts: number;
-  readonly retry: RetryPolicy;
-  readonly compensateRetry: RetryPolicy;
+  readonly retry: RetryOptions;
+  readonly compensateRetry: RetryOptions;
   readonly timeoutMs: number;
 }
 

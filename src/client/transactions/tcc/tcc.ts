@@ -23,7 +23,7 @@ import {
   SagaPlan,
   type StepContext,
   type StepOptions,
-  type StepRetry,
+  type StepRetryOptions,
   saga,
   stepName,
   stepRetry,
@@ -44,9 +44,9 @@ export interface TccService<Input, Out> {
   /** Releases the reservation, if one was made. `context.key` ends with `/cancel`. */
   readonly cancel: (input: Input, context: CompensationContext<unknown, Out>) => unknown;
   /** Retry policy of `try`. */
-  readonly retry?: StepRetry;
+  readonly retry?: StepRetryOptions;
   /** Retry policy of `confirm` and `cancel`. */
-  readonly endRetry?: StepRetry;
+  readonly endRetry?: StepRetryOptions;
   /** Timeout of each attempt, in ms; default 30 s. */
   readonly timeoutMs?: number;
 }

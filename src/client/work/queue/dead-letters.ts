@@ -18,7 +18,7 @@ import type { SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
 import { BULK, type BulkOptions, changeKeys, commitAll } from "../bulk.ts";
 import { readChunks } from "../chunks.ts";
-import { withMessageId } from "../result-aliases.ts";
+import { type StubResult, withMessageId } from "../result-aliases.ts";
 import { cleanupOps, entryOf } from "./entry.ts";
 import { decodeStored, encodeStored } from "./envelope.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
@@ -60,6 +60,13 @@ export class DeadLetters<T> {
   }
 
   /** Yields the dead letters, or those after the message ID `after`, oldest first. `value` is null if it cannot be decoded. */
+  list<Result = Required<DeadLetter<T>>>(
+    options?: ReadOptions & { readonly after?: string },
+  ): AsyncGenerator<NoInfer<Result>, void, undefined>;
+  /** The signature that stubs and mocks must match. */
+  list<_Result>(
+    options?: ReadOptions & { readonly after?: string },
+  ): AsyncGenerator<StubResult<DeadLetter<T>, "messageId">, void, undefined>;
   async *list(
     given: ReadOptions & { readonly after?: string } = {},
   ): AsyncGenerator<Required<DeadLetter<T>>, void, undefined> {

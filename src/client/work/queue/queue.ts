@@ -41,7 +41,7 @@ import { checkKeyLengths } from "../key-lengths.ts";
 import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount } from "../partition-count.ts";
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
-import { withAlias } from "../result-aliases.ts";
+import { type StubResult, withAlias } from "../result-aliases.ts";
 import { trackWorker } from "../running-workers.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../workers.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
@@ -194,6 +194,9 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * Sends a message.
    * @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `INVALID_ARGUMENT`, `MISMATCH`
    */
+  send<Result = Required<Sent>>(value: In, options?: SendOptions): Promise<NoInfer<Result>>;
+  /** The signature that stubs and mocks must match. */
+  send<_Result>(value: In, options?: SendOptions): Promise<StubResult<Sent, "messageId">>;
   async send(value: In, options?: SendOptions): Promise<Required<Sent>> {
     options = checkOptions("queue.send", options, SEND);
     if (needsSendSpan(this.#destination)) {
@@ -215,6 +218,9 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * Sends messages in batches, but not atomically. If `key` is set, the messages keep their array order, and none is
    * sent after a failure.
    */
+  sendAll<Result = Required<Sent>>(values: readonly In[], options?: SendOptions): Promise<readonly NoInfer<Result>[]>;
+  /** The signature that stubs and mocks must match. */
+  sendAll<_Result>(values: readonly In[], options?: SendOptions): Promise<readonly StubResult<Sent, "messageId">[]>;
   async sendAll(values: readonly In[], options?: SendOptions): Promise<readonly Required<Sent>[]> {
     values = is.listOf(is.anything)(values, "queue.sendAll", "values");
     options = checkOptions("queue.sendAll", options, SEND);
@@ -400,6 +406,10 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     };
   }
 
+  /** Counts the messages in each state. */
+  length<Result = Required<QueueLength>>(options?: ReadOptions): Promise<NoInfer<Result>>;
+  /** The signature that stubs and mocks must match. */
+  length<_Result>(options?: ReadOptions): Promise<StubResult<QueueLength, "grouped">>;
   async length(options?: ReadOptions): Promise<Required<QueueLength>> {
     return await this.boundedLength(Number.POSITIVE_INFINITY, checkOptions("queue.length", options, is.READ));
   }

@@ -108,8 +108,10 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
    * Returns the task's status with its input, timestamps, errors, dependencies and steps.
    * @throws QuorateError `TASK_UNKNOWN`
    */
-  // The type parameter keeps handles with different input types assignable to each other.
-  status<Input extends In = In>(options: CallOptions & { readonly details: true }): Promise<TaskDetails<Out, Input>>;
+  // `Input` keeps handles with different input types assignable to each other. `Result` lets a stub omit the details.
+  status<Input extends In = In, Result = TaskDetails<Out, Input>>(
+    options: CallOptions & { readonly details: true },
+  ): Promise<NoInfer<Result>>;
   /**
    * Returns the task's current status.
    * @throws QuorateError `TASK_UNKNOWN`
