@@ -8,8 +8,7 @@ export type FastPathProfileName =
   | "trimmed logs"
   | "paced watches"
   | "delayed commits"
-  | "handoffs"
-  | "expiring history";
+  | "handoffs";
 
 const KIB = 1024;
 const NEVER = 100_000;
@@ -70,22 +69,6 @@ export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile
         tuning: { ...cluster.tuning, catchUpBytes: random.below(KIB), snapshotLogBytes: 64 << 20 },
       },
       workload: { ...workload, ...QUIET, thinkMs: 60 },
-    }),
-  },
-
-  /** The history expires quickly, while watchers on all members lag or see no events. */
-  "expiring history": {
-    faults: [],
-    members: [3, 3],
-    forMs: [3_000, 5_000],
-    shape: ({ cluster, workload, ...plan }) => ({
-      ...plan,
-      cluster: {
-        ...cluster,
-        historyBudgetBytes: 0,
-        tuning: { ...cluster.tuning, historyExpiry: { ageMs: 300, keptBytes: 0, busyBytesPerSecond: 0 } },
-      },
-      workload: { ...workload, ...QUIET, clients: 2, keys: 16, thinkMs: 60, watchers: 3 },
     }),
   },
 

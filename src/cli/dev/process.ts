@@ -1,7 +1,7 @@
 /** Runs a member of `quorate dev` as a child process, and redirects its output to a log file. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readSync, renameSync, statSync } from "node:fs";
-import { DEFAULT_HISTORY_BUDGET_BYTES, fitDataLimits } from "../../server/member/memory-budget.ts";
+import { fitDataLimits } from "../../server/member/memory-budget.ts";
 import { heapOptions, MALLOC_DEFAULTS, memoryShare } from "../serve/heap.ts";
 import { type MemberPlan, serveArgs } from "./layout.ts";
 import { asReport, stopAll } from "./reports.ts";
@@ -30,8 +30,7 @@ export function launchMember(plan: MemberPlan, settings: LaunchSettings, events:
     settings.script,
     ...serveArgs(plan, plans, settings),
     `--quota-backend-bytes=${quotaBackendBytes}`,
-    // An explicit budget would keep history from expiring.
-    ...(historyBudgetBytes < DEFAULT_HISTORY_BUDGET_BYTES ? [`--history-budget-bytes=${historyBudgetBytes}`] : []),
+    `--history-budget-bytes=${historyBudgetBytes}`,
   ];
   const child = spawn(process.execPath, args, {
     // Use a separate process group, so that Ctrl-C reaches only the supervisor, which then stops the members

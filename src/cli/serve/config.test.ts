@@ -77,17 +77,7 @@ describe("sources of settings", () => {
     assert.deepEqual(config.initialCluster, [{ name: "default", peerUrls: ["http://localhost:2380"] }]);
     assert.equal(config.dataDir, "default.quorate");
     assert.equal(config.quotaBackendBytes, 2 * 1024 ** 3);
-  });
-
-  test("compaction settings reach the member only if they are given, because they keep history from expiring", () => {
-    const settings = (given) => {
-      const { historyBudgetBytes, autoCompaction } = configOf({ flags: given });
-      return [historyBudgetBytes, autoCompaction];
-    };
-    assert.deepEqual(settings({}), [undefined, undefined]);
-    assert.deepEqual(settings({ "history-budget-bytes": "268435456" }), [268435456, undefined]);
-    assert.deepEqual(settings({ "auto-compaction-retention": "0" }), [undefined, { mode: "off" }]);
-    assert.deepEqual(settings({ "auto-compaction-mode": "periodic" }), [undefined, { mode: "off" }]);
+    assert.deepEqual(config.autoCompaction, { mode: "off" });
   });
 
   test("a flag overrides the environment, which overrides the file", () => {

@@ -53,11 +53,8 @@ export function serveConfig(settings: Settings, report: Report = failFast, hasDa
     snapshotCount: read.integer("snapshot-count"),
     snapshotCatchupEntries: read.integer("snapshot-catchup-entries"),
     quotaBackendBytes: read.integer("quota-backend-bytes"),
-    // History expires only if none of these three is given.
-    ...(read.has("history-budget-bytes") ? { historyBudgetBytes: read.integer("history-budget-bytes") } : {}),
-    ...(read.has("auto-compaction-mode") || read.has("auto-compaction-retention")
-      ? { autoCompaction: autoCompaction(read) }
-      : {}),
+    historyBudgetBytes: read.integer("history-budget-bytes"),
+    autoCompaction: autoCompaction(read),
     maxRequestBytes: read.integer("max-request-bytes"),
     maxTxnOps: read.integer("max-txn-ops"),
     maxConcurrentStreams: read.integer("max-concurrent-streams"),

@@ -316,7 +316,7 @@ export const flags: readonly Flag[] = [
     name: "history-budget-bytes",
     kind: integer(0, 64 * GIB, "bytes"),
     fallback: String(256 * MIB),
-    help: "history size above which the oldest revisions are compacted; 0 is unlimited; without any compaction flag, a busy cluster also compacts history that is unused for 90 s",
+    help: "history size above which the oldest revisions are compacted; 0 is unlimited",
   },
   {
     name: "auto-compaction-mode",

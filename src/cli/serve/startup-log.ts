@@ -1,6 +1,5 @@
 /** Logs a member's effective settings and its readiness at startup. */
 import type { Logger } from "../../environment.ts";
-import { DEFAULT_HISTORY_BUDGET_BYTES } from "../../server/member/memory-budget.ts";
 import { isTlsUrl } from "../../shared/wire/urls.ts";
 import type { ServeConfig } from "./config.ts";
 import { flagNamed } from "./flags.ts";
@@ -20,7 +19,7 @@ export function logSettings(logger: Logger, config: ServeConfig): void {
     "snapshot-count": config.snapshotCount,
     "snapshot-catchup-entries": config.snapshotCatchupEntries,
     "quota-backend-bytes": config.quotaBackendBytes,
-    "history-budget-bytes": config.historyBudgetBytes ?? DEFAULT_HISTORY_BUDGET_BYTES,
+    "history-budget-bytes": config.historyBudgetBytes,
     "max-request-bytes": config.maxRequestBytes,
     "max-txn-ops": config.maxTxnOps,
   };

@@ -29,7 +29,7 @@ import { type Identity, identify } from "./identify.ts";
 import { JoinTransport } from "./join-transport.ts";
 import { GROUP, type MemberOptions } from "./member-options.ts";
 import { defaultTuning, type MemberTuning } from "./member-tuning.ts";
-import { DEFAULT_QUOTA_BYTES } from "./memory-budget.ts";
+import { DEFAULT_HISTORY_BUDGET_BYTES, DEFAULT_QUOTA_BYTES } from "./memory-budget.ts";
 import { publish } from "./publish.ts";
 import { otherUrls, queryPeers, surveyPeers } from "./query-peers.ts";
 import { reportUntilRepaired } from "./repair/repair-status.ts";
@@ -222,13 +222,11 @@ async function build(
     snapshotChunkBytes: tuning.snapshotChunkBytes,
     snapshotResendMs: tuning.snapshotResendMs,
     compactor: {
-      historyBudgetBytes: options.historyBudgetBytes ?? tuning.historyBudgetBytes,
+      historyBudgetBytes: options.historyBudgetBytes ?? DEFAULT_HISTORY_BUDGET_BYTES,
       autoCompaction: options.autoCompaction ?? { mode: "off" },
       quotaBytes,
       keyReserveBytes: tuning.keyReserveBytes,
     },
-    historyExpiry:
-      (options.historyBudgetBytes ?? options.autoCompaction) === undefined ? tuning.historyExpiry : undefined,
     strictReconfigCheck: options.strictReconfigCheck ?? true,
     maxLearners: options.maxLearners,
     callTimeoutMs: tuning.callTimeoutMs + 2 * (options.electionMs ?? 1_000),

@@ -88,10 +88,7 @@ export interface MemberOptions {
    * reduces to fit the available memory.
    */
   readonly historyBudgetBytes?: number;
-  /**
-   * Compaction by age or revision count, in addition to the history budget. If neither this nor
-   * `historyBudgetBytes` is given, a busy cluster compacts history that no client has used for 90 s, except 32 MiB.
-   */
+  /** Compaction by age or revision count, in addition to the history budget. Default: off. */
   readonly autoCompaction?: AutoCompaction;
   /** Maximum size of a client request in bytes. Default: 1.5 MiB. */
   readonly maxRequestBytes?: number;

@@ -7,7 +7,6 @@ import type { TransportLimits } from "../peers/limits.ts";
 import { defaultSegmentBytes } from "../persistence/open-storage.ts";
 import { defaultReusePolicy, type ReusePolicy } from "../persistence/recycled-segments.ts";
 import { type CommitDelayPolicy, defaultCommitDelay } from "../replica/commit-delay.ts";
-import type { HistoryExpiry } from "../replica/history-use.ts";
 
 const MIB = 1024 ** 2;
 
@@ -51,10 +50,6 @@ export interface MemberTuning {
   readonly maxStateBytes: number;
   /** Bytes charged against the quota for each key, in addition to the key's size. */
   readonly keyReserveBytes: number;
-  /** The history budget if the options specify none. */
-  readonly historyBudgetBytes: number;
-  /** Applies only if the options specify neither a history budget nor automatic compaction. */
-  readonly historyExpiry: HistoryExpiry;
   /** A call times out after this duration plus two election timeouts. */
   readonly callTimeoutMs: number;
   /** Overrides of the transport's default limits. */
@@ -80,8 +75,6 @@ export const defaultTuning: MemberTuning = {
   maxPendingBytes: 128 * MIB,
   maxStateBytes: Number.POSITIVE_INFINITY,
   keyReserveBytes: 0,
-  historyBudgetBytes: 256 * MIB,
-  historyExpiry: { ageMs: 90_000, keptBytes: 32 * MIB, busyBytesPerSecond: 32 * 1024 },
   callTimeoutMs: 5_000,
   links: {},
 };

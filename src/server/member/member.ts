@@ -13,7 +13,7 @@ import { engines } from "../consensus/engines.ts";
 import { crc32 } from "../peers/checksum.ts";
 import { assemble, type MemberDependencies, type RunningMember } from "./assemble.ts";
 import type { MemberOptions } from "./member-options.ts";
-import { type MemberTuning, tuningForCapacity } from "./member-tuning.ts";
+import { tuningForCapacity } from "./member-tuning.ts";
 import { fitTuning } from "./memory-budget.ts";
 import { type MemoryLimits, memoryLimits } from "./memory-limit.ts";
 import { startServer } from "./server.ts";
@@ -46,7 +46,10 @@ export async function startMemberWithServer(
   options: MemberOptions,
   openServer: MemberDependencies["openServer"],
   ownsThread = false,
-  { memory = memoryLimits(), ...fitted }: { readonly memory?: MemoryLimits } & Partial<MemberTuning> = {},
+  {
+    memory = memoryLimits(),
+    keyReserveBytes = 0,
+  }: { readonly memory?: MemoryLimits; readonly keyReserveBytes?: number } = {},
 ): Promise<RunningMember> {
   const { logger = nullLogger } = options;
   const { clients, peerNetwork, [Symbol.dispose]: disposeTls } = await stayAlive(openTlsContexts(options, logger));
@@ -58,7 +61,7 @@ export async function startMemberWithServer(
       engines,
       openServer: (serverOptions) => openServer({ ...serverOptions, encryption: clients }),
       checksum: frameChecksum,
-      tuning: fitTuning({ ...tuning, ...fitted }, memory, options.maxRequestBytes),
+      tuning: fitTuning({ ...tuning, keyReserveBytes }, memory, options.maxRequestBytes),
     });
   };
   try {

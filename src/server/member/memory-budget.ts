@@ -10,7 +10,7 @@ import type { MemoryLimits } from "./memory-limit.ts";
 
 const MIB = 1024 ** 2;
 export const DEFAULT_QUOTA_BYTES: number = 2048 * MIB;
-export const DEFAULT_HISTORY_BUDGET_BYTES: number = defaultTuning.historyBudgetBytes;
+export const DEFAULT_HISTORY_BUDGET_BYTES: number = 256 * MIB;
 /** Memory per stored byte, including the garbage collector's headroom and snapshots. */
 const MEMORY_PER_BYTE = 3;
 /** The memory that a busy member needs without any data. */

@@ -55,11 +55,12 @@ export class Compactor {
   tick(now: number, keyspace: Keyspace): void {
     if (now < this.#dueAt) {
       // Do not wait for the interval, because one second of writes can be many times the budget.
-      if (this.#proposedRevision <= keyspace.compactRevision) this.compactTo(this.#targetForBudget(keyspace), keyspace);
+      if (this.#proposedRevision <= keyspace.compactRevision)
+        this.#compactTo(this.#targetForBudget(keyspace), keyspace);
       return;
     }
     this.#dueAt = now + CHECK_INTERVAL_MS;
-    this.compactTo(
+    this.#compactTo(
       Math.max(this.#targetForBudget(keyspace), this.#targetForRetention(now, keyspace.revision) ?? -1),
       keyspace,
     );
@@ -97,8 +98,7 @@ export class Compactor {
     return (budget > 0 ? keyspace.compactionTarget(budget) : null) ?? -1;
   }
 
-  /** Proposes a compaction, unless one to `target` or beyond has been proposed. Called on the leader. */
-  compactTo(target: number, keyspace: Keyspace): void {
+  #compactTo(target: number, keyspace: Keyspace): void {
     if (target <= keyspace.compactRevision || target <= this.#proposedRevision) return;
     this.#proposedRevision = target;
     this.#propose(clusterCommand({ type: "compact", revision: target }));

@@ -38,8 +38,6 @@ export class ReplicaCounters {
    * leadership.
    */
   endorsedRenewalBatches = 0;
-  /** Compactions of expired history that this member proposed. */
-  historyExpiries = 0;
   /** Commit delays that ended because of their time limit. */
   commitDelaysExpired = 0;
   leasesRevoked = 0;

@@ -11,7 +11,6 @@ import type { CommandResult, Keyspace } from "../state-machine/keyspace.ts";
 import type { Member } from "../state-machine/members.ts";
 import type { WatchHub } from "../state-machine/watch-hub.ts";
 import type { ReplicaCounters } from "./counters.ts";
-import type { HistoryUse } from "./history-use.ts";
 
 /** A membership change as requested by an operator. */
 export type MemberChange =
@@ -73,8 +72,6 @@ export interface Replica {
   readonly auth: AuthRegistry;
   /** Remains the same object for the lifetime of the replica. */
   readonly watches: WatchHub;
-  /** Keeps the revisions that clients still need from expiring. */
-  readonly historyUse: HistoryUse;
   readonly counters: ReplicaCounters;
   status(): ReplicaStatus;
   /**

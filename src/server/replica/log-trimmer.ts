@@ -6,7 +6,6 @@
  * Trimming is always safe: a member that still needs a dropped entry, such as a new member, receives a snapshot.
  */
 import type { Engine, Input } from "../consensus/engine.ts";
-import { lowestOfPeers } from "./lowest-of-peers.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { Operation, type PeerRpc, type RpcHandler } from "./peer-rpc.ts";
 
@@ -52,7 +51,7 @@ export class LogTrimmer {
     if (now < this.#dueAt || this.#stepStart < this.#options.engine.status.firstIndex) return;
     const { clock } = this.#options.environment;
     this.#dueAt = Number.POSITIVE_INFINITY;
-    lowestOfPeers(this.#options, this.#requests(), Operation.retainedIndex).then(
+    this.#retainedByPeers().then(
       (index) => {
         this.#dueAt = clock.now() + INTERVAL_MS;
         this.#step({ type: "trim", upTo: Math.min(index, this.#stepStart) });
@@ -61,5 +60,13 @@ export class LogTrimmer {
         this.#dueAt = clock.now() + RETRY_MS;
       },
     );
+  }
+
+  async #retainedByPeers(): Promise<number> {
+    const { engine, memberId, callTimeoutMs } = this.#options;
+    const { voters, outgoing, learners } = engine.status.membership;
+    const peers = [...new Set([...voters, ...outgoing, ...learners])].filter((id) => id !== memberId);
+    const responses = peers.map((id) => this.#requests().call(id, Operation.retainedIndex, null, callTimeoutMs));
+    return Math.min(...(await Promise.all(responses)).map((index) => (Number.isInteger(index) ? Number(index) : 0)));
   }
 }

@@ -2,8 +2,6 @@
 
 import type { Input } from "../consensus/engine.ts";
 import { Compactor } from "./compactor.ts";
-import { HistoryExpirer } from "./history-expirer.ts";
-import type { HistoryUse } from "./history-use.ts";
 import type { Replica } from "./interface.ts";
 import { LogTrimmer, retainedIndexHandler } from "./log-trimmer.ts";
 import type { ReplicaOptions } from "./options.ts";
@@ -18,13 +16,11 @@ export interface MaintenancePorts {
 
 export class Maintenance {
   readonly trimmer: LogTrimmer;
-  readonly historyUse: HistoryUse;
   /** The handlers of the requests that other members' maintenance sends. */
   readonly handlers: readonly [Operation, RpcHandler][];
   readonly #replica: Replica;
   readonly #isLeader: () => boolean;
   readonly #compactor: Compactor;
-  readonly #expirer: HistoryExpirer;
 
   constructor(replica: Replica, options: ReplicaOptions, { rpc, step, leaderEpoch }: MaintenancePorts) {
     this.#replica = replica;
@@ -34,21 +30,12 @@ export class Maintenance {
       (command) => replica.propose(command, () => {}, { onlyInEpoch: leaderEpoch() }),
       options.environment.logger,
     );
-    this.#expirer = new HistoryExpirer(options, {
-      keyspace: () => replica.keyspace,
-      counters: replica.counters,
-      rpc,
-      isLeader: this.#isLeader,
-      compact: (revision) => this.#compactor.compactTo(revision, replica.keyspace),
-    });
     this.trimmer = new LogTrimmer(options, rpc, step);
-    this.historyUse = this.#expirer.use;
-    this.handlers = [retainedIndexHandler(options.engine), this.#expirer.handler];
+    this.handlers = [retainedIndexHandler(options.engine)];
   }
 
   tick(now: number): void {
     this.trimmer.tick(now);
-    this.#expirer.tick(now);
     if (this.#isLeader()) this.#compactor.tick(now, this.#replica.keyspace);
   }
 

@@ -7,7 +7,6 @@ import type { GroupStorage } from "../persistence/storage.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import type { CommitDelayPolicy } from "./commit-delay.ts";
 import type { CompactorOptions } from "./compactor.ts";
-import type { HistoryExpiry } from "./history-use.ts";
 import type { SnapshotPolicy } from "./snapshot-taker.ts";
 
 export interface ReplicaOptions {
@@ -31,8 +30,6 @@ export interface ReplicaOptions {
   /** Unacknowledged snapshot chunks are resent after this long without an acknowledgement. */
   readonly snapshotResendMs: number;
   readonly compactor: CompactorOptions;
-  /** Default: history is compacted only as `compactor` specifies. */
-  readonly historyExpiry?: HistoryExpiry | undefined;
   readonly strictReconfigCheck: boolean;
   /** Maximum number of learners in the cluster. Default: 1. */
   readonly maxLearners?: number | undefined;

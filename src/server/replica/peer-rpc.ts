@@ -14,14 +14,11 @@ import { FrameKind, type Transport } from "../peers/transport.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** The RPC operations. The numbers are part of the wire format. */
-export const Operation = {
-  renewLease: 1,
-  leaseTimeToLive: 2,
-  changeMembership: 3,
-  retainedIndex: 5,
-  neededRevision: 6,
-} as const;
+/**
+ * The RPC operations. The numbers are part of the wire format. Do not reuse 6: a leader of 0.2 sends it before it compacts
+ * unused history, and keeps that history as long as a member does not respond.
+ */
+export const Operation = { renewLease: 1, leaseTimeToLive: 2, changeMembership: 3, retainedIndex: 5 } as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 
 /** Maximum size of one request or response, in bytes. */

@@ -26,7 +26,6 @@ import { applierEvents } from "./applier-events.ts";
 import { Backpressure } from "./backpressure.ts";
 import { ReplicaCounters } from "./counters.ts";
 import { expectedMembers } from "./expected-members.ts";
-import type { HistoryUse } from "./history-use.ts";
 import type { CallOptions, MemberChange, MemberChanged, ProposeOptions, Replica, ReplicaStatus } from "./interface.ts";
 import type { LeaderCalls } from "./leader-calls.ts";
 import { leaderHandlers } from "./leader-handlers.ts";
@@ -57,7 +56,6 @@ export class GroupReplica implements Replica {
   readonly memberId: MemberId;
   readonly clusterId: ClusterId;
   readonly watches: WatchHub;
-  readonly historyUse: HistoryUse;
   readonly leasing: Leasing;
   readonly counters: ReplicaCounters = new ReplicaCounters();
   readonly #options: ReplicaOptions;
@@ -140,7 +138,6 @@ export class GroupReplica implements Replica {
       leaderEpoch: () => this.leasing.epoch,
     });
     this.#maintenance = maintenance;
-    this.historyUse = maintenance.historyUse;
     this.#rpc = new PeerRpc(options, new Map([...leaderHandlers(() => this.#leaderCalls), ...maintenance.handlers]));
     const leader = leaderServices(this, options, { rpc: this.#rpc, step, wake, stopped: () => this.#stopped });
     this.leasing = leader.leasing;

@@ -129,11 +129,6 @@ export class Keyspace implements HistorySource {
     return this.#mvcc.historyBytes;
   }
 
-  /** Bytes that have become history since the keyspace was created or loaded, including compacted ones. */
-  get supersededBytes(): number {
-    return this.#mvcc.supersededBytes;
-  }
-
   get leases(): LeaseRegistry {
     return this.#leases;
   }
@@ -303,18 +298,11 @@ export class Keyspace implements HistorySource {
   }
 
   /**
-   * Returns the smallest compaction revision that shrinks the history to `keptBytes` (by default, half of its budget), or
-   * null if the history is within the budget.
+   * Returns the smallest compaction revision that shrinks the history to half of its budget, or null if the history is
+   * within the budget.
    */
-  compactionTarget(budgetBytes: number, keptBytes?: number): number | null {
-    return this.#mvcc.compactionTarget(budgetBytes, keptBytes);
-  }
-
-  /** Returns the oldest revision that a read has named since the last call, or Infinity if there was no such read. */
-  takeOldestRead(): number {
-    const { oldestRead } = this.#mvcc;
-    this.#mvcc.oldestRead = Number.POSITIVE_INFINITY;
-    return oldestRead;
+  compactionTarget(budgetBytes: number): number | null {
+    return this.#mvcc.compactionTarget(budgetBytes);
   }
 
   /** Bytes of compacted history that frozen images keep in memory. */

@@ -72,8 +72,6 @@ export class Mvcc {
   #sweptRevision: number;
   /** The number of changes in the current write transaction. */
   #pendingChanges = 0;
-  /** The oldest revision that a read has named. It is local to a member, and affects no result. */
-  oldestRead: number = Number.POSITIVE_INFINITY;
 
   /** @param maxPinnedBytes bytes of compacted history that a pin may retain before it is released by force */
   constructor(maxPinnedBytes: number, initial?: MvccInitialState) {
@@ -116,11 +114,6 @@ export class Mvcc {
   /** Bytes of older versions that can still be read, and of tombstones. */
   get historyBytes(): number {
     return this.#history.superseded - this.#freed;
-  }
-
-  /** Bytes that have become history since the store was created or loaded, including compacted ones. */
-  get supersededBytes(): number {
-    return this.#history.superseded;
   }
 
   // Reading
@@ -287,12 +280,12 @@ export class Mvcc {
   }
 
   /**
-   * Returns the smallest compaction revision that shrinks `historyBytes` to `keptBytes`, or null if it is within the
-   * budget.
+   * Returns the smallest compaction revision that shrinks `historyBytes` to half of the budget, or null if it is within
+   * the budget.
    */
-  compactionTarget(budgetBytes: number, keptBytes: number = budgetBytes / 2): number | null {
+  compactionTarget(budgetBytes: number): number | null {
     if (this.historyBytes <= budgetBytes) return null;
-    const target = this.#history.revisionSuperseding(this.#history.superseded - keptBytes);
+    const target = this.#history.revisionSuperseding(this.#history.superseded - budgetBytes / 2);
     return Math.min(target, this.#revision);
   }
 

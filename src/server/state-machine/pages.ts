@@ -3,6 +3,7 @@
  * and commands may be applied between pages. As in etcd, only the last page carries `count` and `more`.
  */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import {
   type ByteString,
   type KeyValue,
@@ -83,7 +84,7 @@ function* readPages(mvcc: Mvcc, request: RangeRequest, maxBytes: number): Genera
   let sent = 0;
   let from = request.key;
   do {
-    readableRevision(mvcc, revision);
+    if (revision < mvcc.compactRevision) throw etcdErrors.compacted();
     const kvs = readPage(mvcc, from, to, revision, total - sent, maxBytes, keysOnly);
     sent += kvs.length;
     const last = kvs.at(-1);

@@ -22,7 +22,6 @@ export function readableRevision(mvcc: Mvcc, revision: number): number {
   if (revision > current) throw etcdErrors.futureRevision();
   const resolved = revision <= 0 ? current : revision;
   if (resolved < mvcc.compactRevision) throw etcdErrors.compacted();
-  if (revision > 0 && revision < mvcc.oldestRead) mvcc.oldestRead = revision;
   return resolved;
 }
 

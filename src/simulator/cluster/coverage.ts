@@ -51,7 +51,6 @@ export const fastPathCounters = [
   "lease renewal endorsed",
   "commit delay expired",
   "log trimmed",
-  "history expired",
   "watch response paced",
   "silent leader suspected",
 ] as const;

@@ -1,14 +1,12 @@
 /** Runs one simulation from a seed: a workload under faults, then the liveness check, then all history checkers. */
 
 import { isError } from "../../errors.ts";
-import { historyExpiry } from "./checkers/history-expiry.ts";
 import { historyCheckers } from "./checkers/index.ts";
 import { Workload } from "./clients/workload.ts";
 import { damageMajority } from "./faults/majority-damage.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { Liveness } from "./liveness.ts";
 import { drawPlan, type PlanOptions } from "./plan/draw.ts";
-import { expiryOf } from "./plan/draw-fast-paths.ts";
 import type { Plan } from "./plan/plan.ts";
 import { RecipeRun } from "./recipes/run.ts";
 import { settle } from "./settle.ts";
@@ -90,8 +88,7 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
 /** Checks the clients' history against the reference history, and reports the first violation. */
 function checkHistory(world: World): void {
   const { recorder, reference } = world.observer;
-  const expiry = expiryOf(world.plan.cluster);
-  for (const checker of expiry === undefined ? historyCheckers : [...historyCheckers, historyExpiry(expiry.ageMs)]) {
+  for (const checker of historyCheckers) {
     const violation = checker.check(recorder, reference);
     if (violation !== null) return world.violated(violation.property, violation.message);
   }

@@ -93,6 +93,10 @@ export class ApiServer {
     return this.#process.folder;
   }
 
+  get log(): string {
+    return this.#process.log;
+  }
+
   get caFile(): string {
     return join(this.folder, "apiserver.crt");
   }

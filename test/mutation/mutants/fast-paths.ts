@@ -249,37 +249,6 @@ export const fastPaths: readonly Mutant[] = [
     patches: [{ file: "src/server/replica/commit-delay.ts", text: "    this.#timer = null;\n", replacement: "" }],
   },
   {
-    name: "history-expires-early",
-    module: "replica",
-    description: "A member forgets all but its last sample: revisions expire long before their age.",
-    source: "docs/internals/keyspace.md, history expiry",
-    engine: "any",
-    profile: "expiring history",
-    patches: [
-      {
-        file: "src/server/replica/history-use.ts",
-        text: "...this.#samples.map(",
-        replacement: "...this.#samples.slice(-1).map(",
-      },
-    ],
-  },
-  {
-    name: "history-expires-without-peers",
-    module: "replica",
-    description:
-      "The leader ignores what its peers need: a watch on a follower loses the history that it would resume from.",
-    source: "docs/internals/keyspace.md, history expiry",
-    engine: "any",
-    profile: "expiring history",
-    patches: [
-      {
-        file: "src/server/replica/history-expirer.ts",
-        text: "Math.min(this.#target(), neededByPeers)",
-        replacement: "this.#target()",
-      },
-    ],
-  },
-  {
     name: "handoff-to-withdrawn-offer",
     module: "work",
     description:

@@ -25,8 +25,8 @@ export const server: readonly Mutant[] = [
       },
       {
         file: watch,
-        text: "    if (!isSynced(state.watcher, revision) || !this.#outbox.isEmpty) return;\n",
-        replacement: "",
+        text: "      if (!state.hasRecentEvents && isSynced(state.watcher, revision) && this.#outbox.isEmpty) {",
+        replacement: "      if (!state.hasRecentEvents) {",
       },
     ],
   },

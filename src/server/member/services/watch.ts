@@ -22,7 +22,6 @@ import {
   WatchRequestSchema,
 } from "../../../shared/wire/gen/etcdserverpb/watch_pb.ts";
 import type { WatchEvent, WatchResponse } from "../../../shared/wire/kv.ts";
-import type { HistoryUser } from "../../replica/history-use.ts";
 import type { Watcher, WatchRequest, WatchSink } from "../../state-machine/watch.ts";
 import type { Caller } from "../access/access.ts";
 import { subjectFields } from "../access/audit-fields.ts";
@@ -58,11 +57,9 @@ interface WatcherState {
   readonly progressNotify: boolean;
   /** Whether the watcher has received events since the progress timer last fired. */
   hasRecentEvents: boolean;
-  /** The revision of the last event or notification. If the stream breaks, the client resumes after it. */
-  reportedRevision: number;
 }
 
-class WatchStream implements HistoryUser {
+class WatchStream {
   readonly #context: ServiceContext;
   readonly #call: BidiCall;
   readonly #outbox: WatchOutbox;
@@ -91,7 +88,6 @@ class WatchStream implements HistoryUser {
 
   start(): void {
     const call = this.#call;
-    this.#context.replica.historyUse.add(this);
     call.onCancel(() => this.#dispose());
     call.onMessage((bytes) => {
       try {
@@ -173,21 +169,18 @@ class WatchStream implements HistoryUser {
       return refuse(formatGrpcStatus(errorFor(error)), errorFor(error));
     }
     try {
-      watcher = replica.watches.watch(request, this.#sink(batch, caller));
+      watcher = replica.watches.watch(request, this.#sink(batch, createRequest.progressNotify, caller));
     } catch (error) {
       return refuse(errorFor(error).message);
     }
     audit?.record(this.#call, subjectFields(createRequest), null);
     if (requestedId === 0) this.#nextId = id + 1;
-    const reportedRevision = start > 0 ? request.startRevision - 1 : revision;
-    if (reportedRevision + 1 >= replica.keyspace.compactRevision) replica.historyUse.use(reportedRevision);
     this.#watchers.set(id, {
       id,
       watcher,
       batch,
       progressNotify: createRequest.progressNotify,
       hasRecentEvents: false,
-      reportedRevision,
     });
     if (this.#syncCache !== null) this.#syncCache.allSynced &&= isSynced(watcher, this.#syncCache.revision);
     this.#outbox.sendResponse(this.#response(id, revision, { created: true }));
@@ -203,7 +196,7 @@ class WatchStream implements HistoryUser {
     return this.#nextId;
   }
 
-  #sink(batch: WatchBatch, caller: Caller): WatchSink {
+  #sink(batch: WatchBatch, progressNotify: boolean, caller: Caller): WatchSink {
     const id = batch.watchId;
     const { replica } = this.#context;
     let authorizedAt = replica.auth.revision;
@@ -216,11 +209,8 @@ class WatchStream implements HistoryUser {
           authorizedAt = auth.revision;
           wasEnabled = true;
         }
-        const state = this.#watchers.get(id);
-        if (state !== undefined) {
-          state.hasRecentEvents = true;
-          state.reportedRevision = events.at(-1)?.kv.modRevision ?? state.reportedRevision;
-        }
+        const state = progressNotify ? this.#watchers.get(id) : undefined;
+        if (state !== undefined) state.hasRecentEvents = true;
         if (this.#batcher.add(batch, events, revision, fanOut)) return true;
         this.#paused.add(watcher);
         return false;
@@ -330,44 +320,21 @@ class WatchStream implements HistoryUser {
 
   #notifyProgress(): void {
     this.#batcher.flushAll();
+    const { revision } = this.#context.replica.keyspace;
     let hasSubscribers = false;
     for (const state of this.#watchers.values()) {
       if (!state.progressNotify) continue;
       hasSubscribers = true;
       // A watcher that received events during this interval already knows its revision.
-      if (!state.hasRecentEvents) this.#sendProgress(state);
+      if (!state.hasRecentEvents && isSynced(state.watcher, revision) && this.#outbox.isEmpty) {
+        this.#outbox.sendResponse(this.#response(state.id, revision, {}));
+      }
       state.hasRecentEvents = false;
     }
     if (hasSubscribers) this.#scheduleProgress();
   }
 
-  /** Sends a progress notification if the watcher has caught up. The caller must flush the batches first. */
-  #sendProgress(state: WatcherState): void {
-    const { revision } = this.#context.replica.keyspace;
-    if (!isSynced(state.watcher, revision) || !this.#outbox.isEmpty) return;
-    state.reportedRevision = revision;
-    this.#outbox.sendResponse(this.#response(state.id, revision, {}));
-  }
-
-  oldestNeeded(): number {
-    const { compactRevision } = this.#context.replica.keyspace;
-    let oldest = Number.POSITIVE_INFINITY;
-    for (const { reportedRevision, watcher } of this.#watchers.values()) {
-      // A watcher that can no longer resume after a reconnection still needs its undelivered events.
-      const needed = reportedRevision + 1 >= compactRevision ? reportedRevision : watcher.nextRevision - 1;
-      oldest = Math.min(oldest, needed);
-    }
-    return oldest;
-  }
-
-  advance(revision: number): void {
-    this.#batcher.flushAll();
-    for (const state of this.#watchers.values())
-      if (state.progressNotify && state.reportedRevision < revision) this.#sendProgress(state);
-  }
-
   #dispose(): void {
-    this.#context.replica.historyUse.delete(this);
     this.#progressTimer?.cancel();
     for (const { watcher } of this.#watchers.values()) watcher.cancel();
     this.#watchers.clear();

@@ -9,7 +9,6 @@ import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
 import { emptyMembership } from "../../consensus/membership.ts";
 import { ReplicaCounters } from "../../replica/counters.ts";
-import { HistoryUse } from "../../replica/history-use.ts";
 import type { MemberChange, MemberChanged, Replica, ReplicaStatus } from "../../replica/interface.ts";
 import type { AuthRegistry } from "../../state-machine/auth/auth.ts";
 import { CommandKind, decodeCommand, kindOf } from "../../state-machine/command.ts";
@@ -23,7 +22,6 @@ export class FakeReplica implements Replica {
   readonly clusterId: ClusterId = 0xffff_ffff_0000_0001n;
   keyspace: Keyspace = new Keyspace();
   readonly watches: WatchHub;
-  historyUse: HistoryUse = new HistoryUse(null, () => this.keyspace);
   readonly lessor: Lessor = new Lessor();
   readonly counters: ReplicaCounters = Object.assign(new ReplicaCounters(), { leaderChanges: 3 });
   /** If set, all proposals, linearizable reads and lease renewals fail with this error. */

@@ -65,7 +65,7 @@ async function start(): Promise<RunningMember> {
     );
   }
   const member = await startMemberWithServer(
-    { ...options, quotaBackendBytes: limits.quotaBackendBytes, logger: log },
+    { ...options, ...limits, logger: log },
     (serverOptions) =>
       startServer({
         ...serverOptions,
@@ -75,7 +75,7 @@ async function start(): Promise<RunningMember> {
         },
       }),
     true,
-    { memory, historyBudgetBytes: limits.historyBudgetBytes, keyReserveBytes: keyReserveBytes(options, memory) },
+    { memory, keyReserveBytes: keyReserveBytes(options, memory) },
   );
   const { voters, learners } = member.replica.status().engine.membership;
   const members = voters.length + learners.length;

@@ -11,7 +11,6 @@ import { type CommandResult, Keyspace } from "../../state-machine/keyspace.ts";
 import { encodeMemberContext, type Member } from "../../state-machine/members.ts";
 import { loadKeyspace } from "../applier.ts";
 import { defaultCommitDelay } from "../commit-delay.ts";
-import type { HistoryExpiry } from "../history-use.ts";
 import type { SilenceOptions } from "../options.ts";
 import { GroupReplica } from "../replica.ts";
 import { MemoryNetwork, MemoryTransport } from "./memory-network.ts";
@@ -38,7 +37,6 @@ export interface TestClusterOptions {
   readonly catchUpEntries?: number;
   readonly catchUpBytes?: number;
   readonly historyBudgetBytes?: number;
-  readonly historyExpiry?: (id: MemberId) => HistoryExpiry | undefined;
   readonly maxPendingBytes?: number;
   readonly maxBacklogBytes?: number;
   readonly silence?: (id: MemberId) => SilenceOptions | null;
@@ -152,7 +150,6 @@ export class TestCluster {
         autoCompaction: { mode: "off" },
         quotaBytes: 1 << 30,
       },
-      historyExpiry: this.#options.historyExpiry?.(id),
       strictReconfigCheck: true,
       callTimeoutMs: 7_000,
       tickMs: 10,

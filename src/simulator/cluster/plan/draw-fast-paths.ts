@@ -3,7 +3,6 @@
  * their own PRNG stream, so they do not change the other random choices in a seed's plan.
  */
 import { SeededRandom } from "../../../server/consensus/random.ts";
-import type { HistoryExpiry } from "../../../server/replica/history-use.ts";
 import { pick } from "./pick.ts";
 import type { ClusterPlan } from "./plan.ts";
 
@@ -17,14 +16,6 @@ export function withFastPaths(seed: number, drawn: Omit<ClusterPlan, keyof FastP
   let cluster: ClusterPlan = { ...drawn, watchPaceMsPerWatcher, directIo: null };
   if (random.bernoulli(0.35)) cluster = withSegmentReuse(cluster, random);
   if (random.bernoulli(drawn.members === 1 ? 0.8 : 0.6)) cluster = withDirectIo(cluster, random);
-  if (random.bernoulli(0.4)) {
-    const historyExpiry = {
-      ageMs: pick(random, [300, 1_000]),
-      keptBytes: random.below(2 * KIB),
-      busyBytesPerSecond: 1,
-    };
-    cluster = { ...cluster, tuning: { ...cluster.tuning, historyExpiry } };
-  }
   if (random.bernoulli(0.4))
     cluster = { ...cluster, tuning: { ...cluster.tuning, minSilenceMs: 3.5 * drawn.heartbeatMs } };
   if (random.bernoulli(0.3)) {
@@ -32,11 +23,6 @@ export function withFastPaths(seed: number, drawn: Omit<ClusterPlan, keyof FastP
     cluster = { ...cluster, tuning: { ...cluster.tuning, commitDelay } };
   }
   return cluster;
-}
-
-/** Returns when the history expires, or undefined if it does not. An explicit budget turns expiry off. */
-export function expiryOf({ historyBudgetBytes, tuning }: ClusterPlan): HistoryExpiry | undefined {
-  return historyBudgetBytes === 0 ? tuning.historyExpiry : undefined;
 }
 
 /**

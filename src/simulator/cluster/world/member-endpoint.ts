@@ -37,7 +37,6 @@ export class MemberEndpoint {
     const coverage = this.#coverage;
     coverage.track("commit delay expired", () => counters.commitDelaysExpired);
     coverage.track("lease renewal endorsed", () => counters.endorsedRenewalBatches);
-    coverage.track("history expired", () => counters.historyExpiries);
     // In a quarter of member starts, pace watch responses even for a single watcher. A real member paces them only when
     // it has hundreds of watchers.
     const drawnPace = environment.random.uint32() % 4 === 0 ? 10 : undefined;

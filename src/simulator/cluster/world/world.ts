@@ -15,7 +15,6 @@ import { VirtualMachine } from "../../virtual/machine.ts";
 import { VirtualNetwork } from "../../virtual/network.ts";
 import { Timeline } from "../../virtual/timeline.ts";
 import type { Violation } from "../history.ts";
-import { expiryOf } from "../plan/draw-fast-paths.ts";
 import type { Plan } from "../plan/plan.ts";
 import { Trace } from "../trace.ts";
 import { ClientLink } from "./client-link.ts";
@@ -127,7 +126,7 @@ export class World {
       snapshotCount: cluster.snapshotCount,
       snapshotCatchupEntries: cluster.snapshotCatchupEntries,
       quotaBackendBytes: cluster.quotaBytes,
-      ...(expiryOf(cluster) === undefined ? { historyBudgetBytes: cluster.historyBudgetBytes } : {}),
+      historyBudgetBytes: cluster.historyBudgetBytes,
       leaseReads: cluster.leaseReads,
       priority: cluster.priorities ? slot % 3 : 0,
       watchProgressIntervalMs: cluster.watchProgressIntervalMs,
