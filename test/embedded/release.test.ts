@@ -1,53 +1,54 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import diagnostics from "node:diagnostics_channel";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
+import { watchRequest } from "../../src/client/connection/remote/testing/store-fixture.ts";
 import { connect, start } from "../../src/index.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-release-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Returns the number of requests that completed while `lock` was being released. */
-async function requestsDuringRelease(lock) {
-  let count = 0;
-  const record = ({ what }) => {
-    if (what === "transaction") count++;
-  };
-  diagnostics.subscribe("quorate:call", record);
-  await lock.release();
-  diagnostics.unsubscribe("quorate:call", record);
-  return count;
-}
-
 describe("releasing a lock on an embedded member", { timeout: 120_000 }, () => {
-  test("without listeners, it does not wait for the deletion, and no later call sees the holder", async () => {
-    await using q = await start({ dataDir: join(folder, "private") });
-    const mutex = q.lock("job");
-    const observers = {
-      status: async () => (await mutex.status()).holder,
-      get: (lock) => q.kv.get(lock.key),
-      "serializable get": (lock) => q.kv.get(lock.key, { consistency: "serializable" }),
-      "read-only transaction": (lock) => q.kv.transaction((tx) => tx.get(lock.key)),
-      "keys of the lease": async (lock) => (await q.store.leaseState(lock.session.id, true)).keys[0] ?? null,
-      delete: async ({ key }) => (await q.store.deleteRange({ key, rangeEnd: "", prevKv: true })).prevKvs[0] ?? null,
-    };
-    for (const [name, observe] of Object.entries(observers)) {
-      const lock = await mutex.acquire();
-      assert.equal(await requestsDuringRelease(lock), 0, name);
-      assert.equal(await observe(lock), null, name);
-    }
-    let fence = 0n;
-    for (let round = 0; round < 200; round++) {
-      const lock = await mutex.tryAcquire();
-      assert.ok(lock !== null && lock.fence > fence, `round ${round}`);
-      fence = lock.fence;
-      await lock.release();
-    }
-  });
+  const releases = {
+    "release()": (lock) => lock.release(),
+    "release() while the session closes": (lock) => {
+      void lock.session.close();
+      return lock.release();
+    },
+    "release() in a listener of the closing session": (lock) =>
+      new Promise((resolve) => {
+        lock.signal.addEventListener("abort", () => resolve(lock.release()));
+        void lock.session.close();
+      }),
+  };
+  for (const [how, release] of Object.entries(releases)) {
+    test(`a watch or read that starts after ${how} does not see the holder`, async () => {
+      await using q = await start({ dataDir: mkdtempSync(join(folder, "observed-")) });
+      const acquirers = {
+        lock: () => q.lock("job").acquire(),
+        "reentrant lock": () => q.lock("job", { reentrant: true }).acquire(),
+        "write lock": () => q.readWriteLock("job").write.acquire(),
+        permit: () => q.semaphore("job", { permits: 1 }).acquire(),
+        leadership: () => q.election("job").campaign("me"),
+      };
+      for (const [name, acquire] of Object.entries(acquirers)) {
+        const lock = await acquire();
+        await release(lock);
+        const watch = q.store.watch(watchRequest(lock.key));
+        assert.equal(await q.kv.get(lock.key, { consistency: "serializable" }), null, name);
+        await watch.ready;
+        await q.kv.put(lock.key, "later");
+        for await (const { events } of watch) {
+          assert.equal(events[0].kv.value, "later", name);
+          break;
+        }
+        await q.kv.delete(lock.key);
+      }
+    });
+  }
 
   test("a waiter gets the lock without any further call", async () => {
     await using q = await start({ dataDir: join(folder, "waiter") });
@@ -66,11 +67,11 @@ describe("releasing a lock on an embedded member", { timeout: 120_000 }, () => {
     assert.ok((await Promise.all(names.map((name) => q.lock(name).tryAcquire()))).every((lock) => lock !== null));
   });
 
-  test("with a client listener, it waits until remote clients see the release", async () => {
+  test("remote clients see the release", async () => {
     const socket = `unix://${join(folder, "client.sock")}`;
     await using q = await start({ dataDir: join(folder, "listening"), listenClientUrls: [socket] });
     await using remote = await connect({ endpoints: [socket] });
-    assert.equal(await requestsDuringRelease(await q.lock("job").acquire()), 1);
+    await (await q.lock("job").acquire()).release();
     assert.equal((await remote.lock("job").status()).holder, null);
   });
 
@@ -85,7 +86,8 @@ describe("releasing a lock on an embedded member", { timeout: 120_000 }, () => {
       process.kill(process.pid, "SIGKILL");`;
     const child = spawn(process.execPath, ["--input-type=module", "-e", program], { stdio: "inherit" });
     assert.deepEqual(await once(child, "exit"), [null, "SIGKILL"]);
-    await using q = await start({ dataDir });
+    // A member that listens for peers does not free the locks of its predecessor.
+    await using q = await start({ dataDir, listenPeerUrls: [`unix://${join(folder, "peer.sock")}`] });
     assert.ok((await q.lock("job").tryAcquire()).fence > BigInt((await q.kv.get("fence")).value));
   });
 });

@@ -262,9 +262,4 @@ export interface PrivateSessions {
   newId(): LeaseId;
   /** Calls `listener` when the store closes or fails. Returns a function that removes the listener. */
   onEnd(listener: (cause: QuorateError) => void): () => void;
-  /**
-   * Takes over the deletion of a holder's key, if no caller can observe that it is late. Otherwise returns false.
-   * @param deleteKey sends its first request synchronously, and never rejects
-   */
-  deferRelease(key: string, deleteKey: () => Promise<void>): boolean;
 }

@@ -52,7 +52,7 @@ export class Hold implements HeldLock {
   constructor(
     what: string,
     { session, key, revision }: WaiterKey,
-    drop: () => Promise<void> = () => session.writes.release(key, revision),
+    drop: () => Promise<void> = () => session.writes.discard(key, revision),
   ) {
     session.assertHeld();
     assert(revision > 0, `${what} is held with the invalid fencing token ${revision}`);

@@ -106,7 +106,7 @@ export class Mutex {
     if (options.reentrant === true) {
       this.#reentry = new Reentry(
         ({ session }) => session.check(),
-        ({ session, key, revision }) => session.writes.release(key, revision),
+        ({ session, key, revision }) => session.writes.discard(key, revision),
       );
     }
   }

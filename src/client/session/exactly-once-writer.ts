@@ -37,6 +37,8 @@ export interface Leaseholder extends EndSignal {
   check(): boolean;
   /** Marks the session as lost because its lease no longer exists or the store is closed. */
   gone(cause?: unknown): void;
+  /** @internal Resolves once a revocation that `close` has started is over, or at once if there is none. */
+  revocation(): Promise<void>;
 }
 
 /**
@@ -243,12 +245,6 @@ export class ExactlyOnceWriter {
     await this.deleteIf(key, isCreatedAt(key, createRevision));
   }
 
-  /** @internal Like `discard`, but may resolve as soon as no other client can observe the key. */
-  async release(key: ByteString, createRevision: number): Promise<void> {
-    const discard = (): Promise<void> => this.discard(key, createRevision);
-    if (this.#session.store.privateSessions?.deferRelease(key, discard) !== true) await discard();
-  }
-
   /** Like `discard`, but deletes the key if `condition` holds. */
   async deleteIf(key: ByteString, condition: Compare): Promise<void> {
     const request = { compare: [condition], success: [deleteOp(key)], failure: [] };
@@ -266,6 +262,7 @@ export class ExactlyOnceWriter {
         await ctx.sleep(backoff.next()).catch(() => undefined);
       }
     }
+    await this.#session.revocation();
   }
 
   /**

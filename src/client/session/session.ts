@@ -205,6 +205,13 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     return this.#closing;
   }
 
+  /** @internal */
+  async revocation(): Promise<void> {
+    // A listener of the session's end calls this before `close` has stored its promise.
+    await Promise.resolve();
+    await this.#closing;
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -21,10 +21,6 @@ export class InFlightCalls {
     this.#onBusyChange = onBusyChange;
   }
 
-  get size(): number {
-    return this.#calls.size;
-  }
-
   get closed(): boolean {
     return this.#closed !== null;
   }

@@ -15,7 +15,6 @@ import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type {
-  ByteString,
   DeleteRangeResult,
   LeaseId,
   PutRequest,
@@ -59,7 +58,6 @@ import {
   withSerializable,
 } from "./consistency.ts";
 import { Credentials } from "./credentials.ts";
-import { DeferredReleases } from "./deferred-releases.ts";
 import { Freshness } from "./freshness.ts";
 import { InFlightCalls } from "./in-flight-calls.ts";
 import { LeaderRouting } from "./leader-routing.ts";
@@ -74,13 +72,6 @@ import { Watches } from "./watches.ts";
 const WATCH_CALL: Spec<WatchCall> = { ...is.SIGNAL, background: is.boolean };
 const LINEARIZABLE_READ: CallKind = { isRead: true, needsLeader: true, isCurrent: true };
 const SERIALIZABLE_READ: CallKind = { isRead: true, needsLeader: false, isCurrent: false };
-
-const ALL_KEYS = { key: "\0", rangeEnd: "\0" };
-/**
- * A busier member could refuse a deferred deletion, and a later write could then overtake its retry. Concurrent writes
- * share their log writes anyway.
- */
-const MAX_CALLS_WHILE_DEFERRING = 8;
 
 interface WithHeader<Result> {
   readonly header: ResponseHeader;
@@ -107,7 +98,6 @@ export class RemoteStore implements ObservedStore {
   readonly #watches: Watches;
   readonly #states = new States();
   readonly #routing: LeaderRouting;
-  readonly #releases: DeferredReleases;
   /** The Raft term in the latest response to a key-value request. */
   #term = 0;
   #isCheckingRevision = false;
@@ -126,7 +116,6 @@ export class RemoteStore implements ObservedStore {
     this.identity = options.identity;
     this.#limits = limits;
     this.#inFlight = new InFlightCalls(clock, options.busy);
-    this.#releases = new DeferredReleases(clock);
     const { serverName } = options;
     const stalls =
       serverName === undefined
@@ -200,14 +189,12 @@ export class RemoteStore implements ObservedStore {
 
   range(request: RangeRequest, options: ReadOptions = {}): Promise<Reply<RangeResult>> {
     return this.#withContext(`get ${formatKey(request.key)}`, options, (ctx) =>
-      this.#afterReleases(request, ctx, () =>
-        readWithConsistency(options.consistency ?? "linearizable", this.#freshness, this.clock, (serializable) =>
-          this.#send(
-            methods.range,
-            { ...request, serializable },
-            serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
-            ctx,
-          ),
+      readWithConsistency(options.consistency ?? "linearizable", this.#freshness, this.clock, (serializable) =>
+        this.#send(
+          methods.range,
+          { ...request, serializable },
+          serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
+          ctx,
         ),
       ),
     );
@@ -266,10 +253,7 @@ export class RemoteStore implements ObservedStore {
   }
 
   leaseState(id: LeaseId, withKeys: boolean, options: CallOptions = {}): Promise<LeaseState> {
-    return this.#withContext(`state of lease ${id}`, options, (ctx) => {
-      const read = (): Promise<LeaseState> => this.#leases.state(id, withKeys, ctx);
-      return withKeys ? this.#afterReleases(ALL_KEYS, ctx, read) : read();
-    });
+    return this.#withContext(`state of lease ${id}`, options, (ctx) => this.#leases.state(id, withKeys, ctx));
   }
 
   watch(request: WatchRequest, options: WatchCall = {}): Watch {
@@ -326,13 +310,6 @@ export class RemoteStore implements ObservedStore {
    */
   protected fail(reason: Error): void {
     this.#end(reason);
-  }
-
-  /** @internal See `PrivateSessions.deferRelease`. */
-  protected deferRelease(key: ByteString, deleteKey: () => Promise<void>): boolean {
-    if (this.#inFlight.size + this.#releases.size >= MAX_CALLS_WHILE_DEFERRING) return false;
-    this.#releases.add(key, deleteKey);
-    return true;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -416,21 +393,14 @@ export class RemoteStore implements ObservedStore {
 
   #readTxn(request: TxnRequest, { consistency }: ReadOptions, ctx: OperationContext): Promise<Reply<TxnResult>> {
     const wanted = canBeSerializable(request) ? (consistency ?? "linearizable") : "linearizable";
-    return this.#afterReleases(request, ctx, () =>
-      readWithConsistency(wanted, this.#freshness, this.clock, (serializable) =>
-        this.#send(
-          methods.txn,
-          withSerializable(request, serializable),
-          serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
-          ctx,
-        ),
+    return readWithConsistency(wanted, this.#freshness, this.clock, (serializable) =>
+      this.#send(
+        methods.txn,
+        withSerializable(request, serializable),
+        serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
+        ctx,
       ),
     );
-  }
-
-  #afterReleases<T>(request: typeof ALL_KEYS | TxnRequest, ctx: OperationContext, read: () => Promise<T>): Promise<T> {
-    const deletions = this.#releases.observedBy(request);
-    return deletions === null ? read() : ctx.race(deletions).then(read);
   }
 
   async #send<Request extends object, Result>(
@@ -440,7 +410,6 @@ export class RemoteStore implements ObservedStore {
     ctx: OperationContext,
   ): Promise<Reply<Result>> {
     checkRequest(request, ctx.what);
-    if (!kind.isRead) this.#releases.send();
     const { response } = await this.#calls.call(method, request, kind, ctx);
     this.#term = response.header.raftTerm;
     return { ...response.result, header: response.header };

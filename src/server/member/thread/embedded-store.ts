@@ -10,8 +10,6 @@ import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { privateSessionId } from "../../../shared/wire/private-session.ts";
-import type { MemberOptions } from "../member-options.ts";
-import { isStandalone } from "../standalone.ts";
 import type { MemberThread } from "./member-thread.ts";
 import { PortChannel } from "./port-channel.ts";
 
@@ -27,7 +25,7 @@ export class EmbeddedStore extends RemoteStore {
   #closing: Promise<void> | null = null;
 
   /** @throws QuorateError INVALID_ARGUMENT naming the invalid option */
-  constructor(thread: MemberThread, limits: Partial<RemoteLimits>, member: MemberOptions) {
+  constructor(thread: MemberThread, limits: Partial<RemoteLimits>, isStandalone: boolean) {
     const port = thread.calls;
     const channel = new PortChannel(`embedded:${thread.dataDir}`, port, nodeClock);
     port.unref();
@@ -43,15 +41,13 @@ export class EmbeddedStore extends RemoteStore {
     });
     this.#thread = thread;
     this.#channel = channel;
-    if (isStandalone(member)) {
-      const isOnlyClient = member.listenClientUrls.length === 0;
+    if (isStandalone) {
       this.privateSessions = {
         newId: () => privateSessionId(this.random.uint32()),
         onEnd: (listener) => {
           this.#endListeners.add(listener);
           return () => void this.#endListeners.delete(listener);
         },
-        deferRelease: (key, deleteKey) => isOnlyClient && this.deferRelease(key, deleteKey),
       };
     }
     thread.onFailed((reason) => {

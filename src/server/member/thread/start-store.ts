@@ -2,6 +2,7 @@ import { LIMITS, type RemoteLimits } from "../../../client/connection/remote/opt
 import type { Store } from "../../../client/connection/store.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { isStandalone } from "../standalone.ts";
 import { EmbeddedStore } from "./embedded-store.ts";
 import { MemberThread } from "./member-thread.ts";
 import { EMBEDDED_MEMBER } from "./option-checks.ts";
@@ -43,7 +44,7 @@ export async function startStore(options: StartStoreOptions = {}): Promise<Store
   };
   const member = memberOptions(embeddedOptions);
   const thread = await MemberThread.start(member, signal);
-  const store = new EmbeddedStore(thread, limits, member);
+  const store = new EmbeddedStore(thread, limits, isStandalone(member));
   try {
     await store.connected(signal === undefined ? {} : { signal });
     return store;
