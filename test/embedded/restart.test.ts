@@ -6,17 +6,22 @@ import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { after, describe, test } from "node:test";
 import { Worker } from "node:worker_threads";
-import { connect, Quorate, start } from "../../src/index.ts";
+import { connect, Quorate, start, storeParticipant } from "../../src/index.ts";
+import { isPrivateSession } from "../../src/shared/wire/private-session.ts";
+import { eventually } from "../support/eventually.ts";
 
 const LIBRARY = import.meta.resolve("../../src/index.ts");
 const TTL_MS = 600_000;
+/** An application's keys may resemble the library's: these are followed by the session's ID. */
+const OWN_PREFIXES = ["online/", "lock/", "session/user-", "task/", "rate/https://example.com/"];
 const folder = mkdtempSync(join(tmpdir(), "quorate-restart-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
 /** Runs `body` in a process that has started a member as `q`. Returns a function that kills the process. */
 async function inProcess(t, options, body) {
   const program = `
-    const q = await (await import(${JSON.stringify(LIBRARY)})).start(${JSON.stringify({ ...options, sessionTtlMs: TTL_MS })});
+    const api = await import(${JSON.stringify(LIBRARY)});
+    const q = await api.start(${JSON.stringify({ ...options, sessionTtlMs: TTL_MS })});
     ${body}
     console.log("ready");
     setInterval(() => {}, 1000);`;
@@ -24,15 +29,16 @@ async function inProcess(t, options, body) {
     stdio: ["ignore", "pipe", "inherit"],
   });
   t.after(() => child.kill("SIGKILL"));
-  await once(child.stdout, "data");
+  const exited = once(child, "exit");
+  assert.ok(await Promise.race([once(child.stdout, "data"), exited.then(() => false)]), "the program failed");
   return async () => {
     child.kill("SIGKILL");
-    await once(child, "exit");
+    await exited;
   };
 }
 
-describe("start() after the directory's process has died", { timeout: 120_000 }, () => {
-  test("ends that process's sessions, and no other lease", async (t) => {
+describe("start() after the directory's process has died", { timeout: 300_000 }, () => {
+  test("frees that process's locks, and keeps its own keys and other clients' locks", async (t) => {
     const socket = `unix://${join(folder, "client.sock")}`;
     const options = { dataDir: join(folder, "private"), listenClientUrls: [socket] };
     const kill = await inProcess(
@@ -47,11 +53,108 @@ describe("start() after the directory's process has died", { timeout: 120_000 },
     await kill();
     await using q = await start(options);
     assert.notEqual(await q.lock("own").tryAcquire(), null);
-    assert.equal(await q.kv.get("session"), null);
+    assert.equal((await q.kv.get("session"))?.value, "1");
     assert.equal((await q.kv.get("granted"))?.value, "1");
     assert.equal(await q.lock("remote").tryAcquire(), null);
     assert.equal(lock.held, true);
     await remote.close();
+  });
+
+  test("deletes every key of the library, but no other, from sessions that have both", async (t) => {
+    const dataDir = join(folder, "mixed");
+    const kill = await inProcess(
+      t,
+      { dataDir },
+      `const session = await q.session({ ttlMs: ${TTL_MS} });
+       for (const [name, options] of [["shared", {}], ["own", { session }], ["ttl", { ttlMs: ${2 * TTL_MS} }]]) {
+         await q.lock(name, options).acquire();
+         await q.lock(name, { ...options, prefix: "jobs-" + name }).acquire();
+         await q.readWriteLock(name, options).read.acquire();
+         await q.semaphore(name, { ...options, permits: 2 }).acquire();
+         await q.election(name, options).campaign("me");
+       }
+       await q.rankedElection("ranked", { session }).campaign({ number: 1, value: "me" });
+       await q.group("group", { session }).join("me");
+       await q.barrier("barrier").close({ session });
+       await q.doubleBarrier("double", { parties: 1, session }).enter();
+       await q.snowflakeIds("ids").next();
+       await q.counter("counter").add();
+       await q.services.register({ service: "web", id: "a", address: "127.0.0.1", port: 80 });
+       await q.services.drain("web", "a");
+       await q.files("files").put("a.txt", "contents");
+       await q.transaction(async (tx) => void (await tx.on(q.kv).put("plain", "1")));
+       await q.queue("queue").send("a");
+       await q.topic("topic").publish("a");
+       await q.tasks.type("task").submit("a", { id: "a" });
+       const stuck = (begin) => new Promise((resolve) => begin(() => new Promise(() => resolve())));
+       await stuck((run) => q.queue("queue").process(run));
+       await stuck((run) => q.topic("topic").group("group").process(run));
+       await stuck((run) => q.tasks.define("task", run).start());
+       await stuck((run) => q.sagas.define("saga", api.saga().step("a", { run })).start({}));
+
+       const entries = await Array.fromAsync(q.kv.range({ prefix: "" }));
+       for (const lease of new Set(entries.map((entry) => entry.lease).filter((id) => id !== 0n)))
+         for (const prefix of ${JSON.stringify(OWN_PREFIXES)}) await q.kv.put(prefix + lease.toString(16), "own", { lease });`,
+    );
+    await kill();
+    await using q = await start({ dataDir });
+    const onSessions = (await Array.fromAsync(q.kv.range({ prefix: "" }))).filter(({ lease }) =>
+      isPrivateSession(lease),
+    );
+    // The sessions are the shared one, the explicit one, the one for `ttlMs` and the one for exactly-once writes.
+    const sessions = [...new Set(onSessions.map(({ lease }) => lease))];
+    assert.equal(sessions.length, 4);
+    assert.deepEqual(
+      onSessions.map(({ key }) => key),
+      sessions.flatMap((lease) => OWN_PREFIXES.map((prefix) => prefix + lease.toString(16))).sort(),
+    );
+    await using _worker = q.tasks.define("task", () => "done").start();
+    assert.equal(await (await q.tasks.type("task").submit("a", { id: "a" })).result(), "done");
+  });
+
+  test("revokes a session without other keys, and lets one with other keys expire", async (t) => {
+    const dataDir = join(folder, "expiring");
+    const kill = await inProcess(
+      t,
+      { dataDir },
+      `await q.kv.put("shared", String((await q.lock("job").acquire()).session.id));
+       await q.kv.put("cooldown", "1", { lease: await q.session({ ttlMs: 5_000 }) });`,
+    );
+    await kill();
+    await using q = await start({ dataDir });
+    assert.ok((await q.store.leaseState(BigInt((await q.kv.get("shared")).value), false)).ttlSeconds < 0);
+    await eventually("the key expires", async () => assert.equal(await q.kv.get("cooldown"), null), {
+      withinMs: 10_000,
+    });
+  });
+
+  test("frees more locks on such a session than one batch deletes", async (t) => {
+    const dataDir = join(folder, "many");
+    const kill = await inProcess(
+      t,
+      { dataDir },
+      `const locks = await Promise.all(Array.from({ length: 1_100 }, (_, n) => q.lock("job-" + n).acquire()));
+       await q.kv.put("own", "1", { lease: locks[0].session });`,
+    );
+    await kill();
+    await using q = await start({ dataDir });
+    assert.equal(await q.kv.count({ prefix: "lock/" }), 0);
+    assert.equal((await q.kv.get("own"))?.value, "1");
+  });
+
+  test("keeps a session on which a prepared transaction puts a key", async (t) => {
+    const dataDir = join(folder, "prepared");
+    const kill = await inProcess(
+      t,
+      { dataDir },
+      `const branch = await api.storeParticipant("store", q.kv).begin("transaction", {});
+       await branch.handle.write("cooldown", { value: "1", lease: (await q.session({ ttlMs: ${TTL_MS} })).id }, null);
+       await branch.prepare({});`,
+    );
+    await kill();
+    await using q = await start({ dataDir });
+    await storeParticipant("store", q.kv).commit("transaction", {});
+    assert.equal((await q.kv.get("cooldown"))?.value, "1");
   });
 
   test("keeps the sessions of a shared directory", async (t) => {

@@ -14,7 +14,7 @@ import { Server } from "./server.ts";
 
 /** This release has no snapshot files, and its backups omit users and all keys that are attached to a lease. */
 const FIRST_RELEASE = "e0cf9c7";
-/** These releases do not mark the sessions of an embedded member's own process, so a restart cannot end them. */
+/** These releases do not mark the sessions of an embedded member's own process, so a restart cannot free their locks. */
 const UNMARKED_SESSIONS = [FIRST_RELEASE, "597440a"];
 
 async function assertPermissions({ url }: Server): Promise<void> {

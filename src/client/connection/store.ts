@@ -256,7 +256,7 @@ export interface DatabaseStatus {
   readonly sizeBytes: number;
 }
 
-/** @internal The sessions of a standalone embedded member's own process, which the member revokes at its next start. */
+/** @internal The sessions of a standalone embedded member's own process, whose locks the member frees at its next start. */
 export interface PrivateSessions {
   /** Returns a lease ID that marks a session as one of them. */
   newId(): LeaseId;

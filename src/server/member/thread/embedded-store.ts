@@ -67,7 +67,7 @@ export class EmbeddedStore extends RemoteStore {
     return this.#closing;
   }
 
-  /** The next `start` on the directory revokes the sessions, so their holders must not wait for the TTL to find out. */
+  /** The next `start` on the directory frees the sessions' locks, so their holders must not wait for the TTL to find out. */
   #endSessions(reason: Error | null): void {
     for (const listener of this.#endListeners) listener(storeErrors.closed("session", reason));
   }
