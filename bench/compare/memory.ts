@@ -39,7 +39,7 @@ function afterWriting(keys: number) {
  */
 async function underSteadyLoad(setup: Setup): Promise<Run> {
   await using resources = new AsyncDisposableStack();
-  const cluster = await startQuorate({ ...setup, resources });
+  const cluster = await startQuorate({ ...setup, resources }, { flags: ["--auto-compaction-retention=90s"] });
   const subject = queueSubject(cluster.endpoints, setup.build.library);
   let [sent, handled] = [0, 0];
   const sender = resources.adopt(await subject.sender("steady"), (opened) => opened.close());
@@ -74,7 +74,7 @@ export const memoryWorkloads: readonly Workload[] = [
   { id: "rss-keys", name: "RSS with 100,000 keys", target: 140, ...afterWriting(100_000) },
   {
     id: "rss-steady",
-    name: "RSS under 200 messages/s of 1 KB",
+    name: "RSS under 200 messages/s of 1 KB, with 90 s of history",
     unit: "MiB",
     target: 200,
     repeat: "once",

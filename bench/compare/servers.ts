@@ -8,10 +8,10 @@ import type { Run, Setup } from "./workload.ts";
 
 export type Processes = Parameters<typeof cpuMs>[0];
 
-/** Starts Quorate with default settings, on three members unless `options` has a size. */
+/** Starts Quorate on three members with default settings, unless `options` has a size or flags. */
 export async function startQuorate(
   { build, resources }: Setup,
-  options: Pick<ClusterOptions, "size" | "engine"> = {},
+  options: Pick<ClusterOptions, "size" | "engine" | "flags"> = {},
 ): Promise<ClusterUnderTest> {
   const { directory, profile } = build;
   const env = profile === undefined ? {} : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${JSON.stringify(profile)}` };
