@@ -25,18 +25,15 @@ interface Stored {
 }
 
 test("only kube-apiserver compacts its history", { skip: missing(KUBE_APISERVER), timeout: 900_000 }, async (t) => {
+  await using running = new AsyncDisposableStack();
   const cluster = await ClusterUnderTest.start();
-  let api: ApiServer | undefined;
-  t.after(async () => {
-    await api?.stop();
-    await cluster.stop();
-  });
+  running.defer(() => cluster.stop());
   const server = await ApiServer.startOn(
     cluster.endpoints.map((endpoint) => `http://${endpoint}`),
     // Without the watch cache, the members themselves serve the lists at old revisions.
     [`--etcd-compaction-interval=${INTERVAL_SECONDS}s`, "--watch-cache-sizes=configmaps#0"],
   );
-  api = server;
+  running.defer(() => server.stop());
   await using q = await connect(cluster.endpoints);
 
   // Requests are retried, because a stalled machine can cause an election at any time.
