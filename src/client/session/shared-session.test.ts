@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../connection/testing/memory-world.ts";
+import { deleteRequest, putRequest } from "../kv/requests.ts";
 import type { Session } from "./session.ts";
 import { SharedSession } from "./shared-session.ts";
 
@@ -33,3 +34,18 @@ test("a session with its own TTL lives while it is in use, is revoked when idle,
   assert.equal((await world.runUntil(store.leaseState(session.id, false))).ttlSeconds, -1);
   assert.ok((await world.runUntil(source.current())).check());
 });
+
+for (const key of ["cooldown", "barrier/deploy//closed"]) {
+  test(`an idle session with its own TTL lives as long as the key ${key} is attached to it`, async () => {
+    const world = new MemoryWorld();
+    const { store } = world.client();
+    const session = await world.runUntil(new SharedSession(store).withTtl(60_000).current());
+    await world.runUntil(store.put(putRequest(key, "1", session.id)));
+    await world.runUntil(store.put(putRequest(`session/${session.id.toString(16)}`, "", session.id)));
+    await world.advance(120_000);
+    assert.ok((await world.runUntil(store.leaseState(session.id, true))).keys.includes(key));
+    await world.runUntil(store.deleteRange(deleteRequest(key)));
+    await world.advance(5_100);
+    assert.equal((await world.runUntil(store.leaseState(session.id, false))).ttlSeconds, -1);
+  });
+}

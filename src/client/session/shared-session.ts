@@ -2,10 +2,12 @@
  * The session that all recipes of one client share. It is opened on first use, and replaced after it is lost.
  *
  * A single lease needs only one renewal for any number of locks, but all of those locks are lost together. Locks
- * with a `ttlMs` of their own share one more session per TTL, which is closed when it is idle.
+ * with a `ttlMs` of their own share one more session per TTL, which is closed when it is idle and has no keys of the
+ * application.
  */
 
 import type { Scheduled } from "../../environment.ts";
+import { libraryKeysOf } from "../../shared/wire/session-keys.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { clientClosed } from "./errors.ts";
@@ -90,17 +92,22 @@ export class SharedSession implements SessionSource, AsyncDisposable {
   }
 
   #closeWhenIdle(seconds: number, entry: TtlSession): void {
-    const { shared } = entry;
-    entry.timer = this.store.clock.after(IDLE_CHECK_MS, () => {
-      const isInUse = shared.#opening !== null || shared.#session?.isInUse === true;
-      if (isInUse || entry.wasUsed) {
-        entry.wasUsed = isInUse;
-        return this.#closeWhenIdle(seconds, entry);
-      }
-      this.#byTtl.delete(seconds);
-      void shared.close();
-    });
+    entry.timer = this.store.clock.after(IDLE_CHECK_MS, () => void this.#closeIfIdle(seconds, entry));
     entry.timer.deferrable?.();
+  }
+
+  async #closeIfIdle(seconds: number, entry: TtlSession): Promise<void> {
+    const { shared } = entry;
+    const isInUse = (): boolean => shared.#opening !== null || shared.#session?.isInUse === true;
+    const canClose = !isInUse() && !entry.wasUsed && !(await hasApplicationKeys(shared.#session));
+    if (this.#closed) return;
+    // A lock may have requested the session during the read.
+    if (!canClose || isInUse() || entry.wasUsed) {
+      entry.wasUsed = isInUse();
+      return this.#closeWhenIdle(seconds, entry);
+    }
+    this.#byTtl.delete(seconds);
+    await shared.close();
   }
 
   async #open(): Promise<Session> {
@@ -112,4 +119,12 @@ export class SharedSession implements SessionSource, AsyncDisposable {
     }
     return session;
   }
+}
+
+/** Whether the application has put a key or closed a barrier on `lock.session`. True if that cannot be read now. */
+async function hasApplicationKeys(session: Session | null): Promise<boolean> {
+  if (session?.check() !== true) return false;
+  const state = await session.store.leaseState(session.id, true, { timeoutMs: IDLE_CHECK_MS }).catch(() => null);
+  const isLibraryKey = libraryKeysOf(session.id);
+  return state?.keys.some((key) => !isLibraryKey(key) || key.startsWith("barrier/")) ?? true;
 }

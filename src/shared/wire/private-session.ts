@@ -4,7 +4,7 @@
  *
  * The upper half of such an ID is a constant, and the lower half is random. A member never generates one.
  */
-import type { ByteString, LeaseId } from "./kv.ts";
+import type { LeaseId } from "./kv.ts";
 
 const TAG = 0x5e55_10a7n;
 
@@ -15,19 +15,4 @@ export function privateSessionId(random: number): LeaseId {
 
 export function isPrivateSession(id: LeaseId): boolean {
   return id >> 32n === TAG;
-}
-
-/** The prefixes under which a key on a session may be named after something other than that session. */
-const NAMED_OBJECT = /^(barrier|election|files|group|queue|saga|semaphore|service|snowflake|task|tcc|topic)\/.+\/\//s;
-
-/**
- * Returns a test for the keys that the library attaches to the session `id`, such as lock holders, claims, registrations
- * and write markers. Any other key on the session is the application's. The test goes by the key's name, so that it also
- * works on data of earlier releases.
- */
-export function libraryKeysOf(id: LeaseId): (key: ByteString) => boolean {
-  const hex = id.toString(16);
-  // A lock or election with a custom prefix has only the first form.
-  const ofSession = new RegExp(`${hex}\\.\\d+$|//writer/${hex}$|^txn/owner/${hex}$|^session/${hex}(/files/\\d+)?$`);
-  return (key) => ofSession.test(key) || NAMED_OBJECT.test(key);
 }

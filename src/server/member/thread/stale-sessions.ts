@@ -1,7 +1,8 @@
 import type { Logger } from "../../../environment.ts";
 import { type ByteString, CompareResult, CompareTarget, type LeaseId } from "../../../shared/wire/kv.ts";
-import { isPrivateSession, libraryKeysOf } from "../../../shared/wire/private-session.ts";
+import { isPrivateSession } from "../../../shared/wire/private-session.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
+import { libraryKeysOf } from "../../../shared/wire/session-keys.ts";
 import type { Replica } from "../../replica/interface.ts";
 import { type Command, clusterCommand } from "../../state-machine/command.ts";
 import { execute, linearize } from "../service-context.ts";
