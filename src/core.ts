@@ -278,6 +278,7 @@ export type {
 export type { TaskPage, TaskPageOptions } from "./client/work/tasks/page.ts";
 export type { TaskPageEntry } from "./client/work/tasks/page-details.ts";
 export type { StepKind, TaskWait } from "./client/work/tasks/record.ts";
+export type { TaskRemoveOptions } from "./client/work/tasks/remove.ts";
 export type { RescheduleOptions } from "./client/work/tasks/reschedule.ts";
 export type { StandardSchema, StandardSchemaResult } from "./client/work/tasks/schema.ts";
 export type {

@@ -16,8 +16,6 @@ const fail = (): never => {
 };
 const circular: { id: number; children: object[] } = { id: 1, children: [] };
 circular.children.push({ parent: circular, id: 2 });
-const deep = Array.from({ length: 100_000 }).reduce<unknown>((inner) => [inner], null);
-const shallow = Array.from({ length: 100 }).reduce<unknown>((inner) => [inner], null);
 
 /** Pairs of a value and the form in which it is stored. */
 const LOSSY: readonly (readonly [given: unknown, stored: unknown])[] = [
@@ -36,7 +34,6 @@ const LOSSY: readonly (readonly [given: unknown, stored: unknown])[] = [
   ],
   [circular, { id: 1, children: [{ id: 2 }] }],
   [Object.defineProperty({ id: 1, other: { toJSON: fail } }, "body", { get: fail, enumerable: true }), { id: 1 }],
-  [deep, shallow],
 ];
 const LARGE = { id: 7, rows: "é".repeat(900_000) };
 
@@ -83,26 +80,6 @@ test("saga steps, TCC services and barriers store the lossy JSON form of a resul
     assert.deepEqual(await world.runUntil(barrier.once(`${at}/run`, fail)), { did: "duplicate", result: stored });
   }
   assert.equal(warnings.filter((text) => text.startsWith("saga/lossy: the output of step a ")).length, 2);
-});
-
-test("a task with an oversized result completes and commits its effects; an oversized checkpoint is skipped", async (t) => {
-  const warnings = captureWarnings(t);
-  const world = new MemoryWorld();
-  const { q } = addClient(world);
-  const type = q.tasks.define("large", async (isText: boolean, { attempt, state, checkpoint, progress, effect }) => {
-    await progress(LARGE);
-    await checkpoint("small");
-    await checkpoint(LARGE);
-    if (attempt === 1) fail();
-    effect("state", String(state));
-    return isText ? LARGE.rows : LARGE;
-  });
-  type.start();
-  assert.deepEqual(await world.runUntil((await world.runUntil(type.submit(false))).result()), { id: 7, rows: null });
-  assert.equal(await world.runUntil((await world.runUntil(type.submit(true))).result()), null);
-  assert.equal((await world.runUntil(q.kv.get("state")))?.value, "small");
-  assert.equal(warnings.length, 3);
-  for (const warning of warnings) assert.match(warning, /has 1800018 bytes as JSON, limit is \d+, so/);
 });
 
 test("a saga whose step throws an unprintable or oversized value ends with SAGA_COMPENSATED", async () => {

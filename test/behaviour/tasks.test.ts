@@ -141,7 +141,7 @@ describe("tasks on a cluster", { skip }, () => {
     assert.ok(types.includes("halt"));
   });
 
-  test("a task that is not started within queueMs fails; a large result is returned intact, and an oversized one as null", async () => {
+  test("a task that is not started within queueMs fails; a large result is returned intact, also from chunks", async () => {
     const type = client(0).tasks.define("make", (size: number) => "x".repeat(size));
     const late = await type.submit(1, { id: "late", queueMs: 1_000 });
     const large = await type.submit(1_200_000, { queueMs: 600_000 });
@@ -150,8 +150,8 @@ describe("tasks on a cluster", { skip }, () => {
     const worker = type.start();
     assert.equal((await large.result(LONG_TIMEOUT)).length, 1_200_000);
     await assert.rejects(late.result(LONG_TIMEOUT), { code: "TASK_FAILED", message: /queue timeout/ });
-    const tooLarge = await type.submit(1_400_000);
-    assert.equal(await tooLarge.result(LONG_TIMEOUT), null);
+    const chunked = await type.submit(2_200_000);
+    assert.equal((await chunked.result(LONG_TIMEOUT)).length, 2_200_000);
     await worker.drain();
   });
 

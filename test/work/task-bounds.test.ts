@@ -10,29 +10,6 @@ import { addClient } from "./program.ts";
 
 const YEAR_MS = 31_536_000_000;
 
-test("results of up to 1.3 MB are stored in full; a task with a larger result completes with a null result", async () => {
-  const world = new MemoryWorld();
-  const { q } = addClient(world);
-  let runs = 0;
-  const type = q.tasks.define("make", (size: number) => {
-    runs += 1;
-    return "x".repeat(size);
-  });
-  const worker = type.start({ capacity: 2 });
-  for (const size of [10, 1_022, 1_023, 5_000, 1_299_000]) {
-    const task = await world.runUntil(type.submit(size));
-    assert.equal((await world.runUntil(task.result())).length, size);
-    const status = await world.runUntil(task.status());
-    assert.equal(status.state === "done" && status.result.length, size);
-  }
-  runs = 0;
-  const large = await world.runUntil(type.submit(1_600_000));
-  assert.equal(await world.runUntil(large.result()), null);
-  assert.equal(runs, 1, "the task must not run again");
-  assert.deepEqual(await world.runUntil(type.length()), { blocked: 0, waiting: 0, running: 0 });
-  await world.runUntil(worker.drain());
-});
-
 test("effects that exceed the limits fail the task, but do not stop the worker", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);

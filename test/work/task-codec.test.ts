@@ -150,7 +150,7 @@ scenario("a schema validates what the worker will receive, also for a schedule",
   assert.deepEqual(await q.schedules.list(), []);
 });
 
-scenario("a result that cannot be encoded or is too large gives a warning, and the task succeeds", async (client) => {
+scenario("the reader of a result or checkpoint that cannot be encoded gets an error", async (client) => {
   const { q, warnings } = client;
   const run = async (name, codec, handler) => {
     const type = q.tasks.define(name, handler, { codec });
@@ -158,16 +158,19 @@ scenario("a result that cannot be encoded or is too large gives a warning, and t
     return await (await type.submit(null)).result();
   };
   assert.deepEqual(await run("method", codec, () => ({ id: 1, echo })), { id: 1 });
-  assert.equal(await run("custom", binary, () => ({ id: 1, echo })), null);
-  assert.equal(await run("large", codec, () => Buffer.alloc(1_000_000)), null);
-  const resumed = await run("checkpoint", binary, async (_, { attempt, state, checkpoint }) => {
-    if (attempt > 1) return state;
-    await checkpoint(1n);
-    await checkpoint({ echo });
+  await assert.rejects(
+    run("custom", binary, () => ({ id: 1, echo })),
+    { code: "RESULT_NOT_STORED", message: /cannot be encoded/ },
+  );
+  assert.equal((await run("large", codec, () => Buffer.alloc(1_000_000))).length, 1_000_000);
+  const resumed = run("checkpoint", binary, async (_, context) => {
+    if (context.attempt > 1) return context.state;
+    await context.checkpoint(1n);
+    await context.checkpoint({ echo });
     throw new Error("once");
   });
-  assert.equal(resumed, 1n);
-  assert.equal(warnings.length, 4);
+  await assert.rejects(resumed, { code: "TASK_FAILED", message: /last checkpoint of task .* was not stored/ });
+  assert.equal(warnings.length, 3);
 });
 
 scenario("a failed task with an encoded input shows it in its details", async ({ q, other }) => {

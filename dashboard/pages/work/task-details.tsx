@@ -78,6 +78,11 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
                 <PayloadView payload={task.progress} />
               </Card>
             )}
+            {task.resultError && (
+              <Card title="Result" padded>
+                {task.resultError}
+              </Card>
+            )}
             {task.result && (
               <Card title="Result" padded>
                 <PayloadView payload={task.result} />

@@ -20,6 +20,10 @@ interface Selection {
   readonly state?: readonly string[];
 }
 
+interface RemoveFlags {
+  readonly ifFailed?: boolean;
+}
+
 interface StepFlags {
   readonly from?: string;
   readonly occurrence?: number;
@@ -153,27 +157,31 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
       .argument("[id]", "task ID");
     addSelection(command, "every failed task of the type");
     if (action === "retry") addStepOptions(command);
+    else command.option("--if-failed", "keep the task unless it has failed");
     setHelp(command, description, [
       `quorate task ${action} resize 17`,
       `quorate task ${action} resize --all`,
       ...examples,
     ]);
-    addClientOptions(command).action((type: string, id: string | undefined, flags: Selection & StepFlags) => {
-      const filter = filterOf(id, flags);
-      const from = stepOf(id, flags);
-      return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
-        const tasks = q.tasks.type(type);
-        const count =
-          id === undefined
-            ? await tasks[`${action}Failed`](filter)
-            : Number(await tasks.handle(id)[action]({ ...call, ...from }));
-        if (id !== undefined && count === 0) {
-          const { state } = await tasks.handle(id).status(call);
-          throw invalidArgument(`task ${jsonText(id)} is ${state}: only ${kind} tasks can be ${done}`);
-        }
-        print(countOutput(type, done, count));
-      });
-    });
+    addClientOptions(command).action(
+      (type: string, id: string | undefined, flags: Selection & StepFlags & RemoveFlags) => {
+        const filter = filterOf(id, flags);
+        const from = stepOf(id, flags);
+        const only = flags.ifFailed === true ? ({ state: "failed" } as const) : undefined;
+        return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
+          const tasks = q.tasks.type(type);
+          const count =
+            id === undefined
+              ? await tasks[`${action}Failed`](filter)
+              : Number(await tasks.handle(id)[action]({ ...call, ...from, ...only }));
+          if (id !== undefined && count === 0) {
+            const { state } = await tasks.handle(id).status(call);
+            throw invalidArgument(`task ${jsonText(id)} is ${state}: only ${only?.state ?? kind} tasks can be ${done}`);
+          }
+          print(countOutput(type, done, count));
+        });
+      },
+    );
   }
 }
 

@@ -3,7 +3,7 @@
 import { type Command, Option } from "commander";
 import type { TaskDetails, TaskHandle, TaskStatus } from "../../client/work/tasks/handle.ts";
 import type { TaskListOptions, TaskSummary } from "../../client/work/tasks/list.ts";
-import { readable } from "../../client/work/tasks/readable.ts";
+import { readable, withoutUnreadable } from "../../client/work/tasks/readable.ts";
 import type { SubmitOptions } from "../../client/work/tasks/tasks.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
@@ -218,8 +218,8 @@ function addStatus(task: Command, terminal: Terminal): void {
   addClientOptions(command).action((type: string, id: string, { details }: { readonly details?: boolean }) =>
     withQuorate(terminal, command, {}, async ({ q, print }) => {
       const handle = q.tasks.type<unknown, unknown>(type).handle(id);
-      if (details === true) print(detailsOutput(type, id, await handle.status({ details })));
-      else print(statusOutput(type, id, await handle.status()));
+      if (details === true) print(detailsOutput(type, id, withoutUnreadable(await handle.status({ details }))));
+      else print(statusOutput(type, id, withoutUnreadable(await handle.status())));
     }),
   );
 }
@@ -261,7 +261,7 @@ function detailOf(status: TaskStatus<unknown>): string {
       return [...waits, ...(progress === null ? [] : [progressText(readable(progress))]), ...last].join("; ");
     }
     case "done":
-      return jsonText(status.result);
+      return status.resultError ?? jsonText(status.result);
     case "failed":
       return status.reason;
     case "cancelled":

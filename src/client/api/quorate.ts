@@ -324,12 +324,13 @@ export class Quorate implements AsyncDisposable {
   }
 
   /**
-   * Aborts running task and message handlers and hands their work back without using an attempt, releases everything
-   * held through shared sessions, then closes the store.
+   * Gives running task and message handlers up to 2 s, then aborts them and hands their work back without using an
+   * attempt; a last attempt fails. Then releases everything held through shared sessions, and closes the store.
    */
   async close(options?: CallOptions): Promise<void> {
     options = checkOptions("q.close", options, is.CALL);
-    await Promise.all([shutDownConsumers(this.#session, options), this.transactions.close(options)]);
+    await shutDownConsumers(this.#session, options);
+    await this.transactions.close(options);
     await Promise.all([this.#session.close(options), this.#writers.close(options)]);
     await this.store.close();
   }

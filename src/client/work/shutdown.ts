@@ -1,17 +1,43 @@
 /**
- * Lets a closing client hand back the messages that its consumers hold, while its session is still alive. Other
- * consumers cannot tell a claim that ends with its session from a crash, which counts as an attempt.
+ * Lets a closing client settle the messages that its consumers hold, while its session is still alive. Other consumers
+ * cannot tell a claim that ends with its session from a crash, which counts as an attempt.
+ *
+ *     stop fetching ─▶ 100 ms ─▶ interrupt the attempts that can be repeated ─▶ up to 2 s ─▶ interrupt the rest
+ *
+ * An outcome before the interruption is recorded as usual. A later one is ignored, because a handler may return early when
+ * its signal is aborted. An interrupted attempt is not counted, unless it is the last one, which fails.
  */
+import type { Clock } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { REVOKE_TIMEOUT_MS, type SessionSource } from "../session/session.ts";
 
+/** Lets a handler end that has itself caused the close. */
+export const SHORT_GRACE_MS = 100;
+/** For a handler that cannot be stopped or repeated. */
+export const LONG_GRACE_MS = 2_000;
+
+/** Why a last attempt fails that has outlasted the grace period. */
+export const CLOSED_IN_LAST_ATTEMPT = "its client was closed during its last attempt, which may have had its effect";
+
+/** What decides how long a closing client waits for an attempt. */
+export interface Interruptible {
+  readonly isLastAttempt: boolean;
+  /** Whether the application has read the attempt's signal, and so can notice an abort. */
+  readonly isAbortable: boolean;
+}
+
+/** Selects the attempts to interrupt. */
+export type AttemptFilter = (attempt: Interruptible, hasHandler: boolean) => boolean;
+
 /** A consumer that is fetching or holds messages. */
 export interface ActiveConsumer {
-  /** Stops fetching, and aborts the running attempts with `reason`. Resolves when no message is held. */
-  shutDown(reason: QuorateError): Promise<void>;
+  /** Stops fetching. Resolves when no message is held. */
+  stop(): Promise<void>;
+  /** Aborts the selected attempts with `reason`, and settles their messages. */
+  interrupt(reason: QuorateError, isSelected: AttemptFilter): void;
   holdsMessages(): boolean;
 }
 
@@ -24,23 +50,44 @@ export function trackConsumer(sessions: SessionSource, consumer: ActiveConsumer)
   return () => void consumers.delete(consumer);
 }
 
-/** Shuts down the consumers that use `sessions`. Never rejects, and by default gives up after `REVOKE_TIMEOUT_MS`. */
+/** Shuts down the consumers that use `sessions`. Never rejects. Handlers get at most half of a given timeout. */
 export async function shutDownConsumers(sessions: SessionSource, options: CallOptions = {}): Promise<void> {
   const consumers = [...(active.get(sessions) ?? [])];
   if (consumers.length === 0) return;
+  const { clock } = sessions.store;
   const reason = new QuorateError(
     "SESSION_CLOSED",
     GrpcStatus.cancelled,
-    "the client was closed, and its tasks and messages were handed back: stop processing them",
+    "the client was closed, and no longer holds its tasks and messages: stop processing them",
   );
-  const stopped = Promise.allSettled(consumers.map((consumer) => consumer.shutDown(reason)));
-  const { timeoutMs = REVOKE_TIMEOUT_MS } = options;
-  using ctx = new OperationContext(sessions.store.clock, { ...options, timeoutMs });
-  await ctx.race(stopped).catch(() => {
-    if (!consumers.some((consumer) => consumer.holdsMessages())) return;
-    warnOnce(
-      "q.close: the store did not confirm in time that tasks and messages were handed back; they are redelivered when the session expires, and running attempts may count as crashed",
-      "QUORATE_NOT_HANDED_BACK",
-    );
-  });
+  const stopped = Promise.allSettled(consumers.map((consumer) => consumer.stop()));
+  const { timeoutMs } = options;
+  const [startedAt, graceMs] = [clock.now(), Math.min(LONG_GRACE_MS, (timeoutMs ?? Number.POSITIVE_INFINITY) / 2)];
+  const stopsBy = (ms: number): Promise<boolean> =>
+    endsWithin(clock, stopped, { ...options, timeoutMs: Math.max(0, startedAt + ms - clock.now()) });
+  let extraMs = 0;
+  const isRepeatable: AttemptFilter = ({ isLastAttempt, isAbortable }, hasHandler) => {
+    const isSelected = !isLastAttempt && (isAbortable || !hasHandler);
+    if (!isSelected) extraMs = graceMs;
+    return isSelected;
+  };
+  if (await stopsBy(Math.min(SHORT_GRACE_MS, graceMs))) return;
+  for (const consumer of consumers) consumer.interrupt(reason, isRepeatable);
+  if (await stopsBy(extraMs)) return;
+  for (const consumer of consumers) consumer.interrupt(reason, () => true);
+  if (await stopsBy(timeoutMs ?? extraMs + REVOKE_TIMEOUT_MS)) return;
+  if (!consumers.some((consumer) => consumer.holdsMessages())) return;
+  warnOnce(
+    "q.close: the store did not confirm in time that tasks and messages were handed back; they are redelivered when the session expires, and running attempts may count as crashed",
+    "QUORATE_NOT_HANDED_BACK",
+  );
+}
+
+/** Returns whether `work` has resolved before the timeout or abort. */
+export async function endsWithin(clock: Clock, work: Promise<unknown>, options: CallOptions): Promise<boolean> {
+  using ctx = new OperationContext(clock, options);
+  return await ctx.raceKeepingAlive(work).then(
+    () => true,
+    () => false,
+  );
 }

@@ -1,4 +1,5 @@
 /** Defines the routes that show one task: its data, steps, failed attempts and dependency graph. */
+import { withoutUnreadable } from "../../client/work/tasks/readable.ts";
 import { QuorateError, type TaskDetails, type TaskReference, type TaskState, type TaskWait } from "../../index.ts";
 import { type Context, type Query, query } from "../route.ts";
 import { type Payload, previewJson } from "./payload.ts";
@@ -8,6 +9,7 @@ export interface TaskView extends Omit<TaskDetails<unknown>, "input" | "steps" |
   readonly waitingFor?: readonly TaskWait[];
   readonly attempts?: number;
   readonly reason?: string;
+  readonly resultError?: string;
   readonly by?: "dependencies" | "limits";
   readonly input: Payload | null;
   readonly result: Payload | null;
@@ -33,7 +35,8 @@ function detailsOf({ type, id }: TaskReference, { q, call }: Context): Promise<T
   return q.tasks
     .type(type)
     .handle(id)
-    .status({ ...call, details: true });
+    .status({ ...call, details: true })
+    .then(withoutUnreadable);
 }
 
 export const getTask: Query<TaskReference & StepFilter, TaskView> = query(

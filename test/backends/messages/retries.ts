@@ -66,19 +66,39 @@ export function retries(suite: MessageSuite): void {
     );
   });
 
-  suite.test("a drain that times out aborts the handler, and hands its message back uncounted", async (name) => {
+  suite.test("a drain that times out lets the handler finish, and acknowledges its message", async (name) => {
     const channel = suite.open(name, { attempts: 1 });
     await channel.send("order", LIMIT);
-    let isRunning = false;
-    const processor = channel.process(({ signal }) => {
-      isRunning = true;
-      return new Promise((resolve) => signal.addEventListener("abort", resolve));
-    });
-    await becomes("the handler runs", () => isRunning, true);
+    const finish = Promise.withResolvers<void>();
+    let signal: AbortSignal | undefined;
+    const processor = channel.process((message) => ((signal = message.signal), finish.promise));
+    await becomes("the handler runs", () => signal !== undefined, true);
     await assert.rejects(processor.drain({ timeoutMs: 50 }), { code: "TIMEOUT" });
+    assert.equal(signal?.aborted, false);
+    finish.resolve();
     await processor.ended;
-    const [message] = await take(channel, 1);
-    assert.deepEqual([message?.value, message?.attempt], ["order", 1]);
+    await countsBecome(channel, 0);
+  });
+
+  suite.test("a handler that closes its client and returns has its message acknowledged", async (name) => {
+    await using client = await suite.connect();
+    const channel = suite.open(name, {}, client);
+    await channel.send("order", LIMIT);
+    const closed = Promise.withResolvers<void>();
+    channel.process(async () => closed.resolve(client.close())).ended.catch(() => undefined);
+    await closed.promise;
+    await countsBecome(suite.open(name), 0);
+  });
+
+  suite.test("a last attempt that outlasts the closing of its client leaves a dead letter", async (name) => {
+    await using client = await suite.connect();
+    const channel = suite.open(name, { attempts: 1 }, client);
+    await channel.send("order", LIMIT);
+    const started = Promise.withResolvers<void>();
+    channel.process(() => (started.resolve(), new Promise(() => undefined))).ended.catch(() => undefined);
+    await started.promise;
+    await client.close();
+    await countsBecome(suite.open(name, { attempts: 1 }), 0, 1);
   });
 
   suite.test(

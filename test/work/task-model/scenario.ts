@@ -54,6 +54,8 @@ export interface Run {
   readonly attempt: number;
   readonly start: number;
   end: number;
+  /** Whether its client was closed while it ran. */
+  isClosed?: boolean;
   outcome: "done" | "threw" | "snoozed" | "aborted";
 }
 
@@ -104,6 +106,7 @@ export async function runScenario(scenario: Scenario) {
         record.runs.push(run);
         await Promise.race([client.sleep(runMs), new Promise((done) => signal.addEventListener("abort", done))]);
         run.end = now();
+        run.isClosed = signal.reason?.code === "SESSION_CLOSED";
         signal.throwIfAborted();
         if (attempt === snoozesIn && !runs.some(({ outcome }) => outcome === "snoozed")) {
           run.outcome = "snoozed";

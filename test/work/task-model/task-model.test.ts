@@ -40,13 +40,14 @@ test("every option holds in random combinations of key, priority, delay, rate, a
   await fc.assert(property, { numRuns: Number(process.env["QUORATE_TASK_SCENARIOS"] ?? 40), endOnFailure: true });
 });
 
-/** Only attempts that threw are counted, and a task runs only if its dependencies allow it. */
+/** Only attempts that threw and last ones that `close()` ended are counted, and a task runs only if its dependencies allow it. */
 function checkOutcomes({ scenario, tasks, statuses, counts }: History): void {
   const states: string[] = [];
   for (const [index, { id, after, join, failures, attempts = scenario.attempts, runs }] of tasks.entries()) {
     const mayStart = join === "settled" || after.every((other) => states[other] === "done");
+    const isCut = ({ attempt, isClosed }: Run): boolean => attempt === attempts && isClosed === true;
     const expected = {
-      state: mayStart && failures < attempts ? "done" : "failed",
+      state: mayStart && failures < attempts && !runs.some(isCut) ? "done" : "failed",
       attempts: mayStart ? Math.min(failures + 1, attempts) : 0,
     };
     states.push(expected.state);
@@ -54,7 +55,7 @@ function checkOutcomes({ scenario, tasks, statuses, counts }: History): void {
     let attempt = 1;
     for (const run of runs) {
       assert.equal(run.attempt, attempt, `${id}: ${JSON.stringify(runs)}`);
-      if (run.outcome === "done" || run.outcome === "threw") attempt += 1;
+      if (run.outcome === "done" || run.outcome === "threw" || isCut(run)) attempt += 1;
     }
     assert.equal(attempt - 1, expected.attempts, id);
   }

@@ -86,11 +86,10 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     return this.#assignment?.partitions ?? [];
   }
 
-  /** Aborts the held messages, commits and leaves the group. */
-  shutDown(reason: QuorateError): Promise<void> {
-    this.fail(reason);
-    this.loseAll(reason);
-    return this.release();
+  /** Ends the running attempts, commits and leaves the group. */
+  async shutDown(reason: QuorateError): Promise<void> {
+    await this.interrupt(reason, this.#group.attempts);
+    await this.release();
   }
 
   protected start(): void {

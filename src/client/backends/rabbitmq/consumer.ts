@@ -108,8 +108,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   }
 
   readonly #shutDown = async (): Promise<void> => {
-    this.fail(clientClosed());
-    this.loseAll();
+    await this.interrupt(clientClosed(), this.#settings.attempts);
     await this.close();
   };
 

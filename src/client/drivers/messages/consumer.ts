@@ -11,6 +11,7 @@ import type { MessageConsumer } from "../../work/interfaces.ts";
 import type { MessageFailures } from "../../work/message-failures.ts";
 import type { ReceiveOptions } from "../../work/queue/consumer.ts";
 import { ReceiveBuffer } from "../../work/receive-buffer.ts";
+import { CLOSED_IN_LAST_ATTEMPT, endsWithin, LONG_GRACE_MS, SHORT_GRACE_MS } from "../../work/shutdown.ts";
 import { InFlightMap } from "./in-flight-map.ts";
 import type { BrokerMessage } from "./message.ts";
 
@@ -28,6 +29,10 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
   /** Prefetched and received messages that have not been settled or lost. */
   readonly #held = new InFlightMap<Message, true>();
   #isStarted = false;
+  /** Whether a processor takes the messages. */
+  #hasHandler = false;
+  /** Resolves when the consumer is closing and holds no message. */
+  readonly #idle = Promise.withResolvers<void>();
   #stopped: Promise<void> | null = null;
   #released: Promise<void> | null = null;
 
@@ -81,6 +86,12 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
     return this.#buffer[Symbol.asyncIterator]();
   }
 
+  /** @internal Yields the messages to a processor. */
+  unstarted(): AsyncIterable<Message> {
+    this.#hasHandler = true;
+    return this.#buffer;
+  }
+
   async close(): Promise<void> {
     if (this.#stopped === null) {
       const unused = this.takeBuffered();
@@ -126,6 +137,29 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
     this.close().catch(() => undefined);
   }
 
+  /** Ends the attempts of a closing client, as `../../work/shutdown.ts` describes. The broker counts them. */
+  protected async interrupt(reason: QuorateError, maxAttempts: number): Promise<void> {
+    this.fail(reason);
+    const isLast = ({ attempt }: Message): boolean => attempt >= maxAttempts;
+    const isIdleWithin = (timeoutMs: number): Promise<boolean> =>
+      endsWithin(nodeClock, this.#idle.promise, { timeoutMs });
+    if (this.held === 0 || (await isIdleWithin(SHORT_GRACE_MS))) return;
+    this.loseAll(
+      reason,
+      (message) => !message.isSettling && !isLast(message) && (message.isAbortable || !this.#hasHandler),
+    );
+    if (await isIdleWithin(LONG_GRACE_MS - SHORT_GRACE_MS)) return;
+    this.loseAll(reason, (message) => !message.isSettling && !isLast(message));
+    for (const message of this.#held.keys().filter(({ isSettling }) => !isSettling)) {
+      const { messageId, offset } = message as Partial<Record<"messageId" | "offset", string>>;
+      const report = (): void =>
+        this.failures.deadLettered(messageId ?? offset ?? "", message.attempt, CLOSED_IN_LAST_ATTEMPT, reason);
+      message.reject(CLOSED_IN_LAST_ATTEMPT).then(report, () => message.lose(reason));
+    }
+    await isIdleWithin(LONG_GRACE_MS);
+    this.loseAll(reason);
+  }
+
   /** Makes one `receive` throw `error`. The consumer continues. */
   protected report(error: unknown): void {
     this.#buffer.report(error);
@@ -140,6 +174,7 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
 
   #releaseIfIdle(): Promise<void> | undefined {
     if (this.#stopped === null || this.#held.size > 0 || !this.#isStarted) return undefined;
+    this.#idle.resolve();
     this.#released ??= Promise.allSettled([this.#stopped])
       .then(() => this.release())
       .catch(() => undefined);

@@ -72,11 +72,9 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
     return this.#controller !== undefined;
   }
 
-  /** @internal Aborts the attempt with `reason`, and releases the message without counting the attempt. */
-  async handBack(reason: QuorateError): Promise<void> {
-    if (this.#state !== "held") return;
-    // The signal is aborted last, so that the handler cannot settle a message that the broker has refused to take back.
-    await this.#settle({ type: "retry", delayMs: 0, isUncounted: true }, undefined, reason).catch(() => undefined);
+  /** @internal */
+  get isSettling(): boolean {
+    return this.#state === "settling";
   }
 
   reject(reason: string, operations?: readonly never[]): Promise<void> {
@@ -99,7 +97,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
     this.#onOver = callback;
   }
 
-  async #settle(how: Settlement, operations?: readonly never[], reason?: QuorateError): Promise<void> {
+  async #settle(how: Settlement, operations?: readonly never[]): Promise<void> {
     if (operations !== undefined && operations?.length !== 0) {
       throw invalidArgument(
         `message.${how.type}: a broker cannot commit operations with a message: write them first, idempotently, then call ${how.type} without them`,
@@ -115,7 +113,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
       else if (this.held) this.#state = "held";
       throw error;
     }
-    const released = this.#finish(reason);
+    const released = this.#finish();
     if (released !== undefined) await released;
   }
 

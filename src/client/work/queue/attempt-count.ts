@@ -124,6 +124,10 @@ export class AttemptCount {
     return this.#rules.lastAttempt === 1 || (this.#prior !== null && !this.hasRunBefore);
   }
 
+  get isLast(): boolean {
+    return this.attempt >= this.#rules.lastAttempt;
+  }
+
   /** Returns the writes that count this attempt, unless it is already counted. */
   countOps(): readonly RequestOp[] {
     return this.isCounted ? [] : [putOp(this.#key, `${this.attempt}${mayHideRun(this.#prior) ? "." : ""}`)];

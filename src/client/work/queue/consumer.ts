@@ -10,7 +10,6 @@
  * When the session is lost, so is every held message (`Delivery.signal`), and the consumer continues with a new session.
  */
 
-import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
@@ -19,7 +18,7 @@ import { checkKeyLengths } from "../key-lengths.ts";
 import { MessageFailures } from "../message-failures.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
-import { trackConsumer } from "../shutdown.ts";
+import { type ActiveConsumer, trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
 import {
   CONSUMER,
@@ -52,8 +51,12 @@ export class Consumer<T> implements AsyncDisposable {
   #running: Promise<void> | null = null;
   /** Called when the last held message is settled, after the fetch loop has ended. */
   #onIdle: (() => void) | null = null;
-  #interrupt = (reason: QuorateError): void => {
-    for (const delivery of this.#deliverer.unsettled()) void delivery.handBack(reason);
+  /** Whether a processor or worker takes the messages. */
+  #hasHandler = false;
+  #interrupt: ActiveConsumer["interrupt"] = (reason, isSelected) => {
+    for (const delivery of this.#deliverer.unsettled()) {
+      if (isSelected(delivery, this.#hasHandler)) void delivery.interrupt(reason, this.failures);
+    }
   };
 
   /**
@@ -128,11 +131,12 @@ export class Consumer<T> implements AsyncDisposable {
 
   /** @internal Yields messages whose attempts the caller starts, with `Delivery.start`. */
   unstarted(): AsyncIterable<Delivery<T>> {
+    this.#hasHandler = true;
     return this.#buffer;
   }
 
   /** @internal Replaces how running attempts end when the client closes. `interrupt` must get them settled. */
-  onClientClose(interrupt: (reason: QuorateError) => void): void {
+  onClientClose(interrupt: ActiveConsumer["interrupt"]): void {
     this.#interrupt = interrupt;
   }
 
@@ -179,13 +183,15 @@ export class Consumer<T> implements AsyncDisposable {
       };
       running.then(onStopped, onStopped);
     });
-    const shutDown = (reason: QuorateError): Promise<void> => {
+    const stop = (): Promise<void> => {
       if (!this.closing) this.#buffer.fail(clientClosed());
       this.#buffer.close();
-      this.#interrupt(reason);
+      for (const delivery of this.#deliverer.unsettled())
+        if (!delivery.isRunning) void delivery.handBack(clientClosed());
       return idle;
     };
-    void idle.then(trackConsumer(this.#queue.sessions, { shutDown, holdsMessages: () => this.held > 0 }));
+    const interrupt: ActiveConsumer["interrupt"] = (reason, isSelected) => this.#interrupt(reason, isSelected);
+    void idle.then(trackConsumer(this.#queue.sessions, { stop, interrupt, holdsMessages: () => this.held > 0 }));
   }
 
   /** Runs the fetch loop in one session after another, until the consumer closes or fails. */

@@ -20,9 +20,11 @@ import { hasCode } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isCreatedAt, putOp } from "../../kv/requests.ts";
 import type { WriteResult } from "../../session/txn-batcher.ts";
 import { conditionFailed, fenced } from "../errors.ts";
+import type { MessageFailures } from "../message-failures.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
 import { warnIfLasting } from "../retried-errors.ts";
+import { CLOSED_IN_LAST_ATTEMPT } from "../shutdown.ts";
 import type { Claim } from "./claim.ts";
 import type { DeliveryParts, Settlement } from "./delivery-parts.ts";
 import { DeliveryState } from "./delivery-state.ts";
@@ -108,6 +110,15 @@ export class Delivery<T = unknown> {
   /** @internal Whether the application has read `signal`, and so can notice an abort. */
   get isAbortable(): boolean {
     return this.#state.isAbortable;
+  }
+
+  /** @internal */
+  get isLastAttempt(): boolean {
+    return this.#parts.count.isLast;
+  }
+  /** @internal Whether the attempt has started, so that its handler may have been called. */
+  get isRunning(): boolean {
+    return this.#parts.count.hasStarted && this.#starting === null;
   }
 
   /** Restarts the visibility timeout. */
@@ -235,14 +246,14 @@ export class Delivery<T = unknown> {
     const requests = toRequests(operations, "message.reject", "operations");
     // Callers often pass what they caught, and JSON would store an Error as {}.
     if (typeof reason !== "string") reason = reasonOf(reason);
+    await this.#settle([...this.#deadLetterOps(reason), ...requests]);
+  }
+
+  #deadLetterOps(reason: string): readonly RequestOp[] {
     const { layout, message, store } = this.#parts;
     const dead = { reason, at: store.clock.wallClock(), attempts: this.attempt };
     const value = encodeStored({ ...message.stored, envelope: { ...message.stored.envelope, dead } });
-    await this.#settle([
-      deleteOp(layout.attempts(message.messageId)),
-      putOp(layout.dead(message.messageId), value),
-      ...requests,
-    ]);
+    return [deleteOp(layout.attempts(message.messageId)), putOp(layout.dead(message.messageId), value)];
   }
 
   /** Used by the consumer to release a prefetched message without counting an attempt. */
@@ -253,14 +264,28 @@ export class Delivery<T = unknown> {
   }
 
   /**
-   * @internal Aborts the attempt with `reason`, and releases the message without counting the attempt. Does nothing if
-   * the message is already being settled. Never rejects.
+   * @internal Aborts the attempt with `reason`, and releases the message. The attempt is counted only if it is the last and
+   * has started. Does nothing if the message is already being settled. Never rejects.
    */
   async handBack(reason: QuorateError): Promise<void> {
     if (this.#state.isSettling || !this.held) return;
+    const isCounted = this.isLastAttempt && this.isRunning;
     this.#state.beginSettlement();
     this.#state.lose(() => reason);
-    await this.#release().catch(() => undefined);
+    const released = isCounted ? this.#commitSettlement("requeued", this.#parts.count.countOps()) : this.#release();
+    await released.catch(() => undefined);
+  }
+
+  /** @internal Like `handBack`, for a closing client. A last attempt leaves a dead letter. */
+  async interrupt(reason: QuorateError, failures: MessageFailures): Promise<void> {
+    if (this.#state.isSettling || !this.held || !this.isLastAttempt || !this.isRunning)
+      return await this.handBack(reason);
+    const settled = this.#settle(this.#deadLetterOps(CLOSED_IN_LAST_ATTEMPT));
+    this.#state.lose(() => reason);
+    await settled.then(
+      () => failures.deadLettered(this.messageId, this.attempt, CLOSED_IN_LAST_ATTEMPT, reason),
+      () => undefined,
+    );
   }
 
   /**

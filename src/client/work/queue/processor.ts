@@ -1,6 +1,5 @@
 /** Runs concurrent handlers on a queue, and acknowledges, retries or dead-letters each message. */
 
-import { QuorateError } from "../../../errors.ts";
 import { addedLater, checkOptions, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { retryDelayMs } from "../../connection/retry-policy.ts";
@@ -46,11 +45,9 @@ export interface Handled {
 
 /** The members that every built-in message has, and that only the processor needs. */
 interface Controlled extends Handled {
-  readonly isAbortable: boolean;
   /** See `Startable`. A broker counts attempts itself. */
   start?(): Promise<void> | undefined;
   snooze(delayMs: number): Promise<void>;
-  handBack(reason: QuorateError): Promise<void> | void;
 }
 
 /** The consumer that supplies a `Processor` with messages. */
@@ -70,12 +67,8 @@ export interface Source<Message> extends AsyncIterable<Message> {
 export class Processor<T, Message extends Handled = Delivery<T>> implements AsyncDisposable {
   readonly #host: BackgroundHost;
   readonly #consumer: Source<Message & Controlled>;
-  /** The message that each of the `concurrency` loops is handling. */
-  readonly #running: (Controlled | undefined)[] = [];
   readonly #handle: (message: Message) => Promise<unknown>;
   readonly #options: ProcessorOptions & { readonly attempts: number };
-  /** Set when a drain has timed out or was aborted. */
-  #drainError: QuorateError | null = null;
   /** Null if the prefetch count is fixed. */
   readonly #adaptivePrefetch: AdaptivePrefetch | null;
   /** Resolves when the processor has stopped, and rejects with the error that stopped it, if any. */
@@ -98,7 +91,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       setPrefetch === undefined
         ? null
         : new AdaptivePrefetch(host.clock, { concurrency, minPrefetch: 2 * concurrency }, setPrefetch);
-    const runs = Array.from({ length: concurrency }, (_, slot) => this.#run(slot));
+    const runs = Array.from({ length: concurrency }, () => this.#run());
     this.ended = endedPromise(host, Promise.all(runs));
   }
 
@@ -120,22 +113,12 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
 
   /**
    * Shuts down gracefully: stops receiving, waits for running handlers and releases prefetched messages.
-   * @throws QuorateError `TIMEOUT`, `ABORTED`; handlers that use `message.signal` are then aborted, and their messages
-   * are handed back without using an attempt
+   * @throws QuorateError `TIMEOUT`, `ABORTED`; the handlers continue, and their outcomes are still recorded
    */
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("processor.drain", options, is.CALL);
     using ctx = new OperationContext(this.#host.clock, options);
-    try {
-      await ctx.race(Promise.all([this.#consumer.close(), this.ended]));
-    } catch (error) {
-      // A handler that ignores the signal cannot be stopped. It keeps its message, which would otherwise run twice.
-      if (ctx.isDone && error instanceof QuorateError) {
-        this.#drainError = error;
-        for (const message of this.#running) if (message?.isAbortable === true) void message.handBack(error);
-      }
-      throw error;
-    }
+    await ctx.race(Promise.all([this.#consumer.close(), this.ended]));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -146,7 +129,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
    * Runs one handler at a time. With a broker backend, the promises created here account for most of the cost of
    * processing a message.
    */
-  async #run(slot: number): Promise<void> {
+  async #run(): Promise<void> {
     const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
     finished.catch(() => undefined);
     // The number of settlements in flight, plus one until this loop ends.
@@ -163,14 +146,9 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     for await (const first of consumer.unstarted?.() ?? consumer) {
       for (let message: typeof first | undefined = first; message !== undefined; message = consumer.poll?.()) {
         const starting = message.start?.();
-        if (starting !== undefined) {
-          await starting;
-          // A drain that gave up during the write could not abort this handler, so it must not start.
-          if (this.#drainError !== null && message.held) await message.handBack(this.#drainError);
-        }
+        if (starting !== undefined) await starting;
         if (!message.held) continue;
         const onHandlerDone = this.#adaptivePrefetch?.startHandler();
-        this.#running[slot] = message;
         let outcome: unknown;
         let hasThrown = false;
         try {
@@ -179,7 +157,6 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
           outcome = error;
           hasThrown = true;
         }
-        this.#running[slot] = undefined;
         onHandlerDone?.();
         if (!message.held) continue;
         // The next handler starts without waiting for this settlement, so settlements are batched. The consumer's

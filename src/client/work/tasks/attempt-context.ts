@@ -25,7 +25,10 @@ export interface TaskContext<State = unknown> {
   readonly fence: bigint;
   /** Aborted when the task is cancelled, times out, is suspended, handed back or lost. Pass it to the calls you make. */
   readonly signal: AbortSignal;
-  /** The latest checkpoint of this or an earlier attempt, or null if there is none. */
+  /**
+   * The latest checkpoint of this or an earlier attempt, or null if there is none.
+   * @throws QuorateError `RESULT_NOT_STORED` if an earlier attempt's checkpoint could not be stored
+   */
   readonly state: State | null;
   /**
    * Returns the outcomes of the tasks listed in `after`, in the same order. A task that has since expired, was removed
@@ -33,7 +36,7 @@ export interface TaskContext<State = unknown> {
    */
   dependencies(this: void): Promise<readonly TaskOutcome[]>;
   /**
-   * Saves state for the next attempt. State over 1.3 MB is skipped with a warning.
+   * Saves state for the next attempt. State over 14 MiB is not stored: a later attempt cannot read `state`.
    * @throws QuorateError `FENCED`
    */
   checkpoint(this: void, state: State): Promise<void>;

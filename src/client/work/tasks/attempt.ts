@@ -5,12 +5,13 @@
  *        ├──────throws, times out─▶ retried later, or failed
  *        ├──────snoozes───────────▶ runs again later, not counted
  *        ├──────waits─────────────▶ suspended until a wait ends, not counted
- *        ├──────is interrupted────▶ handed back, not counted
+ *        ├──────is interrupted────▶ handed back, not counted; `../shutdown.ts` has the exception
  *        ├──────is cancelled──────▶ cancelled
  *        └──────(session lost)────▶ another worker resumes from the last checkpoint
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
+import { resultNotStored } from "../../../shared/arguments/result.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import { byteStringOf, type Encoded } from "../../kv/codec.ts";
 import { deleteOp, putOp } from "../../kv/requests.ts";
@@ -21,11 +22,12 @@ import type { TaskOutcome } from "./dependencies.ts";
 import { Effects } from "./effects.ts";
 import { stepAbandoned, taskCancelled, taskSuspended, taskTimeout } from "./errors.ts";
 import type { TaskKeys } from "./keys.ts";
-import type { Job, Suspension } from "./record.ts";
+import { generationOf, notStoredOf, splitValue } from "./large-value.ts";
+import { checkSize, type Job, type Suspension } from "./record.ts";
 import type { DurableContext } from "./steps/context.ts";
 import type { StepHost, StepRunnerParts } from "./steps/run-parts.ts";
 import { StepRunner } from "./steps/step-runner.ts";
-import type { TaskCodec } from "./task-codec.ts";
+import { parseCheckpoint, type TaskCodec } from "./task-codec.ts";
 
 /** The timeouts of an attempt, in ms on the worker's clock. */
 export interface AttemptLimits {
@@ -37,17 +39,20 @@ export interface AttemptLimits {
 }
 
 /** The constructor arguments of `Attempt`. */
-export interface AttemptParts<State> {
+export interface AttemptParts {
   readonly codec: TaskCodec;
   readonly delivery: Delivery<Job>;
   readonly keys: TaskKeys;
   readonly clock: Clock;
   readonly limits: AttemptLimits;
-  /** The last checkpoint in its stored form, or null if there is none. */
-  readonly state: State | null;
+  /** The last checkpoint as it was encoded, or null if there is none. */
+  readonly checkpoint: ByteString | null;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
-  /** Called when the handler first uses a step. */
-  readonly task: { stepParts(): StepRunnerParts };
+  readonly task: {
+    readonly isLastAttempt: boolean;
+    /** Called when the handler first uses a step. */
+    stepParts(): StepRunnerParts;
+  };
 }
 
 export class Attempt<State> implements DurableContext<State>, StepHost, Disposable {
@@ -65,27 +70,34 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
   #onAbort: ((reason: QuorateError) => void) | null = null;
-  #state: State | null;
+  #state: State | null = null;
+  /** The checkpoint of an earlier attempt, until it is decoded. It remains if it was not stored. */
+  #loaded: ByteString | null;
+  #checkpoints = 0;
+  #mayHaveChunks: boolean;
   #hasSavedState = false;
   #isInterrupted = false;
+  /** Whether the handler has returned or thrown. */
+  #hasEnded = false;
   /** Whether the outcome is decided. A handler that ignores its signal may still be running. */
   #isOver = false;
   #lastWrite: Promise<void> = Promise.resolve();
   #runTimer: Scheduled | null = null;
   #heartbeatTimer: Scheduled | null = null;
-  readonly #task: AttemptParts<State>["task"];
+  readonly #task: AttemptParts["task"];
   #steps: StepRunner | null = null;
   #suspension: Suspension | null = null;
   #hasNotice = false;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
 
-  constructor({ codec, delivery, keys, clock, limits, state, dependencies, task }: AttemptParts<State>) {
+  constructor({ codec, delivery, keys, clock, limits, checkpoint, dependencies, task }: AttemptParts) {
     this.#codec = codec;
     this.#delivery = delivery;
     this.#keys = keys;
     this.#clock = clock;
     this.#limits = limits;
-    this.#state = state;
+    this.#loaded = checkpoint;
+    this.#mayHaveChunks = delivery.hasRunBefore;
     this.#task = task;
     this.dependencies = () => this.#tracked(dependencies());
     this.id = delivery.value.id;
@@ -180,10 +192,12 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
       if (this.#reason !== null) return reject(this.#reason);
       this.#onAbort = reject;
       const onReturn = (result: unknown): void => {
+        this.#hasEnded = true;
         if (this.#steps === null) resolve(result);
         else this.#steps.onReturn().then(() => resolve(result), reject);
       };
       const onThrow = (error: unknown): void => {
+        this.#hasEnded = true;
         // `closeSteps` has already run for a suspended task.
         if (this.#suspension !== null) void this.#steps?.onThrow();
         reject(error);
@@ -217,22 +231,23 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
    * @throws QuorateError `INVALID_VALUE`
    */
   decode(): unknown {
-    this.#state = this.#codec.revive(this.#state, "the checkpoint") as State | null;
+    if (this.#loaded !== null && notStoredOf(this.#loaded) === null) {
+      const stored = parseCheckpoint(this.#keys.checkpoint(this.id), this.#loaded);
+      [this.#state, this.#loaded] = [this.#codec.revive(stored, "the checkpoint") as State | null, null];
+    }
     return this.#codec.revive(this.#delivery.value.input, "the input");
   }
 
   get state(): State | null {
+    const notStored = notStoredOf(this.#loaded ?? "");
+    if (notStored !== null) throw resultNotStored(`the last checkpoint of task ${this.id}`, notStored);
     return this.#state;
-  }
-
-  /** The writes to commit with the result. */
-  get effects(): readonly RequestOp[] {
-    return this.effectList.operations;
   }
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the effects are too large */
   encodeResult(value: unknown): ByteString {
-    return this.#codec.encodeResult(value, "the result", this.effectList.bytes);
+    checkSize(this.effectList.bytes, "the set of a task's effects");
+    return this.#codec.encodeResult(value);
   }
 
   /** Whether this attempt may have written a checkpoint or a progress value. */
@@ -240,40 +255,45 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     return this.#hasSavedState;
   }
 
+  /** Whether this or an earlier attempt may have written chunks of a checkpoint. */
+  get mayHaveChunks(): boolean {
+    return this.#mayHaveChunks;
+  }
+
   readonly checkpoint = (state: State): Promise<void> => {
-    const put = this.#save(this.#keys.checkpoint(this.id), this.#codec.encodeCheckpoint(state));
+    const [key, prefix] = [this.#keys.checkpoint(this.id), this.#keys.checkpointChunks(this.id)];
+    const generation = generationOf(this.fence, this.#checkpoints++);
+    const { head, chunks } = splitValue(key, this.#codec.encodeCheckpoint(state), generation);
+    this.#mayHaveChunks ||= chunks.length > 0;
+    const earlierChunks = this.#mayHaveChunks ? [deleteOp(prefix, prefix + generation)] : [];
+    const put = this.#save([...chunks.map((chunk) => [putOp(...chunk)]), [putOp(key, head), ...earlierChunks]]);
     return suppressUnhandledRejection(
       put.then(() => {
-        this.#state = state;
+        [this.#state, this.#loaded] = [state, null];
       }),
     );
   };
 
-  readonly progress = (value: unknown): Promise<void> =>
-    suppressUnhandledRejection(
-      this.#save(this.#keys.progress(this.id), this.#codec.encodeResult(value, "a progress value")),
-    );
+  readonly progress = (value: unknown): Promise<void> => {
+    const encoded = this.#codec.encodeProgress(value);
+    const requests = encoded === null ? [] : [[putOp(this.#keys.progress(this.id), encoded)]];
+    return suppressUnhandledRejection(this.#save(requests));
+  };
 
-  async #save(key: ByteString, value: ByteString | null): Promise<void> {
+  /** Writes in order even if the handler does not await, so that an older checkpoint never overwrites a newer one. */
+  async #save(requests: readonly (readonly RequestOp[])[]): Promise<void> {
     this.heartbeat();
-    if (value === null) return;
+    if (requests.length === 0) return;
     this.#hasSavedState = true;
-    await this.#tracked(this.#writeInOrder(putOp(key, value)));
-  }
-
-  /**
-   * Serializes writes even if the handler does not await them, so that an older checkpoint never overwrites a newer
-   * one.
-   */
-  #writeInOrder(operation: RequestOp): Promise<void> {
     const previous = this.#lastWrite;
-    const write = (async () => {
+    this.#lastWrite = (async () => {
       await previous.catch(() => undefined);
-      if (this.#reason !== null) throw this.#reason;
-      await this.#delivery.write([operation]);
+      for (const operations of requests) {
+        if (this.#reason !== null) throw this.#reason;
+        await this.#delivery.write(operations);
+      }
     })();
-    this.#lastWrite = write;
-    return write;
+    await this.#tracked(this.#lastWrite);
   }
 
   readonly heartbeat = (): void => {
@@ -294,14 +314,24 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     await this.#lastWrite.catch(() => undefined);
   }
 
+  get isLastAttempt(): boolean {
+    return this.#task.isLastAttempt;
+  }
+
+  /** Whether the handler can notice an abort, through its signal or a checkpoint or step that fails. */
+  get isAbortable(): boolean {
+    return this.#controller !== null || this.#checkpoints > 0 || this.#steps !== null;
+  }
+
   /** Whether `interrupt` ended the attempt. */
   get isInterrupted(): boolean {
     return this.#isInterrupted;
   }
 
-  /** Aborts the attempt because its worker is shutting down. */
+  /** Aborts the attempt because its worker is shutting down. An outcome that the handler has reached stands. */
   interrupt(reason: QuorateError): void {
-    if (this.#reason === null) this.#isInterrupted = true;
+    if (this.#reason !== null || (this.#hasEnded && this.#steps?.functions.isAnyRunning !== true)) return;
+    this.#isInterrupted = true;
     this.abort(reason);
   }
 

@@ -1,6 +1,6 @@
 /** A task that a worker has claimed: loads its state, collects its history, and keeps its record current when it is requeued. */
 
-import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { deleteOp, getOp, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { AttemptRules } from "../queue/attempt-count.ts";
@@ -12,6 +12,7 @@ import type { TaskReference } from "./dependencies.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { historyOfJob } from "./history.ts";
 import { encodeLimitKey } from "./keys.ts";
+import { joinValue, notStoredOf } from "./large-value.ts";
 import { releaseOps } from "./location.ts";
 import type { FinishedRecord } from "./record.ts";
 import {
@@ -48,6 +49,8 @@ export class ClaimedTask {
   #resumedAt = 0;
   /** Whether `load` has found a cancellation request. It looks only if the task has steps. */
   isCancelled = false;
+  /** Null until the handler is about to start. */
+  attempt: { readonly mayHaveChunks: boolean } | null = null;
   #history: { -readonly [Name in keyof History]: History[Name] };
 
   constructor(typeContext: TaskTypeContext, delivery: Delivery<Job>, defaultAttempts: number, resumer: Resumer) {
@@ -77,6 +80,10 @@ export class ClaimedTask {
     return this.delivery.attempt + 1 - (this.#log?.lastProgress ?? 1);
   }
 
+  get isLastAttempt(): boolean {
+    return this.attemptsUsed >= this.maxAttempts;
+  }
+
   stepParts(): StepRunnerParts {
     return { typeContext: this.#typeContext, delivery: this.delivery, log: this.#stepLog, resumedAt: this.#resumedAt };
   }
@@ -92,7 +99,7 @@ export class ClaimedTask {
   }
 
   /** Reads dependencies, earlier errors and steps, and returns the last checkpoint. Most first attempts need no request. */
-  async load(): Promise<unknown> {
+  async load(): Promise<ByteString | null> {
     const { keys } = this.#typeContext;
     const { attempt, value } = this.delivery;
     if (value.joins === true) {
@@ -100,10 +107,18 @@ export class ClaimedTask {
     }
     if (this.#hasSteps) return await this.#loadWithSteps();
     if (attempt > 1) this.#useRecord((await this.#read(keys.record(value.id))) as OpenRecord | null);
-    return this.mayHaveState ? await this.#read(keys.checkpoint(value.id), parseCheckpoint) : null;
+    return this.mayHaveState ? await this.#checkpointAt(await this.#get(keys.checkpoint(value.id))) : null;
   }
 
-  async #loadWithSteps(): Promise<unknown> {
+  /** @throws QuorateError `MALFORMED` */
+  async #checkpointAt(kv: KeyValue | undefined): Promise<ByteString | null> {
+    if (kv === undefined) return null;
+    const checkpoint = await joinValue((range) => this.delivery.claim.read(range), kv.key, kv.value);
+    if (notStoredOf(checkpoint) === null) parseCheckpoint(kv.key, checkpoint);
+    return checkpoint;
+  }
+
+  async #loadWithSteps(): Promise<ByteString | null> {
     const { keys } = this.#typeContext;
     const { claim, messageId, value } = this.delivery;
     const reads = [keys.record(value.id), keys.cancellation(value.id), keys.checkpoint(value.id)].map((key) =>
@@ -114,7 +129,7 @@ export class ClaimedTask {
     this.isCancelled = cancels(cancellation?.value, messageId);
     const open = record && decodeRecord(record.key, record.value);
     if (open?.state === "open") this.#useRecord(open);
-    return checkpoint === undefined ? null : parseCheckpoint(checkpoint.key, checkpoint.value);
+    return await this.#checkpointAt(checkpoint);
   }
 
   async #loadSteps(): Promise<void> {
@@ -192,12 +207,17 @@ export class ClaimedTask {
     const hasNotices = this.#resumer.hasNotices(delivery.value.id);
     // A task without steps may have been sent messages, which a retry needs.
     const log = record.state === "failed" || hasNotices ? this.#stepLog : this.#log;
-    const task = { typeContext: this.#typeContext, delivery, history: this.#history, log, hasNotices };
+    const mayHaveChunks = this.attempt?.mayHaveChunks ?? delivery.hasRunBefore;
+    const task = { typeContext: this.#typeContext, delivery, history: this.#history, log, hasNotices, mayHaveChunks };
     return finishTask(task, record, options);
   }
 
-  async #read(key: ByteString, parse = decodeJson): Promise<unknown> {
-    const kv = (await this.#typeContext.store.range(rangeRequest(key), { signal: this.delivery.signal })).kvs[0];
-    return kv === undefined ? null : parse(kv.key, kv.value);
+  async #get(key: ByteString): Promise<KeyValue | undefined> {
+    return (await this.#typeContext.store.range(rangeRequest(key), { signal: this.delivery.signal })).kvs[0];
+  }
+
+  async #read(key: ByteString): Promise<unknown> {
+    const kv = await this.#get(key);
+    return kv === undefined ? null : decodeJson(kv.key, kv.value);
   }
 }

@@ -22,7 +22,7 @@ import { malformed } from "../../kv/errors.ts";
 import { identifier, namePrefix } from "../../kv/names.ts";
 import { getOp, rangeAt } from "../../kv/requests.ts";
 import { TaskKeys } from "./keys.ts";
-import { readResult } from "./outcome.ts";
+import { readResult, withResult } from "./outcome.ts";
 import {
   decodeRecord,
   encodeJson,
@@ -42,8 +42,9 @@ export type Join = "all" | "settled";
 
 /** The outcome of a finished task. */
 export type TaskOutcome = TaskReference &
+  /** If the result could not be stored, reading `result` throws `RESULT_NOT_STORED`, and `resultError` says why. */
   (
-    | { readonly state: "done"; readonly result: unknown }
+    | { readonly state: "done"; readonly result: unknown; readonly resultError?: string }
     | { readonly state: "failed"; readonly reason: string }
     | { readonly state: "cancelled" }
     /** The outcome is no longer stored: it expired, or the task was removed or is being retried. */
@@ -54,6 +55,11 @@ export type TaskOutcome = TaskReference &
 export interface Blocked extends TaskLocation {
   readonly after: readonly TaskReference[];
   readonly join: Join;
+}
+
+interface OutcomeReader {
+  readonly store: Store;
+  readonly codec: { read(stored: unknown, name: string, type: string): Promise<unknown> };
 }
 
 const MAX_DEPENDENCIES = 4_096;
@@ -127,21 +133,21 @@ export async function readRecords(
  * that retry may need the worker that is running the caller.
  */
 export async function outcomesOf(
-  store: Store,
+  reader: OutcomeReader,
   after: readonly TaskReference[],
   ctx: OperationContext,
 ): Promise<readonly TaskOutcome[]> {
   const outcomes: TaskOutcome[] = [];
   for (let from = 0; from < after.length; from += READ_BATCH_SIZE) {
     const batch = after.slice(from, from + READ_BATCH_SIZE);
-    const records = await readRecords(store, batch, ctx);
-    outcomes.push(...(await Promise.all(batch.map((reference, at) => outcomeOf(store, reference, records[at], ctx)))));
+    const records = await readRecords(reader.store, batch, ctx);
+    outcomes.push(...(await Promise.all(batch.map((reference, at) => outcomeOf(reader, reference, records[at], ctx)))));
   }
   return outcomes;
 }
 
 async function outcomeOf(
-  store: Store,
+  { store, codec }: OutcomeReader,
   { type, id }: TaskReference,
   record: TaskRecord | undefined,
   ctx: OperationContext,
@@ -149,7 +155,9 @@ async function outcomeOf(
   switch (record?.state) {
     case "done": {
       const keys = new TaskKeys(namePrefix("task", type));
-      return { type, id, state: "done", result: await readResult(store, keys, id, record, ctx.callOptions()) };
+      const stored = await readResult(store, keys, id, record, ctx.callOptions());
+      const decode = (result: unknown): unknown => codec.read(result, `the result of task ${id}`, type);
+      return await withResult({ type, id, state: "done" } as const, id, stored, decode);
     }
     case "failed":
       return { type, id, state: "failed", reason: record.reason };

@@ -15,7 +15,8 @@ export function isPermanentError(error: unknown): boolean {
 /** Whether a value thrown by a task handler rules out another attempt. */
 export function isNonRetryable(thrown: unknown): boolean {
   try {
-    return isNonRetryableError(thrown) || (hasCode(thrown, "INVALID_ARGUMENT") && !isBadSnoozeDelay(thrown));
+    if (isNonRetryableError(thrown) || hasCode(thrown, "RESULT_NOT_STORED")) return true;
+    return hasCode(thrown, "INVALID_ARGUMENT") && !isBadSnoozeDelay(thrown);
   } catch {
     // A revoked proxy throws on any access.
     return false;

@@ -1,22 +1,24 @@
 /** Commits the outcome of a claimed task: writes its final record in the transaction that deletes its message. */
 import { warnOnce } from "../../../shared/arguments/warning.ts";
-import type { ByteString, Compare, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
+import type { ByteString, Compare, LeaseId } from "../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
-import { comparison, deleteOp, putOp } from "../../kv/requests.ts";
+import { comparison, deleteOp, deletePrefixOp, putOp } from "../../kv/requests.ts";
 import type { Delivery } from "../queue/delivery.ts";
 import { cancelChildren } from "./cancel.ts";
+import type { Effects } from "./effects.ts";
 import { finishWrites } from "./history.ts";
 import { encodeLimitKey } from "./keys.ts";
-import type { FinishedRecord, History, Job, TaskReference } from "./record.ts";
+import { generationOf, notStoredOf, splitValue } from "./large-value.ts";
+import { type FinishedRecord, type History, type Job, MAX_VALUE_BYTES, type TaskReference } from "./record.ts";
 import { delaySendersOp } from "./steps/archive.ts";
-import { stepsIn, unfinishedChildren } from "./steps/format.ts";
+import { type ChildOutcome, stepsIn, unfinishedChildren } from "./steps/format.ts";
 import { childOutcome, type Report, reportWrites } from "./steps/outcomes.ts";
 import type { StepLog } from "./steps/step-log.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Additional writes that are committed with a task's final record. */
 export interface FinishOptions {
-  readonly effects?: readonly RequestOp[];
+  readonly effects?: Pick<Effects, "operations" | "bytes">;
   /** True if the task has no checkpoint or progress to delete. */
   readonly isClean?: boolean;
   readonly result?: ByteString | null;
@@ -29,6 +31,8 @@ interface FinishingTask {
   /** Null if there is nothing to archive. */
   readonly log: StepLog | null;
   readonly hasNotices: boolean;
+  /** Whether a checkpoint may have left chunks. */
+  readonly mayHaveChunks: boolean;
 }
 
 export async function finishTask(task: FinishingTask, record: FinishedRecord, options: FinishOptions): Promise<void> {
@@ -75,7 +79,7 @@ function warnAboutParent({ type }: TaskTypeContext, { id, parent }: Job): void {
 async function write(
   task: FinishingTask,
   record: FinishedRecord,
-  { effects = [], isClean = false, result = null }: FinishOptions,
+  { effects, isClean = false, result = null }: FinishOptions,
   {
     finishedAt,
     lease,
@@ -88,28 +92,41 @@ async function write(
   const isFailed = record.state === "failed";
   const archive = log === null ? null : await log.archive({ isFailed, lease, mayHaveNotices: hasNotices });
   const history = { ...task.history, finishedAt, stepBytes: archive?.stepBytes };
-  const { chunks, commit } = finishWrites(keys, { id, token: delivery.token }, record, history, lease);
-  const operations = [...commit];
-  if (result !== null) operations.push(putOp(keys.result(id), result, lease));
+  const writes = finishWrites(keys, { id, token: delivery.token }, record, history, lease);
+  const [chunks, operations] = [[...writes.chunks], [...writes.commit]];
+  if (result !== null) {
+    const maxBytes = Math.max(
+      MAX_VALUE_BYTES - (effects?.bytes ?? 0),
+      notStoredOf(result) === null ? 0 : result.length,
+    );
+    const split = splitValue(keys.result(id), result, generationOf(delivery.fence), maxBytes);
+    for (const [key, value] of split.chunks) chunks.push(putOp(key, value, lease));
+    operations.push(putOp(keys.result(id), split.head, lease));
+  }
   for (const key of obsoleteKeys(task, isClean)) operations.push(deleteOp(key));
-  operations.push(...effects);
+  if (task.mayHaveChunks) operations.push(deletePrefixOp(keys.checkpointChunks(id)));
+  operations.push(...(effects?.operations ?? []));
   if (archive === null && parent === undefined && chunks.length === 0) return await delivery.ackWith(operations);
-  const report = reportWrites(parent, id, () =>
-    childOutcome(id, record, finishedAt, { result, cause: history.errors?.at(-1)?.error }),
-  );
+  const outcome = (): ChildOutcome =>
+    childOutcome(id, record, finishedAt, { result, cause: history.errors?.at(-1)?.error });
+  const report = reportWrites(parent, id, outcome, delivery);
   for (const chunk of [...chunks, ...(archive?.chunks ?? [])]) await delivery.write([chunk]);
-  const isResultKept = report.largeResult === null ? [] : [await putLargeResult(delivery, report.largeResult)];
+  const isResultKept = await putLargeResult(delivery, report.largeResult);
   operations.push(...report.commit, ...(archive?.commit ?? []));
   await delivery.ackWith(operations, [...(archive?.unchanged ?? []), ...isResultKept]);
 }
 
-/** Returns a comparison that holds until the result is deleted, as it is if the parent fails and is retried. */
-async function putLargeResult(
-  { claim }: Delivery<Job>,
-  { key, value }: NonNullable<Report["largeResult"]>,
-): Promise<Compare> {
-  const { revision } = await claim.write({ request: { compare: [], success: [putOp(key, value)], failure: [] } });
-  return comparison(key, { modRevision: revision });
+/**
+ * Returns a comparison that holds until the result is deleted, as it is if the parent fails and is retried. That deletes
+ * all its keys at once, so the first stands for all.
+ */
+async function putLargeResult({ claim }: Delivery<Job>, puts: Report["largeResult"]): Promise<readonly Compare[]> {
+  const compare: Compare[] = [];
+  for (const [key, value] of puts) {
+    const { revision } = await claim.write({ request: { compare: [], success: [putOp(key, value)], failure: [] } });
+    if (compare.length === 0) compare.push(comparison(key, { modRevision: revision }));
+  }
+  return compare;
 }
 
 function obsoleteKeys({ typeContext: { keys }, delivery }: FinishingTask, isClean: boolean): readonly ByteString[] {

@@ -1,6 +1,7 @@
 /** A handle to a task, available to any process that knows the task's ID. */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
+import { resultNotStored } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -16,9 +17,9 @@ import { taskCancelled, taskFailed, taskUnknown } from "./errors.ts";
 import { RETRY, retryTask, type TaskRetryOptions } from "./failed.ts";
 import { readFinishedHistory, readInput, readOpenHistory } from "./history.ts";
 import { blockingKeys } from "./location.ts";
-import { readResult } from "./outcome.ts";
+import { readResult, withResult } from "./outcome.ts";
 import { decodeRecord, type History, type TaskRecord, type TaskWait } from "./record.ts";
-import { removeTask } from "./remove.ts";
+import { REMOVE, removeTask, type TaskRemoveOptions } from "./remove.ts";
 import { type RescheduleOptions, rescheduleTask } from "./reschedule.ts";
 import { currentDueAt, currentWaits } from "./steps/current-waits.ts";
 import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "./steps/mailbox.ts";
@@ -40,7 +41,8 @@ export type TaskStatus<Out> =
       readonly waitingFor?: readonly TaskWait[];
     }
   | { readonly state: "running"; readonly attempts: number; readonly progress: unknown; readonly reason?: string }
-  | { readonly state: "done"; readonly attempts: number; readonly result: Out }
+  /** If the result could not be stored, reading `result` throws `RESULT_NOT_STORED`, and `resultError` says why. */
+  | { readonly state: "done"; readonly attempts: number; readonly result: Out; readonly resultError?: string }
   | { readonly state: "failed"; readonly attempts: number; readonly reason: string }
   | { readonly state: "cancelled" };
 
@@ -85,7 +87,8 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   /**
    * Waits for the handler's result. A client's waiters share one watch per task type. The message of `TASK_FAILED`
    * gives the reason, and its `cause` the handler's last error.
-   * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`, `TASK_UNKNOWN`; `INVALID_VALUE` if this client lacks the result's codec
+   * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`, `TASK_UNKNOWN`, `RESULT_NOT_STORED`; `INVALID_VALUE` if this
+   * client lacks the result's codec
    */
   async result(options?: CallOptions): Promise<Out> {
     options = checkOptions("task.result", options, is.CALL);
@@ -101,7 +104,9 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     }
     if (record.state === "cancelled") throw taskCancelled(this.id);
     const stored = await readResult(store, keys, this.id, record, ctx.callOptions());
-    return (await codec.read(stored, `the result of task ${this.id}`)) as Out;
+    const description = `the result of task ${this.id}`;
+    if ("problem" in stored) throw resultNotStored(description, stored);
+    return (await codec.read(stored.result, description)) as Out;
   }
 
   /**
@@ -156,11 +161,12 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   /**
    * Deletes a done, failed or cancelled task with its result, which frees its ID. To remove an unfinished task, cancel it
    * first.
-   * @returns false if there is no finished task with this ID
+   * @returns false if there is no finished task with this ID, or it is not in the given `state`
    */
-  async remove(options?: CallOptions): Promise<boolean> {
-    using ctx = clusterContext(this.#typeContext.store, checkOptions("task.remove", options, is.CALL));
-    return await removeTask(this.#typeContext, this.id, ctx);
+  async remove(options?: TaskRemoveOptions): Promise<boolean> {
+    const { state, ...call } = checkOptions("task.remove", options, REMOVE);
+    using ctx = clusterContext(this.#typeContext.store, call);
+    return await removeTask(this.#typeContext, this.id, state, ctx);
   }
 
   async #withDetails(status: TaskStatus<Out>, record: TaskRecord, options: CallOptions): Promise<TaskDetails<Out>> {
@@ -170,14 +176,14 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     const dueAt = record.state === "open" && status.state === "waiting" ? currentDueAt(record, status) : undefined;
     const times = Object.entries({ submittedAt, dueAt, startedAt, finishedAt }).filter(([, at]) => at !== undefined);
     const retained = await readInput(this.#typeContext, history, ctx);
-    return {
-      ...status,
+    // A copy would read a result that was not stored.
+    return Object.assign(status, {
       ...(retained && { input: await this.#typeContext.codec.inspect(retained.input) }),
       ...Object.fromEntries(times),
       errors,
       after,
       ...(await readTimeline(this.#typeContext, this.id, record, history, ctx)),
-    };
+    });
   }
 
   async #history(record: TaskRecord, ctx: OperationContext): Promise<History> {
@@ -192,8 +198,9 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
       case "open":
         break;
       case "done": {
-        const result = (await codec.inspect(await readResult(store, keys, this.id, record, options))) as Out;
-        return { state: "done", attempts: record.attempts, result };
+        const stored = await readResult(store, keys, this.id, record, options);
+        const fields = { state: "done", attempts: record.attempts } as const;
+        return (await withResult(fields, this.id, stored, (result) => codec.inspect(result))) as TaskStatus<Out>;
       }
       default:
         return record;

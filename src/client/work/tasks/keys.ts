@@ -57,6 +57,10 @@ export class TaskKeys {
   checkpoint(id: string): ByteString {
     return `${this.#prefix}h/${encodeId(id)}`;
   }
+  /** See `large-value.ts`. */
+  checkpointChunks(id: string): ByteString {
+    return `${this.checkpoint(id)}/`;
+  }
   /** A key on a lease that exists until the task's queue timeout expires. */
   queueTimeout(id: string): ByteString {
     return `${this.#prefix}q/${encodeId(id)}`;

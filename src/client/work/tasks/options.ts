@@ -60,8 +60,8 @@ export interface TaskOptions {
    * JSON. Tasks that were submitted as plain JSON still run. Set it in the workers first. The schema of `json(schema)`
    * or `structured(schema)` validates only the input, like the option `schema`.
    *
-   * Your own codec must accept all those values. If it refuses a result or a progress value, `null` is stored with a
-   * warning, and a refused checkpoint is skipped; `structured()` falls back to plain JSON. A top-level `undefined` or
+   * Your own codec must accept all those values. If it refuses a result or a checkpoint, its readers get
+   * `RESULT_NOT_STORED`, and a refused progress value is skipped; `structured()` falls back to plain JSON. A top-level `undefined` or
    * `null` bypasses the codec, so a handler that returns nothing has the result `null`. An object whose only key is
    * `$quorate.text` or `$quorate.bytes` is reserved for encoded values.
    *

@@ -33,6 +33,13 @@ export function readable(value: unknown): unknown {
   return convert(decoded(value));
 }
 
+/** Returns a status that can be copied: without `result` if that was not stored, in which case `resultError` says why. */
+export function withoutUnreadable<Status extends object>(status: Status): Status {
+  if (!("resultError" in status)) return status;
+  const names = Object.keys(status).filter((name) => name !== "result");
+  return Object.fromEntries(names.map((name) => [name, status[name as keyof Status]])) as Status;
+}
+
 function decoded(value: unknown): unknown {
   try {
     return isEncoded(value) ? codec.revive(value, "a value") : value;

@@ -154,7 +154,7 @@ export type FinishedRecord = Exclude<TaskRecord, OpenRecord>;
  */
 export const MAX_INLINE_BYTES = 1_024;
 /**
- * Maximum size of a checkpoint, a progress report, or a result together with its effects. It leaves a margin below the
+ * Maximum size of the values in one write, such as a result together with its effects. It leaves a margin below the
  * request size limit of 1.5 MiB.
  */
 export const MAX_VALUE_BYTES = 1_300_000;

@@ -1,5 +1,8 @@
 /** Deletes the keys of a task. */
+import type { Spec } from "../../../shared/arguments/check.ts";
+import * as is from "../../../shared/arguments/rules.ts";
 import type { RequestOp } from "../../../shared/wire/kv.ts";
+import type { CallOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { deleteOp, deletePrefixOp } from "../../kv/requests.ts";
 import { readRecords, type TaskReference } from "./dependencies.ts";
@@ -9,9 +12,23 @@ import { childOutcome, reportWrites } from "./steps/outcomes.ts";
 import { changeTasks, type StoredTask, type TaskChange } from "./stored-task.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
-/** Deletes a finished task. Returns false if there is none with this ID. */
-export async function removeTask(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<boolean> {
-  const change: TaskChange = (task) => (task.record.state === "open" ? null : removeOps(typeContext, task, ctx));
+/** Options of `TaskHandle.remove`. */
+export interface TaskRemoveOptions extends CallOptions {
+  /** Removes the task only if it is in this state, checked atomically; default: any of the three. */
+  readonly state?: "done" | "failed" | "cancelled";
+}
+
+export const REMOVE: Spec<TaskRemoveOptions> = { ...is.CALL, state: is.oneOf("done", "failed", "cancelled") };
+
+/** Deletes a finished task. Returns false if there is none with this ID in `state`. */
+export async function removeTask(
+  typeContext: TaskTypeContext,
+  id: string,
+  state: TaskRemoveOptions["state"],
+  ctx: OperationContext,
+): Promise<boolean> {
+  const change: TaskChange = (task) =>
+    task.record.state === "open" || task.state !== (state ?? task.state) ? null : removeOps(typeContext, task, ctx);
   return (await changeTasks(typeContext, [id], change, ctx)).changed > 0;
 }
 
@@ -34,6 +51,7 @@ export async function removeOps(
   return [
     ...ops,
     deleteOp(keys.result(id)),
+    ...(record.state === "done" && record.apart === true ? [deletePrefixOp(`${keys.result(id)}/`)] : []),
     deletePrefixOp(keys.archive(id)),
     deleteOp(keys.history(record.state, id)),
     ...(chunks === undefined ? [] : [deletePrefixOp(keys.inputChunks(chunks.token))]),
@@ -56,5 +74,6 @@ export function clearOps({ keys, layout }: TaskTypeContext, task: StoredTask): r
   const single = [...found, keys.queueTimeout(id), keys.checkpoint(id), keys.progress(id), keys.after(id)];
   const ops = single.map((key) => deleteOp(key));
   if (record.state !== "open") return ops;
-  return [...ops, deleteOp(layout.attempts(record.token)), deletePrefixOp(layout.chunks(record.token))];
+  const chunks = [layout.chunks(record.token), keys.checkpointChunks(id)].map((prefix) => deletePrefixOp(prefix));
+  return [...ops, deleteOp(layout.attempts(record.token)), ...chunks];
 }

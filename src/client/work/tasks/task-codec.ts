@@ -10,7 +10,13 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { checkJson, type DateWarning } from "../../../shared/arguments/json.ts";
-import { stringifyResult, tooLarge, warnLossy, warnNotStored } from "../../../shared/arguments/result.ts";
+import {
+  type NotStored,
+  serializeResult,
+  tooLarge,
+  warnLossy,
+  warnNotStored,
+} from "../../../shared/arguments/result.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { byteStringOfText, bytesOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -25,6 +31,8 @@ import {
   partsOf,
   STRUCTURED_PREFIX,
 } from "../../kv/codec.ts";
+import { MAX_PAYLOAD_BYTES } from "../chunks.ts";
+import { notStoredHead } from "./large-value.ts";
 import type { ValidatedTaskOptions } from "./options.ts";
 import { checkSize, encodeJson, type Job, MAX_VALUE_BYTES } from "./record.ts";
 
@@ -66,8 +74,6 @@ const ENCODED_CHECKPOINT = "!";
 export function parseCheckpoint(key: ByteString, value: ByteString): unknown {
   return decodeJson(key, value.startsWith(ENCODED_CHECKPOINT) ? value.slice(ENCODED_CHECKPOINT.length) : value);
 }
-
-const UNENCODABLE = Symbol("unencodable");
 
 /** The codecs that a client's task types were given, by type. */
 export type CodecsByType = Map<string, Codec<unknown>>;
@@ -125,51 +131,35 @@ export class TaskCodec {
     }
   }
 
-  /**
-   * Encodes a handler's return value or progress report. `effectBytes`, the size of the task's effects, counts against
-   * the size limit.
-   * @throws QuorateError `INVALID_ARGUMENT` if the effects alone are too large to commit, in which case the task cannot
-   * succeed
-   */
-  encodeResult(value: unknown, name: string, effectBytes = 0): ByteString {
-    checkSize(effectBytes, "the set of a task's effects");
-    const maxBytes = MAX_VALUE_BYTES - effectBytes;
-    const stored = this.#storeOutput(value, name, "it is stored as null");
-    if (stored === UNENCODABLE) return "null";
-    if (!this.#isWrapped(stored)) return this.#stringify(stored, name, maxBytes);
-    const encoded = encodeJson(stored);
-    if (encoded.length <= maxBytes) return encoded;
-    warnNotStored(`${this.#description}: ${name}`, tooLarge(encoded.length, maxBytes));
-    return "null";
+  /** Encodes a handler's return value, or why it cannot be stored (`large-value.ts`). */
+  encodeResult(value: unknown): ByteString {
+    const encoded = this.#encodeOrWarn(value, "the result", MAX_PAYLOAD_BYTES);
+    return typeof encoded === "string" ? encoded : notStoredHead(encoded);
+  }
+
+  /** Like `encodeResult`, for a checkpoint. */
+  encodeCheckpoint(state: unknown): ByteString {
+    const encoded = this.#encodeOrWarn(state, "a checkpoint", MAX_PAYLOAD_BYTES, ENCODED_CHECKPOINT);
+    return typeof encoded === "string" ? encoded : notStoredHead(encoded);
+  }
+
+  /** Returns null for a report that cannot be stored. Readers may miss any report, so it is skipped. */
+  encodeProgress(value: unknown): ByteString | null {
+    const encoded = this.#encodeOrWarn(value, "a progress value", MAX_VALUE_BYTES);
+    return typeof encoded === "string" ? encoded : null;
   }
 
   /**
-   * Encodes the result of a step, with `undefined` as an empty string. It is never replaced by null or truncated, because
-   * later steps depend on it.
-   * @throws QuorateError `INVALID_ARGUMENT`
+   * Encodes the result of a step, with `undefined` as an empty string.
+   * @throws QuorateError `INVALID_ARGUMENT`, which fails the step
    */
   encodeStep(value: unknown, name: string): ByteString {
     if (value === undefined) return "";
-    const stored = this.#storeOutput(value, name, "the step fails");
-    if (stored === UNENCODABLE)
-      throw invalidArgument(`${name} cannot be encoded: return a value that the codec accepts`);
-    const encoded = this.#isWrapped(stored) ? encodeJson(stored) : this.#stringify(stored, name);
+    const encoded = this.#encode(value, name, "");
+    if (typeof encoded !== "string")
+      throw invalidArgument(`${name} ${encoded.problem}: return a value that can be stored`);
     checkSize(encoded.length, name);
     return encoded;
-  }
-
-  /**
-   * Encodes a checkpoint, or returns null if it is too large or the codec refuses it. It is never truncated, because the
-   * next attempt can resume from an earlier checkpoint but not from a partial one.
-   */
-  encodeCheckpoint(state: unknown): ByteString | null {
-    const name = "a checkpoint";
-    const stored = this.#storeOutput(state, name, "the previous checkpoint is kept");
-    if (stored === UNENCODABLE) return null;
-    const encoded = this.#isWrapped(stored) ? ENCODED_CHECKPOINT + encodeJson(stored) : this.#stringify(stored, name);
-    if (encoded.length <= MAX_VALUE_BYTES) return encoded;
-    warnNotStored(`${this.#description}: ${name}`, tooLarge(encoded.length, MAX_VALUE_BYTES));
-    return null;
   }
 
   /**
@@ -199,30 +189,32 @@ export class TaskCodec {
     return this.read(stored, "a value", type).catch(() => stored);
   }
 
-  /** Does not touch a value without a codec, because a proxy can throw on any access. */
-  #isWrapped(stored: unknown): boolean {
-    return this.#codec !== undefined && isEncoded(stored);
+  #encodeOrWarn(value: unknown, name: string, maxBytes: number, codecPrefix = ""): ByteString | NotStored {
+    const encoded = this.#encode(value, name, codecPrefix);
+    if (typeof encoded === "string" && encoded.length <= maxBytes) return encoded;
+    const notStored = typeof encoded === "string" ? tooLarge(encoded.length, maxBytes) : encoded;
+    warnNotStored(`${this.#description}: ${name}`, notStored);
+    return notStored;
   }
 
   /**
    * Never throws, because the handler has already done its work.
-   * @param consequence what happens if the result is `UNENCODABLE`
+   * @param codecPrefix precedes the output of a codec
    */
-  #storeOutput(value: unknown, name: string, consequence: string): unknown {
-    if (this.#codec === undefined || value === undefined || value === null) return value;
-    try {
-      return wrap(this.#codec, value);
-    } catch (error) {
-      // Another codec may encrypt, so its values must not fall back to JSON.
-      const isJson = EXTENDS_JSON in this.#codec;
-      const problem = `cannot be encoded, so ${isJson ? "it is stored as plain JSON" : consequence}: ${reasonOf(error)}`;
-      warnLossy(`${this.#description}: ${name}`, problem);
-      return isJson ? value : UNENCODABLE;
+  #encode(value: unknown, name: string, codecPrefix: string): ByteString | NotStored {
+    const [codec, description] = [this.#codec, `${this.#description}: ${name}`];
+    if (codec !== undefined && value !== undefined && value !== null) {
+      try {
+        value = wrap(codec, value);
+        if (isEncoded(value)) return codecPrefix + encodeJson(value);
+      } catch (error) {
+        // Another codec may encrypt, so its values must not fall back to JSON.
+        if (!(EXTENDS_JSON in codec)) return { problem: `cannot be encoded (${reasonOf(error)})` };
+        warnLossy(description, `cannot be encoded, so it is stored as plain JSON: ${reasonOf(error)}`);
+      }
     }
-  }
-
-  #stringify(value: unknown, name: string, maxBytes?: number): ByteString {
-    return byteStringOfText(stringifyResult(value, `${this.#description}: ${name}`, maxBytes) ?? "null");
+    const text = serializeResult(value, description, codec === undefined ? { ...this.#dates, name } : undefined);
+    return typeof text === "object" ? text : byteStringOfText(text ?? "null");
   }
 }
 

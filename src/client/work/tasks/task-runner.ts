@@ -7,6 +7,7 @@ import { rangeRequest } from "../../kv/requests.ts";
 import { traceProcess } from "../../telemetry/tracing.ts";
 import type { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../queue/delivery.ts";
+import type { AttemptFilter } from "../shutdown.ts";
 import { Attempt } from "./attempt.ts";
 import { cancels } from "./cancel.ts";
 import { ClaimedTask } from "./claimed-task.ts";
@@ -76,9 +77,9 @@ export class TaskRunner {
     return isCancelled || cancels(this.#cancellations.get(value.id), messageId);
   }
 
-  /** Aborts the running attempts, whose tasks are then handed back. */
-  interrupt(reason: QuorateError): void {
-    for (const attempt of this.#running.values()) attempt.interrupt(reason);
+  /** Aborts the selected attempts, whose tasks are then handed back. */
+  interrupt(reason: QuorateError, isSelected: AttemptFilter): void {
+    for (const attempt of this.#running.values()) if (isSelected(attempt, true)) attempt.interrupt(reason);
   }
 
   close(): void {
@@ -106,7 +107,7 @@ export class TaskRunner {
     const { typeContext, limits } = this.#parts;
     const { store, keys } = typeContext;
     const isLate = !delivery.hasRunBefore && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
-    const state = await task.load();
+    const checkpoint = await task.load();
     const { attemptsUsed } = task;
     const willStart = !this.#isCancelled(task) && !isLate && attemptsUsed <= maxAttempts;
     const starting = willStart ? this.#start(delivery) : undefined;
@@ -136,13 +137,14 @@ export class TaskRunner {
       keys,
       clock,
       limits,
-      state,
+      checkpoint,
       dependencies,
       task,
     });
     this.#running.set(id, attempt);
     // It may have arrived after the steps were loaded.
     if (this.#resumer.hasNotices(id)) attempt.notify();
+    task.attempt = attempt;
     task.recordStart();
     try {
       const outcome = await this.#runHandler(delivery, attempt);
@@ -209,12 +211,8 @@ export class TaskRunner {
   }
 
   async #dependencies({ delivery, after }: ClaimedTask): Promise<readonly TaskOutcome[]> {
-    const { store, codec } = this.#parts.typeContext;
-    using ctx = new OperationContext(store.clock, { signal: delivery.signal });
-    const decode = async (outcome: TaskOutcome): Promise<TaskOutcome> =>
-      outcome.state === "done"
-        ? { ...outcome, result: await codec.read(outcome.result, `the result of task ${outcome.id}`, outcome.type) }
-        : outcome;
-    return await Promise.all((await outcomesOf(store, after, ctx)).map(decode));
+    const { typeContext } = this.#parts;
+    using ctx = new OperationContext(typeContext.store.clock, { signal: delivery.signal });
+    return await outcomesOf(typeContext, after, ctx);
   }
 }

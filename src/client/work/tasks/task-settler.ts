@@ -10,12 +10,14 @@ import { rangeRequest } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { handlerRetryDelayMs } from "../handler-retry.ts";
+import { CLOSED_IN_LAST_ATTEMPT } from "../shutdown.ts";
 import type { Attempt } from "./attempt.ts";
 import { completeCancellations } from "./cancel.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { isNonRetryable } from "./errors.ts";
 import type { WorkerEvents } from "./events.ts";
 import type { FinishOptions } from "./finish.ts";
+import { notStoredOf } from "./large-value.ts";
 import type { FinishedRecord } from "./record.ts";
 import { MAX_INLINE_BYTES, type Suspension } from "./record.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
@@ -37,7 +39,7 @@ export class TaskSettler {
   }
 
   async settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
-    const { delivery, maxAttempts } = task;
+    const { delivery } = task;
     if (!delivery.held) return;
     if (outcome.type === "done") {
       await this.#complete(task, outcome.result, attempt);
@@ -56,7 +58,11 @@ export class TaskSettler {
     // Check the abort reason, not the thrown error: a handler that awaits other tasks can throw the same error codes.
     const { reason } = attempt;
     if (hasCode(reason, "TASK_CANCELLED")) return await this.finish(task, { state: "cancelled" });
-    if (attempt.isInterrupted) return await delivery.unused();
+    if (attempt.isInterrupted) {
+      if (!task.isLastAttempt || !hasCode(reason, "SESSION_CLOSED")) return await delivery.unused();
+      task.recordFailure(reason);
+      return await this.fail(task, CLOSED_IN_LAST_ATTEMPT, delivery.attempt, reason);
+    }
     const { thrown } = outcome;
     const snoozeMs = snoozeDelayOf(thrown);
     if (snoozeMs !== undefined) {
@@ -65,7 +71,7 @@ export class TaskSettler {
       return await this.applyCancellation(attempt.id);
     }
     task.recordFailure(thrown);
-    if (isNonRetryable(thrown) || attempt.steps?.isStoredFailure(thrown) === true || task.attemptsUsed >= maxAttempts) {
+    if (isNonRetryable(thrown) || attempt.steps?.isStoredFailure(thrown) === true || task.isLastAttempt) {
       attempt.steps?.recordFailure(thrown);
       return await this.fail(task, reasonOf(thrown), delivery.attempt, thrown);
     }
@@ -95,10 +101,14 @@ export class TaskSettler {
     await completeCancellations(typeContext, [id], ctx);
   }
 
-  #complete(task: ClaimedTask, result: ByteString, { effects, hasSavedState }: Attempt<unknown>): Promise<void> {
+  #complete(
+    task: ClaimedTask,
+    result: ByteString,
+    { effectList: effects, hasSavedState }: Attempt<unknown>,
+  ): Promise<void> {
     const { attempt, value } = task.delivery;
     const isClean = !task.mayHaveState && !hasSavedState;
-    if (result.length <= MAX_INLINE_BYTES) {
+    if (result.length <= MAX_INLINE_BYTES && notStoredOf(result) === null) {
       const record = { state: "done", result: decodeJson(value.id, result), attempts: attempt } as const;
       return this.finish(task, record, { effects, isClean });
     }
@@ -127,7 +137,8 @@ export class TaskSettler {
     if (!(error instanceof QuorateError) || hasCode(error, "CLOSED")) throw error;
     if (!delivery.held) return;
     if (!isRefusal(error) && !hasCode(error, "MALFORMED")) {
-      return await delivery.unused().catch(() => undefined);
+      const isCounted = task.attempt !== null && task.isLastAttempt;
+      return await (isCounted ? delivery.retry() : delivery.unused()).catch(() => undefined);
     }
     // Try to record the failure with its history. If the store rejects that, try without the history. If it rejects
     // that too, stop the worker.

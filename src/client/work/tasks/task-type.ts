@@ -12,6 +12,7 @@ import { Queue } from "../queue/queue.ts";
 import { type ExtraOps } from "../queue/sender.ts";
 import { trackWorker } from "../running-workers.ts";
 import { type WorkerInfo, workersOf } from "../workers.ts";
+import type { Attempt } from "./attempt.ts";
 import type { TaskContext } from "./attempt-context.ts";
 import { type CancelAllOptions, cancelAll, purgeTasks, type TaskPurgeOptions } from "./bulk-changes.ts";
 import { attemptRulesOf } from "./claimed-task.ts";
@@ -187,7 +188,8 @@ export class TaskType<In, Out, Parsed = In> {
         ? handler
         : async (input, context) => {
             const parsed = (await parseInput(schema, input, "the input")) as Parsed;
-            context.signal.throwIfAborted();
+            const { reason } = context as Attempt<State>;
+            if (reason !== null) throw reason;
             return await handler(parsed, context);
           };
     this.#typeContext.store.inbox?.define(this.name, this.#options.maxLength);

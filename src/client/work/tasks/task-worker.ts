@@ -13,6 +13,7 @@ import { OperationContext } from "../../context/operation-context.ts";
 import { prefetchCount } from "../option-rules.ts";
 import { AdaptivePrefetch } from "../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../queue/delivery.ts";
+import type { AttemptFilter } from "../shutdown.ts";
 import { watchControlKeys } from "./control-watch.ts";
 import { DependencyResolver } from "./dependency-resolver.ts";
 import { taskFailed } from "./errors.ts";
@@ -74,7 +75,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#settler = new TaskSettler(parts, this.#events);
     this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
     this.#runner = new TaskRunner(parts, handler, this.#settler, prefetch, this.#resumer);
-    parts.consumer.onClientClose((reason) => this.#runner.interrupt(reason));
+    parts.consumer.onClientClose((reason, isSelected) => this.#runner.interrupt(reason, isSelected));
     const watching = this.#watchControlKeys();
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
@@ -118,7 +119,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
 
   /**
    * Shuts down gracefully: stops claiming tasks and waits for the running ones to finish.
-   * @throws QuorateError `TIMEOUT`, `ABORTED`; the handlers are then aborted and their tasks go to other workers
+   * @throws QuorateError `TIMEOUT`, `ABORTED`; the handlers are then aborted and their tasks go to other workers. A last
+   * attempt continues if its handler uses neither its signal, checkpoints nor steps.
    */
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("worker.drain", options, type.CALL);
@@ -127,7 +129,9 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     try {
       await ctx.race(Promise.all([consumer.close(), this.ended]));
     } catch (error) {
-      if (error instanceof QuorateError) this.#runner.interrupt(error);
+      // Handing back a last attempt that cannot be stopped would only make it run twice.
+      const isSelected: AttemptFilter = ({ isAbortable, isLastAttempt }) => isAbortable || !isLastAttempt;
+      if (error instanceof QuorateError) this.#runner.interrupt(error, isSelected);
       throw error;
     }
   }

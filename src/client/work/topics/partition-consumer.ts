@@ -97,6 +97,10 @@ export class PartitionConsumer {
     return undefined;
   }
 
+  get maxAttempts(): number {
+    return this.#parts.maxAttempts;
+  }
+
   get releasing(): boolean {
     return this.#isReleasing;
   }

@@ -10,7 +10,6 @@
  * next session.
  */
 
-import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
@@ -33,7 +32,7 @@ import { Claim } from "../queue/claim.ts";
 import { isFatal } from "../queue/consumer-options.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
-import { trackConsumer } from "../shutdown.ts";
+import { type ActiveConsumer, trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
@@ -103,6 +102,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
    * deletion.
    */
   readonly #reportedLosses = new Map<ByteString, { readonly createRevision: number; readonly count: number }>();
+  /** Whether a processor takes the messages. */
+  #hasHandler = false;
   #held = 0;
   #rotation = 0;
   #running: Promise<void> | null = null;
@@ -156,6 +157,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
 
   /** @internal Yields messages whose attempts the caller starts, with `TopicMessage.start`. */
   unstarted(): AsyncIterable<TopicMessage<T>> {
+    this.#hasHandler = true;
     return this.#buffer;
   }
 
@@ -183,14 +185,19 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const released = this.#running
       .catch(() => undefined)
       .then(() => Promise.all([...this.#runs.values()].map((run) => run.ended())));
-    const shutDown = async (reason: QuorateError): Promise<void> => {
+    const stop = async (): Promise<void> => {
       if (!this.#buffer.isClosed) this.#buffer.fail(clientClosed());
       this.#buffer.close();
-      for (const message of this.#received) message.handBack(reason);
+      for (const message of this.#received) if (!message.isRunning) message.unused(clientClosed());
       await released;
     };
+    const interrupt: ActiveConsumer["interrupt"] = (reason, isSelected) => {
+      for (const message of this.#received) {
+        if (isSelected(message, this.#hasHandler)) message.interrupt(reason, this.failures);
+      }
+    };
     const holdsMessages = (): boolean => [...this.#runs.values()].some(({ claim }) => claim.held);
-    void released.then(trackConsumer(this.#parts.sessions, { shutDown, holdsMessages }));
+    void released.then(trackConsumer(this.#parts.sessions, { stop, interrupt, holdsMessages }));
   }
 
   /** Consumes until the consumer is closed or fails, rejoining the group with a new session whenever one is lost. */

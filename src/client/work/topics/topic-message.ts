@@ -17,8 +17,10 @@ import type { Compare } from "../../../shared/wire/kv.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { fenced } from "../errors.ts";
+import type { MessageFailures } from "../message-failures.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
+import { CLOSED_IN_LAST_ATTEMPT } from "../shutdown.ts";
 import { formatOffset, timeOfOffset } from "./offset.ts";
 import type { PartitionConsumer } from "./partition-consumer.ts";
 import type { Entry } from "./window.ts";
@@ -36,6 +38,7 @@ export class TopicMessage<T = unknown> {
   /** Lazily creates the error that explains why the message is no longer held. Null while the message is held. */
   #endReason: (() => QuorateError) | null = null;
   #settling = false;
+  #isRunning = false;
 
   /**
    * @internal Created by `TopicConsumer`.
@@ -142,22 +145,39 @@ export class TopicMessage<T = unknown> {
     return this.#controller !== null;
   }
 
+  /** @internal */
+  get isLastAttempt(): boolean {
+    return this.attempt >= this.#run.maxAttempts;
+  }
+
+  /** @internal Whether the attempt has started, so that its handler may have been called. */
+  get isRunning(): boolean {
+    return this.#isRunning;
+  }
+
   /** @internal See `Startable`. */
   start(isInBatch = false): Promise<void> | undefined {
-    return this.#run.start(this.#entry, () => !this.#settling && this.held, isInBatch);
+    const write = this.#run.start(this.#entry, () => !this.#settling && this.held, isInBatch);
+    this.#isRunning = write === undefined;
+    return write?.then(() => void (this.#isRunning = true));
   }
 
   /** @internal Requeues an unprocessed message, such as a prefetched one, without counting the attempt. */
-  unused(): void {
-    this.handBack();
-  }
-
-  /** @internal Like `unused`, and aborts a running attempt with `reason`. */
-  handBack(reason?: QuorateError): void {
+  unused(reason?: QuorateError): void {
     if (this.#settling || !this.held) return;
     this.#entry.attempts -= 1;
     this.#run.requeue(this.#entry);
     this.#finish(reason === undefined ? undefined : () => reason);
+  }
+
+  /** @internal Like `unused`, for a closing client. It aborts the attempt, and a last attempt leaves a dead letter. */
+  interrupt(reason: QuorateError, failures: MessageFailures): void {
+    if (this.#settling || !this.held || !this.isLastAttempt || !this.#isRunning) return this.unused(reason);
+    this.reject(CLOSED_IN_LAST_ATTEMPT).then(
+      () => failures.deadLettered(this.offset, this.attempt, CLOSED_IN_LAST_ATTEMPT, reason),
+      () => undefined,
+    );
+    this.#finish(() => reason);
   }
 
   async #settle(write: () => Promise<void>): Promise<void> {

@@ -19,7 +19,7 @@ const CHUNK_BYTES = 256 << 10;
 const MAX_INLINE_BYTES = 32 << 10;
 /** Larger values are not shown in a timeline, and are retained only for a failed task, because a retry needs them. */
 export const MAX_SHOWN_BYTES = 4_096;
-/** A few deletions of single keys batch better than that of a range. */
+/** A few deletions of single keys batch better than that of a range. But a child may have left keys that were not read. */
 const MAX_SINGLE_DELETIONS = 8;
 
 export interface ArchiveWrites {
@@ -58,7 +58,7 @@ export function archiveWrites(
   const root = keys.steps(id);
   const deletions = mayHaveNotices
     ? discardOps(keys, id)
-    : data.size > MAX_SINGLE_DELETIONS
+    : data.size > MAX_SINGLE_DELETIONS || [...data.keys()].some((path) => path.includes(":call:"))
       ? [deletePrefixOp(root)]
       : [...data.keys()].map((path) => deleteOp(root + path));
   const isInline = packed.length <= MAX_INLINE_BYTES;

@@ -12,7 +12,7 @@ import { encodeJson, type Job, type TaskReference } from "../record.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import type { ChildOptions } from "./context.ts";
 import { idempotencyKey, PATHS, type Step } from "./format.ts";
-import { childOutcome } from "./outcomes.ts";
+import { childOutcome, notStoredError } from "./outcomes.ts";
 import type { StepLog } from "./step-log.ts";
 import type { Ending } from "./waits.ts";
 
@@ -82,8 +82,12 @@ async function tryStart(parent: Parent, step: Step, submission: Submission): Pro
     return { step: waiting, ending: null };
   }
   if (record?.state === "done") {
-    const value = encodeJson(await readResult(store, keys, child.id, record, ctx.callOptions()));
-    return { step, ending: { fields: { state: "done", value }, consumed: [] } };
+    const stored = await readResult(store, keys, child.id, record, ctx.callOptions());
+    const fields: Ending["fields"] =
+      "result" in stored
+        ? { state: "done", value: await log.storeResult(child.id, encodeJson(stored.result)) }
+        : { state: "failed", error: notStoredError(child.id, stored) };
+    return { step, ending: { fields, consumed: [] } };
   }
   // The child may have succeeded and expired, so only a further retry replaces it.
   if (record === null && restoredFrom === "waiting") {

@@ -9,6 +9,7 @@
  *     in/c/<child ID>        the outcome of a child, until its step has finished
  *     w/<run>:<calls>        how long to delay a suspension; see `late-work.ts`
  *     z/<child ID>           that child's result, if it is large; read only on demand
+ *     z/<child ID>/…         its chunks (`../large-value.ts`); they stay when its step finishes with the head as its value
  *
  * Steps, messages and outcomes are one line of JSON, followed by a value in its stored form (`../task-codec.ts`).
  */
@@ -20,6 +21,7 @@ import { decodeJson } from "../../../kv/codec.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
 import type { Effect } from "../effects.ts";
+import { chunkRangeOf } from "../large-value.ts";
 import { encodeJson, type StepKind, type TaskReference } from "../record.ts";
 import type { TaskError } from "../task-error.ts";
 
@@ -156,6 +158,17 @@ export function decodeItem<Item extends Step | Message | ChildOutcome>(path: Byt
 /** Returns the stored form of an item's value. */
 export function valueOf({ value }: { readonly value: ByteString }): unknown {
   return value === "" ? undefined : decodeJson("the value of a step", value);
+}
+
+/** Returns the paths of the chunks that hold the result of a call. There are none unless it is very large. */
+export function chunkPathsOf({ child, value }: Pick<Step, "child" | "value">): ByteString[] {
+  const range = child === undefined ? null : chunkRangeOf(PATHS.largeResult(child.id), value);
+  return range === null ? [] : Array.from({ length: range.count }, (_, at) => range.prefix + hex(at, 4));
+}
+
+/** Returns the size of a step's value, including its chunks. */
+export function sizeOf(value: ByteString): number {
+  return chunkRangeOf("", value)?.bytes ?? value.length;
 }
 
 export function totalsOf(stored: ByteString | undefined): Totals {

@@ -1,22 +1,26 @@
 /** Reads the large results of a task's children, as far as the limit on the size of its steps allows. */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { getOp, rangeAt } from "../../../kv/requests.ts";
+import { batchesOf } from "../../bulk.ts";
 import type { Claim } from "../../queue/claim.ts";
 import {
   type ChildOutcome,
+  chunkPathsOf,
   decodeItem,
   encodeItem,
   hasLargeResult,
   MAX_STEP_BYTES,
   PATHS,
+  type Step,
   type StepData,
+  sizeOf,
   valueBytesOf,
 } from "./format.ts";
 
 const RESULTS_PER_READ = 8;
 
 /**
- * Adds to `found` the results that its outcomes refer to. An outcome whose result cannot be added becomes a failure.
+ * Adds to `found` the results that its outcomes and steps refer to. An outcome whose result cannot be added becomes a failure.
  * @param known what was read earlier
  */
 export async function readLargeResults(
@@ -27,6 +31,8 @@ export async function readLargeResults(
 ): Promise<void> {
   const pending: string[] = [];
   for (const [path, stored] of found) {
+    const isChunked = path.startsWith(PATHS.steps) && stored[stored.indexOf("\n") + 1] === "#";
+    if (isChunked) await readChunksInto(found, claim, root, decodeItem<Step>(path, stored));
     if (hasLargeResult(path, stored) && !known.has(PATHS.largeResult(PATHS.childOf(path)))) {
       pending.push(PATHS.childOf(path));
     }
@@ -42,14 +48,35 @@ export async function readLargeResults(
       if (bytes >= MAX_STEP_BYTES) {
         const problem = `does not fit: its parent's results have ${bytes} bytes, limit is ${MAX_STEP_BYTES}`;
         fail(found, id, "INVALID_ARGUMENT", `${problem}; store the data separately and return a reference`);
-      } else if (kv === undefined) {
+      } else if (
+        kv === undefined ||
+        !(await readChunksInto(found, claim, root, { child: { type: "", id }, value: kv.value }))
+      ) {
         fail(found, id, "MALFORMED", "was deleted from its parent's keys; retry() the parent");
       } else {
         found.set(PATHS.largeResult(id), kv.value);
-        bytes += kv.value.length;
+        bytes += sizeOf(kv.value);
       }
     }
   }
+}
+
+/** Returns false if a chunk is missing. */
+async function readChunksInto(
+  found: StepData,
+  claim: Claim,
+  root: ByteString,
+  call: Pick<Step, "child" | "value">,
+): Promise<boolean> {
+  for (const paths of batchesOf(chunkPathsOf(call), RESULTS_PER_READ)) {
+    const responses = await claim.readAll(paths.map((path) => getOp(root + path)));
+    for (const [at, path] of paths.entries()) {
+      const [kv] = rangeAt(responses, at).kvs;
+      if (kv === undefined) return false;
+      found.set(path, kv.value);
+    }
+  }
+  return true;
 }
 
 function resultBytesIn(data: StepData): number {

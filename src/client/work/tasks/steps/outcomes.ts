@@ -1,9 +1,11 @@
 /** Reports the outcome of a child to its parent's inbox, in the transaction that ends the child. */
+import { type NotStored, resultNotStored } from "../../../../shared/arguments/result.ts";
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { namePrefix } from "../../../kv/names.ts";
-import { deleteOp, putOp } from "../../../kv/requests.ts";
+import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { taskCancelled, taskFailed } from "../errors.ts";
 import { TaskKeys } from "../keys.ts";
+import { generationOf, notStoredOf, type SplitValue, splitValue } from "../large-value.ts";
 import { encodeJson, type FinishedRecord, isOpenAt, type TaskReference } from "../record.ts";
 import type { TaskError } from "../task-error.ts";
 import { type ChildOutcome, encodeItem, PATHS } from "./format.ts";
@@ -21,7 +23,11 @@ export function childOutcome(
   at: number,
   { result, cause }: { readonly result?: ByteString | null; readonly cause?: TaskError | undefined } = {},
 ): ChildOutcome {
-  if (record?.state === "done") return { at, value: result ?? encodeJson(record.result) };
+  if (record?.state === "done") {
+    const notStored = notStoredOf(result ?? "");
+    if (notStored === null) return { at, value: result ?? encodeJson(record.result) };
+    return { at, error: notStoredError(id, notStored), value: "" };
+  }
   const { code, message } =
     record === null
       ? { code: "TASK_UNKNOWN", message: `the task ${id} no longer exists: it was purged, or its keepMs is too short` }
@@ -31,32 +37,46 @@ export function childOutcome(
   return { at, error: { name: "QuorateError", code, message, ...(cause && { cause }) }, value: "" };
 }
 
+export function notStoredError(id: string, notStored: NotStored): TaskError {
+  const { code, message } = resultNotStored(`the result of task ${id}`, notStored);
+  return { name: "QuorateError", code, message };
+}
+
 /** The writes that report an outcome. */
 export interface Report {
-  /** Must be written before `commit`. */
-  readonly largeResult: { readonly key: ByteString; readonly value: ByteString } | null;
+  /** Must be written before `commit`, each in its own request. */
+  readonly largeResult: SplitValue["chunks"];
   readonly commit: readonly RequestOp[];
 }
 
 /**
  * Returns the writes that report an outcome. Their condition is nested, so children never conflict with their parent. A
  * finished parent gets nothing: if it is retried, it reads its children's records.
+ * @param holder omitted if no worker holds the child
  */
-export function reportWrites(parent: TaskReference | undefined, id: string, outcome: () => ChildOutcome): Report {
-  if (parent === undefined) return { largeResult: null, commit: [] };
+export function reportWrites(
+  parent: TaskReference | undefined,
+  id: string,
+  outcome: () => ChildOutcome,
+  holder: { readonly fence: bigint; readonly hasRunBefore: boolean } = { fence: 0n, hasRunBefore: true },
+): Report {
+  if (parent === undefined) return { largeResult: [], commit: [] };
   const keys = keysOf(parent);
   const root = keys.steps(parent.id);
   const { value, ...header } = outcome();
   const isLarge = value.length > MAX_INLINE_BYTES;
   // An earlier attempt may have written a result, even if this one has none.
   const resultKey = root + PATHS.largeResult(id);
+  const { head, chunks } = splitValue(resultKey, value, generationOf(holder.fence));
+  const mayHaveChunks = chunks.length > 0 || holder.hasRunBefore;
+  const discard = [deleteOp(resultKey), ...(mayHaveChunks ? [deletePrefixOp(`${resultKey}/`)] : [])];
   const success = [
     putOp(root + PATHS.outcome(id), encodeItem({ ...header, value: isLarge ? "" : value })),
     putOp(keys.childNotice(parent.id, id), ""),
-    ...(isLarge ? [] : [deleteOp(resultKey)]),
+    ...(isLarge ? [] : discard),
   ];
-  const request = { compare: [isOpenAt(keys.record(parent.id))], success, failure: [deleteOp(resultKey)] };
-  return { largeResult: isLarge ? { key: resultKey, value } : null, commit: [{ type: "txn", request }] };
+  const request = { compare: [isOpenAt(keys.record(parent.id))], success, failure: discard };
+  return { largeResult: isLarge ? [...chunks, [resultKey, head]] : [], commit: [{ type: "txn", request }] };
 }
 
 export function keysOf({ type }: TaskReference): TaskKeys {

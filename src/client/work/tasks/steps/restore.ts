@@ -13,6 +13,7 @@ import { MAX_VALUE_BYTES, type StepKind, type TaskReference } from "../record.ts
 import type { TaskTypeContext } from "../type-context.ts";
 import {
   type ChildOutcome,
+  chunkPathsOf,
   decodeItem,
   encodeItem,
   hasLargeResult,
@@ -66,6 +67,7 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
     };
     if (isLater(step) || (step === first && state !== "failed")) {
       put({ ...unfinished, state: "reset", generation: (step.generation ?? 0) + 1 });
+      for (const path of chunkPathsOf(step)) data.delete(path);
       // The selected step waits for a new message. The later ones receive theirs again.
       if (message !== undefined && step !== first) {
         data.set(message.path, encodeItem({ id: message.id, sentAt: message.sentAt, value }));

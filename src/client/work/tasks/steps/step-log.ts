@@ -3,14 +3,16 @@
  * concurrent ones share a request. The first also moves the task's message out of the reach of earlier releases.
  */
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
+import { malformed } from "../../../kv/errors.ts";
 import { deleteOp, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { hiddenPartition, isHidden } from "../../queue/layout.ts";
 import type { MessageLocation } from "../../queue/sender.ts";
 import { type TaskKeys } from "../keys.ts";
+import { generationOf, splitValue } from "../large-value.ts";
 import { type Job, MAX_VALUE_BYTES } from "../record.ts";
 import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "./archive.ts";
-import { encodeItem, PATHS, type Step, type StepData, stepsIn } from "./format.ts";
+import { chunkPathsOf, encodeItem, PATHS, type Step, type StepData, stepsIn } from "./format.ts";
 import { readLargeResults } from "./large-results.ts";
 import { guardMailbox, readSteps } from "./read.ts";
 
@@ -92,11 +94,32 @@ export class StepLog {
       this.#consumed.add(path);
       this.inboxPaths.delete(path);
     }
+    await this.#enqueue(values);
+    this.#progressedIn = Math.max(this.#progressedIn, change?.step.attempt ?? 0);
+  }
+
+  /** Returns the value for the step of a call whose child has this result, after storing any chunks. */
+  async storeResult(childId: string, result: ByteString): Promise<ByteString> {
+    const { head, chunks } = splitValue(PATHS.largeResult(childId), result, generationOf(this.#delivery.fence));
+    await Promise.all(chunks.map((chunk) => this.#enqueue(new Map([chunk]))));
+    return head;
+  }
+
+  /**
+   * Returns the whole value of a step.
+   * @throws QuorateError `MALFORMED`
+   */
+  wholeValue(step: Step): ByteString {
+    const chunks = chunkPathsOf(step).map((path) => this.data.get(path));
+    if (chunks.includes(undefined)) throw malformed(`the result of the task ${step.child?.id}, which lacks a chunk,`);
+    return chunks.length === 0 ? step.value : chunks.join("");
+  }
+
+  #enqueue(values: PendingChange["values"]): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#pending.push({ values, resolve, reject });
     this.#writing ??= this.#writeAll();
-    await promise;
-    this.#progressedIn = Math.max(this.#progressedIn, change?.step.attempt ?? 0);
+    return promise;
   }
 
   /** Stores a step through another transaction, which `commit` must fence. Returns false if its comparisons fail. */

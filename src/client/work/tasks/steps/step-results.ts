@@ -8,7 +8,7 @@ import { reasonOf } from "../../../context/error-message.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { encodeJson, type StepKind } from "../record.ts";
-import { type Step, valueOf } from "./format.ts";
+import { type Step, sizeOf, valueOf } from "./format.ts";
 import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { checkBytes, checkCapacity, errorOf, failureOf } from "./step-errors.ts";
@@ -171,7 +171,7 @@ export class StepResults {
   /** Returns the function that hands the result of a stored step to the handler. */
   async #prepare(step: Step, call: Call): Promise<() => void> {
     if (step.state !== "failed") {
-      const value = await call.decode(valueOf(step));
+      const value = await call.decode(valueOf({ value: this.#parts.log.wholeValue(step) }));
       return this.#hand(step, call, () => call.promise.fulfil(value));
     }
     const error = errorOf(step);
@@ -201,6 +201,6 @@ export function bytesOf({
   thrown,
 }: Pick<Step, "value" | "effects" | "error" | "thrown">): number {
   return (
-    value.length + (effects === undefined && error === undefined ? 0 : encodeJson([effects, error, thrown]).length)
+    sizeOf(value) + (effects === undefined && error === undefined ? 0 : encodeJson([effects, error, thrown]).length)
   );
 }

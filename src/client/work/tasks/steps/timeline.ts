@@ -4,7 +4,7 @@ import type { History, StepKind, TaskRecord, TaskReference } from "../record.ts"
 import type { TaskError } from "../task-error.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import { MAX_SHOWN_BYTES, readArchive } from "./archive.ts";
-import { decodeItem, type Message, PATHS, type Step, type StepData, stepsIn, valueOf } from "./format.ts";
+import { decodeItem, type Message, PATHS, type Step, type StepData, sizeOf, stepsIn, valueOf } from "./format.ts";
 import { readerFor, readSteps } from "./read.ts";
 
 /** A step in the timeline of a task. Times are Unix milliseconds by the worker's clock. */
@@ -77,7 +77,7 @@ export async function readTimeline(
 async function describe({ codec }: TaskTypeContext, step: Step, isOpen: boolean): Promise<TaskStep> {
   const { kind, name, occurrence, startedAt, finishedAt, dueAt, child, error, value } = step;
   const state = step.state === "waiting" && !isOpen ? "abandoned" : (step.state as TaskStep["state"]);
-  const isShown = state === "done" && value !== "" && value.length <= MAX_SHOWN_BYTES;
+  const isShown = state === "done" && value !== "" && sizeOf(value) <= MAX_SHOWN_BYTES;
   const result = isShown ? await codec.inspect(valueOf(step), child?.type) : undefined;
   const optional = Object.entries({ finishedAt, dueAt, child, result, error }).filter(([, each]) => each !== undefined);
   return { kind, name, occurrence, state, startedAt, ...Object.fromEntries(optional) };
