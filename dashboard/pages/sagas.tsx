@@ -119,6 +119,7 @@ function SagaDetail(name: SagaName): ReactNode {
                     { header: "Step", cell: ([step]) => step },
                     { header: "Run", cell: ([, { run }]) => stateBadge(run) },
                     { header: "Compensation", cell: ([, { undo }]) => (undo ? stateBadge(undo) : "–") },
+                    { header: "Output", cell: ([, { missing }]) => missing ?? "–" },
                     { header: "Last error", cell: ([, { reason }]) => reason ?? "–" },
                     {
                       header: "Attempts",

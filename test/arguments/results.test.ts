@@ -1,5 +1,5 @@
 /**
- * Tests that a lossy or oversized value that a handler or step returns or reports does not make completed work fail,
+ * Tests that a lossy value that a handler or step returns or reports does not make completed work fail,
  * and that a saga is compensated even if its step throws an unprintable or oversized value.
  */
 
@@ -35,7 +35,6 @@ const LOSSY: readonly (readonly [given: unknown, stored: unknown])[] = [
   [circular, { id: 1, children: [{ id: 2 }] }],
   [Object.defineProperty({ id: 1, other: { toJSON: fail } }, "body", { get: fail, enumerable: true }), { id: 1 }],
 ];
-const LARGE = { id: 7, rows: "é".repeat(900_000) };
 
 test("a task stores the lossy JSON form of its result, checkpoint and progress, with one warning each", async (t) => {
   const warnings = captureWarnings(t);
@@ -68,18 +67,17 @@ test("saga steps, TCC services and barriers store the lossy JSON form of a resul
   const warnings = captureWarnings(t);
   const world = new MemoryWorld();
   const { q } = addClient(world);
-  const cases = [...LOSSY, [LARGE, { id: 7, rows: null }] as const];
-  const run = (at: number): unknown => cases[at]?.[0];
+  const run = (at: number): unknown => LOSSY[at]?.[0];
   const sagas = q.sagas.define("lossy", saga<number>().step("a", { run, compensate: fail }));
   const trips = q.tcc.define("lossy", tcc<number>().service("a", { try: run, confirm: run, cancel: fail }));
   const barrier = storeBarrier(q.kv, "lossy");
-  for (const [at, [given, stored]] of cases.entries()) {
+  for (const [at, [given, stored]] of LOSSY.entries()) {
     assert.deepEqual(await world.runUntil((await world.runUntil(sagas.start(at))).result()), { a: stored });
     assert.deepEqual(await world.runUntil((await world.runUntil(trips.start(at))).result()), { a: stored });
     assert.equal((await world.runUntil(barrier.once(`${at}/run`, () => given))).did, "done");
     assert.deepEqual(await world.runUntil(barrier.once(`${at}/run`, fail)), { did: "duplicate", result: stored });
   }
-  assert.equal(warnings.filter((text) => text.startsWith("saga/lossy: the output of step a ")).length, 2);
+  assert.equal(warnings.filter((text) => text.startsWith("saga/lossy: the output of step a ")).length, 1);
 });
 
 test("a saga whose step throws an unprintable or oversized value ends with SAGA_COMPENSATED", async () => {

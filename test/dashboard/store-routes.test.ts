@@ -173,6 +173,28 @@ test("a saga without a definition is found and cancelled", async () => {
   assert.equal((await d.call("getSaga", name))?.state, "compensated");
 });
 
+test("sagas with large outputs are listed and shown, with what is missing", async (t) => {
+  t.mock.method(process, "emitWarning", () => undefined);
+  const plan = saga()
+    .step("large", { run: () => "x".repeat(1_000_000) })
+    .step("huge", { run: () => ({ id: 7, body: "x".repeat(15_000_000) }) })
+    .pivot()
+    .step("ship", { run: () => Promise.reject(refused("carrier is down")) });
+  for (const type of ["export", "import"]) {
+    await using sagas = d.q.sagas.define(type, plan);
+    await assert.rejects((await sagas.start(null, { id: "1" })).result(), { code: "SAGA_STUCK" });
+  }
+  const { rows } = await d.call("listStuckSagas", { kind: "saga" });
+  assert.deepEqual(
+    rows.map(({ type }) => type),
+    ["export", "import"],
+  );
+  const { steps, outputs } = await d.call("getSaga", { kind: "saga", type: "export", id: "1" });
+  assert.deepEqual(outputs, { huge: { id: 7 } });
+  assert.match(steps.large.missing, /has 1000002 bytes.*quorate saga show/);
+  assert.match(steps.huge.missing, /has 15000018 bytes.*missing: body/);
+});
+
 test("a semaphore shows its holders after the session that created it has ended", async () => {
   const session = await d.q.session({ ttlMs: 120_000 });
   await d.q.semaphore("pool", { permits: 3, session }).acquire();

@@ -326,4 +326,19 @@ describe("saga", { timeout: 600_000 }, () => {
     assert.deepEqual([state, audit[0].by], ["compensated", "command line"]);
     assert.match((await cli("saga", "retry", "order", "42")).stderr, /is compensated, not stuck/);
   });
+
+  test("saga show prints a large output whole, and says what is missing of one that was not stored", async (t) => {
+    t.mock.method(process, "emitWarning", () => undefined);
+    const large = "x".repeat(1_000_000);
+    const plan = saga()
+      .step("large", { run: () => large })
+      .step("huge", { run: () => ({ id: 7, body: large.repeat(15) }) });
+    await using exports = q.sagas.define("export", plan);
+    await (await exports.start(null, { id: "1" })).result();
+    const { stdout, stderr } = await cli("saga", "show", "export", "1", "-w", "json");
+    assert.deepEqual(JSON.parse(stdout).outputs, { large, huge: { id: 7 } });
+    assert.match(stderr, /^step huge: the output has 15000018 bytes as JSON, limit is \d+ \(missing: body\)\n$/);
+    const [{ steps }] = JSON.parse(await expectSuccess("saga", "list", "export", "-w", "json")).sagas;
+    assert.match(steps.large.missing, /quorate saga show/);
+  });
 });

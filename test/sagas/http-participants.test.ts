@@ -419,6 +419,19 @@ test("a response is accepted only if the service signed it for this request", as
   }
 });
 
+test("a call whose result cannot be converted to JSON succeeds, and reading what is missing throws", async (t) => {
+  t.mock.method(process, "emitWarning", () => undefined);
+  const deep = Array.from({ length: 100_000 }).reduce((inner) => [inner], null);
+  const bank = await Bank.open({ work: (_, { path }) => (path === "object" ? { id: 7, deep } : deep) });
+  const branch = await bank.participant().begin("t-1", CALL);
+  const [object, array] = [await branch.handle.call("object"), await branch.handle.call("array")];
+  assert.equal(object.id, 7);
+  for (const read of [() => object.deep, () => array[0], () => JSON.stringify(array)]) {
+    assert.throws(read, hasCode("RESULT_NOT_STORED"));
+  }
+  await branch.commitAlone(CALL);
+});
+
 test("an HTTP participant enforces the size and branch limits, and rejects invalid arguments", async () => {
   const bank = await Bank.open({ maxBytes: 2_000, maxBranches: 2 });
   const participant = bank.participant();

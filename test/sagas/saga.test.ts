@@ -412,7 +412,7 @@ test("a process does not take over a saga whose steps differ from its own defini
   assert.deepEqual([order.id, newer.id], ["old", "any"]);
 });
 
-test("a step output that does not fit in the saga record is stored as null, and the saga completes without compensation", async () => {
+test("a step output that does not fit in the saga record is stored whole, and the saga completes without compensation", async () => {
   const world = new MemoryWorld();
   const { q } = createClient(world);
   const undone: string[] = [];
@@ -420,7 +420,7 @@ test("a step output that does not fit in the saga record is stored as null, and 
   const plan = saga<number>().step("a", step("a")).step("b", step("b")).step("c", step("c")).step("d", step("d"));
   const order = await world.runUntil(q.sagas.define("order", plan).start(1));
   const { a, b, c, d } = await world.runUntil(order.result());
-  assert.deepEqual([a.length, b.length, c.length, d, undone], [240_000, 240_000, 240_000, null, []]);
+  assert.deepEqual([a.length, b.length, c.length, d.length, undone], [240_000, 240_000, 240_000, 240_000, []]);
 });
 
 test("a saga completes after the lease that retains finished sagas was revoked early", async () => {

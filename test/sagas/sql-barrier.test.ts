@@ -148,6 +148,20 @@ for (const { name, program, start } of KINDS) {
       });
     });
 
+    test("a duplicate call throws for the parts of the result that could not be converted to JSON", async (t) => {
+      t.mock.method(process, "emitWarning", () => undefined);
+      const deep = Array.from({ length: 100_000 }).reduce((inner) => [inner], null);
+      const repeat = async (key, result) => {
+        await barrier.once(key, () => result);
+        return await barrier.once(key, assert.fail);
+      };
+      const { result } = await repeat("saga/deep/1/a/run", { id: 7, deep });
+      assert.deepEqual([result.id, Object.keys(result)], [7, ["id", "deep"]]);
+      assert.throws(() => result.deep, { code: "RESULT_NOT_STORED" });
+      const duplicate = await repeat("saga/deep/2/a/run", deep);
+      assert.throws(() => duplicate.result, { code: "RESULT_NOT_STORED" });
+    });
+
     test("a failed call can be retried, a call that returns undefined is still deduplicated, and sweep() deletes old rows", async () => {
       const key = "saga/order/1/pay/run";
       await assert.rejects(

@@ -77,10 +77,10 @@ function addList(saga: Command, terminal: Terminal): void {
   withCommonOptions(command).action((only: string | undefined, flags: Flags) =>
     withQuorate(terminal, command, {}, async ({ q, print }) => {
       const sagas = sagasOf(q, flags);
-      const filter = flags.state === undefined ? {} : { states: [flags.state] };
+      const states = flags.state === undefined ? undefined : [flags.state];
       const found: Listed[] = [];
       for await (const type of only === undefined ? sagas.types() : [only]) {
-        for await (const status of sagas.type(type).operations.list(filter)) found.push({ type, ...status });
+        for await (const status of sagas.type(type).operations.listPrintable(states)) found.push({ type, ...status });
       }
       print(outputOf(found, { sagas: found }));
     }),
@@ -104,8 +104,11 @@ function onSaga(
       const flags = command.opts<Flags>();
       const type = sagasOf(q, flags).type(name);
       await action(type, id, flags);
-      const status = { type: name, ...(await type.handle(id).status()) };
+      const status = { type: name, ...(await type.handle(id).printableStatus(true)) };
       print(outputOf([status], status));
+      for (const [step, { missing }] of Object.entries(status.steps)) {
+        if (missing !== undefined) terminal.err(`step ${step}: ${escapeText(missing)}\n`);
+      }
     }),
   );
 }

@@ -53,6 +53,7 @@ import { SharedState } from "../session/shared-state.ts";
 import type { GlobalTransaction } from "../transactions/global-transaction.ts";
 import { type GlobalTransactionOptions, TRANSACTIONS, type TransactionsOptions } from "../transactions/options.ts";
 import { Sagas } from "../transactions/saga/sagas.ts";
+import { shutDownSagas } from "../transactions/saga/shutdown.ts";
 import { Tcc } from "../transactions/tcc/tcc.ts";
 import { Transactions } from "../transactions/transactions.ts";
 import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
@@ -325,11 +326,12 @@ export class Quorate implements AsyncDisposable {
 
   /**
    * Gives running task and message handlers up to 2 s, then aborts them and hands their work back without using an
-   * attempt; a last attempt fails. Then releases everything held through shared sessions, and closes the store.
+   * attempt; a last attempt fails. Saga steps get the same time, and then fail their attempt. Then releases everything held
+   * through shared sessions, and closes the store.
    */
   async close(options?: CallOptions): Promise<void> {
     options = checkOptions("q.close", options, is.CALL);
-    await shutDownConsumers(this.#session, options);
+    await Promise.all([shutDownConsumers(this.#session, options), shutDownSagas(this.#session, options)]);
     await this.transactions.close(options);
     await Promise.all([this.#session.close(options), this.#writers.close(options)]);
     await this.store.close();

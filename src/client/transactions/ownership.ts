@@ -14,7 +14,7 @@
  * `signal` is aborted before another process can claim the key.
  */
 
-import type { ByteString, Compare, RequestOp } from "../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp } from "../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { deleteOp, isAbsent, isCreatedAt, putOp } from "../kv/requests.ts";
 import { clusterContext } from "../session/cluster-context.ts";
@@ -114,6 +114,11 @@ export class Ownership {
     const request = { compare: [isCreatedAt(this.key, this.fence), ...compare], success, failure: [] };
     const { succeeded, revision } = await this.#batcher.add({ request });
     return succeeded ? revision : null;
+  }
+
+  /** Reads a range, retrying transient errors for as long as the session is alive. */
+  read(request: RangeRequest): Promise<readonly KeyValue[]> {
+    return this.#batcher.read(request);
   }
 
   /**

@@ -1,5 +1,5 @@
 /** Defines the routes that list unfinished distributed transactions, and list, show, retry and cancel stuck sagas. */
-import type { Entry, Quorate, SagaStatus, SagaType, TransactionView } from "../../index.ts";
+import type { CallOptions, Entry, Kv, Quorate, SagaStatus, SagaType, TransactionView } from "../../index.ts";
 import { invalidArgument, required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Action, action, type NoInput, type Query, query } from "../route.ts";
@@ -38,14 +38,19 @@ export const listStuckSagas: Query<{ kind: SagaName["kind"]; cursor?: string }, 
   { kind: KIND, cursor: is.text },
   async ({ kind, cursor = "" }, { q, call }) => {
     const lookUp = async (name: SagaName): Promise<StuckSaga[]> => {
-      const { state, reason, startedAt, unmatched = false } = await typeOf(q, name).handle(name.id).status(call);
+      const {
+        state,
+        reason,
+        startedAt,
+        unmatched = false,
+      } = await typeOf(q, name).handle(name.id).printableStatus(false, call);
       return state === "stuck" ? [{ ...name, reason, startedAt, unmatched }] : [];
     };
     const stuck: SagaName[] = [];
     const owned = new Set<string>();
     const probes = new Map<string, number | "stuck">();
     let [scanned, next] = [0, null as string | null];
-    for await (const entry of q.kv.namespace(`${kind}/`).range({ from: unescapeBytes(cursor) }, call)) {
+    for await (const entry of withoutChunks(q.kv.namespace(`${kind}/`), unescapeBytes(cursor), call)) {
       if (stuck.length === MAX_ROWS || scanned++ === MAX_SCANNED) {
         next = escapeBytes(entry.keyBytes);
         break;
@@ -66,7 +71,7 @@ export const listStuckSagas: Query<{ kind: SagaName["kind"]; cursor?: string }, 
 );
 
 export const getSaga: Query<SagaName, SagaStatus<unknown> | null> = query(SAGA, (name, { q, call }) =>
-  typeOf(q, name).handle(name.id).status(call),
+  typeOf(q, name).handle(name.id).printableStatus(false, call),
 );
 
 export const retrySaga: Action<SagaName, null> = action(SAGA, async (name, { q, call, connection }) => {
@@ -84,6 +89,17 @@ export const cancelSaga: Action<SagaName, null> = action(SAGA, async (name, { q,
     return null;
   throw invalidArgument(`the saga ${name.id} is past its pivot or finished, so it cannot be cancelled: see its reason`);
 });
+
+/** Yields the entries that start at `from`, without fetching the chunks of large outputs. */
+async function* withoutChunks(kv: Kv, from: Uint8Array | string, call: CallOptions): AsyncGenerator<Entry> {
+  for await (const { key, keyBytes } of kv.range({ from }, { ...call, keysOnly: true, limit: MAX_SCANNED + 1 })) {
+    const [, type] = /^(.+?)\/\/v\//s.exec(key) ?? [];
+    if (type === undefined || key.includes("\ufffd")) continue;
+    yield* kv.range({ from, to: keyBytes }, call);
+    return yield* withoutChunks(kv, `${type}//w`, call);
+  }
+  yield* kv.range({ from }, call);
+}
 
 function typeOf(q: Quorate, { kind, type }: SagaName): SagaType<unknown, unknown> {
   return (kind === "tcc" ? q.tcc : q.sagas).type(type);

@@ -14,8 +14,6 @@ const MAX_REPEATED_VALUES = 200_000;
 const MAX_COPIED_VALUES = 5_000_000;
 const MAX_COPIED_DEPTH = 100;
 
-const encoder = new TextEncoder();
-
 /** A value that was not stored. */
 export interface NotStored {
   /** Completes "the result ...", for example "has 9 bytes as JSON, limit is 8". */
@@ -42,11 +40,23 @@ export function serializeResult(
     const why = isError(error) ? String(error.message).split("\n")[0] : describe(error);
     const copier = new Copier();
     const copied = copier.copy(value, "", []);
-    const text = copier.isCut ? undefined : attempt(() => JSON.stringify(copied ?? null));
+    const text = copier.stringify(copied ?? null);
+    if (copier.unreadable !== null) return { problem: `contains a value that cannot be read (${copier.unreadable})` };
     if (typeof text !== "string") return { problem: `is too large or too deeply nested to convert to JSON (${why})` };
     warnLossy(description, `is stored only as far as JSON allows (${why}): use plain data`);
     return text;
   }
+}
+
+/**
+ * Like `serializeResult`, for one field of an object that it could not convert. Returns null if the field cannot be
+ * converted either.
+ */
+export function serializeField(owner: object, name: string, onlyPrimitive: boolean): string | undefined | null {
+  const copier = new Copier();
+  const given = copier.read(() => Reflect.get(owner, name));
+  if (onlyPrimitive && typeof given === "object" && given !== null) return null;
+  return copier.stringify(copier.copy(given, name, [owner]));
 }
 
 export function tooLarge(bytes: number, maxBytes: number): NotStored {
@@ -78,55 +88,29 @@ export function withUnreadable<Target extends object>(target: Target, name: stri
   return Object.defineProperty(target, name, { get, enumerable: true, configurable: true });
 }
 
-/** Like `serializeResult`, but shortens a value that it cannot return whole. */
-export function stringifyResult(value: unknown, description: string, maxBytes: number = Infinity): string | undefined {
-  const text = serializeResult(value, description);
-  if (typeof text === "object") return "null";
-  if (text === undefined || 3 * text.length <= maxBytes) return text;
-  const bytes = byteLength(text);
-  if (bytes <= maxBytes) return text;
-  warnNotStored(description, tooLarge(bytes, maxBytes));
-  return withoutLargestFields(JSON.parse(text), bytes - maxBytes);
-}
-
 /** Warns once per `description` that a value is not stored as it was given. */
 export function warnLossy(description: string, problem: string): void {
   warnOnce(`${description} ${problem}`, "QUORATE_LOSSY_RESULT", description);
 }
 
-/**
- * Replaces the largest fields with null until `excessBytes` are saved, and returns the JSON. This keeps small fields,
- * such as the ID that a compensation needs. Returns "null" if the value is an array or a primitive, or cannot be shrunk
- * enough.
- */
-function withoutLargestFields(value: unknown, excessBytes: number): string {
-  if (typeof value !== "object" || value === null || Array.isArray(value)) return "null";
-  const fields = new Map<string, unknown>(Object.entries(value));
-  const sizes = Array.from(fields, ([key, field]) => ({ key, bytes: byteLength(JSON.stringify(field)) }));
-  for (const { key, bytes } of sizes.sort((a, b) => b.bytes - a.bytes)) {
-    fields.set(key, null);
-    excessBytes -= bytes - "null".length;
-    if (excessBytes <= 0) return JSON.stringify(Object.fromEntries(fields));
-  }
-  return "null";
-}
-
 /** Makes a plain copy that `JSON.stringify` can serialize without throwing. */
 class Copier {
-  /** Whether a limit has left out a part of the value. */
+  /** Whether a part of the value was left out because of a limit, or because it belongs to a result that was not stored. */
   isCut = false;
+  /** The message of the error for such a result. */
+  unreadable: string | null = null;
   readonly #seen = new Set<object>();
   #values = 0;
   #repeats = 0;
 
   copy(given: unknown, key: string, ancestors: readonly object[]): unknown {
-    const toJson = attempt(() => (given as { toJSON?: unknown } | null)?.toJSON);
-    const value = typeof toJson === "function" ? attempt(() => toJson.call(given, key)) : given;
+    const toJson = this.read(() => (given as { toJSON?: unknown } | null)?.toJSON);
+    const value = typeof toJson === "function" ? this.read(() => toJson.call(given, key)) : given;
     if (typeof value === "bigint") return String(value);
     if (typeof value !== "object" || value === null) return typeof value === "function" ? undefined : value;
     if (ancestors.includes(value)) return undefined;
     const path = [...ancestors, value];
-    return attempt(() => {
+    return this.read(() => {
       const names = Array.isArray(value) ? null : Object.keys(value);
       const { length } = names ?? (value as unknown[]);
       this.#values += length;
@@ -135,22 +119,34 @@ class Copier {
       this.isCut ||=
         this.#values > MAX_COPIED_VALUES || this.#repeats > MAX_REPEATED_VALUES || path.length > MAX_COPIED_DEPTH;
       if (this.isCut) return undefined;
-      const field = (name: string): unknown => attempt(() => this.copy(Reflect.get(value, name), name, path));
+      const field = (name: string): unknown => this.read(() => this.copy(Reflect.get(value, name), name, path));
       if (names === null) return Array.from({ length }, (_, at) => field(String(at)));
       return Object.fromEntries(names.map((name) => [name, field(name)]));
     });
   }
-}
 
-/** Returns undefined if `read` throws, as getters, proxies and `toJSON` can. */
-function attempt(read: () => unknown): unknown {
-  try {
-    return read();
-  } catch {
-    return undefined;
+  /** Returns null if the copy is not whole, or too long for a string. */
+  stringify(copied: unknown): string | undefined | null {
+    try {
+      return this.isCut ? null : JSON.stringify(copied);
+    } catch {
+      return null;
+    }
   }
-}
 
-function byteLength(text: string): number {
-  return encoder.encode(text).length;
+  /**
+   * Returns undefined if `read` throws, as getters, proxies and `toJSON` can. A part of another result that was not stored
+   * must not pass as a field that is merely absent, so it cuts the copy.
+   */
+  read(read: () => unknown): unknown {
+    try {
+      return read();
+    } catch (error) {
+      if (error instanceof QuorateError && error.code === "RESULT_NOT_STORED") {
+        this.isCut = true;
+        this.unreadable ??= error.message;
+      }
+      return undefined;
+    }
+  }
 }

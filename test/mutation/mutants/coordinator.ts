@@ -190,7 +190,7 @@ export const coordinator: readonly Mutant[] = [
     tcc,
     {
       file: barrier,
-      text: '        if (own !== null) return { did: "duplicate", result: own.result as T };\n',
+      text: "        if (own !== null) return duplicateOf(key, { value: own.result, notStored: own.notStored });\n",
       replacement: "",
     },
   ),

@@ -40,6 +40,7 @@ import {
   pathOf,
   RECORDS_PATH,
   readBodyBytes,
+  resultOfCall,
 } from "./wire.ts";
 
 /** Options of `httpParticipant`. */
@@ -174,9 +175,8 @@ class HttpParticipant implements Participant<HttpHandle> {
           jsonValue(body ?? null, "participant.call", "body");
           options = checkOptions("participant.call", options, is.CALL);
           const key = `call/${++calls}`;
-          return (await this.#sendOperation(transaction, "call", options, key, { path, body: body ?? null })).body[
-            "body"
-          ] as T;
+          const response = await this.#sendOperation(transaction, "call", options, key, { path, body: body ?? null });
+          return resultOfCall(response.body, `${this.name}: the result of ${path}`) as T;
         },
       },
       prepare: (options) => this.#prepare(transaction, options),

@@ -11,7 +11,7 @@
  */
 
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
-import { stringifyResult } from "../../../shared/arguments/result.ts";
+import { shorten, storedResult } from "../../../shared/arguments/partial-result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { validParticipant } from "../names.ts";
@@ -284,7 +284,10 @@ class Service<Handle> {
     const result = await this.#branches.call(transaction, key, call, async (handle, signal) =>
       this.#work(handle, { path, body: body["body"] ?? null, transaction, key, signal }),
     );
-    return { body: JSON.parse(stringifyResult(result, "participantHandler: the result") ?? "null") as unknown };
+    const stored = storedResult(result, "participantHandler: the result");
+    if (stored.notStored === undefined) return { body: stored.value ?? null };
+    const { value, notStored } = shorten(stored, Math.min(this.#maxBytes, MAX_BYTES) / 2, stored.notStored);
+    return { body: value, notStored };
   }
 
   async #signedResponse({ keyId, hex }: Signature, status: number, body: Uint8Array<ArrayBuffer>): Promise<Response> {

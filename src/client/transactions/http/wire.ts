@@ -12,6 +12,8 @@
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { parseExact } from "../../../shared/arguments/json.ts";
+import { withResult } from "../../../shared/arguments/partial-result.ts";
+import { resultNotStored } from "../../../shared/arguments/result.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import type { TransactionName } from "../participant.ts";
 import { tooLarge } from "./errors.ts";
@@ -63,6 +65,24 @@ export function parseOperationPath(
 
 export function parseRecordOperationPath(path: string): RecordOperation | null {
   return RECORD_OPERATIONS.find((operation) => path === RECORDS_PATH + operation) ?? null;
+}
+
+/**
+ * Returns the result in the response to a call. Reading a part that the service could not send throws
+ * `RESULT_NOT_STORED`. The call itself has done its work, so it succeeds even if no part was sent.
+ */
+export function resultOfCall({ body, notStored }: Readonly<Record<string, unknown>>, description: string): unknown {
+  const { problem, fields } = Object(notStored) as Record<string, unknown>;
+  if (typeof problem !== "string") return body;
+  if (typeof body === "object" && body !== null && !Array.isArray(body)) {
+    const omission = Array.isArray(fields) ? { problem, fields: fields.map(String) } : { problem };
+    return withResult({}, "body", { value: body, notStored: omission }, description).body;
+  }
+  const fail = (): never => {
+    throw resultNotStored(description, { problem });
+  };
+  // Resolving a promise reads `then`.
+  return new Proxy({}, { get: (_, name) => (name === "then" ? undefined : fail()), has: fail, ownKeys: fail });
 }
 
 /** The JSON body of an error response. */

@@ -12,10 +12,11 @@
 
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { stringifyResult } from "../../../shared/arguments/result.ts";
+import { storedResult } from "../../../shared/arguments/partial-result.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
-import type { CompensationContext, Step } from "./plan.ts";
+import { storedOutput, withOutputOf } from "./outputs.ts";
+import type { Step } from "./plan.ts";
 import type { AttemptStart, SagaInput } from "./transitions.ts";
 
 /** How long to wait for a function after its signal is aborted. */
@@ -32,8 +33,6 @@ export interface AttemptOptions {
   readonly path: string;
   readonly fence: bigint;
   readonly outputs: Readonly<Record<string, unknown>>;
-  /** The step's output, which is passed to its compensation. */
-  readonly output: unknown;
 }
 
 export class SagaAttempt {
@@ -41,6 +40,7 @@ export class SagaAttempt {
   readonly ended: Promise<SagaInput>;
   readonly #clock: Clock;
   readonly #controller = new AbortController();
+  readonly #abandoned = Promise.withResolvers<never>();
 
   constructor(step: Step, begin: AttemptStart, options: AttemptOptions) {
     this.begin = begin;
@@ -52,32 +52,29 @@ export class SagaAttempt {
     this.#controller.abort(reason);
   }
 
+  /** Aborts the attempt and fails it at once, so that a function that returns early does not count as done. */
+  interrupt(reason: QuorateError): void {
+    this.#abandoned.reject(reason);
+    this.abort(reason);
+  }
+
   async #run(step: Step, options: AttemptOptions): Promise<SagaInput> {
     const { name, timeoutMs } = step;
     const { kind, attempt } = this.begin;
-    const { input, id, path, fence, outputs, output } = options;
+    const { input, id, path, fence, outputs } = options;
     const branch = `${path}/${name}`;
     const { signal } = this.#controller;
     const timer = Number.isFinite(timeoutMs)
       ? this.#clock.after(timeoutMs, () => this.abort(timedOut(name, kind, timeoutMs)))
       : null;
-    const context: CompensationContext<unknown, unknown> = {
-      id,
-      step: name,
-      key: `${branch}/${kind}`,
-      branch,
-      attempt,
-      fence,
-      signal,
-      outputs,
-      output,
-    };
+    const key = `${branch}/${kind}`;
+    const context = withOutputOf({ id, step: name, key, branch, attempt, fence, signal, outputs }, name);
     try {
       const call = async (): Promise<unknown> =>
         kind === "run" ? step.run(input, context) : step.compensate?.(input, context);
       const returned = await this.#awaitWithGracePeriod(call());
-      const stored = kind === "run" ? storedOutput(returned, options.sagaName, name) : undefined;
-      return { type: "done", step: name, kind, output: stored };
+      const stored = kind === "run" ? storedOutput(storedResult(returned, outputName(options.sagaName, name))) : {};
+      return { type: "done", step: name, kind, ...stored };
     } catch (error) {
       const final = hasCode(error, "STEP_REFUSED");
       // After an abort, report the signal's reason instead of the error that the function threw in response.
@@ -91,7 +88,7 @@ export class SagaAttempt {
   /** Waits for the call. Rejects with the abort reason if the call is still running `GRACE_MS` after the abort. */
   async #awaitWithGracePeriod(call: Promise<unknown>): Promise<unknown> {
     call.catch(() => undefined);
-    const { promise: abandoned, reject } = Promise.withResolvers<never>();
+    const { promise: abandoned, reject } = this.#abandoned;
     const { signal } = this.#controller;
     const startGracePeriod = (): void => {
       this.#clock.after(GRACE_MS, () => reject(signal.reason));
@@ -105,14 +102,9 @@ export class SagaAttempt {
   }
 }
 
-/**
- * Returns a step's output after a JSON round trip, as a process that resumes the saga would read it. Preserves
- * undefined.
- * @param saga names the saga type in a warning
- */
-export function storedOutput(value: unknown, saga: string, step: string, maxBytes?: number): unknown {
-  const text = stringifyResult(value, `${saga}: the output of step ${step}`, maxBytes);
-  return text === undefined ? undefined : (JSON.parse(text) as unknown);
+/** Names a step's output in warnings. */
+export function outputName(saga: string, step: string): string {
+  return `${saga}: the output of step ${step}`;
 }
 
 function timedOut(name: string, kind: string, ms: number): QuorateError {

@@ -122,7 +122,8 @@ export class RunningDefinitions {
     const sagas = new Map<string, Map<string, KeyValue>>();
     for (const kv of live) {
       const { id, letter } = this.#keys.parsed(kv.key);
-      sagas.set(id, (sagas.get(id) ?? new Map<string, KeyValue>()).set(letter, kv));
+      // The `x` key can outlast its saga.
+      if (letter !== "x") sagas.set(id, (sagas.get(id) ?? new Map<string, KeyValue>()).set(letter, kv));
     }
     return sagas;
   }

@@ -13,6 +13,7 @@ import { comparison, getOp, isAbsent, putOp, rangeAt } from "../../kv/requests.t
 import { clusterContext } from "../../session/cluster-context.ts";
 import { sagaCompensated, sagaStuck, sagaUnknown } from "./errors.ts";
 import { stepsToUndo } from "./mismatch.ts";
+import { SagaOutputs } from "./outputs.ts";
 import {
   decodeRecord,
   type SagaAudit,
@@ -22,7 +23,6 @@ import {
   type SagaState,
   type StepRecord,
 } from "./record.ts";
-import { outputsOf } from "./transitions.ts";
 import { checkPeriodically, type InspectedSaga, UnmatchedSagas } from "./unmatched.ts";
 
 /** The current status of a saga. */
@@ -46,7 +46,7 @@ export interface SagaStatus<Outputs> {
   readonly endedAt: number | null;
   /** Records of the steps that have started, by step name. */
   readonly steps: Readonly<Record<string, StepRecord>>;
-  /** Outputs of the completed steps, by step name. */
+  /** Outputs of the completed steps, by step name. Reading a part that was not stored throws `RESULT_NOT_STORED`. */
   readonly outputs: Partial<Outputs>;
   /** Audit log of operator actions. */
   readonly audit: readonly SagaAudit[];
@@ -80,7 +80,8 @@ export class SagaHandle<Outputs> {
 
   /**
    * Waits for the saga to finish and returns its outputs by step name, decoded from JSON. While no running definition
-   * matches the saga, it warns and keeps waiting.
+   * matches the saga, it warns and keeps waiting. Reading a part of an output that was not stored throws
+   * `RESULT_NOT_STORED`.
    * @throws QuorateError `SAGA_COMPENSATED`, `SAGA_STUCK`, `SAGA_UNKNOWN`
    */
   async result(options?: CallOptions): Promise<Outputs> {
@@ -97,7 +98,9 @@ export class SagaHandle<Outputs> {
       if (kv === undefined) throw sagaUnknown(this.id);
       const record = decodeRecord(key, kv.value);
       shape = record.shape;
-      if (record.state === "done") return outputsOf(record) as Outputs;
+      if (record.state === "done") {
+        return (await this.#outputs().loadFor(record, ctx.callOptions())).byStep(record) as Outputs;
+      }
       if (record.state === "compensated") throw sagaCompensated(this.id, record.reason ?? "");
       if (record.state === "stuck") throw sagaStuck(this.id, record.reason ?? "");
       ctx.beforeBlocking();
@@ -112,7 +115,19 @@ export class SagaHandle<Outputs> {
    */
   async status(options?: CallOptions): Promise<SagaStatus<Outputs>> {
     options = checkOptions("saga.status", options, is.READ);
-    return statusOf(this.id, await this.#sagas.inspect(this.id, options));
+    const saga = await this.#sagas.inspect(this.id, options);
+    return statusOf(this.id, saga, await this.#outputs().loadFor(saga.record, options));
+  }
+
+  /** @internal Like `status`, but can always be converted to JSON: see `printableStatus`. */
+  async printableStatus(withChunks: boolean, options: CallOptions = {}): Promise<SagaStatus<Outputs>> {
+    const saga = await this.#sagas.inspect(this.id, options);
+    const outputs = withChunks ? await this.#outputs().loadFor(saga.record, options) : this.#outputs();
+    return printableStatus(this.id, saga, outputs);
+  }
+
+  #outputs(): SagaOutputs {
+    return new SagaOutputs(this.#store, this.#keySet);
   }
 
   /**
@@ -165,13 +180,27 @@ export class SagaHandle<Outputs> {
   }
 }
 
-export function statusOf<Outputs>(
+export type ReportedSaga = Pick<InspectedSaga, "record" | "owned" | "unmatched">;
+
+export function statusOf<Outputs>(id: string, saga: ReportedSaga, outputs: SagaOutputs): SagaStatus<Outputs> {
+  return statusWith(id, saga, outputs.steps(saga.record), outputs.byStep(saga.record));
+}
+
+/** Leaves out the parts of outputs that were not stored or not loaded. The step's `missing` names them. */
+export function printableStatus<Outputs>(id: string, saga: ReportedSaga, outputs: SagaOutputs): SagaStatus<Outputs> {
+  const steps = outputs.printableSteps(saga.record);
+  const byStep = Object.entries(steps).flatMap(([name, { output }]) => (output === undefined ? [] : [[name, output]]));
+  return statusWith(id, saga, steps, Object.fromEntries(byStep));
+}
+
+function statusWith<Outputs>(
   id: string,
-  { record, owned, unmatched }: Pick<InspectedSaga, "record" | "owned" | "unmatched">,
+  { record, owned, unmatched }: ReportedSaga,
+  steps: SagaStatus<Outputs>["steps"],
+  outputs: object,
 ): SagaStatus<Outputs> {
-  const { state, reason, startedAt, endedAt, steps, audit } = record;
-  const outputs = outputsOf(record) as Partial<Outputs>;
-  const status = { id, state, reason, owned, startedAt, endedAt, steps, outputs, audit };
+  const { state, reason, startedAt, endedAt, audit } = record;
+  const status = { id, state, reason, owned, startedAt, endedAt, steps, outputs: outputs as Partial<Outputs>, audit };
   return unmatched === null ? status : { ...status, state: "stuck", reason: unmatched, unmatched: true };
 }
 

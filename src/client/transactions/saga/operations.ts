@@ -8,6 +8,7 @@ import { checkOptions, invalidArgument, required, type Spec } from "../../../sha
 import { jsonValue } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { byteString, byteStringOfText } from "../../../shared/wire/byte-string.ts";
+import type { RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { plain } from "../../kv/codec.ts";
 import { entries } from "../../kv/pages.ts";
@@ -15,11 +16,14 @@ import { comparison, prefixRange, putOp } from "../../kv/requests.ts";
 import type { SessionWriter } from "../ownership.ts";
 import { RunningDefinitions } from "./definitions.ts";
 import { sagaUnmatched } from "./errors.ts";
-import { type SagaStatus, statusOf } from "./handle.ts";
+import { printableStatus, type ReportedSaga, type SagaStatus, statusOf } from "./handle.ts";
 import { stepsToRun, stepsToUndo } from "./mismatch.ts";
+import { expireChunks } from "./output-chunks.ts";
+import { SagaOutputs } from "./outputs.ts";
 import {
   decodeRecord,
   encodeRecord,
+  hasChunks,
   type SagaAudit,
   type SagaKeys,
   type SagaRecord,
@@ -51,6 +55,8 @@ export type SagaDeed = SagaAuditInfo;
 const AUDIT: Spec<SagaAuditInfo> = { ...is.CALL, by: required(is.nonEmptyText), reason: required(is.nonEmptyText) };
 
 const PAGE_SIZE = 50;
+/** The output of `skip` stays in a record of up to this size, where processes of earlier releases read it whole. */
+const MAX_REPAIRED_BYTES = 1_300_000;
 
 /** Lists sagas of one type and repairs stuck ones. */
 export class SagaOperations<Outputs> {
@@ -68,6 +74,21 @@ export class SagaOperations<Outputs> {
   /** Yields the retained sagas that match the filter, in ID order. */
   async *list(given: SagaFilter = {}): AsyncGenerator<SagaStatus<Outputs>, void, undefined> {
     const { states, ...options } = checkOptions("operations.list", given, FILTER);
+    for await (const [id, saga] of this.#find(states, options)) {
+      yield statusOf(id, saga, await this.#outputsOf(id).loadFor(saga.record, options));
+    }
+  }
+
+  /** @internal Like `list`, but reads no chunks, and each status can be converted to JSON. */
+  async *listPrintable(states?: readonly SagaState[]): AsyncGenerator<SagaStatus<Outputs>, void, undefined> {
+    for await (const [id, saga] of this.#find(states, {})) yield printableStatus(id, saga, this.#outputsOf(id));
+  }
+
+  #outputsOf(id: string): SagaOutputs {
+    return new SagaOutputs(this.#writer.store, this.#keys.of(id));
+  }
+
+  async *#find(states: SagaFilter["states"], options: CallOptions): AsyncGenerator<readonly [string, ReportedSaga]> {
     const { store } = this.#writer;
     const owners = new Set<string>();
     const live = entries(
@@ -92,8 +113,9 @@ export class SagaOperations<Outputs> {
       const record = decodeRecord(key, byteString(entry.bytes()));
       const id = this.#keys.idOf(key);
       const saga = { record, owned: owners.has(id), unmatched: null };
-      const status = statusOf<Outputs>(id, (await this.#sagas.check(id, saga, definitions, options)) ?? saga);
-      if (states === undefined || states.includes(status.state)) yield status;
+      const checked = (await this.#sagas.check(id, saga, definitions, options)) ?? saga;
+      const state = checked.unmatched === null ? checked.record.state : "stuck";
+      if (states === undefined || states.includes(state)) yield [id, checked];
     }
   }
 
@@ -121,7 +143,7 @@ export class SagaOperations<Outputs> {
    * Resumes a stuck saga as if the failed step or compensation had succeeded. Use it after doing that work manually.
    * If no running definition matches the saga, its `reason` lists the steps to skip, and skipping the last one ends it.
    * @param options audit information and, for a step after the pivot, the `output` that later steps receive
-   * @throws QuorateError `SAGA_UNKNOWN`, `NOT_STUCK`, `INVALID_ARGUMENT` if that step did not fail
+   * @throws QuorateError `SAGA_UNKNOWN`, `NOT_STUCK`, `INVALID_ARGUMENT` if that step did not fail or `output` is too large
    */
   async skip(id: string, step: string, options: SagaAuditInfo & { readonly output?: unknown }): Promise<void> {
     is.text(step, "operations.skip", "step");
@@ -154,7 +176,10 @@ export class SagaOperations<Outputs> {
     for (;;) {
       const saga = await this.#sagas.inspect(id, options);
       if (saga.record.state !== "stuck" && saga.unmatched === null) throw notStuck(id, saga.record.state);
-      const { record, audit } = change(saga);
+      const { record: changed, audit } = change(saga);
+      const hasOutput = audit.step !== undefined && !isUndoing(saga);
+      const record = hasOutput ? await this.#storeOutput(id, saga, changed, audit.step, options) : changed;
+      if (record === null) continue;
       const at = store.clock.wallClock();
       const note = `${by}: ${reason}`;
       const eventType = audit.did === "retry" ? ("retried" as const) : ("skipped" as const);
@@ -178,8 +203,41 @@ export class SagaOperations<Outputs> {
           : await this.#sagas.update(id, saga, repaired, options),
       );
       const { succeeded } = await this.#writer.orUnknown(`the saga ${id}`, writing, options);
-      if (succeeded) return;
+      if (!succeeded) continue;
+      // The repair may have ended the saga. If this fails, the next process that defines the type repeats it.
+      if (saga.unmatched !== null && hasChunks(repaired)) {
+        await this.#writer
+          .orUnknown(`the saga ${id}`, expireChunks(this.#writer, keySet), options)
+          .catch(() => undefined);
+      }
+      return;
     }
+  }
+
+  /** Moves the output of a skipped step to chunks, if necessary. Returns null if the stored record has changed. */
+  async #storeOutput(
+    id: string,
+    { modRevision }: InspectedSaga,
+    record: SagaRecord,
+    step: string,
+    options: CallOptions,
+  ): Promise<SagaRecord | null> {
+    const compare = [comparison(this.#keys.of(id).record, { modRevision })];
+    let isUnchanged = true;
+    const write = async (success: readonly RequestOp[]): Promise<void> => {
+      if (!isUnchanged) return;
+      const writing = this.#writer.write({ compare, success });
+      isUnchanged = (await this.#writer.orUnknown(`the saga ${id}`, writing, options)).succeeded;
+    };
+    const stored = await this.#outputsOf(id).store(record, step, write, MAX_REPAIRED_BYTES);
+    if (stored.notStored !== undefined) {
+      throw invalidArgument(
+        `operations.skip: output ${stored.notStored.problem}; store it separately and pass a reference`,
+      );
+    }
+    const found = record.steps[step];
+    if (!isUnchanged || found === undefined) return null;
+    return { ...record, steps: { ...record.steps, [step]: { ...found, ...stored } } };
   }
 }
 

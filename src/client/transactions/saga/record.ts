@@ -6,11 +6,14 @@
  *     saga/<type>//l/<id>/f     the saga is in progress and cannot be cancelled (past its pivot, or repaired)
  *     saga/<type>//l/<id>/o     the owner key, attached to the owner's lease
  *     saga/<type>//l/<id>/c     cancellation was requested; the value is the reason
+ *     saga/<type>//l/<id>/x     the saga has chunks that are not yet attached to its record's lease
+ *     saga/<type>//v/<id>/…     the chunks of outputs that do not fit in the record (`output-chunks.ts`)
  *     saga/<type>//d/<process>  a running definition, attached to its process's lease; the value is its plan's shape
  *
- * Processes watch the keys under `l/` to find sagas to take over. These keys are deleted when a saga finishes or
- * becomes stuck. Only the owner updates the record, or an operator while there is no owner.
+ * Processes watch the keys under `l/` to find sagas to take over. Except for `x`, these keys are deleted when a saga
+ * finishes or becomes stuck. Only the owner updates the record, or an operator while there is no owner.
  */
+import type { Omission } from "../../../shared/arguments/partial-result.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { decodeJson } from "../../kv/codec.ts";
@@ -40,11 +43,26 @@ export interface StepRecord {
   readonly attempts: number;
   /** The step's output, once it is `done`. */
   readonly output?: unknown;
+  /** Set if the output was not stored whole: says what is missing and why. Reading that part throws `RESULT_NOT_STORED`. */
+  readonly missing?: string;
   /** State of the compensation; `skipped` if an operator skipped it. */
   readonly undo?: "begun" | "done" | "failed" | "skipped";
   readonly undoAttempts?: number;
   /** Why the last attempt failed. */
   readonly reason?: string;
+}
+
+/** Refers to the JSON of an output, which is stored under `<name>/` in the saga's chunks. */
+export interface OutputChunks {
+  readonly name: string;
+  readonly bytes: number;
+}
+
+/** A step's output as the record holds it (`outputs.ts`). */
+export interface StoredOutput {
+  readonly output?: unknown;
+  readonly chunks?: OutputChunks;
+  readonly notStored?: Omission;
 }
 
 /** An event in a saga's history, with its time in Unix milliseconds. */
@@ -90,7 +108,7 @@ export interface SagaRecord {
   readonly endedAt: number | null;
   /** True once compensation has started. Determines whether a stuck saga resumes with compensations or with steps. */
   readonly undoing: boolean;
-  readonly steps: Readonly<Record<string, StepRecord>>;
+  readonly steps: Readonly<Record<string, StepRecord & StoredOutput>>;
   readonly events: readonly SagaEvent[];
   readonly audit: readonly SagaAudit[];
 }
@@ -115,6 +133,10 @@ export function isInProgress({ state }: SagaRecord): boolean {
   return state === "running" || state === "compensating";
 }
 
+export function hasChunks({ steps }: SagaRecord): boolean {
+  return Object.values(steps).some(({ chunks }) => chunks !== undefined);
+}
+
 /** The keys of one saga. */
 export interface SagaKeySet {
   readonly record: ByteString;
@@ -122,6 +144,9 @@ export interface SagaKeySet {
   readonly forward: ByteString;
   readonly owner: ByteString;
   readonly cancel: ByteString;
+  readonly hasChunks: ByteString;
+  /** The prefix of its chunks. */
+  readonly chunks: ByteString;
 }
 
 export class SagaKeys {
@@ -154,12 +179,13 @@ export class SagaKeys {
       forward: `${live}/f`,
       owner: `${live}/o`,
       cancel: `${live}/c`,
+      hasChunks: `${live}/x`,
+      chunks: `${this.#prefix}v/${part}/`,
     };
   }
 
   /**
-   * Splits a key under the `live` prefix into the saga ID and its one-letter suffix (`a`, `f`, `o` or `c`; see the key
-   * layout above).
+   * Splits a key under the `live` prefix into the saga ID and its one-letter suffix (see the key layout above).
    */
   parsed(key: ByteString): { readonly id: string; readonly letter: string } {
     const [part = "", letter = ""] = key.slice(this.live.length).split("/");

@@ -8,23 +8,25 @@
  */
 import type { Scheduled } from "../../../environment.ts";
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
-import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
-import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
+import { warnNotStored } from "../../../shared/arguments/result.ts";
+import { textOf } from "../../../shared/wire/byte-string.ts";
+import type { RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { retryDelayMs } from "../../connection/retry-policy.ts";
 import type { Store } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isAbsent, putOp, rangeRequest } from "../../kv/requests.ts";
 import type { TtlLeases } from "../../session/ttl-leases.ts";
-import type { Ownership } from "../ownership.ts";
-import { SagaAttempt, storedOutput } from "./attempt.ts";
+import type { GuardedWrite, Ownership, SessionWriter } from "../ownership.ts";
+import { outputName, SagaAttempt } from "./attempt.ts";
 import { sagaCompensated } from "./errors.ts";
+import { expireChunks } from "./output-chunks.ts";
+import { SagaOutputs } from "./outputs.ts";
 import type { SagaPlan, Step } from "./plan.ts";
-import { encodeRecord, isInProgress, type SagaKeySet, type SagaRecord } from "./record.ts";
+import { encodeRecord, hasChunks, isInProgress, type SagaKeySet, type SagaRecord } from "./record.ts";
 import {
   type AttemptStart,
   isPastPivot,
-  outputsOf,
   type SagaInput,
   type StepKind,
   type TransitionResult,
@@ -34,6 +36,7 @@ import {
 /** Dependencies and settings shared by all sagas of a type. */
 export interface RunOptions {
   readonly store: Store;
+  readonly writer: SessionWriter;
   readonly plan: SagaPlan<unknown, unknown>;
   /** The leases that retain the records of finished sagas. */
   readonly retentionLeases: TtlLeases;
@@ -54,13 +57,6 @@ export interface ClaimedSaga {
   readonly begin: readonly AttemptStart[] | null;
 }
 
-/** Maximum size of a record as JSON. etcd limits the whole request to 1.5 MiB. */
-export const MAX_RECORD_BYTES = 900_000;
-/**
- * An output up to this size is stored even if the record is full. With the maximum of 100 steps, such outputs still fit
- * in one request.
- */
-const SMALL_OUTPUT_BYTES = 1_024;
 const MAX_BACKOFF_MS = 10_000;
 
 export class Run {
@@ -70,16 +66,30 @@ export class Run {
   readonly #options: RunOptions;
   readonly #keySet: SagaKeySet;
   readonly #ownership: Ownership;
+  readonly #outputs: SagaOutputs;
+  readonly #onWrite: () => void;
   readonly #attempts = new Map<string, SagaAttempt>();
   readonly #retryTimers = new Map<string, Scheduled>();
   readonly #inputs: SagaInput[] = [];
   #wake: () => void = () => undefined;
   #record: SagaRecord;
   #modRevision: number;
-  #leaving = false;
+  #leaving: boolean;
   #sessionEnded = false;
 
-  constructor(options: RunOptions, { id, keySet, record, modRevision, ownership, begin }: ClaimedSaga) {
+  /**
+   * @param leaving starts the run as if `leave` had been called
+   * @param onWrite is called after each write that the store has confirmed
+   */
+  constructor(
+    options: RunOptions,
+    { id, keySet, record, modRevision, ownership, begin }: ClaimedSaga,
+    leaving: boolean,
+    onWrite: () => void,
+  ) {
+    this.#leaving = leaving;
+    this.#onWrite = onWrite;
+    this.#outputs = new SagaOutputs(options.store, keySet);
     this.id = id;
     this.#options = options;
     this.#keySet = keySet;
@@ -110,6 +120,12 @@ export class Run {
     for (const attempt of this.#attempts.values()) attempt.abort(reason);
   }
 
+  /** Like `abort`, but fails the running attempts without waiting for them. */
+  interrupt(reason: QuorateError): void {
+    this.leave();
+    for (const attempt of this.#attempts.values()) attempt.interrupt(reason);
+  }
+
   async #drive(): Promise<void> {
     const { session } = this.#ownership;
     const { store, timeoutMs } = this.#options;
@@ -122,6 +138,8 @@ export class Run {
       ? store.clock.after(Math.max(0, remainingMs), () => this.cancel(`the saga timed out after ${timeoutMs} ms`))
       : null;
     try {
+      if (hasChunks(this.#record) && !this.#leaving)
+        await this.#outputs.load(this.#record, (range) => this.#ownership.read(range));
       while (!this.#sessionEnded && isInProgress(this.#record)) {
         const input = this.#inputs.shift();
         if (input !== undefined) await this.#handle(input);
@@ -129,6 +147,9 @@ export class Run {
         else await this.#waitForInput();
       }
       if (!this.#sessionEnded && isInProgress(this.#record)) await this.#ownership.release();
+      // If this fails, the runners that watch the saga's keys repeat it.
+      if (this.#record.endedAt !== null && hasChunks(this.#record))
+        await expireChunks(this.#options.writer, this.#keySet).catch(() => undefined);
     } catch (error) {
       // Another process has taken over the saga, or will do so after the release.
       this.abort(error instanceof QuorateError ? error : lostSaga(this.id, error));
@@ -157,14 +178,14 @@ export class Run {
       this.#attempts.delete(name);
       this.#retryTimers.delete(name);
     }
+    if (input.type === "done" && input.output !== undefined) input = await this.#storeOutput(input);
     const before = this.#record;
-    const next = await this.#save(input, (record) => this.#decide(record, input, 0));
+    const next = await this.#save(input);
     if (next === null) return;
     this.#record = next.record;
     if (before.state === "running" && next.record.state !== "running") this.#abortForwardSteps();
-    // `leave` was called, possibly during the write. The next owner will start these attempts.
-    if (this.#leaving) return;
-    if (next.retryAfterBackoff !== null) this.#scheduleRetry(next.retryAfterBackoff);
+    // If `leave` was called, possibly during the write, the next owner retries.
+    if (next.retryAfterBackoff !== null && !this.#leaving) this.#scheduleRetry(next.retryAfterBackoff);
     for (const begin of next.begin) this.#begin(begin);
   }
 
@@ -174,23 +195,32 @@ export class Run {
     const busy = this.#attempts.size + this.#retryTimers.size + extraBusy;
     const context = { at: store.clock.wallClock(), busy, leaving: this.#leaving };
     const next = transition(plan, record, input, context);
-    if (input.type !== "done" || input.output === undefined) return next;
-    const bytes = encodeRecord(next.record).length;
-    if (bytes <= MAX_RECORD_BYTES) return next;
-    // The step has already taken effect, so it succeeds with as much of its output as the record can hold.
-    const free = byteStringOfText(JSON.stringify(input.output)).length - (bytes - MAX_RECORD_BYTES);
-    const output = storedOutput(input.output, this.#options.path, input.step, Math.max(free, SMALL_OUTPUT_BYTES));
-    return transition(plan, record, { ...input, output }, context);
+    if (!this.#leaving) return next;
+    // Ending a saga starts no attempt, so it need not wait for the next owner.
+    const staying = transition(plan, record, input, { ...context, leaving: false });
+    return staying.record.endedAt === null ? next : staying;
+  }
+
+  /** The step has already taken effect, so it succeeds even if its output cannot be stored whole. */
+  async #storeOutput(input: Extract<SagaInput, { type: "done" }>): Promise<SagaInput> {
+    const { type, step, kind } = input;
+    const compare = [comparison(this.#keySet.record, { modRevision: this.#modRevision })];
+    const write = async (success: readonly RequestOp[]): Promise<void> => {
+      if ((await this.#write(() => ({ compare, success }), true)) === null) throw lostSaga(this.id);
+    };
+    const stored = await this.#outputs.store(this.#decide(this.#record, input, 0).record, step, write);
+    if (stored.notStored !== undefined) warnNotStored(outputName(this.#options.path, step), stored.notStored);
+    return { type, step, kind, ...stored };
   }
 
   /**
    * Persists a transition. Returns null if the record did not change.
    * @throws QuorateError if ownership was lost
    */
-  async #save(input: SagaInput, decide: (record: SagaRecord) => TransitionResult): Promise<TransitionResult | null> {
-    let next = decide(this.#record);
+  async #save(input: SagaInput): Promise<TransitionResult | null> {
+    let next = this.#decide(this.#record, input, 0);
     while (next.record !== this.#record) {
-      const revision = await this.#write(next.record);
+      const revision = await this.#write((ctx) => this.#buildWrite(next.record, ctx));
       if (revision !== null) {
         this.#modRevision = revision;
         return next;
@@ -204,18 +234,24 @@ export class Run {
     return null;
   }
 
-  async #write(record: SagaRecord): Promise<number | null> {
+  /** @param mayBeDenied throws `PERMISSION_DENIED` instead of retrying */
+  async #write(
+    build: (ctx: OperationContext) => GuardedWrite | Promise<GuardedWrite>,
+    mayBeDenied = false,
+  ): Promise<number | null> {
     const { store } = this.#options;
     const { session } = this.#ownership;
     using ctx = new OperationContext(store.clock, {}, session);
     const backoff = new Backoff(store.random, 10, MAX_BACKOFF_MS);
     for (;;) {
       try {
-        return await this.#ownership.write(await this.#buildWrite(record, ctx));
+        const revision = await this.#ownership.write(await build(ctx));
+        this.#onWrite();
+        return revision;
       } catch (error) {
         // Nothing was written. Retry while the session is alive, because errors such as no space or no permission can
         // be fixed.
-        if (!session.check()) throw error;
+        if (!session.check() || (mayBeDenied && hasCode(error, "PERMISSION_DENIED"))) throw error;
         // The retention lease disappeared early, for example because the store was restored from a backup.
         if (hasCode(error, "LEASE_NOT_FOUND")) this.#options.retentionLeases.retire();
         await ctx.sleep(backoff.next());
@@ -223,10 +259,7 @@ export class Run {
     }
   }
 
-  async #buildWrite(
-    record: SagaRecord,
-    ctx: OperationContext,
-  ): Promise<{ compare: readonly Compare[]; success: readonly RequestOp[] }> {
+  async #buildWrite(record: SagaRecord, ctx: OperationContext): Promise<GuardedWrite> {
     const { plan, retentionLeases } = this.#options;
     const { active, forward, owner, cancel, record: key } = this.#keySet;
     const unchanged = comparison(key, { modRevision: this.#modRevision });
@@ -268,9 +301,10 @@ export class Run {
   }
 
   #begin(begin: AttemptStart): void {
+    if (this.#leaving) return this.#enqueue({ type: "unstarted", step: begin.step, kind: begin.kind });
     const { store, plan, path } = this.#options;
     const step = stepOf(plan, begin.step);
-    const { input, steps } = this.#record;
+    const { input } = this.#record;
     const attempt = new SagaAttempt(step, begin, {
       clock: store.clock,
       sagaName: path,
@@ -278,8 +312,7 @@ export class Run {
       id: this.id,
       path: `${path}/${encodeURIComponent(this.id)}`,
       fence: BigInt(this.#ownership.fence),
-      outputs: outputsOf(this.#record),
-      output: steps[begin.step]?.output ?? null,
+      outputs: this.#outputs.byStep(this.#record),
     });
     this.#attempts.set(attemptKey(begin.step, begin.kind), attempt);
     void attempt.ended.then((input) => this.#enqueue(input));

@@ -23,6 +23,7 @@ import { Ownership, type SessionWriter } from "../ownership.ts";
 import { RunningDefinitions, register } from "./definitions.ts";
 import { closedDefinition } from "./errors.ts";
 import { compensationPlan, compensationsOf } from "./mismatch.ts";
+import { LeftChunks } from "./output-chunks.ts";
 import { decodeRecord, encodeRecord, isInProgress, type SagaKeys, type SagaRecord } from "./record.ts";
 import { type ClaimedSaga, Run, type RunOptions } from "./run.ts";
 import { transition } from "./transitions.ts";
@@ -32,8 +33,9 @@ import { GRACE_MS, UnmatchedSagas } from "./unmatched.ts";
 const JITTER_MS = 50;
 
 export interface SagaRunnerOptions extends RunOptions {
-  readonly writer: SessionWriter;
   readonly keys: SagaKeys;
+  /** The runners that the client shuts down when it is closed. */
+  readonly runners: Set<SagaRunner>;
   /** Maximum number of concurrent sagas. Further sagas wait, or are claimed by other processes. */
   readonly concurrency: number;
 }
@@ -44,13 +46,15 @@ export class SagaRunner {
    * @throws QuorateError the error that stopped recovery of orphaned sagas
    */
   readonly ended: Promise<void>;
+  /** The number of confirmed writes, which shows whether a shutdown makes progress. */
+  writes = 0;
   readonly #options: SagaRunnerOptions;
   readonly #running = new Map<string, Run>();
   /** IDs of the sagas that are being claimed or created. */
   readonly #claiming = new Set<string>();
   /**
    * The values of each in-progress saga's status keys, by saga ID and then by key suffix: `a` (cancellable), `f` (not
-   * cancellable), `o` (owner) and `c` (cancellation requested).
+   * cancellable), `o` (owner), `c` (cancellation requested) and `x` (has chunks).
    */
   readonly #liveKeys = new Map<string, Map<string, ByteString>>();
   readonly #waiting = new Set<string>();
@@ -62,6 +66,7 @@ export class SagaRunner {
   readonly #toCheck = new Map<string, number>();
   /** The sagas for which a check found no matching definition, and whose status keys have not changed since. */
   readonly #unmatched = new Set<string>();
+  readonly #leftChunks: LeftChunks;
   #checkTimer: { readonly at: number; readonly timer: Scheduled } | null = null;
   readonly #stop = new AbortController();
   readonly #backoff: Backoff;
@@ -70,7 +75,9 @@ export class SagaRunner {
   constructor(options: SagaRunnerOptions) {
     this.#options = options;
     this.#backoff = new Backoff(options.store.random, 100, 5_000);
+    this.#leftChunks = new LeftChunks(options.writer, options.keys, this.#stop.signal);
     this.ended = endedPromise(options.store, this.#watch());
+    options.runners.add(this);
     void register(options.writer, options.keys, options.plan.shape, this.#stop.signal);
   }
 
@@ -120,7 +127,26 @@ export class SagaRunner {
     } finally {
       this.#stop.abort();
       this.#checkTimer?.timer.cancel();
+      void this.#idle().then(() => this.#options.runners.delete(this));
     }
+  }
+
+  /** Stops claiming sagas and starting attempts. Resolves when every saga is released. */
+  async leave(): Promise<void> {
+    this.#closing = true;
+    for (const run of this.#running.values()) run.leave();
+    // The caller may be the first step of a saga that is not listed yet.
+    await Promise.resolve();
+    await this.#idle();
+  }
+
+  /** Fails the running attempts. */
+  interrupt(reason: QuorateError): void {
+    for (const run of this.#running.values()) run.interrupt(reason);
+  }
+
+  async #idle(): Promise<void> {
+    while (this.#running.size > 0) await Promise.all([...this.#running.values()].map(({ ended }) => ended));
   }
 
   get #isFull(): boolean {
@@ -137,6 +163,8 @@ export class SagaRunner {
         this.#unmatched.delete(id);
         this.#checkIfForeign(id);
         this.#reconcile(id);
+        const liveKeys = this.#liveKeys.get(id);
+        this.#leftChunks.update(id, liveKeys?.size === 1 && liveKeys.has("x"));
       }
     }
   }
@@ -278,7 +306,7 @@ export class SagaRunner {
 
   #run(claimed: ClaimedSaga, plan = this.#options.plan): void {
     const { id } = claimed;
-    const run = new Run({ ...this.#options, plan }, claimed);
+    const run = new Run({ ...this.#options, plan }, claimed, this.#closing, () => this.writes++);
     this.#running.set(id, run);
     if (this.#closing) run.leave();
     void run.ended.then(() => {

@@ -23,6 +23,8 @@
  *
  *     plan.ts, transitions.ts, record.ts    the plan, the pure state machine and the stored record
  *     saga-runner.ts, run.ts, attempt.ts    claiming sagas, executing one saga and calling one step
+ *     outputs.ts, output-chunks.ts          outputs that do not fit in the record
+ *     shutdown.ts                           closing the client
  *     handle.ts, operations.ts              access from other processes, and operator actions
  *     definitions.ts, mismatch.ts, unmatched.ts    sagas that no running definition matches
  */
@@ -41,10 +43,11 @@ import { sharedLeases } from "../../session/ttl-leases.ts";
 import { SessionWriter } from "../ownership.ts";
 import { SagaHandle } from "./handle.ts";
 import { SagaOperations } from "./operations.ts";
+import { MAX_RECORD_BYTES } from "./outputs.ts";
 import type { SagaPlan } from "./plan.ts";
 import { DEFAULT_KEEP_MS, LEASE_MARGIN_MS, SagaKeys, type SagaRecord } from "./record.ts";
-import { MAX_RECORD_BYTES } from "./run.ts";
 import { createUnowned, SagaRunner } from "./saga-runner.ts";
+import { runnersOf } from "./shutdown.ts";
 import { checkOtherTypes, checkPeriodically } from "./unmatched.ts";
 
 /** Timeout, retention and concurrency settings of a saga type. */
@@ -85,6 +88,7 @@ export interface SagaParts {
   readonly store: Store;
   readonly writer: SessionWriter;
   readonly orderedIds: OrderedIds;
+  readonly runners: Set<SagaRunner>;
 }
 
 /**
@@ -271,7 +275,12 @@ export class Sagas {
   constructor(sessions: SessionSource, kind = "saga") {
     const { store } = sessions;
     this.#kind = kind;
-    this.#parts = { store, writer: new SessionWriter(sessions, `${kind}//w/`), orderedIds: new OrderedIds(store) };
+    this.#parts = {
+      store,
+      writer: new SessionWriter(sessions, `${kind}//w/`),
+      orderedIds: new OrderedIds(store),
+      runners: runnersOf(sessions),
+    };
   }
 
   /**

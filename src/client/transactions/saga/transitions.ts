@@ -14,7 +14,14 @@
  */
 import { unreachable } from "../../../errors.ts";
 import type { SagaPlan, Stage, Step } from "./plan.ts";
-import { isInProgress, type SagaEvent, type SagaRecord, type StepRecord, withEvent } from "./record.ts";
+import {
+  isInProgress,
+  type SagaEvent,
+  type SagaRecord,
+  type StepRecord,
+  type StoredOutput,
+  withEvent,
+} from "./record.ts";
 
 export type StepKind = "run" | "compensate";
 
@@ -29,7 +36,9 @@ export interface AttemptStart {
 export type SagaInput =
   /** A process has become the saga's owner. Attempts that were in flight are retried. */
   | { readonly type: "owned"; readonly takenOver: boolean }
-  | { readonly type: "done"; readonly step: string; readonly kind: StepKind; readonly output: unknown }
+  | ({ readonly type: "done"; readonly step: string; readonly kind: StepKind } & StoredOutput)
+  /** An attempt was recorded as begun, but its process is releasing the saga and did not start it. */
+  | { readonly type: "unstarted"; readonly step: string; readonly kind: StepKind }
   /** An attempt failed. `final` means that it must not be retried, and `clean` that this attempt had no effect. */
   | {
       readonly type: "failed";
@@ -82,15 +91,6 @@ export function isPastPivot({ stages }: Plan, { steps }: SagaRecord): boolean {
   return stages.some((stage) => stage.forward && stage.steps.some(({ name }) => steps[name] !== undefined));
 }
 
-/** Returns the outputs of the completed steps by name, omitting steps that returned undefined. */
-export function outputsOf({ steps }: SagaRecord): Readonly<Record<string, unknown>> {
-  return Object.fromEntries(
-    Object.entries(steps).flatMap(([name, { run, output }]) =>
-      run === "done" && output !== undefined ? [[name, output]] : [],
-    ),
-  );
-}
-
 class TransitionBuilder implements TransitionResult {
   record: SagaRecord;
   readonly begin: AttemptStart[] = [];
@@ -116,7 +116,10 @@ class TransitionBuilder implements TransitionResult {
         this.#resume();
         break;
       case "done":
-        this.#done(input.step, input.kind, input.output);
+        this.#done(input);
+        break;
+      case "unstarted":
+        this.#refundAttempt(input.step, input.kind);
         break;
       case "failed":
         this.#failed(input);
@@ -204,14 +207,22 @@ class TransitionBuilder implements TransitionResult {
     this.#fail(name, kind, `its process crashed during the last of ${attemptsMade} attempts`, false);
   }
 
-  #done(name: string, kind: StepKind, output: unknown): void {
+  /** The step stays `begun`, so the next owner starts it. */
+  #refundAttempt(name: string, kind: StepKind): void {
+    const step = this.#stepRecord(name);
+    if (step === undefined) return;
+    const { attempts, undoAttempts = 1 } = step;
+    this.#set(name, kind === "run" ? { ...step, attempts: attempts - 1 } : { ...step, undoAttempts: undoAttempts - 1 });
+  }
+
+  #done({ type: _type, step: name, kind, output, ...large }: Extract<SagaInput, { type: "done" }>): void {
     const step = this.#stepRecord(name);
     if (step === undefined) return;
     const { reason: _, ...rest } = step;
     this.#set(
       name,
       kind === "run"
-        ? { ...rest, run: "done", ...(output === undefined ? {} : { output }) }
+        ? { ...rest, run: "done", ...(output === undefined ? {} : { output }), ...large }
         : { ...rest, undo: "done" },
     );
     this.#addEvent({ what: "done", step: name, kind });

@@ -33,6 +33,8 @@ import {
 
 /** A saga is not reported until it has been idle for this long, which covers a quick restart. */
 export const GRACE_MS = 3_000;
+/** How many status keys are read to find an unfinished saga. A stuck saga keeps its `x` key. */
+const FIRST_KEYS = 16;
 const FIRST_CHECK_MS = 5_000;
 const MAX_CHECK_INTERVAL_MS = 600_000;
 
@@ -200,7 +202,8 @@ export async function checkOtherTypes(store: Store, kind: string, defined: Reado
     try {
       const keys = new SagaKeys(type, kind);
       const { key, rangeEnd } = prefixRange(keys.live);
-      const [first] = (await store.range(rangeRequest(key, { rangeEnd, limit: 1, keysOnly: true }))).kvs;
+      const { kvs } = await store.range(rangeRequest(key, { rangeEnd, limit: FIRST_KEYS, keysOnly: true }));
+      const first = kvs.find((kv) => keys.parsed(kv.key).letter !== "x");
       if (first !== undefined) await new UnmatchedSagas(store, keys).inspect(keys.parsed(first.key).id, {});
     } catch (error) {
       // The keys may be application data under a similar prefix.

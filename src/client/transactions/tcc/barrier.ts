@@ -21,6 +21,7 @@
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
+import { type StoredResult, withResult } from "../../../shared/arguments/partial-result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { refused } from "../saga/errors.ts";
 import { sha256 } from "../sha256.ts";
@@ -28,7 +29,8 @@ import { sha256 } from "../sha256.ts";
 /**
  * The result of `CallBarrier.once`.
  *
- * - `done`: the work ran now; `duplicate`: it ran earlier, and the stored result is returned
+ * - `done`: the work ran now; `duplicate`: it ran earlier, and the stored result is returned. Reading a part
+ *   that was not stored throws `RESULT_NOT_STORED`.
  * - `empty`: there was nothing to compensate, and the original call will be rejected if it arrives later
  */
 export type BarrierResult<T> =
@@ -94,6 +96,10 @@ export async function parseCallKey(key: string): Promise<ParsedCallKey> {
 async function shortenBranch(branch: string): Promise<string> {
   if (branch.length <= MAX_BRANCH_LENGTH) return branch;
   return `${branch.slice(0, TRUNCATED_PREFIX_LENGTH)}#${await sha256(new TextEncoder().encode(branch))}`;
+}
+
+export function duplicateOf<T>(key: string, stored: StoredResult): BarrierResult<T> {
+  return withResult({ did: "duplicate" }, "result", stored, `the result of ${key}`) as BarrierResult<T>;
 }
 
 /** The error for a try that arrives after its cancel. */

@@ -5,11 +5,18 @@
 
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { describe } from "../../../shared/arguments/describe.ts";
-import { stringifyResult } from "../../../shared/arguments/result.ts";
+import { type Omission, type StoredResult, storedResult } from "../../../shared/arguments/partial-result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { partiallyCommitted } from "../errors.ts";
 import { sha256 } from "../sha256.ts";
-import { type BarrierResult, type CallBarrier, cancelledBefore, malformedRow, parseCallKey } from "./barrier.ts";
+import {
+  type BarrierResult,
+  type CallBarrier,
+  cancelledBefore,
+  duplicateOf,
+  malformedRow,
+  parseCallKey,
+} from "./barrier.ts";
 
 /** The result of an SQL statement. */
 export interface SqlOutcome {
@@ -118,10 +125,10 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
               `an unfinished attempt at ${key} has left its row in ${table}, so the work ran COMMIT or DDL, or the table is not transactional`,
             );
           }
-          return { did: "duplicate", result: (own.result === null ? undefined : JSON.parse(own.result)) as T };
+          return duplicateOf(key, decodeResult(own.result));
         }
         const result = await work(tx);
-        const text = stringifyResult(result, `sqlBarrier ${table}: the result`);
+        const text = encodeResult(storedResult(result, `sqlBarrier ${table}: the result`));
         // Run the update even if there is no result to store. If the row is gone, `work` caught an error that had
         // rolled back the transaction.
         if (
@@ -135,6 +142,21 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
       });
     },
   };
+}
+
+/**
+ * Encodes a result as JSON. One that is not whole starts with a space, which `JSON.stringify` never writes, and describes
+ * the omission in an additional field. Earlier releases can therefore still read the fields that were kept.
+ */
+function encodeResult({ value, notStored }: StoredResult): string | undefined {
+  if (notStored === undefined) return JSON.stringify(value);
+  return ` ${JSON.stringify({ ...(value as object | null), $notStored: { ...notStored, isNull: value === null } })}`;
+}
+
+function decodeResult(text: string | null): StoredResult {
+  if (text?.startsWith(" ") !== true) return { value: text === null ? undefined : JSON.parse(text) };
+  const { $notStored, ...kept } = JSON.parse(text) as { $notStored: Omission & { isNull: boolean } };
+  return { value: $notStored.isNull ? null : kept, notStored: $notStored };
 }
 
 interface Row {

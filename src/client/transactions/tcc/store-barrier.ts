@@ -2,11 +2,18 @@
  * An idempotency barrier for services that keep their data in the key-value store. Its rows are keys, written in the
  * same transaction as the service's own changes.
  *
- *     barrier/<name>//<branch>/<operation>      {"by": …, "result": …}, on a lease of `keepMs`
+ *     barrier/<name>//<branch>/<operation>      {"by": …, "result": …, "notStored": …}, on a lease of `keepMs`
  */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
-import { stringifyResult } from "../../../shared/arguments/result.ts";
+import {
+  jsonBytes,
+  type Omission,
+  type StoredResult,
+  shorten,
+  storedResult,
+} from "../../../shared/arguments/partial-result.ts";
+import { tooLarge, warnNotStored } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
 import { bytesOf } from "../../../shared/wire/byte-string.ts";
@@ -17,7 +24,14 @@ import type { Kv } from "../../kv/kv.ts";
 import { keyPart, namePrefix } from "../../kv/names.ts";
 import { TRANSACTION, type Transaction, type TransactionOptions } from "../../kv/transaction.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
-import { type BarrierResult, type CallBarrier, cancelledBefore, malformedRow, parseCallKey } from "./barrier.ts";
+import {
+  type BarrierResult,
+  type CallBarrier,
+  cancelledBefore,
+  duplicateOf,
+  malformedRow,
+  parseCallKey,
+} from "./barrier.ts";
 
 /** Options of `storeBarrier`. */
 export interface StoreBarrierOptions {
@@ -42,12 +56,15 @@ interface Row {
   /** The operation that wrote the row: either the row's own operation, or the one that undoes it. */
   readonly by: string;
   readonly result?: unknown;
+  readonly notStored?: Omission | undefined;
 }
 
 const WEEK_MS = 604_800_000;
 const LEASE_MARGIN_MS = 60_000;
 /** The store's default request size limit. A larger result would make the commit fail. */
 const MAX_RESULT_BYTES = 1.5 * 1024 * 1024;
+/** A shortened result leaves space in the request for the work's own writes. */
+const MAX_SHORTENED_BYTES = 1_400_000;
 
 /**
  * Creates an idempotency barrier in the key-value store.
@@ -100,10 +117,10 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
           if (own === null) for (const rowOperation of [undoes, operation]) put(rowOperation, { by: operation });
           return { did: "empty" };
         }
-        if (own !== null) return { did: "duplicate", result: own.result as T };
+        if (own !== null) return duplicateOf(key, { value: own.result, notStored: own.notStored });
         const result = await work(tx);
-        const text = stringifyResult(result, `storeBarrier ${JSON.stringify(name)}: the result`, MAX_RESULT_BYTES);
-        put(operation, { by: operation, result: text === undefined ? undefined : JSON.parse(text) });
+        const { value, notStored } = rowResult(result, `storeBarrier ${JSON.stringify(name)}: the result`);
+        put(operation, { by: operation, result: value, notStored });
         return { did: "done", result };
       };
       const attempt = async (): Promise<BarrierResult<T>> => {
@@ -120,4 +137,13 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
       }
     },
   };
+}
+
+function rowResult(result: unknown, description: string): StoredResult {
+  const stored = storedResult(result, description);
+  const bytes = jsonBytes(stored.value);
+  if (bytes <= MAX_RESULT_BYTES) return stored;
+  const why = tooLarge(bytes, MAX_RESULT_BYTES);
+  warnNotStored(description, why);
+  return shorten(stored, MAX_SHORTENED_BYTES, why);
 }

@@ -18,6 +18,7 @@ import { implementation, invalidArgument, required, type Spec } from "../../../s
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { SessionSource } from "../../session/session.ts";
+import { withOutputOf } from "../saga/outputs.ts";
 import {
   type CompensationContext,
   SagaPlan,
@@ -110,8 +111,7 @@ export class TccPlan<Input, Outputs> {
       };
       confirms[`${name}${CONFIRM}`] = {
         run: async (input, context) => {
-          const output = (context.outputs as Readonly<Record<string, unknown>>)[name] ?? null;
-          await service.confirm(input, serviceContext({ ...context, output }, name, "confirm"));
+          await service.confirm(input, serviceContext(withOutputOf(context, name), name, "confirm"));
           // No later step needs the result of `confirm`, so it is not stored.
           return undefined;
         },
@@ -134,7 +134,9 @@ function serviceContext<Context extends StepContext<unknown>>(
   operation: string,
 ): Context {
   const branch = `${context.branch.slice(0, context.branch.lastIndexOf("/"))}/${name}`;
-  return { ...context, step: name, branch, key: `${branch}/${operation}` };
+  // A spread would read `output`, which throws if it was not stored.
+  const copy = Object.defineProperties({}, Object.getOwnPropertyDescriptors(context)) as Context;
+  return Object.assign(copy, { step: name, branch, key: `${branch}/${operation}` });
 }
 
 /**

@@ -2,7 +2,7 @@
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { describe, isPlainObject } from "../../../shared/arguments/describe.ts";
 import { intendedOption } from "../../../shared/arguments/near-miss.ts";
-import { stringifyResult } from "../../../shared/arguments/result.ts";
+import { storedPart, storedResult } from "../../../shared/arguments/partial-result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { MAX_PART_LENGTH } from "../../kv/names.ts";
@@ -63,8 +63,8 @@ export function checkSchedule<T extends object>(given: T): T {
     extra.push([key, value]);
     Reflect.deleteProperty(options, key);
   }
-  const stored = stringifyResult(Object.fromEntries(extra), `${CALL}: an unknown option`) ?? "{}";
-  return { ...(JSON.parse(stored) as object), ...options } as T;
+  const stored = storedPart(storedResult(Object.fromEntries(extra), `${CALL}: an unknown option`));
+  return { ...(stored as object), ...options } as T;
 }
 
 /**
