@@ -261,26 +261,20 @@ export {
   type ScheduleOptions,
   Schedules,
 } from "./client/work/schedules/schedules.ts";
-export type { TaskContext, TaskGuard } from "./client/work/tasks/attempt-context.ts";
 export type { CancelAllOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
-export type { Join, TaskOutcome, TaskReference } from "./client/work/tasks/dependencies.ts";
-export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/events.ts";
-export type { FailedTasksOptions, TaskRetryOptions } from "./client/work/tasks/failed.ts";
+export type { TaskMessageOptions, TaskMessageSent } from "./client/work/tasks/changes/mailbox.ts";
+export type { TaskRemoveOptions } from "./client/work/tasks/changes/remove.ts";
+export type { RescheduleOptions } from "./client/work/tasks/changes/reschedule.ts";
+export type { StepSelector } from "./client/work/tasks/changes/restore.ts";
+export type { FailedTasksOptions, TaskRetryOptions } from "./client/work/tasks/changes/retry.ts";
 export { type TaskDetails, TaskHandle, type TaskStatus } from "./client/work/tasks/handle.ts";
-export type { TaskListOptions, TaskState, TaskSummary } from "./client/work/tasks/list.ts";
-export type {
-  KeyLimits,
-  SubmitOptions,
-  TaskOptions,
-  TaskSubmission,
-  ValidatedTaskOptions,
-} from "./client/work/tasks/options.ts";
-export type { TaskPage, TaskPageOptions } from "./client/work/tasks/page.ts";
-export type { TaskPageEntry } from "./client/work/tasks/page-details.ts";
-export type { StepKind, TaskWait } from "./client/work/tasks/record.ts";
-export type { TaskRemoveOptions } from "./client/work/tasks/remove.ts";
-export type { RescheduleOptions } from "./client/work/tasks/reschedule.ts";
-export type { StandardSchema, StandardSchemaResult } from "./client/work/tasks/schema.ts";
+export type { TaskListOptions, TaskState, TaskSummary } from "./client/work/tasks/listing/list.ts";
+export type { TaskPage, TaskPageOptions } from "./client/work/tasks/listing/page.ts";
+export type { TaskPageEntry } from "./client/work/tasks/listing/page-details.ts";
+export type { PendingMessage, TaskStep, TaskTimeline } from "./client/work/tasks/listing/timeline.ts";
+export type { StepKind, TaskWait } from "./client/work/tasks/state/record.ts";
+export type { AttemptFailure, TaskError } from "./client/work/tasks/state/task-error.ts";
+export type { TaskContext, TaskGuard } from "./client/work/tasks/steps/attempt-context.ts";
 export type {
   ChildOptions,
   ChildTaskType,
@@ -288,12 +282,16 @@ export type {
   TaskReceiveOptions,
   TaskStepContext,
 } from "./client/work/tasks/steps/context.ts";
-export type { TaskMessageOptions, TaskMessageSent } from "./client/work/tasks/steps/mailbox.ts";
-export type { StepSelector } from "./client/work/tasks/steps/restore.ts";
-export type { PendingMessage, TaskStep, TaskTimeline } from "./client/work/tasks/steps/timeline.ts";
+export type { Join, TaskOutcome, TaskReference } from "./client/work/tasks/store/dependencies.ts";
+export type {
+  KeyLimits,
+  SubmitOptions,
+  TaskOptions,
+  TaskSubmission,
+  ValidatedTaskOptions,
+} from "./client/work/tasks/store/options.ts";
+export type { StandardSchema, StandardSchemaResult } from "./client/work/tasks/store/schema.ts";
 export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
-export type { AttemptFailure, TaskError } from "./client/work/tasks/task-error.ts";
-export { TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/task-worker.ts";
 export {
   type DurableHandler,
   type TaskCounts,
@@ -302,6 +300,8 @@ export {
   Tasks,
   TaskType,
 } from "./client/work/tasks/tasks.ts";
+export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/worker/events.ts";
+export { TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
 export type { TopicFrom } from "./client/work/topics/offset.ts";
 export type { Published, PublishOptions } from "./client/work/topics/publisher.ts";
 export type { Retention } from "./client/work/topics/retention.ts";

@@ -7,8 +7,8 @@ import { hasCode, OperationContext } from "../client/context/operation-context.t
 import { CONSUMER } from "../client/work/queue/consumer-options.ts";
 import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
-import { TASK } from "../client/work/tasks/options.ts";
-import { WORKER } from "../client/work/tasks/task-worker.ts";
+import { TASK } from "../client/work/tasks/store/options.ts";
+import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
 import type { ProcessorOptions, Quorate, TaskType, TaskWorker, TaskWorkerOptions } from "../index.ts";
 import { invalidArgument, pick } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";

@@ -1,8 +1,8 @@
 /** Implements the `quorate task` subcommands that change existing tasks. A change of many tasks needs `--all`. */
 import { type Command, Option } from "commander";
 import type { CancelAllOptions, TaskPurgeOptions } from "../../client/work/tasks/bulk-changes.ts";
-import type { TaskRetryOptions } from "../../client/work/tasks/failed.ts";
-import type { StepKind } from "../../client/work/tasks/record.ts";
+import type { TaskRetryOptions } from "../../client/work/tasks/changes/retry.ts";
+import type { StepKind } from "../../client/work/tasks/state/record.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, type Output, withQuorate } from "../client-options.ts";

@@ -1,8 +1,8 @@
 /** Formats a task's details, steps and errors for a terminal. */
 import type { TaskDetails } from "../../client/work/tasks/handle.ts";
-import type { TaskWait } from "../../client/work/tasks/record.ts";
-import type { TaskStep } from "../../client/work/tasks/steps/timeline.ts";
-import type { TaskError } from "../../client/work/tasks/task-error.ts";
+import type { TaskStep } from "../../client/work/tasks/listing/timeline.ts";
+import type { TaskWait } from "../../client/work/tasks/state/record.ts";
+import type { TaskError } from "../../client/work/tasks/state/task-error.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";
 

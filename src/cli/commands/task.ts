@@ -2,7 +2,7 @@
 
 import { type Command, Option } from "commander";
 import type { TaskDetails, TaskHandle, TaskStatus } from "../../client/work/tasks/handle.ts";
-import type { TaskListOptions, TaskSummary } from "../../client/work/tasks/list.ts";
+import type { TaskListOptions, TaskSummary } from "../../client/work/tasks/listing/list.ts";
 import { readable, withoutUnreadable } from "../../client/work/tasks/readable.ts";
 import type { SubmitOptions } from "../../client/work/tasks/tasks.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";

@@ -12,10 +12,10 @@
  * ```
  */
 
-import type { TaskContext } from "../work/tasks/attempt-context.ts";
-import type { StandardSchema } from "../work/tasks/schema.ts";
-import type { TaskWorkerOptions } from "../work/tasks/task-worker.ts";
+import type { TaskContext } from "../work/tasks/steps/attempt-context.ts";
+import type { StandardSchema } from "../work/tasks/store/schema.ts";
 import type { TaskOptions } from "../work/tasks/tasks.ts";
+import type { TaskWorkerOptions } from "../work/tasks/worker/task-worker.ts";
 import type { Quorate } from "./quorate.ts";
 
 /** A task handler with any input, result and checkpoint type. To use steps, declare its context as `DurableContext`. */

@@ -9,7 +9,7 @@ const delivery = "src/client/work/queue/delivery.ts";
 const deliveryState = "src/client/work/queue/delivery-state.ts";
 const attemptCount = "src/client/work/queue/attempt-count.ts";
 const schedules = "src/client/work/schedules/schedules.ts";
-const settler = "src/client/work/tasks/task-settler.ts";
+const settler = "src/client/work/tasks/worker/task-settler.ts";
 
 export const work: readonly Mutant[] = [
   {
@@ -170,7 +170,7 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A task's effects are committed before its result, in a separate transaction, so a crash in between applies them twice.",
-    source: "client/work/tasks/attempt.ts; exactly-once effects",
+    source: "client/work/tasks/worker/attempt.ts; exactly-once effects",
     engine: "any",
     profile: "tasks",
     patches: [
@@ -216,12 +216,12 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "Admission ignores the slots that a key's tasks hold, so more of them run than its concurrency limit allows.",
-    source: "client/work/tasks/key-limiter.ts",
+    source: "client/work/tasks/limits/key-limiter.ts",
     engine: "any",
     profile: "tasks",
     patches: [
       {
-        file: "src/client/work/tasks/key-limiter.ts",
+        file: "src/client/work/tasks/limits/key-limiter.ts",
         text: "concurrency - rangeAt(responses, 2).count",
         replacement: "concurrency",
       },

@@ -9,7 +9,7 @@ import { MultiHold } from "../../coordination/multi-lock.ts";
 import { permissionDenied } from "../../drivers/errors.ts";
 import { fenced } from "../../session/errors.ts";
 import { Delivery } from "../../work/queue/delivery.ts";
-import { Attempt } from "../../work/tasks/attempt.ts";
+import { Attempt } from "../../work/tasks/worker/attempt.ts";
 import type { Statement } from "./connection/database.ts";
 import { CHECKED, GUARD_RAISED, HELD, TRANSACTION_MARK } from "./sql/guard.ts";
 import { firstValueOf, type SqlClient, sqlStateIn } from "./sql-client.ts";

@@ -11,8 +11,8 @@ import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { namePrefix, textOfPart } from "../../kv/names.ts";
 import { prefixRange, rangeRequest } from "../../kv/requests.ts";
-import { TaskKeys } from "../tasks/keys.ts";
-import { decodeRecord } from "../tasks/record.ts";
+import { TaskKeys } from "../tasks/state/keys.ts";
+import { decodeRecord } from "../tasks/state/record.ts";
 import { positionOf, type RunPosition, type StoredSchedule } from "./stored-schedule.ts";
 
 const PAGE_SIZE = 200;

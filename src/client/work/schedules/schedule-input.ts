@@ -2,7 +2,7 @@
  * A schedule's input. It is stored in the form that its tasks carry, so a scheduler needs neither the task type's codec nor
  * its schema.
  */
-import { isEncoded } from "../tasks/task-codec.ts";
+import { isEncoded } from "../tasks/store/task-codec.ts";
 import type { TaskType } from "../tasks/task-type.ts";
 import type { When } from "./calendar.ts";
 import type { ScheduleOptions } from "./stored-schedule.ts";

@@ -5,7 +5,7 @@ import { hasCode } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { keyPart, textOfPart } from "../../kv/names.ts";
-import { SUBMIT, type SubmitOptions } from "../tasks/options.ts";
+import { SUBMIT, type SubmitOptions } from "../tasks/store/options.ts";
 import type { When } from "./calendar.ts";
 
 /** Policy for runs missed while no scheduler ran: skip them, submit one task, or submit one each (up to 1000). */

@@ -4,12 +4,12 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { BULK, type BulkOptions, oneOrMore } from "../bulk.ts";
-import { cancelTasks } from "./cancel.ts";
-import { listTasks, type TaskState } from "./list.ts";
-import { countTasks, pageOfTasks, type TaskPage } from "./page.ts";
-import { removeOps } from "./remove.ts";
-import { changeTasks, type StoredTask, TASKS_PER_CHANGE } from "./stored-task.ts";
-import type { TaskTypeContext } from "./type-context.ts";
+import { cancelTasks } from "./changes/cancel.ts";
+import { removeOps } from "./changes/remove.ts";
+import { listTasks, type TaskState } from "./listing/list.ts";
+import { countTasks, pageOfTasks, type TaskPage } from "./listing/page.ts";
+import { changeTasks, type StoredTask, TASKS_PER_CHANGE } from "./store/stored-task.ts";
+import type { TaskTypeContext } from "./store/type-context.ts";
 
 /** Options of `TaskType.cancelAll`. */
 export interface CancelAllOptions extends BulkOptions {

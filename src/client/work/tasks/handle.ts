@@ -11,21 +11,21 @@ import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, getOp, rangeAt } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { attemptCountOf } from "../queue/attempt-count.ts";
-import { cancelTask } from "./cancel.ts";
-import type { TaskReference } from "./dependencies.ts";
-import { taskCancelled, taskFailed, taskUnknown } from "./errors.ts";
-import { RETRY, retryTask, type TaskRetryOptions } from "./failed.ts";
-import { readFinishedHistory, readInput, readOpenHistory } from "./history.ts";
-import { blockingKeys } from "./location.ts";
-import { readResult, withResult } from "./outcome.ts";
-import { decodeRecord, type History, type TaskRecord, type TaskWait } from "./record.ts";
-import { REMOVE, removeTask, type TaskRemoveOptions } from "./remove.ts";
-import { type RescheduleOptions, rescheduleTask } from "./reschedule.ts";
-import { currentDueAt, currentWaits } from "./steps/current-waits.ts";
-import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "./steps/mailbox.ts";
-import { readTimeline, type TaskTimeline } from "./steps/timeline.ts";
-import type { AttemptFailure } from "./task-error.ts";
-import type { TaskTypeContext } from "./type-context.ts";
+import { cancelTask } from "./changes/cancel.ts";
+import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "./changes/mailbox.ts";
+import { REMOVE, removeTask, type TaskRemoveOptions } from "./changes/remove.ts";
+import { type RescheduleOptions, rescheduleTask } from "./changes/reschedule.ts";
+import { RETRY, retryTask, type TaskRetryOptions } from "./changes/retry.ts";
+import { readTimeline, type TaskTimeline } from "./listing/timeline.ts";
+import { taskCancelled, taskFailed, taskUnknown } from "./state/errors.ts";
+import { blockingKeys } from "./state/location.ts";
+import { decodeRecord, type History, type TaskRecord, type TaskWait } from "./state/record.ts";
+import type { AttemptFailure } from "./state/task-error.ts";
+import { currentDueAt, currentWaits } from "./store/current-waits.ts";
+import type { TaskReference } from "./store/dependencies.ts";
+import { readFinishedHistory, readInput, readOpenHistory } from "./store/history.ts";
+import { readResult, withResult } from "./store/outcome.ts";
+import type { TaskTypeContext } from "./store/type-context.ts";
 
 /**
  * A task's state. A `blocked` task is waiting for dependencies or per-key limits. A `waiting` task is waiting for a

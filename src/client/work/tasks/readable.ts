@@ -5,7 +5,7 @@
 import { tagOf } from "../../../shared/arguments/json.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
 import { structured } from "../../codec/structured.ts";
-import { isEncoded, TaskCodec } from "./task-codec.ts";
+import { isEncoded, TaskCodec } from "./store/task-codec.ts";
 
 /** Limits the copies of repeated references, whose number can be exponential in the stored size. */
 const MAX_REPEATS = 10_000;

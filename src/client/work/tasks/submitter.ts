@@ -15,18 +15,18 @@ import { type DebouncedOptions, rejectDebounceInTransaction, withUsableDebounce 
 import { checkKeyLengths } from "../key-lengths.ts";
 import type { Queue } from "../queue/queue.ts";
 import { type ExtraOps, type MessageLocation, type OwnerSendOptions } from "../queue/sender.ts";
-import { type Enqueue, submitDebounced } from "./debounced-submit.ts";
-import { encodeBlocked } from "./dependencies.ts";
-import { namesItself, requireDuplicate, warnAboutCycle } from "./dependency-cycles.ts";
+import { type Enqueue, submitDebounced } from "./changes/debounced-submit.ts";
+import { namesItself, requireDuplicate, warnAboutCycle } from "./changes/dependency-cycles.ts";
+import { type QueueTimeouts, queueTimeoutsOf } from "./changes/queue-timeouts.ts";
 import { TaskHandle } from "./handle.ts";
-import { TASK_HEADER } from "./key-limiter.ts";
-import { releaseTarget } from "./location.ts";
-import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./options.ts";
-import { type QueueTimeouts, queueTimeoutsOf } from "./queue-timeouts.ts";
-import { encodeOpen, type Job, type TaskReference } from "./record.ts";
-import { parseInput } from "./schema.ts";
-import { attemptsOf } from "./task-codec.ts";
-import type { TaskTypeContext } from "./type-context.ts";
+import { TASK_HEADER } from "./limits/key-limiter.ts";
+import { releaseTarget } from "./state/location.ts";
+import { encodeOpen, type Job, type TaskReference } from "./state/record.ts";
+import { encodeBlocked } from "./store/dependencies.ts";
+import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./store/options.ts";
+import { parseInput } from "./store/schema.ts";
+import { attemptsOf } from "./store/task-codec.ts";
+import type { TaskTypeContext } from "./store/type-context.ts";
 
 /** Maximum number of submissions that `submitAll` has in flight. */
 const SUBMIT_BATCH = 1_024;

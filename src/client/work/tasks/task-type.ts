@@ -12,31 +12,31 @@ import { Queue } from "../queue/queue.ts";
 import { type ExtraOps } from "../queue/sender.ts";
 import { trackWorker } from "../running-workers.ts";
 import { type WorkerInfo, workersOf } from "../workers.ts";
-import type { Attempt } from "./attempt.ts";
-import type { TaskContext } from "./attempt-context.ts";
 import { type CancelAllOptions, cancelAll, purgeTasks, type TaskPurgeOptions } from "./bulk-changes.ts";
-import { attemptRulesOf } from "./claimed-task.ts";
-import type { CompletionWatcher } from "./completion-watcher.ts";
-import { type FailedTasksOptions, removeFailed, retryFailed } from "./failed.ts";
+import { type FailedTasksOptions, removeFailed, retryFailed } from "./changes/retry.ts";
 import { TaskHandle } from "./handle.ts";
-import { TaskKeys } from "./keys.ts";
-import { listTasks, type TaskListOptions, type TaskState, type TaskSummary } from "./list.ts";
+import { listTasks, type TaskListOptions, type TaskState, type TaskSummary } from "./listing/list.ts";
+import { type BoundedCounts, countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./listing/page.ts";
+import { TaskKeys } from "./state/keys.ts";
+import { type Job } from "./state/record.ts";
+import type { TaskContext } from "./steps/attempt-context.ts";
+import type { ChildType } from "./steps/children.ts";
+import type { DurableContext } from "./steps/context.ts";
+import type { CompletionWatcher } from "./store/completion-watcher.ts";
 import {
   type SubmitOptions,
   TASK,
   type TaskOptions,
   type TaskSubmission,
   type ValidatedTaskOptions,
-} from "./options.ts";
-import { type BoundedCounts, countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./page.ts";
-import { type Job } from "./record.ts";
-import { parseInput } from "./schema.ts";
-import type { ChildType } from "./steps/children.ts";
-import type { DurableContext } from "./steps/context.ts";
+} from "./store/options.ts";
+import { parseInput } from "./store/schema.ts";
+import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-codec.ts";
+import type { TaskTypeContext } from "./store/type-context.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
-import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./task-codec.ts";
-import { TaskWorker, type TaskWorkerOptions, WORKER } from "./task-worker.ts";
-import type { TaskTypeContext } from "./type-context.ts";
+import type { Attempt } from "./worker/attempt.ts";
+import { attemptRulesOf } from "./worker/claimed-task.ts";
+import { TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
 
 /**
  * Runs a task. The result is stored as JSON, or with the type's codec.

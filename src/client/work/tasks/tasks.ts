@@ -22,10 +22,10 @@ import type { CallOptions } from "../../connection/store.ts";
 import { listNames } from "../../kv/list-names.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
-import { CompletionWatcher } from "./completion-watcher.ts";
-import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./options.ts";
+import { CompletionWatcher } from "./store/completion-watcher.ts";
+import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./store/options.ts";
 import { type DurableHandler, type TaskCounts, type TaskHandler, type TaskServices, TaskType } from "./task-type.ts";
-import type { TaskWorker, TaskWorkerOptions } from "./task-worker.ts";
+import type { TaskWorker, TaskWorkerOptions } from "./worker/task-worker.ts";
 
 export type { DurableHandler, SubmitOptions, TaskCounts, TaskHandler, TaskOptions };
 export { TaskType };

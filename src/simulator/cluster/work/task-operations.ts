@@ -1,10 +1,10 @@
 /** Workload operations that submit, await, reschedule, cancel and execute tasks. */
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { snooze } from "../../../client/context/snooze.ts";
-import type { TaskContext } from "../../../client/work/tasks/attempt-context.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
-import type { TaskWorker } from "../../../client/work/tasks/task-worker.ts";
+import type { TaskContext } from "../../../client/work/tasks/steps/attempt-context.ts";
 import type { TaskDefinition, TaskOptions, TaskType } from "../../../client/work/tasks/tasks.ts";
+import type { TaskWorker } from "../../../client/work/tasks/worker/task-worker.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { EFFECT_PREFIX, GUARDED_PREFIX, KEY_CONCURRENCY, type TaskRun } from "./history.ts";

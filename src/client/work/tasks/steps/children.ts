@@ -4,15 +4,15 @@ import { hasCode, OperationContext } from "../../../context/operation-context.ts
 import { rangeRequest } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { ExtraOps } from "../../queue/sender.ts";
-import { readRecords } from "../dependencies.ts";
-import { retryTask } from "../failed.ts";
-import { SUBMIT, type SubmitOptions } from "../options.ts";
-import { readResult } from "../outcome.ts";
-import { encodeJson, type Job, type TaskReference } from "../record.ts";
-import type { TaskTypeContext } from "../type-context.ts";
+import { retryTask } from "../changes/retry.ts";
+import { childOutcome, notStoredError } from "../state/child-outcome.ts";
+import { encodeJson, type Job, type TaskReference } from "../state/record.ts";
+import { idempotencyKey, PATHS, type Step } from "../state/step-format.ts";
+import { readRecords } from "../store/dependencies.ts";
+import { SUBMIT, type SubmitOptions } from "../store/options.ts";
+import { readResult } from "../store/outcome.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 import type { ChildOptions } from "./context.ts";
-import { idempotencyKey, PATHS, type Step } from "./format.ts";
-import { childOutcome, notStoredError } from "./outcomes.ts";
 import type { StepLog } from "./step-log.ts";
 import type { Ending } from "./waits.ts";
 

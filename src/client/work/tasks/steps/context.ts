@@ -1,6 +1,7 @@
 /** The public types of durable steps. `docs/internals/steps.md` explains how they work. */
-import type { TaskContext } from "../attempt-context.ts";
-import type { SubmitOptions } from "../options.ts";
+
+import type { SubmitOptions } from "../store/options.ts";
+import type { TaskContext } from "./attempt-context.ts";
 
 /** What the function of a step receives. */
 export interface TaskStepContext {

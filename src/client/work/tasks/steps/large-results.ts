@@ -15,7 +15,7 @@ import {
   type StepData,
   sizeOf,
   valueBytesOf,
-} from "./format.ts";
+} from "../state/step-format.ts";
 
 const RESULTS_PER_READ = 8;
 

@@ -10,7 +10,7 @@ import { warnOnce } from "../../../../shared/arguments/warning.ts";
 import { putOp } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { warnIfLasting } from "../../retried-errors.ts";
-import { PATHS } from "./format.ts";
+import { PATHS } from "../state/step-format.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 import type { StepLog } from "./step-log.ts";
 

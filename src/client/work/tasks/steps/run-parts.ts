@@ -1,9 +1,9 @@
 /** The types that the parts of one run of a handler share. */
 import type { QuorateError } from "../../../../errors.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import type { Effects } from "../effects.ts";
-import type { Job, Suspension } from "../record.ts";
-import type { TaskTypeContext } from "../type-context.ts";
+import type { Effects } from "../state/effects.ts";
+import type { Job, Suspension } from "../state/record.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 import type { StepLog } from "./step-log.ts";
 import type { StepPromise } from "./step-promise.ts";
 

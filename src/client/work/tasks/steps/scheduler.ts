@@ -5,8 +5,8 @@
  * handler therefore sees the same winner of a race, and numbers the repeated names of concurrent branches alike.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
-import { NEVER } from "../record.ts";
-import { PATHS, type Step } from "./format.ts";
+import { NEVER } from "../state/record.ts";
+import { PATHS, type Step } from "../state/step-format.ts";
 import type { Call } from "./run-parts.ts";
 import type { StepLog } from "./step-log.ts";
 import type { StepPromise } from "./step-promise.ts";

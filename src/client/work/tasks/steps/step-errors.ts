@@ -2,8 +2,8 @@
 import { GrpcStatus, isError, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { NonRetryableError } from "../../non-retryable.ts";
-import { type TaskError, toTaskError } from "../task-error.ts";
-import { MAX_STEP_BYTES, MAX_STEPS, type Step, type ThrownValue } from "./format.ts";
+import { MAX_STEP_BYTES, MAX_STEPS, type Step, type ThrownValue } from "../state/step-format.ts";
+import { type TaskError, toTaskError } from "../state/task-error.ts";
 
 const CHILD_STATUS: Readonly<Record<string, GrpcStatus | undefined>> = {
   TASK_FAILED: GrpcStatus.aborted,

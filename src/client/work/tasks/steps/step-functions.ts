@@ -1,10 +1,10 @@
 /** Runs the functions of a handler's steps, and encodes what they return. */
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
-import { checkSize } from "../record.ts";
-import type { TaskCodec } from "../task-codec.ts";
+import { checkSize } from "../state/record.ts";
+import { idempotencyKey, type Step } from "../state/step-format.ts";
+import type { TaskCodec } from "../store/task-codec.ts";
 import type { TaskStepContext } from "./context.ts";
-import { idempotencyKey, type Step } from "./format.ts";
 import type { StepHost } from "./run-parts.ts";
 import type { StepPromise } from "./step-promise.ts";
 import { bytesOf, type Finish, type StepResults } from "./step-results.ts";

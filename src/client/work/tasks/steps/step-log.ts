@@ -8,13 +8,13 @@ import { deleteOp, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { hiddenPartition, isHidden } from "../../queue/layout.ts";
 import type { MessageLocation } from "../../queue/sender.ts";
-import { type TaskKeys } from "../keys.ts";
-import { generationOf, splitValue } from "../large-value.ts";
-import { type Job, MAX_VALUE_BYTES } from "../record.ts";
-import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "./archive.ts";
-import { chunkPathsOf, encodeItem, PATHS, type Step, type StepData, stepsIn } from "./format.ts";
+import { type TaskKeys } from "../state/keys.ts";
+import { generationOf, splitValue } from "../state/large-value.ts";
+import { type Job, MAX_VALUE_BYTES } from "../state/record.ts";
+import { chunkPathsOf, encodeItem, PATHS, type Step, type StepData, stepsIn } from "../state/step-format.ts";
+import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "../store/archive.ts";
+import { guardMailbox, readSteps } from "../store/read-steps.ts";
 import { readLargeResults } from "./large-results.ts";
-import { guardMailbox, readSteps } from "./read.ts";
 
 const MAX_KEYS_PER_WRITE = 32;
 

@@ -7,8 +7,8 @@
 import { reasonOf } from "../../../context/error-message.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
-import { encodeJson, type StepKind } from "../record.ts";
-import { type Step, sizeOf, valueOf } from "./format.ts";
+import { encodeJson, type StepKind } from "../state/record.ts";
+import { type Step, sizeOf, valueOf } from "../state/step-format.ts";
 import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { checkBytes, checkCapacity, errorOf, failureOf } from "./step-errors.ts";

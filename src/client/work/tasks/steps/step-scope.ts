@@ -1,5 +1,5 @@
 /** Tells whether code runs inside the function of a step, which later runs of the handler skip. */
-import type { Effect } from "../effects.ts";
+import type { Effect } from "../state/effects.ts";
 
 /** It references no runner, because a connection that the step opens retains its scope. */
 export interface StepScope {

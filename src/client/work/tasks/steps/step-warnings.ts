@@ -1,6 +1,6 @@
 /** Warns about handlers that work, but probably not as intended. Each warning appears once per task type. */
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
-import type { Step } from "./format.ts";
+import type { Step } from "../state/step-format.ts";
 
 function warn(type: string, code: string, topic: string, problem: string): void {
   warnOnce(`task ${JSON.stringify(type)}: ${problem}`, code, `${topic} in task ${type}`);

@@ -6,10 +6,10 @@ import type { RequestOp } from "../../../../shared/wire/kv.ts";
 import { comparison, deleteOp, deletePrefixOp, isAbsent, prefixEnd, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { MessageLocation } from "../../queue/sender.ts";
-import { encodeLimitKey } from "../keys.ts";
-import { delayTarget } from "../location.ts";
-import { type Job, MAX_LISTED_WAITS, type Suspension } from "../record.ts";
-import type { TaskTypeContext } from "../type-context.ts";
+import { encodeLimitKey } from "../state/keys.ts";
+import { delayTarget } from "../state/location.ts";
+import { type Job, MAX_LISTED_WAITS, type Suspension } from "../state/record.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 
 interface Suspending {
   readonly suspension: Suspension;

@@ -1,7 +1,7 @@
 /** Decides how the sleeps, receives and calls of a task end, from its inbox and the time. */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
-import { MAX_LISTED_WAITS, NEVER, type Suspension } from "../record.ts";
-import { type ChildOutcome, decodeItem, type Message, PATHS, type Step } from "./format.ts";
+import { MAX_LISTED_WAITS, NEVER, type Suspension } from "../state/record.ts";
+import { type ChildOutcome, decodeItem, type Message, PATHS, type Step } from "../state/step-format.ts";
 import type { StepLog } from "./step-log.ts";
 
 /** How a wait ends. */

@@ -1,8 +1,8 @@
 /** Joins what the handlers recorded with what the store committed. It is the only part that knows the stored layout. */
 import { messageIdOf } from "../../../../client/work/queue/layout.ts";
-import { TaskKeys } from "../../../../client/work/tasks/keys.ts";
-import { decodeRecord, type TaskRecord } from "../../../../client/work/tasks/record.ts";
-import { decodeItem, PATHS, type Step, valueOf } from "../../../../client/work/tasks/steps/format.ts";
+import { TaskKeys } from "../../../../client/work/tasks/state/keys.ts";
+import { decodeRecord, type TaskRecord } from "../../../../client/work/tasks/state/record.ts";
+import { decodeItem, PATHS, type Step, valueOf } from "../../../../client/work/tasks/state/step-format.ts";
 import type { EventTime, ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { Execution, FlowResult, HandlerRun, StepsHistory, Workflow } from "../../steps/history.ts";

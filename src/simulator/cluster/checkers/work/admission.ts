@@ -14,7 +14,7 @@ const PREFIX = "task/job//";
 
 export const admission: WorkChecker = {
   name: NAME,
-  source: "client/work/tasks/key-limiter.ts, dependency-resolver.ts",
+  source: "client/work/tasks/limits/key-limiter.ts, dependency-resolver.ts",
   check(_, reference) {
     const histories = taskHistories(reference);
     const tasksByMessage = new Map<string, { readonly id: string; readonly key: string | undefined }>();

@@ -1,0 +1,177 @@
+/**
+ * Sends messages to a task. A message is stored together with its ID and a notice for the workers (`resumer.ts`), on
+ * condition that the task is unfinished and the mailbox's totals are unchanged. Those totals number the messages.
+ */
+import type { QuorateError } from "../../../../errors.ts";
+import { checkOptions, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
+import { Backoff } from "../../../connection/backoff.ts";
+import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
+import type { CallOptions } from "../../../connection/store.ts";
+import { hasCode, type OperationContext, tryOnceIfZeroTimeout } from "../../../context/operation-context.ts";
+import { identifier } from "../../../kv/names.ts";
+import { comparison, deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { clusterContext } from "../../../session/cluster-context.ts";
+import { outcomeUnknown } from "../../../session/errors.ts";
+import { SharedState } from "../../../session/shared-state.ts";
+import { taskFinished, taskUnknown } from "../state/errors.ts";
+import { decodeRecord, encodeJson, isOpenAt } from "../state/record.ts";
+import {
+  encodeItem,
+  MAX_MAILBOX_BYTES,
+  MAX_MESSAGE_BYTES,
+  MAX_MESSAGES,
+  PATHS,
+  stepName,
+  type Totals,
+  totalsOf,
+} from "../state/step-format.ts";
+import { readArchive } from "../store/archive.ts";
+import { readFinishedHistory } from "../store/history.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import { checkMessageKeys } from "./key-check.ts";
+
+/** Options of `TaskHandle.send`. */
+export interface TaskMessageOptions extends CallOptions {
+  /** The message's ID. Further messages to this task with the same ID are ignored; default: a generated ID. */
+  readonly id?: string;
+}
+
+/** The result of `TaskHandle.send`. */
+export interface TaskMessageSent {
+  /** True if the task was already sent a message with this ID, so nothing was written. */
+  readonly duplicate: boolean;
+}
+
+interface Outgoing {
+  readonly taskId: string;
+  readonly name: string;
+  readonly id: string;
+  readonly value: ByteString;
+}
+
+/** How long a send waits for a task that is failing. Its worker may have crashed. */
+const MAX_FAILING_MS = 3_000;
+const CALL = "task.send";
+const SEND: Spec<TaskMessageOptions> = { ...is.CALL, id: identifier };
+
+/** The last send to each task. A client's sends take turns, which keeps their order and avoids conflicts. */
+const lastSends = new SharedState<Map<string, Promise<unknown>>>();
+
+/** @param findTask runs a function again if the task was unknown because it was still in the store's inbox */
+export async function sendMessage(
+  typeContext: TaskTypeContext,
+  taskId: string,
+  given: { readonly name: string; readonly value: unknown; readonly options: TaskMessageOptions | undefined },
+  findTask: <T>(ctx: OperationContext, run: () => Promise<T>) => Promise<T>,
+): Promise<TaskMessageSent> {
+  const { store, type, codec } = typeContext;
+  const name = stepName(given.name, CALL, "name");
+  const { id = store.random.uint64().toString(36), ...call } = checkOptions(CALL, given.options, SEND);
+  const stored = codec.storeInput(given.value, CALL, false, "value");
+  const value = stored === undefined ? "" : encodeJson(stored);
+  if (value.length > MAX_MESSAGE_BYTES) {
+    throw invalidArgument(
+      `${CALL}: value has ${value.length} bytes, limit is ${MAX_MESSAGE_BYTES}; store the data separately and send a reference`,
+    );
+  }
+  using ctx = clusterContext(store, tryOnceIfZeroTimeout(call));
+  const last = lastSends.get(store, type, () => new Map());
+  const previous = last.get(taskId);
+  const sending = (async () => {
+    if (previous !== undefined) await ctx.race(previous);
+    await checkMessageKeys(typeContext, taskId, { name, id }, ctx);
+    return await findTask(ctx, () => send(typeContext, { taskId, name, id, value }, ctx));
+  })();
+  const settled = Promise.allSettled([previous, sending]).then(() => {
+    if (last.get(taskId) === settled) last.delete(taskId);
+  });
+  last.set(taskId, settled);
+  return await sending;
+}
+
+async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: OperationContext): Promise<TaskMessageSent> {
+  const backoff = new Backoff(typeContext.store.random, 2, 100);
+  const { clock } = typeContext.store;
+  const startedAt = clock.now();
+  let lostResponse: unknown = null;
+  /** etcd may have applied a write for which it has returned NOSPACE, so the task is read once more. */
+  let noSpace: QuorateError | null = null;
+  for (;;) {
+    try {
+      const waitsIfFailing = clock.now() - startedAt < MAX_FAILING_MS;
+      const result = await trySend(typeContext, message, { waitsIfFailing, noSpace }, ctx);
+      if (result !== "conflict") return { duplicate: result === "duplicate" && (lostResponse ?? noSpace) === null };
+      await ctx.sleep(backoff.next());
+    } catch (error) {
+      if (isResponseLost(error) && !ctx.isDone) {
+        lostResponse = error;
+        continue;
+      }
+      if (hasCode(error, "OUTCOME_UNKNOWN") && !ctx.isDone) {
+        noSpace = noSpaceOf(error);
+        continue;
+      }
+      // Only these show that an earlier write has not delivered the message, and never will.
+      const isCertain =
+        hasCode(error, "TASK_FINISHED", "INVALID_ARGUMENT") ||
+        (lostResponse === null && (noSpace === null || error === noSpace));
+      throw isCertain ? error : outcomeUnknown("the message", error);
+    }
+  }
+}
+
+async function trySend(
+  typeContext: TaskTypeContext,
+  { taskId, name, id, value }: Outgoing,
+  { waitsIfFailing, noSpace }: { readonly waitsIfFailing: boolean; readonly noSpace: QuorateError | null },
+  ctx: OperationContext,
+): Promise<"sent" | "duplicate" | "conflict"> {
+  const { store, keys } = typeContext;
+  const root = keys.steps(taskId);
+  const [totalsKey, idKey, failingKey] = [root + PATHS.totals, root + PATHS.messageId(id), root + PATHS.failing];
+  const reads = [keys.record(taskId), totalsKey, idKey, failingKey].map((key) => getOp(key));
+  const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
+  const [recordKv, totalsKv, idKv, failingKv] = reads.map(
+    (_, at): KeyValue | undefined => rangeAt(responses, at).kvs[0],
+  );
+  if (recordKv === undefined) throw taskUnknown(taskId);
+  if (idKv !== undefined) return "duplicate";
+  const record = decodeRecord(recordKv.key, recordKv.value);
+  if (record.state !== "open") {
+    const history = await readFinishedHistory(typeContext, taskId, record, ctx);
+    if ((await readArchive(typeContext, taskId, history, ctx))?.has(PATHS.messageId(id)) === true) return "duplicate";
+    // A retry may have moved the message's ID out of the archive.
+    const [current] = (await ctx.race(store.range(rangeRequest(recordKv.key), ctx.callOptions()))).kvs;
+    if (current?.modRevision !== recordKv.modRevision) return "conflict";
+    throw taskFinished(taskId, record.state);
+  }
+  if (noSpace !== null) throw noSpace;
+  if (failingKv !== undefined && waitsIfFailing) return "conflict";
+  const { messages, bytes } = totalsOf(totalsKv?.value);
+  const totals = checkTotals(taskId, { messages: messages + 1, bytes: bytes + value.length });
+  const compare = [
+    isCreatedAt(recordKv.key, recordKv.createRevision),
+    isOpenAt(recordKv.key),
+    comparison(totalsKey, { modRevision: totalsKv?.modRevision ?? 0 }),
+  ];
+  const success = [
+    putOp(root + PATHS.message(name, messages), encodeItem({ id, sentAt: store.clock.wallClock(), value })),
+    putOp(idKey, ""),
+    putOp(totalsKey, encodeJson(totals)),
+    putOp(keys.messageNotice(taskId, name), ""),
+    ...(failingKv === undefined ? [] : [deleteOp(failingKey)]),
+  ];
+  const request = { compare, success, failure: [] };
+  return (await ctx.raceWrite("the message", () => store.txn(request, ctx.callOptions()))).succeeded
+    ? "sent"
+    : "conflict";
+}
+
+function checkTotals(taskId: string, totals: Totals): Totals {
+  if (totals.messages <= MAX_MESSAGES && totals.bytes <= MAX_MAILBOX_BYTES) return totals;
+  throw invalidArgument(
+    `${CALL}: the task ${taskId} would have ${totals.messages} messages of ${totals.bytes} bytes, limits are ${MAX_MESSAGES} and ${MAX_MAILBOX_BYTES}; continue in a new task, or use a queue`,
+  );
+}

@@ -1,0 +1,105 @@
+/**
+ * Moves delayed tasks that have a limit key into their key's backlog when they are due. Each worker has one promoter,
+ * and the transaction lets only one succeed. It makes no requests while no such task exists.
+ */
+import type { Scheduled } from "../../../../environment.ts";
+import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { decodeKeyTime, encodeKeyTime } from "../../../kv/ordered-ids.ts";
+import { deleteOp, getOp, isCreatedAt, prefixEnd, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { decodeLenient } from "../../queue/envelope.ts";
+import { messageIdOf } from "../../queue/layout.ts";
+import { fittingPrefix } from "../state/record.ts";
+import { CheckLoop } from "../store/check-loop.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+
+const BATCH_SIZE = 32;
+/** Longest timer. Timers follow the monotonic clock, so this bounds the effect of a change to the wall clock. */
+const MAX_TIMER_MS = 60_000;
+/** How far a check looks ahead, at least. */
+const HORIZON_MS = 1_000;
+/** The pause after a check. Without it, every worker would make a request for each submission. */
+const CHECK_INTERVAL_MS = 50;
+
+export class KeyedPromoter {
+  readonly #typeContext: TaskTypeContext;
+  readonly #loop: CheckLoop;
+  #timer: { readonly scheduled: Scheduled; readonly dueMs: number } | null = null;
+
+  constructor(typeContext: TaskTypeContext) {
+    this.#typeContext = typeContext;
+    this.#loop = new CheckLoop(typeContext, "release delayed tasks", (_, ctx) => this.#promote(ctx));
+  }
+
+  /** Schedules a check for due tasks. */
+  notify(): void {
+    this.#loop.notify("");
+  }
+
+  close(): void {
+    this.#loop.close();
+    this.#timer?.scheduled.cancel();
+  }
+
+  /** Promotes one batch and returns true, or sets the timer for the next task and returns false. */
+  async #promote(ctx: OperationContext): Promise<boolean> {
+    const { store, keys } = this.#typeContext;
+    const notDue = this.#keyAt(store.clock.wallClock() + 1);
+    // A range read takes time for every key in the range, whatever its limit, so later tasks are left out.
+    const horizon = this.#keyAt(Math.max(this.#timer?.dueMs ?? 0, store.clock.wallClock() + HORIZON_MS));
+    const success = [
+      getOp(keys.allDelayedKeyed, { rangeEnd: notDue, limit: BATCH_SIZE, maxCount: 0 }),
+      getOp(notDue, { rangeEnd: horizon, limit: 1, keysOnly: true, maxCount: 0 }),
+    ];
+    const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
+    const { kvs, more } = rangeAt(responses, 0);
+    const due = fittingPrefix(kvs);
+    if (due.length > 0) {
+      const compare = due.map(({ key, createRevision }) => isCreatedAt(key, createRevision));
+      await ctx.race(store.txn({ compare, success: this.#moveOps(due), failure: [] }, ctx.callOptions()));
+      if (more || due.length < kvs.length) return true;
+    } else {
+      const next =
+        rangeAt(responses, 1).kvs[0] ?? (this.#timer === null ? await this.#firstFrom(horizon, ctx) : undefined);
+      if (next !== undefined) this.#setTimer(decodeKeyTime(next.key.slice(keys.allDelayedKeyed.length)));
+    }
+    await ctx.sleep(CHECK_INTERVAL_MS);
+    return due.length > 0;
+  }
+
+  #keyAt(timeMs: number): ByteString {
+    return `${this.#typeContext.keys.allDelayedKeyed}${encodeKeyTime(timeMs)}`;
+  }
+
+  async #firstFrom(from: ByteString, ctx: OperationContext): Promise<KeyValue | undefined> {
+    const { store, keys } = this.#typeContext;
+    const request = rangeRequest(from, { rangeEnd: prefixEnd(keys.allDelayedKeyed), limit: 1, keysOnly: true });
+    return (await ctx.race(store.range(request, ctx.callOptions()))).kvs[0];
+  }
+
+  #setTimer(dueMs: number): void {
+    const { clock } = this.#typeContext.store;
+    const untilDueMs = dueMs - clock.wallClock();
+    const delayMs = untilDueMs < MAX_TIMER_MS ? Math.max(0, untilDueMs) : MAX_TIMER_MS;
+    this.#timer?.scheduled.cancel();
+    const scheduled = clock.after(delayMs, () => {
+      this.#timer = null;
+      this.notify();
+    });
+    const timer = { scheduled, dueMs: clock.wallClock() + delayMs };
+    scheduled.deferrable?.({ unchangedMs: 0, withinMs: untilDueMs, onDeferred: (ms) => (timer.dueMs += ms) });
+    this.#timer = timer;
+  }
+
+  #moveOps(messages: readonly KeyValue[]): RequestOp[] {
+    const { keys } = this.#typeContext;
+    const markers = new Set<ByteString>();
+    const moves = messages.flatMap(({ key, value }) => {
+      const [, limitKey = ""] = key.slice(keys.allDelayedKeyed.length).split("/");
+      const { envelope } = decodeLenient(key, value, 0);
+      markers.add(keys.backlogMarker(limitKey));
+      return [deleteOp(key), putOp(keys.keyedMessage(limitKey, envelope.p, messageIdOf(key)), value)];
+    });
+    return [...moves, ...[...markers].map((marker) => putOp(marker, ""))];
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * The rate window of a limit key: a counter on a lease, so the window follows the store's clock. It counts the starts
+ * in the window, including those that admission has reserved.
+ */
+import type { ByteString, Compare, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { Store } from "../../../connection/store.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { comparison, putOp } from "../../../kv/requests.ts";
+import { decodeStored, encodeStored } from "../../queue/envelope.ts";
+import type { KeyLimits } from "../store/options.ts";
+
+/** The message header that marks a task whose admission wrote a slot as its reservation. */
+export const RATE_HEADER = "rate";
+
+export type Rate = NonNullable<KeyLimits["rate"]>;
+
+/** A window's counter as read from the store. `kv` is undefined if no window is open. */
+export interface RateWindow {
+  readonly key: ByteString;
+  readonly kv: KeyValue | undefined;
+}
+
+export function countOf({ kv }: RateWindow): number {
+  return Number(kv?.value ?? 0);
+}
+
+/** Whether the admission that wrote `slot` was counted in this window. */
+export function isReservedIn({ kv }: RateWindow, slot: Pick<KeyValue, "modRevision">): boolean {
+  return kv !== undefined && slot.modRevision >= kv.createRevision;
+}
+
+/** Returns the stored message with or without `RATE_HEADER`. */
+export function withRateMark(key: ByteString, value: ByteString, isMarked: boolean): ByteString {
+  const { envelope, payload } = decodeStored(key, value);
+  const { [RATE_HEADER]: _, ...headers } = envelope.h ?? {};
+  return encodeStored({
+    envelope: { ...envelope, h: isMarked ? { ...headers, [RATE_HEADER]: "" } : headers },
+    payload,
+  });
+}
+
+/**
+ * Commits `success` and adds `change` to the window's count, opening a window if necessary. Returns false if a
+ * comparison failed or the window has changed since it was read.
+ * @param rate undefined if the task type has no rate limit, in which case the window is ignored
+ */
+export async function commitCounted(
+  store: Store,
+  { rate, window, change }: { readonly rate: Rate | undefined; readonly window: RateWindow; readonly change: number },
+  writes: { readonly compare: readonly Compare[]; readonly success: readonly RequestOp[] },
+  ctx: OperationContext,
+): Promise<boolean> {
+  const [compare, success] = [[...writes.compare], [...writes.success]];
+  const { key, kv } = window;
+  let lease = kv?.lease ?? 0n;
+  const opensWindow = rate !== undefined && change > 0 && kv === undefined;
+  if (opensWindow)
+    lease = (await ctx.race(store.grantLease(Math.ceil(rate.windowMs / 1_000), 0n, ctx.callOptions()))).id;
+  if (rate !== undefined && change !== 0) {
+    compare.push(comparison(key, { modRevision: kv?.modRevision ?? 0 }));
+    success.push(putOp(key, `${countOf(window) + change}`, lease));
+  } else if (rate !== undefined) {
+    compare.push(comparison(key, { createRevision: kv?.createRevision ?? 0 }));
+  }
+  try {
+    const { succeeded } = await ctx.race(store.txn({ compare, success, failure: [] }, ctx.callOptions()));
+    // Revoke the unused lease. Errors are ignored, because it expires anyway.
+    if (!succeeded && opensWindow) store.revokeLease(lease).catch(() => undefined);
+    return succeeded;
+  } catch (error) {
+    if (hasCode(error, "LEASE_NOT_FOUND")) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,156 @@
+/**
+ * Enforces `perKey.rate` when a handler is about to start. Every start is counted in the window in which it happens,
+ * whether it is a first attempt, a retry or a takeover after a crash.
+ *
+ *     admitted in this window, and not started yet ─▶ start: admission has counted it (`key-limiter.ts`)
+ *     otherwise, if the window has capacity ────────▶ count it, and start
+ *     otherwise ────────────────────────────────────▶ return it to its key's backlog, without using an attempt
+ *
+ * A worker's concurrent starts for one key share a transaction, so they do not contend for the counter.
+ */
+import type { ByteString, Compare, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
+import { comparison, deleteOp, getOp, prefixEnd, putOp, rangeAt } from "../../../kv/requests.ts";
+import type { Delivery } from "../../queue/delivery.ts";
+import { decodeLenient } from "../../queue/envelope.ts";
+import { LOWEST_PRIORITY } from "../../queue/layout.ts";
+import { isPermanentError } from "../state/errors.ts";
+import { encodeLimitKey } from "../state/keys.ts";
+import { releaseOps } from "../state/location.ts";
+import { type Job } from "../state/record.ts";
+import { CheckLoop } from "../store/check-loop.ts";
+import type { KeyLimits } from "../store/options.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import { commitCounted, countOf, isReservedIn, RATE_HEADER, type RateWindow, withRateMark } from "./rate-window.ts";
+
+const BATCH_SIZE = 48;
+
+interface StartRequest extends Pick<PromiseWithResolvers<boolean>, "resolve" | "reject"> {
+  readonly delivery: Delivery<Job>;
+}
+
+export class StartLimiter {
+  readonly #typeContext: TaskTypeContext;
+  readonly #limits: KeyLimits;
+  readonly #loop: CheckLoop;
+  readonly #isDraining: () => boolean;
+  /** Undecided requests, by limit key. */
+  readonly #requests = new Map<ByteString, Set<StartRequest>>();
+
+  constructor(typeContext: TaskTypeContext, limits: KeyLimits, isDraining: () => boolean) {
+    this.#isDraining = isDraining;
+    this.#typeContext = typeContext;
+    this.#limits = limits;
+    this.#loop = new CheckLoop(typeContext, "start rate-limited tasks", (key, ctx) => this.#check(key, ctx));
+  }
+
+  /** Whether the task needs `acquire` before each start. */
+  applies({ key }: Job): boolean {
+    return key !== undefined && this.#limits.rate !== undefined;
+  }
+
+  /** Returns true if the handler may start now. Otherwise returns the task to its key's backlog. */
+  async acquire(delivery: Delivery<Job>): Promise<boolean> {
+    const { store, keys } = this.#typeContext;
+    const { id, key = "" } = delivery.value;
+    const limitKey = encodeLimitKey(key);
+    const { promise, resolve, reject } = Promise.withResolvers<boolean>();
+    const request = { delivery, resolve, reject };
+    const requests = this.#requests.get(limitKey) ?? new Set();
+    this.#requests.set(limitKey, requests.add(request));
+    this.#loop.notify(limitKey);
+    try {
+      using ctx = new OperationContext(store.clock, { signal: delivery.signal });
+      if (await ctx.race(promise)) return true;
+    } finally {
+      requests.delete(request);
+      // The set may have been emptied and replaced since this request was decided.
+      if (requests.size === 0 && this.#requests.get(limitKey) === requests) this.#requests.delete(limitKey);
+    }
+    await delivery.moveOut((message) => [
+      deleteOp(keys.slot(limitKey, id)),
+      ...releaseOps(this.#typeContext, { ...delivery.location, key }, withRateMark(delivery.messageId, message, false)),
+    ]);
+    return false;
+  }
+
+  close(): void {
+    this.#loop.close();
+  }
+
+  async #check(limitKey: ByteString, ctx: OperationContext): Promise<boolean> {
+    const requests = this.#requests.get(limitKey);
+    if (requests === undefined || requests.size === 0) return false;
+    const batch = [...requests].sort((a, b) => a.delivery.priority - b.delivery.priority).slice(0, BATCH_SIZE);
+    try {
+      const granted = await this.#countStarts(limitKey, batch, ctx);
+      if (granted === null) return true;
+      for (const request of batch) {
+        requests.delete(request);
+        request.resolve(granted.has(request));
+      }
+    } catch (error) {
+      // A draining worker would not start these tasks, so it does not wait for the store to recover.
+      if (isPermanentError(error) || this.#isDraining()) for (const { reject } of requests) reject(error);
+      throw error;
+    }
+    return true;
+  }
+
+  /** Returns the requests that may start, or null if another worker interfered. */
+  async #countStarts(
+    limitKey: ByteString,
+    batch: readonly StartRequest[],
+    ctx: OperationContext,
+  ): Promise<ReadonlySet<StartRequest> | null> {
+    const { store, keys } = this.#typeContext;
+    const { concurrency, rate } = this.#limits;
+    const windowKey = keys.window(limitKey);
+    const backlog = keys.keyed(limitKey);
+    const reads = [
+      ...batch.map(({ delivery }) => getOp(keys.slot(limitKey, delivery.value.id))),
+      getOp(backlog, { rangeEnd: prefixEnd(backlog), limit: 1, maxCount: 0 }),
+      getOp(windowKey),
+    ];
+    const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
+    const window = { key: windowKey, kv: rangeAt(responses, -1).kvs[0] };
+    const [next] = rangeAt(responses, -2).kvs;
+    let nextPriority = next === undefined ? LOWEST_PRIORITY : decodeLenient(next.key, next.value, 0).envelope.p;
+    const granted = new Set<StartRequest>();
+    const compare: Compare[] = [];
+    const success: RequestOp[] = [];
+    let change = 0;
+    for (const [at, request] of batch.entries()) {
+      const [slot] = rangeAt(responses, at).kvs;
+      const isReserved = hasReservation(request.delivery, slot, window);
+      const isFull = countOf(window) + change >= (rate?.limit ?? 0);
+      if (isFull && !isReserved) {
+        // This task is about to join the backlog, ahead of the rest of the batch.
+        nextPriority = Math.min(nextPriority, request.delivery.priority);
+        continue;
+      }
+      if (isFull && nextPriority < request.delivery.priority) {
+        // Give the reservation up, so that the more urgent task is admitted in this window.
+        change -= 1;
+      } else {
+        granted.add(request);
+        if (!isReserved) change += 1;
+      }
+      if (slot === undefined) continue;
+      compare.push(comparison(slot.key, { modRevision: slot.modRevision }));
+      success.push(concurrency === undefined ? deleteOp(slot.key) : putOp(slot.key, ""));
+    }
+    if (granted.size === 0 && change === 0) return granted;
+    return (await commitCounted(store, { rate, window, change }, { compare, success }, ctx)) ? granted : null;
+  }
+}
+
+/** Whether the task was admitted in this window, and has not started since. */
+function hasReservation(delivery: Delivery<Job>, slot: KeyValue | undefined, window: RateWindow): boolean {
+  // Admission writes the slot and the message together, and a start rewrites or deletes the slot.
+  if (slot !== undefined) return slot.modRevision === delivery.enqueuedAt && isReservedIn(window, slot);
+  // Workers of earlier releases, and workers without a rate limit, admit without a slot or a mark. If their task were
+  // returned to the backlog, they would admit it again, over and over.
+  const isUnmarked = !delivery.hasRunBefore && delivery.headers[RATE_HEADER] === undefined;
+  return isUnmarked && isReservedIn(window, { modRevision: delivery.enqueuedAt });
+}

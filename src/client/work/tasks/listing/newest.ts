@@ -1,0 +1,193 @@
+/**
+ * Pages through tasks, newest first.
+ *
+ * No key is ordered by time unless its ID was generated, so the store sorts the keys of a state by their revision. It
+ * visits the whole range for that. A range with more than `MAX_SORTED` keys is therefore read in descending ID order.
+ *
+ * The cursor is `r<revision>.<tie>` or `i<ID>`. It keeps the order of the first page, even if the range grows or shrinks.
+ */
+import { badValue } from "../../../../shared/arguments/check.ts";
+import { type ByteString, type KeyValue, SortOrder, SortTarget } from "../../../../shared/wire/kv.ts";
+import { textOfPart } from "../../../kv/names.ts";
+import { getOp, prefixEnd, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { messageIdOf } from "../../queue/layout.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import { type ListedTask, summarize, type TaskState, type TaskSummary } from "./list.ts";
+import { type NextRead, scanRange } from "./record-scan.ts";
+import { recordSource, type Source, sourcesOf } from "./sources.ts";
+
+const MAX_SORTED = 25_000;
+/** Done tasks are found among all records. With more other records than this, too many of them can be newer. */
+const MAX_OTHER_RECORDS = 4_000;
+export const MAX_EXAMINED = 1_000;
+
+export interface PageQuery {
+  readonly state: TaskState | undefined;
+  /** Encoded. */
+  readonly idPrefix: ByteString;
+  readonly limit: number;
+  readonly cursor: string | null;
+}
+
+export interface SortedPage {
+  readonly tasks: readonly TaskSummary[];
+  readonly cursor: string | null;
+  readonly sortedBy: "time" | "id";
+}
+
+/** A position in the order by time. `tie` orders the keys that one transaction wrote. */
+interface Position {
+  readonly revision: number;
+  readonly tie: ByteString;
+}
+
+interface Candidate extends Position {
+  readonly source: Source;
+  readonly kv: KeyValue;
+}
+
+/** @param countOthers returns the number of the type's tasks that are not done, which is exact below `maxCount` */
+export async function newestTasks(
+  typeContext: TaskTypeContext,
+  query: PageQuery,
+  countOthers: (maxCount: number) => Promise<number>,
+  nextRead: NextRead,
+): Promise<SortedPage> {
+  const { state, idPrefix, cursor } = query;
+  const [match, revision, tie = "", lastId] = /^(?:r(\d{1,15})\.(.*)|i(.+))$/.exec(cursor ?? "") ?? [];
+  if (cursor !== null && match === undefined) {
+    throw badValue(cursor, "tasks.page", "cursor", "use a cursor with the order of its page");
+  }
+  if (lastId !== undefined) return await byId(typeContext, query, lastId, nextRead);
+  const sources = sourcesOf(typeContext, state, idPrefix, nextRead);
+  const count = { countOnly: true, maxCount: MAX_SORTED + 1 };
+  const success = sources.map(({ prefix }) => getOp(prefix, { rangeEnd: prefixEnd(prefix), ...count }));
+  const { responses } = await typeContext.store.txn({ compare: [], success, failure: [] }, nextRead());
+  const size = success.reduce((sum, _, at) => sum + rangeAt(responses, at).count, 0);
+  const others = state === "done" ? Math.min(size, await countOthers(MAX_OTHER_RECORDS + 1)) : 0;
+  if (cursor === null && (size > MAX_SORTED || others > MAX_OTHER_RECORDS)) {
+    return await byId(typeContext, query, null, nextRead);
+  }
+  const after = revision === undefined ? null : { revision: Number(revision), tie };
+  const isExact = state === undefined || sources.every(({ prefix }) => !prefix.startsWith(typeContext.keys.records));
+  const window = (isExact ? 2 * query.limit : MAX_EXAMINED) + Math.min(others, MAX_OTHER_RECORDS);
+  return await byTime(typeContext, query, { sources, after, window }, nextRead);
+}
+
+async function byTime(
+  typeContext: TaskTypeContext,
+  { state, limit }: PageQuery,
+  { sources, after, window }: { sources: readonly Source[]; after: Position | null; window: number },
+  nextRead: NextRead,
+): Promise<SortedPage> {
+  const reads = await Promise.all(
+    sources.map((source) => newestKeys(typeContext, source, state === "done", after, window, nextRead)),
+  );
+  // Below this revision, one of the sources has keys that were not read.
+  const floor = Math.max(...reads.map((read) => read.floor));
+  const candidates = reads
+    .flatMap((read) => read.candidates)
+    .filter((candidate) => candidate.revision >= floor && (after === null || compare(candidate, after) > 0))
+    // A record that was never overwritten and has no lease is still open.
+    .filter(({ kv }) => state !== "done" || kv.version > 1 || kv.lease !== 0n)
+    .sort(compare);
+  const tasks = new Map<string, TaskSummary>();
+  let examined = 0;
+  while (examined < Math.min(candidates.length, MAX_EXAMINED) && tasks.size < limit) {
+    const batch = candidates.slice(examined, examined + Math.min(50, Math.max(limit - tasks.size, 10)));
+    const listed = await Promise.all(batch.map((candidate) => taskOf(typeContext, candidate, nextRead)));
+    const found = listed.filter((task) => task !== null);
+    const summaries = await summarize(typeContext, found, state, nextRead());
+    for (const task of listed) {
+      if (tasks.size === limit) break;
+      examined++;
+      const summary = summaries.find(({ id }) => id === task?.id);
+      if (summary !== undefined) tasks.set(summary.id, summary);
+    }
+  }
+  const last =
+    examined < candidates.length ? candidates[examined - 1] : floor > 0 ? { revision: floor, tie: "" } : null;
+  return { tasks: [...tasks.values()], cursor: last ? `r${last.revision}.${last.tie}` : null, sortedBy: "time" };
+}
+
+/** Sorts the newest first. */
+function compare(a: Position, b: Position): number {
+  return b.revision - a.revision || (a.tie === b.tie ? 0 : a.tie < b.tie ? 1 : -1);
+}
+
+/** Returns all keys from `after`'s revision down to `floor`, which is 0 if there are no older keys. */
+async function newestKeys(
+  { store }: TaskTypeContext,
+  source: Source,
+  byLastWrite: boolean,
+  after: Position | null,
+  window: number,
+  nextRead: NextRead,
+): Promise<{ readonly candidates: readonly Candidate[]; readonly floor: number }> {
+  const { prefix, keyedBy } = source;
+  const revisionOf = (kv: KeyValue): number => (byLastWrite ? kv.modRevision : kv.createRevision);
+  const between = (min: number, max: number): object =>
+    byLastWrite ? { minModRevision: min, maxModRevision: max } : { minCreateRevision: min, maxCreateRevision: max };
+  const range = { rangeEnd: prefixEnd(prefix), keysOnly: true };
+  const order = { sortOrder: SortOrder.descend, sortTarget: byLastWrite ? SortTarget.mod : SortTarget.create };
+  // An empty tie means that the previous page ended with the last key of its revision.
+  const max = after === null ? 0 : Math.max(1, after.revision - (after.tie === "" ? 1 : 0));
+  const request = rangeRequest(prefix, { ...range, ...order, ...between(0, max), limit: window });
+  const newest = await store.range(request, nextRead());
+  let { kvs } = newest;
+  const oldest = kvs.at(-1);
+  const floor = newest.more && oldest !== undefined ? revisionOf(oldest) : 0;
+  if (floor > 0) {
+    // The limit can fall among the keys of one transaction, which the store returns in no useful order.
+    const rest = await store.range(rangeRequest(prefix, { ...range, ...between(floor, floor) }), nextRead());
+    kvs = [...kvs.filter((kv) => revisionOf(kv) > floor), ...rest.kvs];
+  }
+  const tieOf = (key: ByteString): ByteString =>
+    keyedBy === "message" ? messageIdOf(key) : key.slice(key.lastIndexOf("/") + 1);
+  return { candidates: kvs.map((kv) => ({ source, kv, revision: revisionOf(kv), tie: tieOf(kv.key) })), floor };
+}
+
+/** Finds the task of a key that was read without its value. */
+async function taskOf(
+  { store }: TaskTypeContext,
+  candidate: Candidate,
+  nextRead: NextRead,
+): Promise<ListedTask | null> {
+  const { source, kv, tie } = candidate;
+  if (source.keyedBy === "task") return { id: textOfPart(tie) };
+  const [whole] = source.keysOnly ? [kv] : (await store.range(rangeRequest(kv.key), nextRead())).kvs;
+  return whole === undefined ? null : await source.taskOf(whole);
+}
+
+async function byId(
+  typeContext: TaskTypeContext,
+  { state, idPrefix, limit }: PageQuery,
+  lastId: ByteString | null,
+  nextRead: NextRead,
+): Promise<SortedPage> {
+  const isIndexed = state === "failed" || state === "cancelled";
+  const [index] = isIndexed ? sourcesOf(typeContext, state, idPrefix, nextRead) : [];
+  const { prefix, keysOnly, taskOf: listedOf } = index ?? recordSource(typeContext, idPrefix);
+  const base = prefix.slice(0, prefix.length - idPrefix.length);
+  if (lastId?.startsWith(idPrefix) === false) {
+    throw badValue(`i${lastId}`, "tasks.page", "cursor", "use a cursor with the state and prefix of its page");
+  }
+  const range = { key: prefix, rangeEnd: lastId === null ? prefixEnd(prefix) : `${base}${lastId}` };
+  const recordState = isIndexed || state === undefined ? undefined : state === "done" ? state : "open";
+  const tasks: TaskSummary[] = [];
+  let last = lastId;
+  let examined = 0;
+  const scan = scanRange(typeContext.store, range, { state: recordState, reverse: true, keysOnly }, nextRead);
+  for await (const { kvs } of scan) {
+    const listed = await Promise.all(kvs.map(async (kv) => await listedOf(kv)));
+    const found = listed.filter((task) => task !== null);
+    const summaries = new Map((await summarize(typeContext, found, state, nextRead())).map((task) => [task.id, task]));
+    for (const [at, { key }] of kvs.entries()) {
+      if (tasks.length === limit || examined++ === MAX_EXAMINED) return { tasks, cursor: `i${last}`, sortedBy: "id" };
+      last = key.slice(base.length);
+      const summary = summaries.get(listed[at]?.id ?? "");
+      if (summary !== undefined) tasks.push(summary);
+    }
+  }
+  return { tasks, cursor: null, sortedBy: "id" };
+}

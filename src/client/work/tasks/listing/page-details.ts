@@ -1,0 +1,61 @@
+/** Adds times and inputs to the tasks of a page. */
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { getOp, rangeAt } from "../../../kv/requests.ts";
+import { decodeRecord, type History } from "../state/record.ts";
+import { currentDueAt } from "../store/current-waits.ts";
+import { decodeHistory, readInput, readOpenHistory } from "../store/history.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import type { TaskSummary } from "./list.ts";
+
+/** A task of a page. The additional fields need `details: true`, and are those of `TaskHandle.status`. */
+export interface TaskPageEntry extends TaskSummary {
+  /** Absent if it is large, or was not retained. */
+  readonly input?: unknown;
+  readonly submittedAt?: number;
+  /** When a waiting task's delay, backoff or first wait ends. */
+  readonly dueAt?: number;
+  /** When a finished task's last attempt started. */
+  readonly startedAt?: number;
+  readonly finishedAt?: number;
+}
+
+/** Limits the size of the responses in flight. */
+const CONCURRENCY = 25;
+
+export async function withDetails(
+  typeContext: TaskTypeContext,
+  tasks: readonly TaskSummary[],
+  ctx: OperationContext,
+): Promise<TaskPageEntry[]> {
+  const entries: TaskPageEntry[] = [];
+  for (let at = 0; at < tasks.length; at += CONCURRENCY) {
+    entries.push(
+      ...(await Promise.all(tasks.slice(at, at + CONCURRENCY).map((task) => entryOf(typeContext, task, ctx)))),
+    );
+  }
+  return entries;
+}
+
+async function entryOf(typeContext: TaskTypeContext, task: TaskSummary, ctx: OperationContext): Promise<TaskPageEntry> {
+  const { store, keys, codec } = typeContext;
+  const { id, state } = task;
+  const isFinished = state === "done" || state === "failed" || state === "cancelled";
+  const success = [keys.record(id), ...(isFinished ? [keys.history(state, id)] : [])].map((key) => getOp(key));
+  const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
+  const [kv, separate] = success.map((_, at) => rangeAt(responses, at).kvs[0]);
+  if (kv === undefined) return task;
+  const record = decodeRecord(kv.key, kv.value);
+  const history: History =
+    record.state === "open"
+      ? await readOpenHistory(typeContext, id, record, ctx, { skipLargeInput: true })
+      : ((record.state === "done" ? record.history : undefined) ?? decodeHistory(separate));
+  const { submittedAt, startedAt, finishedAt, chunks } = history;
+  const dueAt = record.state === "open" && state === "waiting" ? currentDueAt(record, task) : undefined;
+  const times = Object.entries({ submittedAt, dueAt, ...(isFinished && { startedAt, finishedAt }) });
+  const retained = (chunks?.count ?? 0) > 1 ? null : await readInput(typeContext, history, ctx);
+  return {
+    ...task,
+    ...(retained && { input: await codec.inspect(retained.input) }),
+    ...Object.fromEntries(times.filter(([, at]) => at !== undefined)),
+  };
+}

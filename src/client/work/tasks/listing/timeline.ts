@@ -1,0 +1,93 @@
+/** Reads the steps and the unreceived messages of a task for its status. */
+import type { OperationContext } from "../../../context/operation-context.ts";
+import type { History, StepKind, TaskRecord, TaskReference } from "../state/record.ts";
+import {
+  decodeItem,
+  type Message,
+  PATHS,
+  type Step,
+  type StepData,
+  sizeOf,
+  stepsIn,
+  valueOf,
+} from "../state/step-format.ts";
+import type { TaskError } from "../state/task-error.ts";
+import { MAX_SHOWN_BYTES, readArchive } from "../store/archive.ts";
+import { readerFor, readSteps } from "../store/read-steps.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+
+/** A step in the timeline of a task. Times are Unix milliseconds by the worker's clock. */
+export interface TaskStep {
+  readonly kind: StepKind;
+  readonly name: string;
+  /** Counts the steps of this kind with this name, from 1. */
+  readonly occurrence: number;
+  /** An `abandoned` step was still waiting when its task finished. */
+  readonly state: "waiting" | "done" | "failed" | "timedOut" | "abandoned";
+  readonly startedAt: number;
+  readonly finishedAt?: number;
+  /** When a sleep ends or a receive times out. */
+  readonly dueAt?: number;
+  readonly child?: TaskReference;
+  /** The result of a step or call, or the received message. Absent if it exceeds 4 KiB of JSON. */
+  readonly result?: unknown;
+  readonly error?: TaskError;
+}
+
+/** A message that its task has not received. */
+export interface PendingMessage {
+  readonly name: string;
+  readonly id: string;
+  /** In Unix milliseconds by the sender's clock. */
+  readonly sentAt: number;
+}
+
+/** Each field is absent if it would be empty. */
+export interface TaskTimeline {
+  /**
+   * The stored steps, in the order in which they started. A `step` appears once it has finished. Results over 4 KiB are
+   * omitted. The steps are kept for `keepMs`.
+   */
+  readonly steps?: readonly TaskStep[];
+  /** The messages that an unfinished or failed task has not received, oldest first. */
+  readonly pendingMessages?: readonly PendingMessage[];
+  /** The task that has called this one. */
+  readonly parent?: TaskReference;
+}
+
+export async function readTimeline(
+  typeContext: TaskTypeContext,
+  id: string,
+  record: TaskRecord,
+  history: History,
+  ctx: OperationContext,
+): Promise<TaskTimeline> {
+  const isOpen = record.state === "open";
+  const data: StepData = isOpen
+    ? (await readSteps(readerFor(typeContext, ctx), typeContext.keys.steps(id))).data
+    : ((await readArchive(typeContext, id, history, ctx)) ?? new Map());
+  const shown = stepsIn(data, { skipsDamaged: true }).filter(({ state }) => state !== "reset");
+  const steps = await Promise.all(shown.map((step) => describe(typeContext, step, isOpen)));
+  const pendingMessages = [...data]
+    .filter(([path]) => path.startsWith(PATHS.allMessages))
+    .sort(([a], [b]) => PATHS.numberOf(a) - PATHS.numberOf(b))
+    .map(([path, stored]) => {
+      const { id: messageId, sentAt } = decodeItem<Message>(path, stored);
+      return { name: decodeURIComponent(path.split("/")[2] ?? ""), id: messageId, sentAt };
+    });
+  const parent = isOpen ? record.parent : history.parent;
+  return {
+    ...(steps.length > 0 && { steps }),
+    ...(pendingMessages.length > 0 && { pendingMessages }),
+    ...(parent && { parent }),
+  };
+}
+
+async function describe({ codec }: TaskTypeContext, step: Step, isOpen: boolean): Promise<TaskStep> {
+  const { kind, name, occurrence, startedAt, finishedAt, dueAt, child, error, value } = step;
+  const state = step.state === "waiting" && !isOpen ? "abandoned" : (step.state as TaskStep["state"]);
+  const isShown = state === "done" && value !== "" && sizeOf(value) <= MAX_SHOWN_BYTES;
+  const result = isShown ? await codec.inspect(valueOf(step), child?.type) : undefined;
+  const optional = Object.entries({ finishedAt, dueAt, child, result, error }).filter(([, each]) => each !== undefined);
+  return { kind, name, occurrence, state, startedAt, ...Object.fromEntries(optional) };
+}

@@ -1,0 +1,84 @@
+/** Reports the outcome of a child to its parent's inbox, in the transaction that ends the child. */
+import { type NotStored, resultNotStored } from "../../../../shared/arguments/result.ts";
+import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
+import { namePrefix } from "../../../kv/names.ts";
+import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { taskCancelled, taskFailed } from "./errors.ts";
+import { TaskKeys } from "./keys.ts";
+import { generationOf, notStoredOf, type SplitValue, splitValue } from "./large-value.ts";
+import { encodeJson, type FinishedRecord, isOpenAt, type TaskReference } from "./record.ts";
+import { type ChildOutcome, encodeItem, PATHS } from "./step-format.ts";
+import type { TaskError } from "./task-error.ts";
+
+/** Bounds the size of a parent's inbox, which is read as a whole. */
+const MAX_INLINE_BYTES = 8 << 10;
+
+/**
+ * @param record null if the child no longer exists
+ * @param result the result, if the record does not hold it
+ */
+export function childOutcome(
+  id: string,
+  record: FinishedRecord | null,
+  at: number,
+  { result, cause }: { readonly result?: ByteString | null; readonly cause?: TaskError | undefined } = {},
+): ChildOutcome {
+  if (record?.state === "done") {
+    const notStored = notStoredOf(result ?? "");
+    if (notStored === null) return { at, value: result ?? encodeJson(record.result) };
+    return { at, error: notStoredError(id, notStored), value: "" };
+  }
+  const { code, message } =
+    record === null
+      ? { code: "TASK_UNKNOWN", message: `the task ${id} no longer exists: it was purged, or its keepMs is too short` }
+      : record.state === "failed"
+        ? taskFailed(id, record.reason)
+        : taskCancelled(id);
+  return { at, error: { name: "QuorateError", code, message, ...(cause && { cause }) }, value: "" };
+}
+
+export function notStoredError(id: string, notStored: NotStored): TaskError {
+  const { code, message } = resultNotStored(`the result of task ${id}`, notStored);
+  return { name: "QuorateError", code, message };
+}
+
+/** The writes that report an outcome. */
+export interface Report {
+  /** Must be written before `commit`, each in its own request. */
+  readonly largeResult: SplitValue["chunks"];
+  readonly commit: readonly RequestOp[];
+}
+
+/**
+ * Returns the writes that report an outcome. Their condition is nested, so children never conflict with their parent. A
+ * finished parent gets nothing: if it is retried, it reads its children's records.
+ * @param holder omitted if no worker holds the child
+ */
+export function reportWrites(
+  parent: TaskReference | undefined,
+  id: string,
+  outcome: () => ChildOutcome,
+  holder: { readonly fence: bigint; readonly hasRunBefore: boolean } = { fence: 0n, hasRunBefore: true },
+): Report {
+  if (parent === undefined) return { largeResult: [], commit: [] };
+  const keys = keysOf(parent);
+  const root = keys.steps(parent.id);
+  const { value, ...header } = outcome();
+  const isLarge = value.length > MAX_INLINE_BYTES;
+  // An earlier attempt may have written a result, even if this one has none.
+  const resultKey = root + PATHS.largeResult(id);
+  const { head, chunks } = splitValue(resultKey, value, generationOf(holder.fence));
+  const mayHaveChunks = chunks.length > 0 || holder.hasRunBefore;
+  const discard = [deleteOp(resultKey), ...(mayHaveChunks ? [deletePrefixOp(`${resultKey}/`)] : [])];
+  const success = [
+    putOp(root + PATHS.outcome(id), encodeItem({ ...header, value: isLarge ? "" : value })),
+    putOp(keys.childNotice(parent.id, id), ""),
+    ...(isLarge ? [] : discard),
+  ];
+  const request = { compare: [isOpenAt(keys.record(parent.id))], success, failure: discard };
+  return { largeResult: isLarge ? [...chunks, [resultKey, head]] : [], commit: [{ type: "txn", request }] };
+}
+
+export function keysOf({ type }: TaskReference): TaskKeys {
+  return new TaskKeys(namePrefix("task", type));
+}

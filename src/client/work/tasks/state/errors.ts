@@ -1,0 +1,67 @@
+/** Creates and classifies task errors. `docs/errors.md` describes the codes. */
+import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { hasCode } from "../../../context/operation-context.ts";
+import { isBadSnoozeDelay } from "../../../context/snooze.ts";
+import { isNonRetryableError } from "../../non-retryable.ts";
+
+/**
+ * Returns true if retrying cannot help a worker's background work on blocked tasks. A malformed task was written by
+ * another client and stays malformed. A closed store or a denied permission is reported to the application elsewhere.
+ */
+export function isPermanentError(error: unknown): boolean {
+  return hasCode(error, "CLOSED", "PERMISSION_DENIED", "MALFORMED");
+}
+
+/** Whether a value thrown by a task handler rules out another attempt. */
+export function isNonRetryable(thrown: unknown): boolean {
+  try {
+    if (isNonRetryableError(thrown) || hasCode(thrown, "RESULT_NOT_STORED")) return true;
+    return hasCode(thrown, "INVALID_ARGUMENT") && !isBadSnoozeDelay(thrown);
+  } catch {
+    // A revoked proxy throws on any access.
+    return false;
+  }
+}
+
+export function taskFailed(id: string, reason: string, cause?: unknown): QuorateError {
+  return new QuorateError("TASK_FAILED", GrpcStatus.aborted, `the task ${id} failed: ${reason}`, { cause });
+}
+
+export function taskCancelled(id: string): QuorateError {
+  return new QuorateError("TASK_CANCELLED", GrpcStatus.cancelled, `the task ${id} was cancelled`);
+}
+
+export function taskFinished(id: string, state: string): QuorateError {
+  const remedy = state === "failed" ? "; retry() it first" : "";
+  const message = `the task ${id} is ${state} and can receive no message${remedy}`;
+  return new QuorateError("TASK_FINISHED", GrpcStatus.failedPrecondition, message);
+}
+
+/** The reason of the signal of a suspended task. */
+export function taskSuspended(id: string): QuorateError {
+  return new QuorateError("ABORTED", GrpcStatus.cancelled, `the task ${id} is suspended until one of its waits ends`);
+}
+
+/** The reason of the signal of a step that is still running when its handler has ended. */
+export function stepAbandoned(id: string): QuorateError {
+  return new QuorateError("ABORTED", GrpcStatus.cancelled, `the handler of the task ${id} has ended without this step`);
+}
+
+export function taskUnknown(id: string): QuorateError {
+  return new QuorateError(
+    "TASK_UNKNOWN",
+    GrpcStatus.notFound,
+    `the task ${id} was not found: check the ID, or increase keepMs to retain results longer; a task from tx.on() or tx.submit() exists only once its transaction has committed`,
+  );
+}
+
+/** Returns the error for a task or attempt that exceeded one of its timeouts. */
+export function taskTimeout(which: "queue" | "start" | "run" | "heartbeat", ms: number): QuorateError {
+  const description = {
+    queue: "it did not start",
+    start: "it sent no first heartbeat",
+    run: "it did not finish",
+    heartbeat: "it sent no heartbeat",
+  }[which];
+  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${description} within ${ms} ms (${which} timeout)`);
+}

@@ -1,0 +1,191 @@
+/** The keys of a task type. They are under `task/<type>//`, together with those of the type's queue. */
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { keyPart } from "../../../kv/names.ts";
+import { encodeKeyTime } from "../../../kv/ordered-ids.ts";
+import { DEFAULT_PRIORITY } from "../../queue/sender.ts";
+
+/** A parsed control key. Control keys are small, and all workers of the type watch them. */
+export type Signal =
+  /** A client has requested the task's cancellation. */
+  | { readonly type: "cancellation"; readonly id: string }
+  /** The task is waiting for its dependencies. */
+  | { readonly type: "blocked"; readonly id: string }
+  /** Something has arrived for the task; see `steps/resumer.ts`. */
+  | { readonly type: "notice"; readonly id: string }
+  /** A task with a limit key was delayed. */
+  | { readonly type: "delay" }
+  /** State of a per-key limit: the backlog marker (n), a concurrency slot (l) or the rate window (f). */
+  | { readonly type: "key"; readonly kind: "n" | "l" | "f"; readonly part: ByteString };
+
+export class TaskKeys {
+  readonly #prefix: ByteString;
+
+  constructor(prefix: ByteString) {
+    this.#prefix = prefix;
+  }
+
+  get records(): ByteString {
+    return `${this.#prefix}t/`;
+  }
+  record(id: string): ByteString {
+    return `${this.records}${encodeId(id)}`;
+  }
+  histories(state: "done" | "failed" | "cancelled"): ByteString {
+    return `${this.#prefix}n/${state}/`;
+  }
+  history(state: "done" | "failed" | "cancelled", id: string): ByteString {
+    return `${this.histories(state)}${encodeId(id)}`;
+  }
+  inputChunks(messageId: ByteString): ByteString {
+    return `${this.#prefix}y/${messageId}/`;
+  }
+  /** The queue's ready messages, in all partitions. */
+  get readyMessages(): ByteString {
+    return `${this.#prefix}m/`;
+  }
+  /** The queue's claims, in all partitions. */
+  get claims(): ByteString {
+    return `${this.#prefix}c/`;
+  }
+  /** A result that is too large for the record. */
+  result(id: string): ByteString {
+    return `${this.#prefix}r/${encodeId(id)}`;
+  }
+  progress(id: string): ByteString {
+    return `${this.#prefix}p/${encodeId(id)}`;
+  }
+  checkpoint(id: string): ByteString {
+    return `${this.#prefix}h/${encodeId(id)}`;
+  }
+  /** See `large-value.ts`. */
+  checkpointChunks(id: string): ByteString {
+    return `${this.checkpoint(id)}/`;
+  }
+  /** A key on a lease that exists until the task's queue timeout expires. */
+  queueTimeout(id: string): ByteString {
+    return `${this.#prefix}q/${encodeId(id)}`;
+  }
+  /** The dependencies of a task that has been released. */
+  after(id: string): ByteString {
+    return `${this.#prefix}e/${encodeId(id)}`;
+  }
+  /** The message of a task that is waiting for its dependencies. */
+  blockedMessage(id: string): ByteString {
+    return `${this.blockedMessages}${encodeId(id)}`;
+  }
+  get blockedMessages(): ByteString {
+    return `${this.#prefix}j/`;
+  }
+  /** Prefix of a limit key's backlog: the messages of the tasks that are waiting for its limits. */
+  keyed(limitKey: ByteString): ByteString {
+    return `${this.allKeyed}${limitKey}/`;
+  }
+  /**
+   * A message in a limit key's backlog. The keys sort by priority, then by message ID. The default priority has no
+   * infix: message IDs start with a digit, which sorts between "!" and "~".
+   */
+  keyedMessage(limitKey: ByteString, priority: number, messageId: ByteString): ByteString {
+    const infix = priority === DEFAULT_PRIORITY ? "" : `${priority < DEFAULT_PRIORITY ? "!" : "~"}${priority}.`;
+    return `${this.keyed(limitKey)}${infix}${messageId}`;
+  }
+  get allKeyed(): ByteString {
+    return `${this.#prefix}v/`;
+  }
+  /** A message that enters its limit key's backlog at `dueMs`. */
+  delayedKeyed(dueMs: number, limitKey: ByteString, messageId: ByteString): ByteString {
+    return `${this.allDelayedKeyed}${encodeKeyTime(dueMs)}/${limitKey}/${messageId}`;
+  }
+  get allDelayedKeyed(): ByteString {
+    return `${this.#prefix}l/`;
+  }
+  /** Prefix of an unfinished task's steps and mailbox; see `steps/format.ts`. */
+  steps(id: string): ByteString {
+    return `${this.#prefix}steps/${encodeId(id)}/`;
+  }
+  /** Prefix of the chunks that hold a finished task's steps. */
+  archive(id: string): ByteString {
+    return `${this.#prefix}archive/${encodeId(id)}/`;
+  }
+
+  get signals(): ByteString {
+    return `${this.#prefix}g/`;
+  }
+  cancellation(id: string): ByteString {
+    return `${this.signals}z/${encodeId(id)}`;
+  }
+  /** The dependencies of a task that is still blocked. */
+  blocked(id: string): ByteString {
+    return `${this.signals}j/${encodeId(id)}`;
+  }
+  notices(id: string): ByteString {
+    return `${this.signals}w/${encodeId(id)}/`;
+  }
+  messageNotice(id: string, name: string): ByteString {
+    return `${this.notices(id)}m/${encodeURIComponent(name)}`;
+  }
+  childNotice(id: string, childId: string): ByteString {
+    return `${this.notices(id)}c/${encodeId(childId)}`;
+  }
+  /** Resumes the task whatever it waits for. */
+  resumeNotice(id: string): ByteString {
+    return `${this.notices(id)}resume`;
+  }
+  /** Exists while a retry writes the task's steps. */
+  restoring(id: string): ByteString {
+    return `${this.notices(id)}retry`;
+  }
+  /** The backlog marker, which signals that tasks may be waiting for this key's limits. */
+  backlogMarker(limitKey: ByteString): ByteString {
+    return `${this.signals}n/${limitKey}`;
+  }
+  /** Put with each `delayedKeyed` message, so that the workers set their timers. */
+  get delayMarker(): ByteString {
+    return `${this.signals}d`;
+  }
+  /** The slot of an admitted task; see `key-limiter.ts`. */
+  slot(limitKey: ByteString, id: string): ByteString {
+    return `${this.slots(limitKey)}${encodeId(id)}`;
+  }
+  slots(limitKey: ByteString): ByteString {
+    return `${this.signals}l/${limitKey}/`;
+  }
+  /**
+   * The number of starts for the key in the current rate window. Its lease expires at the end of the window.
+   */
+  window(limitKey: ByteString): ByteString {
+    return `${this.signals}f/${limitKey}`;
+  }
+
+  /** Parses a key under `signals`. Returns null if this version does not recognize it. */
+  parseSignal(key: ByteString): Signal | null {
+    const [kind, name = ""] = key.slice(this.signals.length).split("/");
+    switch (kind) {
+      case "z":
+        return { type: "cancellation", id: decodeURIComponent(name) };
+      case "j":
+        return { type: "blocked", id: decodeURIComponent(name) };
+      case "w":
+        return { type: "notice", id: decodeURIComponent(name) };
+      case "d":
+        return { type: "delay" };
+      case "n":
+      case "l":
+      case "f":
+        return { type: "key", kind, part: name };
+      default:
+        return null;
+    }
+  }
+}
+
+function encodeId(id: string): ByteString {
+  return keyPart(id, "a task's id");
+}
+
+/**
+ * Encodes a task's limit key for use in a store key.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
+export function encodeLimitKey(key: string): ByteString {
+  return keyPart(key, "a task's key");
+}

@@ -1,0 +1,224 @@
+/** The stored state of a task. `keys.ts` has the key layout. */
+
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
+import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.ts";
+import { decodeJson } from "../../../kv/codec.ts";
+import { malformed } from "../../../kv/errors.ts";
+import { comparison } from "../../../kv/requests.ts";
+import type { Carrier } from "../../../telemetry/carrier.ts";
+import { hiddenPartition, isHidden, visiblePartition } from "../../queue/layout.ts";
+import type { MessageLocation } from "../../queue/sender.ts";
+import type { AttemptFailure } from "./task-error.ts";
+
+/** Identifies a submitted task. A `TaskHandle` can be used as a reference. */
+export interface TaskReference {
+  readonly type: string;
+  readonly id: string;
+}
+
+/** The method of `DurableContext` that has created a step. */
+export type StepKind = "step" | "sleep" | "receive" | "call";
+
+/** What a suspended task waits for. */
+export interface TaskWait {
+  readonly kind: StepKind;
+  readonly name: string;
+  /** When a sleep ends or a receive times out, in Unix milliseconds. */
+  readonly dueAt?: number;
+  readonly child?: TaskReference;
+}
+
+export interface Suspension {
+  /** When the first wait is due, or `NEVER`. */
+  readonly dueMs: number;
+  readonly waits: readonly TaskWait[];
+}
+
+/** The due time of a task that only a message or a child can resume. It fits in a key. */
+export const NEVER = 0xffff_0000_0000;
+/** A record lists at most this many waits, because every client that awaits a result receives it. */
+export const MAX_LISTED_WAITS = 16;
+
+/** The message of a task. `id` must be serialized first; see `sources.ts`. */
+export interface Job {
+  readonly id: string;
+  /** In its stored form; see `task-codec.ts`. */
+  readonly input: unknown;
+  /**
+   * The task fails unless it starts within this many ms. The timeout has expired once the key `queueTimeout(id)` is
+   * gone.
+   */
+  readonly queueMs?: number | undefined;
+  /** The key to which the per-key limits apply. */
+  readonly key?: string | undefined;
+  /** Set if the task has dependencies, which are stored at `after(id)`. `joins` is the stored field name. */
+  readonly joins?: true | undefined;
+  /** Overrides the type's `attempts`. Read it with `attemptsOf`. */
+  readonly attempts?: number | undefined;
+  /** The OpenTelemetry context of the submission. */
+  readonly trace?: Carrier | undefined;
+  /** The task that has called this one, and gets its outcome. */
+  readonly parent?: TaskReference | undefined;
+  /** After a retry: the ID of the first message, from which the keys of the steps are derived. */
+  readonly run?: string | undefined;
+  /** Set if a retry has restored steps or messages. */
+  readonly hasSteps?: true | undefined;
+}
+
+/**
+ * The data retained for inspecting and retrying a task; see `history.ts`. Records written by older clients have none.
+ */
+export interface History {
+  /** JSON text; empty for `undefined`. */
+  readonly input?: string | undefined;
+  /** Replaces a large `input`. `token` is the stored field name of the message ID. */
+  readonly chunks?: { readonly token: ByteString; readonly count: number } | undefined;
+  readonly submittedAt?: number;
+  readonly startedAt?: number | undefined;
+  readonly finishedAt?: number;
+  readonly errors?: readonly AttemptFailure[] | undefined;
+  readonly after?: readonly { readonly type: string; readonly id: string }[] | undefined;
+  /** Set if the task failed because of a dependency. */
+  readonly blocked?: true;
+  readonly priority?: number;
+  readonly key?: string | undefined;
+  readonly attempts?: number | undefined;
+  /** Retained for failed tasks, so that a retry continues the trace. */
+  readonly trace?: Carrier | undefined;
+  readonly parent?: TaskReference | undefined;
+  /** Retained for failed tasks; see `Job`. */
+  readonly run?: string | undefined;
+  /** The size of the archive of its steps and messages; see `steps/archive.ts`. */
+  readonly stepBytes?: number | undefined;
+}
+
+/**
+ * The record of an unfinished task. It locates the task's message in the queue, or where the message will be once
+ * released.
+ */
+export interface OpenRecord {
+  readonly state: "open";
+  /** The queue partition. `lane` is the stored field name. */
+  readonly lane: number;
+  readonly priority: number;
+  /** The message ID. `token` is the stored field name. */
+  readonly token: string;
+  /** When the task's delay or backoff ends, in Unix milliseconds. May be in the past. */
+  readonly dueMs?: number;
+  /** The key to which the per-key limits apply. */
+  readonly key?: string;
+  /** Why the last attempt failed. */
+  readonly reason?: string;
+  readonly errors?: readonly AttemptFailure[] | undefined;
+  readonly parent?: TaskReference | undefined;
+  /** Set when the task is suspended. It remains if the task is resumed by its due time. */
+  readonly waits?: readonly TaskWait[];
+}
+
+/**
+ * The stored form of a record whose message is in a hidden partition. Clients of earlier releases find its claim but not
+ * its message, so they leave a cancellation to the workers.
+ */
+type HiddenRecord = OpenRecord & { readonly hidden: Pick<OpenRecord, "dueMs" | "key"> };
+
+/** The fields of an open record that determine the keys of its message. */
+export interface TaskLocation extends MessageLocation {
+  /** The key to which the per-key limits apply. */
+  readonly key?: string | undefined;
+}
+
+/**
+ * A task's record. It is written on submission, when a retry is scheduled, and when the task finishes. The stored field
+ * `apart` means that the result is in the separate key `result(id)`. `state` must be serialized first; see
+ * `record-scan.ts`.
+ */
+export type TaskRecord =
+  | OpenRecord
+  | {
+      readonly state: "done";
+      readonly result: unknown;
+      readonly attempts: number;
+      readonly apart?: true;
+      readonly history?: History;
+    }
+  | { readonly state: "failed"; readonly reason: string; readonly attempts: number }
+  | { readonly state: "cancelled" };
+
+/** The record of a finished task. */
+export type FinishedRecord = Exclude<TaskRecord, OpenRecord>;
+
+/**
+ * Maximum size of a result that is stored in the record. It is small because a client that awaits any task receives the
+ * records of all tasks of that type.
+ */
+export const MAX_INLINE_BYTES = 1_024;
+/**
+ * Maximum size of the values in one write, such as a result together with its effects. It leaves a margin below the
+ * request size limit of 1.5 MiB.
+ */
+export const MAX_VALUE_BYTES = 1_300_000;
+
+/** Encodes the record of an unfinished task. */
+export function encodeOpen(fields: Omit<OpenRecord, "state" | "key">, key: string | undefined): ByteString {
+  const record: OpenRecord = { state: "open", ...fields, ...(key === undefined ? {} : { key }) };
+  if (!isHidden(record.lane)) return encodeJson(record);
+  const { dueMs, key: _, ...others } = record;
+  const hidden = { ...(dueMs === undefined ? {} : { dueMs }), ...(key === undefined ? {} : { key }) };
+  return encodeJson({ ...others, lane: visiblePartition(record.lane), hidden } satisfies HiddenRecord);
+}
+
+/** Holds if the record at `key` exists and is open. Records start with their state, and "open" sorts after the others. */
+export function isOpenAt(key: ByteString): Compare {
+  return comparison(key, { value: '{"state":"o' }, ">");
+}
+
+/** Returns when a waiting task's delay, backoff or first wait ends, if it has such a time. */
+export function dueAtOf({ dueMs }: OpenRecord): number | undefined {
+  return dueMs === undefined || dueMs >= NEVER ? undefined : dueMs;
+}
+
+/**
+ * Encodes a value as JSON, with undefined as null.
+ * @throws TypeError if JSON cannot represent the value
+ */
+export function encodeJson(value: unknown): ByteString {
+  const encoded: string | undefined = JSON.stringify(value ?? null);
+  if (encoded === undefined) throw new TypeError(`it is a ${typeof value}`);
+  return byteStringOfText(encoded);
+}
+
+/** @throws QuorateError `INVALID_ARGUMENT` if `bytes` do not fit in one request together with a task's keys */
+export function checkSize(bytes: number, description: string): void {
+  if (bytes <= MAX_VALUE_BYTES) return;
+  throw invalidArgument(
+    `${description} has ${bytes} bytes, limit is ${MAX_VALUE_BYTES}; store the data separately and pass a reference`,
+  );
+}
+
+/** Returns as many of the first messages as one transaction can move, and at least one. */
+export function fittingPrefix(messages: readonly KeyValue[]): readonly KeyValue[] {
+  let bytes = 0;
+  return messages.filter(({ key, value }, at) => {
+    bytes += 4 * key.length + value.length;
+    return at === 0 || bytes <= MAX_VALUE_BYTES;
+  });
+}
+
+/** @throws QuorateError `MALFORMED` */
+export function decodeRecord(key: ByteString, value: ByteString): TaskRecord {
+  const record = decodeJson(key, value) as Partial<TaskRecord> | null;
+  switch (record?.state) {
+    case "open": {
+      if (!("hidden" in record)) return record as OpenRecord;
+      const { hidden, ...others } = record as HiddenRecord;
+      return { ...others, ...hidden, lane: hiddenPartition(others.lane) };
+    }
+    case "done":
+    case "failed":
+    case "cancelled":
+      return record as TaskRecord;
+    default:
+      throw malformed(`the task at ${key}`);
+  }
+}

@@ -1,0 +1,220 @@
+/**
+ * The stored form of a task's steps and mailbox. Paths are relative to `steps/<id>/`, under the type's prefix.
+ *
+ *     s/<run>:<step ID>      a step; only the task's holder writes these
+ *     in/m/<name>/<number>   a message that has not been received
+ *     in/totals              the number and size of all messages so far; senders compare it
+ *     in/failing             asks senders to wait, because their messages keep the task from being archived
+ *     id/<message ID>        marks a message as sent
+ *     in/c/<child ID>        the outcome of a child, until its step has finished
+ *     w/<run>:<calls>        how long to delay a suspension; see `late-work.ts`
+ *     z/<child ID>           that child's result, if it is large; read only on demand
+ *     z/<child ID>/…         its chunks (`../large-value.ts`); they stay when its step finishes with the head as its value
+ *
+ * Steps, messages and outcomes are one line of JSON, followed by a value in its stored form (`../task-codec.ts`).
+ */
+import { badValue, type Rule } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { decodeJson } from "../../../kv/codec.ts";
+import { malformed } from "../../../kv/errors.ts";
+import { hex } from "../../../kv/ordered-ids.ts";
+import type { Effect } from "./effects.ts";
+import { chunkRangeOf } from "./large-value.ts";
+import { encodeJson, type StepKind, type TaskReference } from "./record.ts";
+import type { TaskError } from "./task-error.ts";
+
+/** Limits of one task, over its whole life. Every run of the handler reads all its steps. */
+export const MAX_STEPS = 10_000;
+export const MAX_STEP_BYTES: number = 16 << 20;
+export const MAX_MESSAGES = 10_000;
+export const MAX_MAILBOX_BYTES: number = 16 << 20;
+export const MAX_MESSAGE_BYTES: number = 256 << 10;
+/** A name is part of its child's task ID, percent-encoded. */
+const MAX_NAME_BYTES = 128;
+
+export const stepName: Rule = (value, call, name) => {
+  if (
+    typeof value !== "string" ||
+    value === "" ||
+    byteStringOfText(is.text(value, call, name)).length > MAX_NAME_BYTES
+  ) {
+    throw badValue(value, call, name, `give a string of 1 to ${MAX_NAME_BYTES} bytes`);
+  }
+  return value;
+};
+
+/** The keys of one task, by path. */
+export type StepData = Map<ByteString, ByteString>;
+
+export const PATHS = {
+  steps: "s/",
+  /** The inbox and the message IDs. */
+  incoming: "i",
+  inbox: "in/",
+  totals: "in/totals",
+  failing: "in/failing",
+  messageIds: "id/",
+  allMessages: "in/m/",
+  outcomes: "in/c/",
+  messages: (name: string): ByteString => `in/m/${encodeURIComponent(name)}/`,
+  message: (name: string, number: number): ByteString => `${PATHS.messages(name)}${hex(number, 4)}`,
+  numberOf: (messagePath: ByteString): number => Number.parseInt(messagePath.slice(-4), 16),
+  messageId: (id: string): ByteString => `id/${encodeURIComponent(id)}`,
+  outcome: (childId: string): ByteString => `in/c/${encodeURIComponent(childId)}`,
+  /** Sorts after all other paths. */
+  largeResults: "z/",
+  largeResult: (childId: string): ByteString => `z/${encodeURIComponent(childId)}`,
+  childOf: (outcomePath: ByteString): string => decodeURIComponent(outcomePath.slice("in/c/".length)),
+  delay: (run: string, calls: number): ByteString => `w/${run}:${calls}`,
+  step: (step: StepIdentity): ByteString => `s/${idOf(step)}`,
+} as const;
+
+export interface StepIdentity {
+  /** Tells apart the tasks that have had the same ID. */
+  readonly run: string;
+  readonly kind: StepKind;
+  readonly name: string;
+  /** Counts the calls of this kind with this name, from 1. */
+  readonly occurrence: number;
+}
+
+export interface Step extends StepIdentity {
+  /** A `reset` step has no outcome: a retry has discarded it, or only its start is stored. It keeps its generation. */
+  readonly state: "waiting" | "done" | "failed" | "timedOut" | "reset";
+  /** How often the step was discarded. Each generation has its own idempotency key. */
+  readonly generation?: number | undefined;
+  /** The positions of the start and the finish among those of all the task's steps. */
+  readonly started: number;
+  readonly finished?: number | undefined;
+  readonly startedAt: number;
+  readonly finishedAt?: number | undefined;
+  /** The attempt in which it succeeded. */
+  readonly attempt?: number | undefined;
+  readonly dueAt?: number | undefined;
+  /** How many messages the task had been sent when this receive began. */
+  readonly seen?: number | undefined;
+  readonly child?: TaskReference | undefined;
+  /** The message that it received, without the value. */
+  readonly message?: (Omit<Message, "value"> & { readonly path: ByteString }) | undefined;
+  readonly error?: TaskError | undefined;
+  readonly thrown?: ThrownValue | undefined;
+  /** The effects that its function added. */
+  readonly effects?: readonly Effect[] | undefined;
+  /** Set if its error failed the task. */
+  readonly isFatal?: true | undefined;
+  /** The state of a call before `retry()`. Its child may have finished while the task had no inbox. */
+  readonly restoredFrom?: "waiting" | "failed" | undefined;
+  /** Empty for `undefined`. */
+  readonly value: ByteString;
+}
+
+/** What a later run needs, beside `Step.error`, to throw the same: plain data as it is, or an error's class and data. */
+export type ThrownValue =
+  | { readonly value: unknown }
+  | { readonly className: string; readonly properties: Readonly<Record<string, unknown>> };
+
+export interface Message {
+  readonly id: string;
+  readonly sentAt: number;
+  readonly value: ByteString;
+}
+
+export interface Totals {
+  readonly messages: number;
+  readonly bytes: number;
+}
+
+export interface ChildOutcome {
+  readonly at: number;
+  /** Set unless the child succeeded. */
+  readonly error?: TaskError | undefined;
+  /** Empty if the result is at `largeResult`. */
+  readonly value: ByteString;
+}
+
+function idOf({ run, kind, name, occurrence }: StepIdentity): string {
+  return `${run}:${kind}:${encodeURIComponent(name)}:${occurrence}`;
+}
+
+/** Returns the idempotency key of a step, which for a call is the ID of its child. */
+export function idempotencyKey(step: StepIdentity & Pick<Step, "generation">): string {
+  return step.generation === undefined ? idOf(step) : `${idOf(step)}:${step.generation}`;
+}
+
+export function encodeItem({ value, ...header }: Step | Message | ChildOutcome): ByteString {
+  return `${encodeJson(header)}\n${value}`;
+}
+
+/** @throws QuorateError `MALFORMED` */
+export function decodeItem<Item extends Step | Message | ChildOutcome>(path: ByteString, stored: ByteString): Item {
+  const end = stored.indexOf("\n");
+  const header = end < 0 ? null : decodeJson(path, stored.slice(0, end));
+  if (typeof header !== "object" || header === null) throw malformed(`a task's step or message at ${path}`);
+  return { ...header, value: stored.slice(end + 1) } as Item;
+}
+
+/** Returns the stored form of an item's value. */
+export function valueOf({ value }: { readonly value: ByteString }): unknown {
+  return value === "" ? undefined : decodeJson("the value of a step", value);
+}
+
+/** Returns the paths of the chunks that hold the result of a call. There are none unless it is very large. */
+export function chunkPathsOf({ child, value }: Pick<Step, "child" | "value">): ByteString[] {
+  const range = child === undefined ? null : chunkRangeOf(PATHS.largeResult(child.id), value);
+  return range === null ? [] : Array.from({ length: range.count }, (_, at) => range.prefix + hex(at, 4));
+}
+
+/** Returns the size of a step's value, including its chunks. */
+export function sizeOf(value: ByteString): number {
+  return chunkRangeOf("", value)?.bytes ?? value.length;
+}
+
+export function totalsOf(stored: ByteString | undefined): Totals {
+  return stored === undefined ? { messages: 0, bytes: 0 } : (decodeJson(PATHS.totals, stored) as Totals);
+}
+
+/**
+ * Returns the steps in the order in which they started.
+ * @param skipsDamaged for callers that run no step, so that a damaged task can still be inspected and cancelled
+ * @throws QuorateError `MALFORMED`
+ */
+export function stepsIn(data: StepData, { skipsDamaged = false }: { readonly skipsDamaged?: boolean } = {}): Step[] {
+  const steps: Step[] = [];
+  for (const [path, stored] of data) {
+    if (!path.startsWith(PATHS.steps)) continue;
+    try {
+      const step = decodeItem<Step>(path, stored);
+      // A step that no call matches would silently run again.
+      if (PATHS.step(step) !== path) throw malformed(`a task's step at ${path}`);
+      steps.push(step);
+    } catch (error) {
+      if (!skipsDamaged) throw error;
+    }
+  }
+  return steps.sort((a, b) => a.started - b.started);
+}
+
+/** Returns the size of an item's value, without decoding it. */
+export function valueBytesOf(stored: ByteString): number {
+  return stored.length - stored.indexOf("\n") - 1;
+}
+
+/** Whether `stored` is the outcome of a child whose result is at `largeResult`. */
+export function hasLargeResult(path: ByteString, stored: ByteString): boolean {
+  if (!path.startsWith(PATHS.outcomes) || !stored.endsWith("\n")) return false;
+  try {
+    return decodeItem<ChildOutcome>(path, stored).error === undefined;
+  } catch {
+    // Its call reports the damage. An error here would keep the task from being read, and so from failing.
+    return false;
+  }
+}
+
+/** Returns the children that have not reported an outcome. */
+export function unfinishedChildren(steps: readonly Step[], data: StepData): TaskReference[] {
+  return steps.flatMap(({ state, child }) =>
+    state === "waiting" && child !== undefined && !data.has(PATHS.outcome(child.id)) ? [child] : [],
+  );
+}

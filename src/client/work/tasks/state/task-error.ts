@@ -1,0 +1,73 @@
+/** Converts thrown values to JSON of bounded size. */
+import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
+import { reasonOf } from "../../../context/error-message.ts";
+
+/** A stored copy of an error. Long texts and deep chains of causes are truncated. */
+export interface TaskError {
+  readonly name: string;
+  readonly message: string;
+  readonly stack?: string;
+  /** The error's `code` property, such as `ECONNREFUSED`. */
+  readonly code?: string;
+  readonly cause?: TaskError;
+  /** The inner errors of an `AggregateError`. */
+  readonly errors?: readonly TaskError[];
+}
+
+/** A failed attempt. Times are Unix milliseconds by the worker's clock. */
+export interface AttemptFailure {
+  readonly attempt: number;
+  readonly startedAt: number;
+  readonly failedAt: number;
+  readonly error: TaskError;
+}
+
+/** Maximum number of errors in one copy, including causes and inner errors. */
+const MAX_ERRORS = 8;
+const MAX_TEXT_LENGTH = 2_048;
+const MAX_ERROR_BYTES = 8_192;
+const MAX_HISTORY_BYTES = 49_152;
+
+/** Copies a thrown value into a `TaskError`. Never throws, regardless of what the handler threw. */
+export function toTaskError(thrown: unknown): TaskError {
+  for (let length = MAX_TEXT_LENGTH; ; length >>= 1) {
+    const error = copy(thrown, length, []);
+    if (jsonBytes(error) <= MAX_ERROR_BYTES) return error;
+  }
+}
+
+/** Appends a failure. If the list grows too large, keeps the first failure and the most recent ones. */
+export function withFailure(earlier: readonly AttemptFailure[], last: AttemptFailure): readonly AttemptFailure[] {
+  const all = [...earlier, last];
+  while (all.length > 2 && jsonBytes(all) > MAX_HISTORY_BYTES) all.splice(1, 1);
+  return all;
+}
+
+function copy(thrown: unknown, length: number, seen: unknown[]): TaskError {
+  seen.push(thrown);
+  const truncate = (text: string): string => (text.length > length ? `${text.slice(0, length - 1)}…` : text);
+  const inner = (value: unknown): TaskError[] =>
+    value === undefined || seen.length >= MAX_ERRORS || seen.includes(value) ? [] : [copy(value, length, seen)];
+  try {
+    const { name, message, stack, code, cause, errors } = Object(thrown) as Record<string, unknown>;
+    const text = typeof message === "string" ? message : reasonOf(thrown);
+    const [copiedCause] = inner(cause);
+    // A stack trace begins with the message. Shorten the message there, so that truncation does not remove the frames.
+    const heading = (): string => text.slice(0, length >> 2);
+    return {
+      name: typeof name === "string" ? truncate(name) : "Error",
+      message: truncate(text),
+      ...(typeof stack === "string" ? { stack: truncate(stack.replace(text, heading)) } : {}),
+      ...(typeof code === "string" || typeof code === "number" ? { code: truncate(String(code)) } : {}),
+      ...(copiedCause === undefined ? {} : { cause: copiedCause }),
+      ...(Array.isArray(errors) ? { errors: errors.slice(0, MAX_ERRORS).flatMap(inner) } : {}),
+    };
+  } catch {
+    // A getter or a proxy threw.
+    return { name: "Error", message: truncate(reasonOf(thrown)) };
+  }
+}
+
+function jsonBytes(value: unknown): number {
+  return byteStringOfText(JSON.stringify(value)).length;
+}

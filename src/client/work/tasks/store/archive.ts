@@ -1,0 +1,136 @@
+/**
+ * The steps of a finished task. They cannot all be attached to the result's lease in one transaction, so they are copied
+ * into chunks on that lease, and the transaction that finishes the task deletes the originals.
+ */
+import type { ByteString, Compare, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { malformed } from "../../../kv/errors.ts";
+import { hex } from "../../../kv/ordered-ids.ts";
+import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { readChunks } from "../../chunks.ts";
+import type { TaskKeys } from "../state/keys.ts";
+import type { History } from "../state/record.ts";
+import { PATHS, type StepData } from "../state/step-format.ts";
+import { guardMailbox, readerFor, readSteps } from "./read-steps.ts";
+import type { TaskTypeContext } from "./type-context.ts";
+
+const CHUNK_BYTES = 256 << 10;
+/** An archive up to this size is written together with the final record. */
+const MAX_INLINE_BYTES = 32 << 10;
+/** Larger values are not shown in a timeline, and are retained only for a failed task, because a retry needs them. */
+export const MAX_SHOWN_BYTES = 4_096;
+/** A few deletions of single keys batch better than that of a range. But a child may have left keys that were not read. */
+const MAX_SINGLE_DELETIONS = 8;
+
+export interface ArchiveWrites {
+  /** For `History.stepBytes`. */
+  readonly stepBytes: number | undefined;
+  /** Must be written before `commit`, each in its own request. */
+  readonly chunks: readonly RequestOp[];
+  readonly commit: readonly RequestOp[];
+  /** Holds unless a message has arrived that a failed task would lose. */
+  readonly unchanged: readonly Compare[];
+}
+
+export interface ArchiveOptions {
+  readonly isFailed: boolean;
+  readonly lease: LeaseId;
+  /** Whether the task may have notices, and keys that `data` lacks. */
+  readonly mayHaveNotices: boolean;
+}
+
+export function archiveWrites(
+  keys: TaskKeys,
+  id: string,
+  data: StepData,
+  { isFailed, lease, mayHaveNotices }: ArchiveOptions,
+): Omit<ArchiveWrites, "unchanged"> {
+  let packed = "";
+  for (const [path, stored] of data) {
+    const value = isFailed ? stored : abridged(path, stored);
+    if (value !== null && path !== PATHS.failing) packed += `${path} ${value.length} ${value}`;
+  }
+  const prefix = chunksOf(keys, id, packed.length);
+  const puts: RequestOp[] = [];
+  for (let at = 0; at < packed.length; at += CHUNK_BYTES) {
+    puts.push(putOp(`${prefix}${hex(puts.length, 4)}`, packed.slice(at, at + CHUNK_BYTES), lease));
+  }
+  const root = keys.steps(id);
+  const deletions = mayHaveNotices
+    ? discardOps(keys, id)
+    : data.size > MAX_SINGLE_DELETIONS || [...data.keys()].some((path) => path.includes(":call:"))
+      ? [deletePrefixOp(root)]
+      : [...data.keys()].map((path) => deleteOp(root + path));
+  const isInline = packed.length <= MAX_INLINE_BYTES;
+  return {
+    stepBytes: packed.length === 0 ? undefined : packed.length,
+    chunks: isInline ? [] : puts,
+    commit: isInline ? [...puts, ...deletions] : deletions,
+  };
+}
+
+/** Like `archiveWrites`, for a task that no worker holds. Also deletes the task's notices. */
+export async function archiveUnclaimed(
+  typeContext: TaskTypeContext,
+  id: string,
+  isFailed: boolean,
+  lease: LeaseId,
+  ctx: OperationContext,
+): Promise<ArchiveWrites & { readonly data: StepData }> {
+  const { keys } = typeContext;
+  const [read, root] = [readerFor(typeContext, ctx), keys.steps(id)];
+  const unchanged = isFailed ? [(await guardMailbox(read, root)).unchanged] : [];
+  const { data } = await readSteps(read, root);
+  return { ...archiveWrites(keys, id, data, { isFailed, lease, mayHaveNotices: true }), unchanged, data };
+}
+
+/** Returns the write that lets a task fail during a stream of messages, each of which invalidates its archive. */
+export function delaySendersOp(keys: TaskKeys, id: string): RequestOp {
+  return putOp(keys.steps(id) + PATHS.failing, "");
+}
+
+/** Returns the deletions of an unfinished task's steps, mailbox and notices. */
+export function discardOps(keys: TaskKeys, id: string): RequestOp[] {
+  return [deletePrefixOp(keys.steps(id)), deletePrefixOp(keys.notices(id))];
+}
+
+/** Returns null if the archive was deleted meanwhile. */
+export async function readArchive(
+  typeContext: TaskTypeContext,
+  id: string,
+  { stepBytes = 0 }: Pick<History, "stepBytes">,
+  ctx: OperationContext,
+): Promise<StepData | null> {
+  const prefix = chunksOf(typeContext.keys, id, stepBytes);
+  let packed: ByteString;
+  try {
+    packed = await readChunks(readerFor(typeContext, ctx), prefix, Math.ceil(stepBytes / CHUNK_BYTES));
+  } catch (error) {
+    if (!hasCode(error, "MALFORMED")) throw error;
+    return null;
+  }
+  const data: StepData = new Map();
+  const header = /(\S+) (\d+) /y;
+  while (header.lastIndex < stepBytes) {
+    const [, path, length] = header.exec(packed) ?? [];
+    if (path === undefined) throw malformed(`the steps at ${prefix}`);
+    data.set(path, packed.slice(header.lastIndex, (header.lastIndex += Number(length))));
+  }
+  return data;
+}
+
+/**
+ * Several clients may archive an unclaimed task at once, and read different messages. The size in the key keeps their
+ * chunks apart.
+ */
+function chunksOf(keys: TaskKeys, id: string, bytes: number): ByteString {
+  return `${keys.archive(id)}${bytes}/`;
+}
+
+/** Returns what the timeline and the deduplication of messages need of a key, or null if they need nothing. */
+function abridged(path: ByteString, stored: ByteString): ByteString | null {
+  if (path.startsWith(PATHS.messageIds)) return stored;
+  if (!path.startsWith(PATHS.steps)) return null;
+  const valueAt = stored.indexOf("\n") + 1;
+  return stored.length - valueAt > MAX_SHOWN_BYTES ? stored.slice(0, valueAt) : stored;
+}

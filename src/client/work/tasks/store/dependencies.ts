@@ -1,0 +1,169 @@
+/**
+ * Task dependencies. A task depends on tasks that were submitted earlier, so only a reused ID can form a cycle
+ * (`dependency-cycles.ts`).
+ *
+ *     submit ─▶ blocked: j/<id> holds the message, g/j/<id> the dependencies
+ *                  │ all finished                                 │ one failed, was cancelled or expired (join "all")
+ *                  ▼                                              ▼
+ *     write e/<id>, and move the message                     the task fails
+ *     to its next stage (`location.ts`)
+ *
+ * All workers of the task's type monitor a blocked task. The releasing transaction compares g/j/<id>, so only one of them
+ * succeeds. The graph therefore makes progress as long as any worker of the type is alive.
+ */
+
+import { ignoringFalsy, invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { Store } from "../../../connection/store.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { decodeJson } from "../../../kv/codec.ts";
+import { malformed } from "../../../kv/errors.ts";
+import { identifier, namePrefix } from "../../../kv/names.ts";
+import { getOp, rangeAt } from "../../../kv/requests.ts";
+import { TaskKeys } from "../state/keys.ts";
+import {
+  decodeRecord,
+  encodeJson,
+  type FinishedRecord,
+  type TaskLocation,
+  type TaskRecord,
+  type TaskReference,
+} from "../state/record.ts";
+import { readResult, withResult } from "./outcome.ts";
+
+export type { TaskReference };
+
+/**
+ * When a task with dependencies starts. With `all`, it starts after all dependencies have succeeded, and fails as soon
+ * as one of them does not succeed. With `settled`, it starts after all of them have finished, with any outcome.
+ */
+export type Join = "all" | "settled";
+
+/** The outcome of a finished task. */
+export type TaskOutcome = TaskReference &
+  /** If the result could not be stored, reading `result` throws `RESULT_NOT_STORED`, and `resultError` says why. */
+  (
+    | { readonly state: "done"; readonly result: unknown; readonly resultError?: string }
+    | { readonly state: "failed"; readonly reason: string }
+    | { readonly state: "cancelled" }
+    /** The outcome is no longer stored: it expired, or the task was removed or is being retried. */
+    | { readonly state: "unknown" }
+  );
+
+/** The stored state of a task that is waiting for its dependencies. */
+export interface Blocked extends TaskLocation {
+  readonly after: readonly TaskReference[];
+  readonly join: Join;
+}
+
+interface OutcomeReader {
+  readonly store: Store;
+  readonly codec: { read(stored: unknown, name: string, type: string): Promise<unknown> };
+}
+
+const MAX_DEPENDENCIES = 4_096;
+const READ_BATCH_SIZE = 16;
+
+/** Validates a task reference. Extra properties are allowed, because a task handle has more than `type` and `id`. */
+const taskReference: Rule = (value, call, name) => {
+  is.objectWith("a task handle, or { type, id }", "type", "id")(value, call, name);
+  const { type, id } = value as TaskReference;
+  is.nameOf("task")(type, call, `${name}.type`);
+  identifier(id, call, `${name}.id`);
+  return value;
+};
+
+export const dependencyList: Rule = ignoringFalsy((value, call, name) => {
+  value = is.listOf(taskReference)(value, call, name);
+  if (Array.isArray(value) && value.length > MAX_DEPENDENCIES) {
+    throw invalidArgument(
+      `${call}: ${name} has ${value.length} tasks, limit is ${MAX_DEPENDENCIES}; join them in stages`,
+    );
+  }
+  return value;
+});
+
+/**
+ * A delayed task stores its message ID as `messageId` instead of `token`. Workers of earlier releases, which would ignore
+ * the delay, then leave the task to newer ones.
+ */
+export function encodeBlocked({ lane, priority, token, dueMs, key, after, join }: Blocked): ByteString {
+  const references = after.map(({ type, id }) => ({ type, id }));
+  const id = dueMs === undefined ? { token } : { messageId: token, dueMs };
+  return encodeJson({ lane, priority, ...id, after: references, join, key });
+}
+
+/** @throws QuorateError `MALFORMED` */
+export function decodeBlocked(key: ByteString, value: ByteString): Blocked {
+  const blocked = decodeJson(key, value) as Partial<Blocked & { readonly messageId: string }> | null;
+  const token = blocked?.token ?? blocked?.messageId;
+  if (!Array.isArray(blocked?.after) || typeof token !== "string") throw malformed(`the task at ${key}`);
+  return { ...blocked, token } as Blocked;
+}
+
+/** Explains why a task fails because of this dependency. `record` is null if the dependency no longer exists. */
+export function failureReason({ type, id }: TaskReference, record: FinishedRecord | null): string {
+  const description = `its dependency ${id} of type ${JSON.stringify(type)}`;
+  if (record === null) return `${description} no longer exists: it was removed, or keepMs is too short`;
+  return record.state === "failed" ? `${description} failed: ${record.reason}` : `${description} was cancelled`;
+}
+
+export async function readRecords(
+  store: Store,
+  tasks: readonly TaskReference[],
+  ctx: OperationContext,
+): Promise<(TaskRecord | undefined)[]> {
+  const records: (TaskRecord | undefined)[] = [];
+  for (let from = 0; from < tasks.length; from += READ_BATCH_SIZE) {
+    const success = tasks
+      .slice(from, from + READ_BATCH_SIZE)
+      .map(({ type, id }) => getOp(new TaskKeys(namePrefix("task", type)).record(id)));
+    const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
+    for (const at of success.keys()) {
+      const [kv] = rangeAt(responses, at).kvs;
+      records.push(kv && decodeRecord(kv.key, kv.value));
+    }
+  }
+  return records;
+}
+
+/**
+ * Reads the outcomes of the tasks in `after`, in order. Does not wait for a dependency that is being retried, because
+ * that retry may need the worker that is running the caller.
+ */
+export async function outcomesOf(
+  reader: OutcomeReader,
+  after: readonly TaskReference[],
+  ctx: OperationContext,
+): Promise<readonly TaskOutcome[]> {
+  const outcomes: TaskOutcome[] = [];
+  for (let from = 0; from < after.length; from += READ_BATCH_SIZE) {
+    const batch = after.slice(from, from + READ_BATCH_SIZE);
+    const records = await readRecords(reader.store, batch, ctx);
+    outcomes.push(...(await Promise.all(batch.map((reference, at) => outcomeOf(reader, reference, records[at], ctx)))));
+  }
+  return outcomes;
+}
+
+async function outcomeOf(
+  { store, codec }: OutcomeReader,
+  { type, id }: TaskReference,
+  record: TaskRecord | undefined,
+  ctx: OperationContext,
+): Promise<TaskOutcome> {
+  switch (record?.state) {
+    case "done": {
+      const keys = new TaskKeys(namePrefix("task", type));
+      const stored = await readResult(store, keys, id, record, ctx.callOptions());
+      const decode = (result: unknown): unknown => codec.read(result, `the result of task ${id}`, type);
+      return await withResult({ type, id, state: "done" } as const, id, stored, decode);
+    }
+    case "failed":
+      return { type, id, state: "failed", reason: record.reason };
+    case "cancelled":
+      return { type, id, state: "cancelled" };
+    default:
+      return { type, id, state: "unknown" };
+  }
+}

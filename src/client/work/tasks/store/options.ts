@@ -1,0 +1,165 @@
+/** Options of task types and submissions. */
+import {
+  addedLater,
+  ignoringFalsy,
+  MISPLACED,
+  nested,
+  required,
+  type Spec,
+} from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import { delay, period } from "../../../../shared/arguments/times.ts";
+import type { CallOptions } from "../../../connection/store.ts";
+import type { Codec } from "../../../kv/codec.ts";
+import { identifier } from "../../../kv/names.ts";
+import type { DebounceOptions } from "../../debounce.ts";
+import { type HandlerRetry, handlerRetry } from "../../handler-retry.ts";
+import { SEND } from "../../queue/sender.ts";
+import { dependencyList, type Join, type TaskReference } from "./dependencies.ts";
+import { type StandardSchema, standardSchema } from "./schema.ts";
+
+/** Concurrency and rate limits for tasks that share a key, across all workers. Use the same values in every client. */
+export interface KeyLimits {
+  /**
+   * Maximum number of concurrent tasks, including those waiting for a retry; default: no limit. Passing a slot on to
+   * the next task takes one or two round trips.
+   */
+  readonly concurrency?: number;
+  /**
+   * Maximum number of handler starts per time window, including retries; default: no limit. A retry that finds the
+   * window full is admitted again, and a less urgent task that was already admitted can start first.
+   */
+  readonly rate?: {
+    readonly limit: number;
+    /**
+     * Minimum window length in ms, rounded up to whole seconds. A window is a lease, so on etcd it lasts at least the
+     * minimum TTL (2 s by default).
+     */
+    readonly windowMs: number;
+  };
+}
+
+const KEY_LIMITS: Spec<KeyLimits> = {
+  concurrency: is.integer(1),
+  rate: nested<NonNullable<KeyLimits["rate"]>>({ limit: required(is.integer(1)), windowMs: required(period) }),
+};
+
+/** Retry, timeout and retention settings of a task type. */
+export interface TaskOptions {
+  /** Maximum number of attempts, including those in which the worker crashed; default 5. */
+  readonly attempts?: number;
+  /** The backoff between attempts: a policy, or a function that returns each delay. */
+  readonly retry?: HandlerRetry;
+  /** Timeout of each attempt, in ms; default: none. */
+  readonly runMs?: number;
+  /** Timeout for an attempt's first heartbeat, checkpoint or progress report, in ms; default: `heartbeatMs`. */
+  readonly startMs?: number;
+  /** An attempt is aborted after this many ms without a heartbeat; default: no timeout. */
+  readonly heartbeatMs?: number;
+  /** Limits shared by all tasks with the same `key`; default: none. Use the same values in every client. */
+  readonly perKey?: KeyLimits;
+  /** How long the outcome of a finished task is retained, in ms; default one day. */
+  readonly keepMs?: number;
+  /** Queue length at which `submit` waits or fails with `QUEUE_FULL`; default: no limit. */
+  readonly maxLength?: number;
+  /**
+   * Encodes inputs, results, checkpoints and progress, such as `structured()` from `quorate/codec`; default: plain
+   * JSON. Tasks that were submitted as plain JSON still run. Set it in the workers first. The schema of `json(schema)`
+   * or `structured(schema)` validates only the input, like the option `schema`.
+   *
+   * Your own codec must accept all those values. If it refuses a result or a checkpoint, its readers get
+   * `RESULT_NOT_STORED`, and a refused progress value is skipped; `structured()` falls back to plain JSON. A top-level `undefined` or
+   * `null` bypasses the codec, so a handler that returns nothing has the result `null`. An object whose only key is
+   * `$quorate.text` or `$quorate.bytes` is reserved for encoded values.
+   *
+   * In a client that lacks your own codec, `result()` and `dependencies()` throw `INVALID_VALUE`, and `status()`
+   * returns the stored form.
+   */
+  readonly codec?: Codec<unknown>;
+}
+
+/** Settings of a task type whose input is validated. */
+export interface ValidatedTaskOptions<In = unknown, Parsed = In> extends TaskOptions {
+  /**
+   * Validates the input in `submit` and again in the worker. The handler receives the schema's output. With a codec, it
+   * validates the decoded input. Unlike a codec's schema, it also types the input.
+   */
+  readonly schema: StandardSchema<In, Parsed>;
+}
+
+export const TASK: Spec<ValidatedTaskOptions> = {
+  schema: standardSchema,
+  attempts: is.countLimit,
+  retry: handlerRetry,
+  runMs: is.positiveLimit,
+  startMs: is.positiveLimit,
+  heartbeatMs: is.positiveLimit,
+  perKey: nested(KEY_LIMITS),
+  keepMs: period,
+  maxLength: is.countLimit,
+  codec: addedLater(ignoringFalsy(is.codec)),
+  [MISPLACED]: { concurrency: "set it in start() or work(), or use perKey.concurrency" },
+};
+
+/** Options of `TaskType.submit`. */
+export interface SubmitOptions extends CallOptions {
+  /** Task ID. Submitting an existing ID returns the existing task; default: a generated ID. */
+  readonly id?: string;
+  /**
+   * Maximum number of attempts for this task; default: the type's `attempts`. The staggering of final attempts after a
+   * crash still follows the type's `attempts`.
+   */
+  readonly attempts?: number;
+  /** 0 (highest) to 9; default 5. */
+  readonly priority?: number;
+  /** The task starts no earlier than this many ms after its submission, even if its dependencies finish sooner. */
+  readonly delayMs?: number;
+  /**
+   * Fails the task if it has not started within this many ms after its delay. The timeout uses a store lease, so it can
+   * expire up to 25% plus 3 s late, but never early. The failure is recorded when a worker reaches the task.
+   */
+  readonly queueMs?: number;
+  /** Tasks with the same affinity go to the same worker, as long as it has capacity. */
+  readonly affinity?: string;
+  /** The key to which the type's `perKey` limits apply. */
+  readonly key?: string;
+  /** Tasks of any type that must finish first; see `context.dependencies()`. */
+  readonly after?: readonly TaskReference[];
+  /** `all` (default): fail as soon as a task in `after` does not succeed. `settled`: start when all have finished. */
+  readonly join?: Join;
+  /**
+   * Delays the task. A later submission with the same debounce key, before the delay ends, replaces its input and
+   * options and restarts the delay. Both get handles to the same task. Not with `id`. The later handle has `duplicate`
+   * set. The delay is `windowMs`, or `delayMs` if that is longer.
+   *
+   * Once the task is due, cancelled or rescheduled, the next submission creates a new task. So does one whose `after`
+   * leads to the pending task. If `debounce` is invalid or is combined with `id`, the task is submitted without it,
+   * with a warning. A transaction rejects it.
+   */
+  readonly debounce?: DebounceOptions;
+}
+
+export const SUBMIT: Spec<SubmitOptions> = {
+  ...is.CALL,
+  id: identifier,
+  attempts: is.countLimit,
+  priority: SEND.priority,
+  delayMs: delay,
+  queueMs: delay,
+  affinity: SEND.affinity,
+  key: identifier,
+  after: dependencyList,
+  join: is.oneOf("all", "settled"),
+  debounce: SEND.debounce,
+  [MISPLACED]: {
+    backoff: "set retry in tasks.define()",
+    removeoncomplete: "set keepMs in tasks.define()",
+    removeonfail: "set keepMs in tasks.define()",
+    repeat: "use q.schedules.put()",
+  },
+};
+
+/** A task for `TaskType.submitAll`: its input and its options. */
+export interface TaskSubmission<In> extends Omit<SubmitOptions, keyof CallOptions> {
+  readonly input: In;
+}

@@ -1,0 +1,241 @@
+/**
+ * Converts a task's input, result, checkpoint and progress to and from their stored form, which is always a JSON value.
+ * A codec's output is wrapped in an object with one key:
+ *
+ *     {"$quorate.text": "<text>"}      {"$quorate.bytes": "<base64>"}
+ *
+ * Any other value is plain JSON, whatever the type's codec. Clients without the codec can therefore submit tasks, and can
+ * retry, schedule and list encoded ones, because they copy the stored form.
+ */
+import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { checkJson, type DateWarning } from "../../../../shared/arguments/json.ts";
+import {
+  type NotStored,
+  serializeResult,
+  tooLarge,
+  warnLossy,
+  warnNotStored,
+} from "../../../../shared/arguments/result.ts";
+import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { byteStringOfText, bytesOf } from "../../../../shared/wire/byte-string.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { reasonOf } from "../../../context/error-message.ts";
+import {
+  byteStringOf,
+  type Codec,
+  DATE_REMEDY,
+  decodeJson,
+  EXTENDS_JSON,
+  json,
+  partsOf,
+  STRUCTURED_PREFIX,
+} from "../../../kv/codec.ts";
+import { MAX_PAYLOAD_BYTES } from "../../chunks.ts";
+import { notStoredHead } from "../state/large-value.ts";
+import { checkSize, encodeJson, type Job, MAX_VALUE_BYTES } from "../state/record.ts";
+import type { ValidatedTaskOptions } from "./options.ts";
+
+const TEXT = "$quorate.text";
+const BYTES = "$quorate.bytes";
+
+type Wrapped = { readonly [TEXT]: string } | { readonly [BYTES]: string };
+
+/** Whether a stored value is a codec's output. */
+export function isEncoded(stored: unknown): stored is Wrapped {
+  if (typeof stored !== "object" || stored === null) return false;
+  const { [TEXT]: text, [BYTES]: bytes } = stored as Readonly<Record<string, unknown>>;
+  return typeof (text ?? bytes) === "string" && Object.keys(stored).length === 1;
+}
+
+/**
+ * The codec of a type's queue. It does not validate, because `storeInput` has already checked the input.
+ *
+ * A job with an encoded input stores `attempts` negated, with 0 for the default. A worker of a release without codecs
+ * then fails the task and retains its input, instead of passing the wrapper to the handler.
+ */
+export const JOB: Codec<Job> = {
+  ...json<Job>(),
+  encode: (job) => JSON.stringify(isEncoded(job.input) ? { ...job, attempts: -Math.abs(job.attempts ?? 0) } : job),
+};
+
+/** Returns a job's own attempt limit, or undefined if the type's limit applies. See `JOB`. */
+export function attemptsOf({ attempts = 0 }: Pick<Job, "attempts">): number | undefined {
+  return Math.abs(attempts) || undefined;
+}
+
+/** Precedes an encoded checkpoint, so that a worker of a release without codecs cannot parse it and resume from it. */
+const ENCODED_CHECKPOINT = "!";
+
+/**
+ * Returns the stored form of a checkpoint.
+ * @throws QuorateError `MALFORMED`
+ */
+export function parseCheckpoint(key: ByteString, value: ByteString): unknown {
+  return decodeJson(key, value.startsWith(ENCODED_CHECKPOINT) ? value.slice(ENCODED_CHECKPOINT.length) : value);
+}
+
+/** The codecs that a client's task types were given, by type. */
+export type CodecsByType = Map<string, Codec<unknown>>;
+
+/**
+ * Moves the schema of `json(schema)` or `structured(schema)` to the `schema` option. The schema describes the input, so it
+ * must not refuse results, checkpoints and progress, which the codec also encodes.
+ */
+export function separateSchema(type: string, options: Partial<ValidatedTaskOptions>): Partial<ValidatedTaskOptions> {
+  const { codec, ...others } = options;
+  const parts = codec === undefined ? undefined : partsOf(codec);
+  if (parts === undefined) return options;
+  const { schema = parts.schema } = options;
+  if (parts.schema !== undefined && parts.schema !== schema) {
+    warnOnce(
+      `task ${JSON.stringify(type)}: the codec's schema is ignored, because the option schema is set; remove one`,
+    );
+  }
+  return { ...others, ...(parts.format && { codec: parts.format }), ...(schema && { schema }) };
+}
+
+export class TaskCodec {
+  readonly #type: string;
+  readonly #description: string;
+  readonly #codec: Codec<unknown> | undefined;
+  readonly #codecs: CodecsByType;
+  readonly #dates: DateWarning;
+
+  constructor(type: string, codec: Codec<unknown> | undefined, codecs: CodecsByType) {
+    this.#type = type;
+    this.#description = `task ${JSON.stringify(type)}`;
+    this.#codec = codec;
+    this.#codecs = codecs;
+    this.#dates = { owner: this.#description, remedy: DATE_REMEDY };
+    if (codec !== undefined) codecs.set(type, codec);
+  }
+
+  /** Returns this or, if it has no codec, an equivalent with the codec that the client has set for the same type. */
+  known(): TaskCodec {
+    return this.#codec === undefined ? new TaskCodec(this.#type, this.#codecs.get(this.#type), this.#codecs) : this;
+  }
+
+  /**
+   * Returns the stored form of an input.
+   * @param hasSchema turns off the warning about a `Date`, because the schema checks or converts the string
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
+  storeInput(input: unknown, call: string, hasSchema: boolean, name = "input"): unknown {
+    if (input === undefined || input === null) return input;
+    if (this.#codec === undefined) return checkJson(input, call, name, hasSchema ? undefined : this.#dates);
+    try {
+      return wrap(this.#codec, input);
+    } catch (error) {
+      throw invalidArgument(`${call}: ${name} cannot be encoded: ${reasonOf(error)}`);
+    }
+  }
+
+  /** Encodes a handler's return value, or why it cannot be stored (`large-value.ts`). */
+  encodeResult(value: unknown): ByteString {
+    const encoded = this.#encodeOrWarn(value, "the result", MAX_PAYLOAD_BYTES);
+    return typeof encoded === "string" ? encoded : notStoredHead(encoded);
+  }
+
+  /** Like `encodeResult`, for a checkpoint. */
+  encodeCheckpoint(state: unknown): ByteString {
+    const encoded = this.#encodeOrWarn(state, "a checkpoint", MAX_PAYLOAD_BYTES, ENCODED_CHECKPOINT);
+    return typeof encoded === "string" ? encoded : notStoredHead(encoded);
+  }
+
+  /** Returns null for a report that cannot be stored. Readers may miss any report, so it is skipped. */
+  encodeProgress(value: unknown): ByteString | null {
+    const encoded = this.#encodeOrWarn(value, "a progress value", MAX_VALUE_BYTES);
+    return typeof encoded === "string" ? encoded : null;
+  }
+
+  /**
+   * Encodes the result of a step, with `undefined` as an empty string.
+   * @throws QuorateError `INVALID_ARGUMENT`, which fails the step
+   */
+  encodeStep(value: unknown, name: string): ByteString {
+    if (value === undefined) return "";
+    const encoded = this.#encode(value, name, "");
+    if (typeof encoded !== "string")
+      throw invalidArgument(`${name} ${encoded.problem}: return a value that can be stored`);
+    checkSize(encoded.length, name);
+    return encoded;
+  }
+
+  /**
+   * Decodes a value for the handler. A worker without a codec refuses an encoded value, because it would store the
+   * handler's result as plain JSON. The error is retryable, so the task can reach a worker that has the codec.
+   * @throws QuorateError `INVALID_VALUE`
+   */
+  revive(stored: unknown, name: string): unknown {
+    return isEncoded(stored) ? unwrap(this.#codec, stored, this.#type, name) : stored;
+  }
+
+  /**
+   * Decodes a value of this or another task type. The output of `structured()` can be read without having set that codec.
+   * @throws QuorateError `INVALID_VALUE`
+   */
+  async read(stored: unknown, name: string, type: string = this.#type): Promise<unknown> {
+    if (!isEncoded(stored)) return stored;
+    let codec = (type === this.#type ? this.#codec : undefined) ?? this.#codecs.get(type);
+    if (codec === undefined && TEXT in stored && stored[TEXT].startsWith(STRUCTURED_PREFIX)) {
+      codec = (await import("../../../codec/index.ts")).structured();
+    }
+    return unwrap(codec ?? this.#codec, stored, type, name);
+  }
+
+  /** Like `read`, but returns the stored form if it cannot be decoded, so that the task can still be inspected. */
+  inspect(stored: unknown, type?: string): Promise<unknown> {
+    return this.read(stored, "a value", type).catch(() => stored);
+  }
+
+  #encodeOrWarn(value: unknown, name: string, maxBytes: number, codecPrefix = ""): ByteString | NotStored {
+    const encoded = this.#encode(value, name, codecPrefix);
+    if (typeof encoded === "string" && encoded.length <= maxBytes) return encoded;
+    const notStored = typeof encoded === "string" ? tooLarge(encoded.length, maxBytes) : encoded;
+    warnNotStored(`${this.#description}: ${name}`, notStored);
+    return notStored;
+  }
+
+  /**
+   * Never throws, because the handler has already done its work.
+   * @param codecPrefix precedes the output of a codec
+   */
+  #encode(value: unknown, name: string, codecPrefix: string): ByteString | NotStored {
+    const [codec, description] = [this.#codec, `${this.#description}: ${name}`];
+    if (codec !== undefined && value !== undefined && value !== null) {
+      try {
+        value = wrap(codec, value);
+        if (isEncoded(value)) return codecPrefix + encodeJson(value);
+      } catch (error) {
+        // Another codec may encrypt, so its values must not fall back to JSON.
+        if (!(EXTENDS_JSON in codec)) return { problem: `cannot be encoded (${reasonOf(error)})` };
+        warnLossy(description, `cannot be encoded, so it is stored as plain JSON: ${reasonOf(error)}`);
+      }
+    }
+    const text = serializeResult(value, description, codec === undefined ? { ...this.#dates, name } : undefined);
+    return typeof text === "object" ? text : byteStringOfText(text ?? "null");
+  }
+}
+
+function wrap(codec: Codec<unknown>, value: unknown): unknown {
+  const encoded = codec.encode(value);
+  if (typeof encoded !== "string") return { [BYTES]: btoa(byteStringOf(encoded, "the codec's output")) };
+  if (EXTENDS_JSON in codec && !encoded.startsWith(STRUCTURED_PREFIX)) {
+    const copy: unknown = JSON.parse(encoded);
+    if (!isEncoded(copy)) return copy;
+  }
+  return { [TEXT]: encoded };
+}
+
+function unwrap(codec: Codec<unknown> | undefined, stored: Wrapped, type: string, name: string): unknown {
+  const remedy = `set the same codec option for the task type ${JSON.stringify(type)} in every client`;
+  const failure = (problem: string, cause?: unknown): QuorateError =>
+    new QuorateError("INVALID_VALUE", GrpcStatus.invalidArgument, `${name} ${problem}: ${remedy}`, { cause });
+  if (codec === undefined) throw failure("was written with a codec, and this client has none");
+  try {
+    return codec.decode(bytesOf(TEXT in stored ? byteStringOfText(stored[TEXT]) : atob(stored[BYTES])));
+  } catch (error) {
+    throw failure(`cannot be decoded (${reasonOf(error)})`, error);
+  }
+}

@@ -1,0 +1,26 @@
+import type { Store } from "../../../connection/store.ts";
+import type { TtlLeases } from "../../../session/ttl-leases.ts";
+import type { Layout } from "../../queue/layout.ts";
+import type { ExtraOps } from "../../queue/sender.ts";
+import type { TaskKeys } from "../state/keys.ts";
+import type { Job } from "../state/record.ts";
+import type { CompletionWatcher } from "./completion-watcher.ts";
+import type { SubmitOptions } from "./options.ts";
+import type { TaskCodec } from "./task-codec.ts";
+
+/** The keys and services of one task type. */
+export interface TaskTypeContext {
+  readonly type: string;
+  readonly store: Store;
+  readonly layout: Layout;
+  readonly keys: TaskKeys;
+  readonly codec: TaskCodec;
+  /** The leases that retain the outcomes of finished tasks for `keepMs`. */
+  readonly resultLeases: TtlLeases;
+  /** Returns the completion watcher of any task type. All of a client's waiters for that type share it. */
+  readonly completionWatcherFor: (type: string) => CompletionWatcher;
+  /** Returns the context of any task type, with the options that this client has given it. */
+  readonly otherType: (type: string) => TaskTypeContext;
+  /** Writes a task's message and open record. Returns false if a comparison in `extraOps` failed. */
+  readonly enqueue: (job: Job, options: SubmitOptions, extraOps: ExtraOps) => Promise<boolean>;
+}

@@ -1,0 +1,70 @@
+import { prefixRange } from "../../../kv/requests.ts";
+import { type RangeReader, scanAndWatch } from "../../../kv/scan-and-watch.ts";
+import type { KeyLimiter } from "../limits/key-limiter.ts";
+import type { KeyedPromoter } from "../limits/keyed-promoter.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import type { DependencyResolver } from "./dependency-resolver.ts";
+import type { Resumer } from "./resumer.ts";
+
+/** Receivers of the control signals that all workers of a task type watch. */
+export interface SignalHandlers {
+  readonly resolver: DependencyResolver;
+  readonly limiter: KeyLimiter;
+  readonly promoter: KeyedPromoter;
+  readonly resumer: Resumer;
+  /** Called when a message or the outcome of a child has arrived for a task. */
+  readonly onNotice: (id: string) => void;
+  /**
+   * Called with the request's value when a task's cancellation is requested, and with null when the request is deleted
+   * because the task has finished.
+   */
+  readonly onCancellation: (id: string, request: string | null) => void;
+}
+
+/**
+ * Watches the task type's signal keys and dispatches their changes until `signal` is aborted.
+ * @throws QuorateError if the watch fails permanently
+ */
+export async function watchControlKeys(
+  { store, keys }: TaskTypeContext,
+  { resolver, limiter, promoter, resumer, onCancellation, onNotice }: SignalHandlers,
+  signal: AbortSignal,
+): Promise<void> {
+  const cancelled = new Set<string>();
+  const onReset = (): void => {
+    resolver.reset();
+    limiter.reset();
+    resumer.reset();
+    for (const id of cancelled) onCancellation(id, null);
+    cancelled.clear();
+  };
+  const onEvent: RangeReader["onEvent"] = ({ type, kv }) => {
+    const control = keys.parseSignal(kv.key);
+    switch (control?.type) {
+      case "cancellation":
+        if (type === "put") cancelled.add(control.id);
+        else cancelled.delete(control.id);
+        onCancellation(control.id, type === "put" ? kv.value : null);
+        resumer.onNotice(control.id, kv, type === "put");
+        break;
+      case "notice":
+        resumer.onNotice(control.id, kv, type === "put");
+        if (type === "put") onNotice(control.id);
+        break;
+      case "blocked":
+        if (type === "put") resolver.onBlocked(control.id, kv);
+        else resolver.onUnblocked(control.id);
+        break;
+      case "delay":
+        promoter.notify();
+        break;
+      case "key":
+        if (control.kind === "n") limiter.onMarker(control.part, type === "put");
+        else if (type !== "put") limiter.onFreed(control.part);
+        else if (control.kind === "l") limiter.onSlot(kv);
+        break;
+      default:
+    }
+  };
+  await scanAndWatch(store, prefixRange(keys.signals), { onReset, onEvent }, signal);
+}

@@ -1,0 +1,254 @@
+/**
+ * Releases blocked tasks when their dependencies have finished. Each worker has one resolver.
+ *
+ *     waiting ──(all finished, or one failed)──▶ standby ──(100 ms per rank)──▶ ready ──▶ released or failed, by priority
+ *
+ * A waiting task costs one small object, and one more for each dependency: it has no promise, timer or request. To avoid
+ * duplicate work, the workers are ranked for each task. Correctness does not depend on the ranking, because only one
+ * worker's transaction can succeed.
+ */
+
+import type { Scheduled } from "../../../../environment.ts";
+import type { KeyValue } from "../../../../shared/wire/kv.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { isRefusal } from "../../../session/errors.ts";
+import { LOWEST_PRIORITY } from "../../queue/layout.ts";
+import { unblock } from "../changes/unblock.ts";
+import { isPermanentError } from "../state/errors.ts";
+import type { FinishedRecord } from "../state/record.ts";
+import { CheckLoop } from "../store/check-loop.ts";
+import type { CompletionWatcher, Waiter } from "../store/completion-watcher.ts";
+import { decodeBlocked, failureReason, readRecords, type TaskReference } from "../store/dependencies.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+
+/** Delay per rank before a worker releases a task, which lets the workers ranked before it go first. */
+const DELAY_PER_RANK_MS = 100;
+/** Caps the rank, so that the delays stay bounded however many workers there are. */
+const MAX_RANK = 10;
+/** Delay before a dependency is awaited again after its watch has failed. */
+const RETRY_MS = 5_000;
+const BATCH_SIZE = 64;
+
+interface BlockedTask {
+  readonly id: string;
+  /** The modification revision of the key that lists the dependencies. */
+  readonly revision: number;
+  readonly priority: number;
+  readonly needsSuccess: boolean;
+  dependencies: readonly Dependency[];
+  /** The number of dependencies in the `open` state. */
+  open: number;
+  /** Why the task fails, or null. */
+  failure: string | null;
+}
+
+/** An edge of the dependency graph. It is a class so that edges share their methods. */
+class Dependency implements Waiter, TaskReference {
+  readAt: number | null = null;
+  /** `recheck`: it failed and may be retried, or its outcome could not be determined. */
+  state: "open" | "finished" | "recheck" = "finished";
+  readonly task: BlockedTask;
+  readonly id: string;
+  readonly watcher: CompletionWatcher;
+  readonly #resolver: DependencyResolver;
+
+  constructor(resolver: DependencyResolver, task: BlockedTask, watcher: CompletionWatcher, id: string) {
+    this.#resolver = resolver;
+    this.task = task;
+    this.watcher = watcher;
+    this.id = id;
+  }
+
+  get type(): string {
+    return this.watcher.type;
+  }
+
+  resolve(record: FinishedRecord): void {
+    this.#resolver.onFinished(this, record);
+  }
+
+  reject(error: unknown): void {
+    if (hasCode(error, "TASK_UNKNOWN")) this.#resolver.onFinished(this, null);
+    else this.#resolver.onError(this, error);
+  }
+}
+
+export class DependencyResolver {
+  readonly #typeContext: TaskTypeContext;
+  readonly #rankOf: (id: string) => number;
+  readonly #onFailed: (id: string, reason: string) => void;
+  readonly #loop: CheckLoop;
+  readonly #tasks = new Map<string, BlockedTask>();
+  /** When each task becomes ready, by the monotonic clock. */
+  readonly #standby = new Map<BlockedTask, number>();
+  #standbyTimer: Scheduled | null = null;
+  /** The ready tasks of each priority. */
+  readonly #ready = Array.from({ length: LOWEST_PRIORITY + 1 }, () => new Set<BlockedTask>());
+
+  /** @param rankOf returns how many other workers rank before this one for a task */
+  constructor(
+    typeContext: TaskTypeContext,
+    rankOf: (id: string) => number,
+    onFailed: (id: string, reason: string) => void,
+  ) {
+    this.#onFailed = onFailed;
+    this.#typeContext = typeContext;
+    this.#rankOf = rankOf;
+    this.#loop = new CheckLoop(typeContext, "release tasks that have dependencies", (_, ctx) => this.#release(ctx));
+  }
+
+  /** Starts monitoring a task that is waiting for its dependencies. */
+  onBlocked(id: string, kv: KeyValue): void {
+    this.onUnblocked(id);
+    try {
+      const { after, join, priority } = decodeBlocked(kv.key, kv.value);
+      const task: BlockedTask = {
+        id,
+        revision: kv.modRevision,
+        priority,
+        needsSuccess: join === "all",
+        dependencies: [],
+        open: 0,
+        failure: null,
+      };
+      const { completionWatcherFor } = this.#typeContext;
+      task.dependencies = after.map(
+        ({ type, id: other }) => new Dependency(this, task, completionWatcherFor(type), other),
+      );
+      this.#tasks.set(id, task);
+      for (const dependency of task.dependencies) subscribe(dependency);
+      if (task.open === 0) this.#onDecided(task);
+    } catch (error) {
+      this.#loop.warn(error, `cancel the task ${JSON.stringify(id)} and submit it again`);
+    }
+  }
+
+  /** Stops monitoring a task that was released or has finished. */
+  onUnblocked(id: string): void {
+    const task = this.#tasks.get(id);
+    if (task === undefined) return;
+    this.#tasks.delete(id);
+    this.#standby.delete(task);
+    this.#readyFor(task).delete(task);
+    for (const dependency of task.dependencies) unsubscribe(dependency, "finished");
+  }
+
+  /** Stops monitoring all tasks. */
+  reset(): void {
+    for (const id of this.#tasks.keys()) this.onUnblocked(id);
+  }
+
+  close(): void {
+    this.reset();
+    this.#standbyTimer?.cancel();
+    this.#loop.close();
+  }
+
+  /** @param record null if the dependency no longer exists */
+  onFinished(dependency: Dependency, record: FinishedRecord | null): void {
+    const { task } = dependency;
+    unsubscribe(dependency, record?.state === "failed" ? "recheck" : "finished");
+    if (task.needsSuccess && record?.state !== "done") {
+      task.failure = failureReason(dependency, record);
+      for (const other of task.dependencies) unsubscribe(other, "finished");
+    }
+    if (task.open === 0) this.#onDecided(task);
+  }
+
+  onError(dependency: Dependency, error: unknown): void {
+    unsubscribe(dependency, "recheck");
+    if (isPermanentError(error)) return this.#abandon(dependency.task, error);
+    this.#loop.warn(error, "it keeps retrying");
+    this.#makeReadyIn(RETRY_MS, dependency.task);
+  }
+
+  #onDecided(task: BlockedTask): void {
+    this.#makeReadyIn(Math.min(this.#rankOf(task.id), MAX_RANK) * DELAY_PER_RANK_MS, task);
+  }
+
+  #makeReadyIn(delayMs: number, task: BlockedTask): void {
+    if (delayMs === 0) {
+      this.#readyFor(task).add(task);
+      return this.#loop.notify("");
+    }
+    const { clock } = this.#typeContext.store;
+    this.#standby.set(task, clock.now() + delayMs);
+    this.#standbyTimer ??= clock.after(DELAY_PER_RANK_MS, () => this.#checkStandby());
+  }
+
+  #checkStandby(): void {
+    const { clock } = this.#typeContext.store;
+    const now = clock.now();
+    for (const [task, readyAt] of this.#standby) {
+      if (readyAt > now) continue;
+      this.#standby.delete(task);
+      this.#makeReadyIn(0, task);
+    }
+    this.#standbyTimer = this.#standby.size === 0 ? null : clock.after(DELAY_PER_RANK_MS, () => this.#checkStandby());
+  }
+
+  #readyFor({ priority }: BlockedTask): Set<BlockedTask> {
+    return (this.#ready[priority] ?? this.#ready[LOWEST_PRIORITY]) as Set<BlockedTask>;
+  }
+
+  /** Releases or fails one batch of the most urgent ready tasks. Returns false if there were none. */
+  async #release(ctx: OperationContext): Promise<boolean> {
+    // Let the event that made the first task ready reach its other dependents, which may be more urgent.
+    await Promise.resolve();
+    const ready = this.#ready.find(({ size }) => size > 0);
+    if (ready === undefined) return false;
+    const batch: BlockedTask[] = [];
+    for (const task of ready) if (batch.push(task) === BATCH_SIZE) break;
+    for (const task of batch) ready.delete(task);
+    const results = await Promise.allSettled(batch.map((task) => this.#releaseOne(task, ctx)));
+    for (const result of results) if (result.status === "rejected") throw result.reason;
+    return true;
+  }
+
+  async #releaseOne(task: BlockedTask, ctx: OperationContext): Promise<void> {
+    const { id, revision } = task;
+    try {
+      if (task.failure === null) await this.#recheck(task, ctx);
+      const { failure } = task;
+      if (task.open > 0 || this.#tasks.get(id) !== task) return;
+      const succeeded = await unblock(this.#typeContext, { id, revision, failure }, ctx);
+      if (succeeded && failure !== null) this.#onFailed(id, failure);
+    } catch (error) {
+      if (this.#tasks.get(id) !== task) return;
+      if (hasCode(error, "LEASE_NOT_FOUND")) this.#typeContext.resultLeases.retire();
+      else if (isPermanentError(error) || isRefusal(error)) return this.#abandon(task, error);
+      this.#readyFor(task).add(task);
+      throw error;
+    }
+  }
+
+  /** Awaits the dependencies again that were retried since they failed, or whose outcome is not known. */
+  async #recheck(task: BlockedTask, ctx: OperationContext): Promise<void> {
+    const doubtful = task.dependencies.filter(({ state }) => state === "recheck");
+    const records = await readRecords(this.#typeContext.store, doubtful, ctx);
+    if (this.#tasks.get(task.id) !== task) return;
+    for (const [at, dependency] of doubtful.entries()) {
+      const state = records[at]?.state;
+      if (state === "open" || (task.needsSuccess && state !== "done")) subscribe(dependency);
+    }
+  }
+
+  #abandon({ id }: BlockedTask, error: unknown): void {
+    this.#loop.warn(error);
+    this.onUnblocked(id);
+  }
+}
+
+function subscribe(dependency: Dependency): void {
+  if (dependency.state === "open") return;
+  dependency.state = "open";
+  dependency.task.open += 1;
+  dependency.watcher.add(dependency);
+}
+
+function unsubscribe(dependency: Dependency, state: "finished" | "recheck"): void {
+  if (dependency.state !== "open") return;
+  dependency.state = state;
+  dependency.task.open -= 1;
+  dependency.watcher.remove(dependency);
+}

@@ -1,0 +1,76 @@
+/**
+ * Defines and emits the events of a task worker. The client also runs outside Node, so this does not use
+ * `EventEmitter`.
+ */
+import type { Clock } from "../../../../environment.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { reasonOf } from "../../../context/error-message.ts";
+import { describeNamed } from "../../../kv/names.ts";
+import { logFailure } from "../../failure-log.ts";
+
+/** Emitted after a task's result is committed. */
+export interface TaskCompleted<Out = unknown> {
+  readonly type: string;
+  readonly id: string;
+  readonly attempt: number;
+  /** The handler's return value. */
+  readonly result: Out;
+}
+
+/** Emitted after the failure of an attempt or a task is committed. */
+export interface TaskFailed {
+  readonly type: string;
+  readonly id: string;
+  /** 0 if the task failed without starting. */
+  readonly attempt: number;
+  readonly reason: string;
+  /** The thrown value, or a `TASK_FAILED` error if nothing was thrown. */
+  readonly error: unknown;
+  /** False if the task is now in the `failed` state. */
+  readonly willRetry: boolean;
+}
+
+/** The events of `TaskWorker`, by name. */
+export interface TaskWorkerEvents<Out = unknown> {
+  readonly completed: TaskCompleted<Out>;
+  readonly failed: TaskFailed;
+}
+
+type EventName = keyof TaskWorkerEvents;
+type Listener<Name extends EventName> = (event: TaskWorkerEvents[Name]) => unknown;
+
+export class WorkerEvents {
+  readonly #listeners: { [Name in EventName]: Set<Listener<Name>> } = { completed: new Set(), failed: new Set() };
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  on<Name extends EventName>(name: Name, listener: Listener<Name>): void {
+    check("worker.on", name, listener);
+    this.#listeners[name].add(listener);
+  }
+
+  off<Name extends EventName>(name: Name, listener: Listener<Name>): void {
+    check("worker.off", name, listener);
+    this.#listeners[name].delete(listener);
+  }
+
+  /** Calls the listeners, or logs a task's final failure if it has none. A listener's error is reported as a warning, because the task's outcome is already stored. */
+  emit<Name extends EventName>(name: Name, event: TaskWorkerEvents[Name]): void {
+    if ("willRetry" in event && !event.willRetry && this.#listeners.failed.size === 0)
+      logFailure(this.#clock, describeNamed("task type", event.type), "task", event);
+    for (const listener of Array.from(this.#listeners[name])) {
+      (async () => await listener(event))().catch((error: unknown) => {
+        warnOnce(`a task worker's "${name}" listener threw ${reasonOf(error)}`, "QUORATE_LISTENER_ERROR");
+      });
+    }
+  }
+}
+
+function check(call: string, name: unknown, listener: unknown): void {
+  is.oneOf("completed", "failed")(name, call, "event");
+  is.callback(listener, call, "listener");
+}

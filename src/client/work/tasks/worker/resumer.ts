@@ -1,0 +1,171 @@
+/**
+ * Acts on notices: the control keys that announce a message or a child's outcome. Each worker has one resumer, and the
+ * transaction lets only one succeed.
+ *
+ *     the task is   suspended ─▶ resume it, if it waits for what has arrived
+ *                   running ───▶ leave the notice: its holder reads the inbox, and cannot suspend past a notice
+ *                   waiting ───▶ delete the notice, because its next holder reads the inbox
+ *                   finished ──▶ delete what has arrived
+ *
+ * It also completes the cancellation of a task with steps, and deletes the steps of a retry, if their client has stopped.
+ */
+import type { Scheduled } from "../../../../environment.ts";
+import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { comparison, deleteOp, deletePrefixOp, isAbsent, putOp, rangeRequest } from "../../../kv/requests.ts";
+import { isHidden } from "../../queue/layout.ts";
+import { completeCancellations } from "../changes/cancel.ts";
+import { keysOf } from "../state/child-outcome.ts";
+import { releaseOps } from "../state/location.ts";
+import { encodeOpen, MAX_LISTED_WAITS, type OpenRecord } from "../state/record.ts";
+import { discardOps } from "../store/archive.ts";
+import { CheckLoop } from "../store/check-loop.ts";
+import { awaitedNotices } from "../store/current-waits.ts";
+import { readTasks, type StoredTask } from "../store/stored-task.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+
+/** Workers act this far apart, in the order of their rank for the task. */
+const STAGGER_MS = 100;
+const MAX_STAGGER_MS = 1_000;
+/** How long these are left to the client that has begun them. */
+const CANCELLATION_GRACE_MS = 2_000;
+const MAX_CANCELLATION_GRACE_MS = 60_000;
+const RETRY_GRACE_MS = 60_000;
+
+interface Notice {
+  readonly modRevision: number;
+  /** How long it was last left to another client. */
+  graceMs: number;
+  /** Null once this worker may act on it. */
+  timer: Scheduled | null;
+}
+
+export class Resumer {
+  readonly #typeContext: TaskTypeContext;
+  readonly #rankFor: (id: string) => number;
+  readonly #loop: CheckLoop;
+  /** Each task's notices and cancellation request, by key. It lags behind the store, and is partial during a scan. */
+  readonly #notices = new Map<string, Map<ByteString, Notice>>();
+
+  constructor(typeContext: TaskTypeContext, rankFor: (id: string) => number) {
+    this.#typeContext = typeContext;
+    this.#rankFor = rankFor;
+    this.#loop = new CheckLoop(typeContext, "resume suspended tasks", (id, ctx) => this.#check(id, ctx));
+  }
+
+  onNotice(id: string, { key, modRevision }: KeyValue, exists: boolean): void {
+    const { keys } = this.#typeContext;
+    const notices = this.#notices.get(id) ?? new Map<ByteString, Notice>();
+    const isRetry = key === keys.restoring(id);
+    const pending = notices.get(key)?.timer ?? null;
+    // A stream of messages must not postpone the check.
+    if (exists && pending !== null && !isRetry) return;
+    pending?.cancel();
+    if (!exists) {
+      if (notices.delete(key) && notices.size === 0) this.#notices.delete(id);
+      return;
+    }
+    const graceMs = isRetry ? RETRY_GRACE_MS : key === keys.cancellation(id) ? CANCELLATION_GRACE_MS : 0;
+    const notice: Notice = { modRevision, graceMs, timer: null };
+    this.#notices.set(id, notices.set(key, notice));
+    this.#schedule(id, notice);
+  }
+
+  #schedule(id: string, notice: Notice): void {
+    const delayMs = notice.graceMs + Math.min(MAX_STAGGER_MS, STAGGER_MS * this.#rankFor(id));
+    if (delayMs === 0) return this.#loop.notify(id);
+    notice.timer = this.#typeContext.store.clock.after(delayMs, () => {
+      notice.timer = null;
+      this.#loop.notify(id);
+    });
+  }
+
+  hasNotices(id: string): boolean {
+    return this.#notices.has(id);
+  }
+
+  /** Called when this worker no longer holds a task, whose notices all workers have left alone. */
+  onReleased(id: string): void {
+    if (this.hasNotices(id)) this.#loop.notify(id);
+  }
+
+  /** Forgets the notices, before they are read again. */
+  reset(): void {
+    for (const notices of this.#notices.values()) for (const { timer } of notices.values()) timer?.cancel();
+    this.#notices.clear();
+  }
+
+  close(): void {
+    this.#loop.close();
+    this.reset();
+  }
+
+  async #check(id: string, ctx: OperationContext): Promise<boolean> {
+    const typeContext = this.#typeContext;
+    const { store, keys } = typeContext;
+    if (!this.hasNotices(id)) return false;
+    const [task] = await readTasks(typeContext, [id], true, ctx);
+    let success: readonly RequestOp[];
+    if (task?.record.state !== "open") {
+      success = task?.state === "failed" ? [this.#discardUnlessRetried(id)] : discardOps(keys, id);
+    } else if (task.state === "running" || !isHidden(task.record.lane)) {
+      // A task without steps keeps its notices, so that its mailbox is deleted when it finishes.
+      return false;
+    } else if (task.cancellation !== undefined) {
+      await this.#cancel(id, task.record, ctx);
+      return false;
+    } else {
+      success = this.#opsFor(task, task.record);
+    }
+    const request = { compare: task?.unchanged ?? [isAbsent(keys.record(id))], success, failure: [] };
+    return !(await ctx.race(store.txn(request, ctx.callOptions()))).succeeded;
+  }
+
+  async #cancel(id: string, { parent }: OpenRecord, ctx: OperationContext): Promise<void> {
+    const { store, keys } = this.#typeContext;
+    const request = this.#dueNotice(id, keys.cancellation(id));
+    if (request === undefined) return;
+    // Left to its parent's cancellation at first. Otherwise each task of a long chain would walk the rest of it.
+    if (parent !== undefined && request.graceMs < MAX_CANCELLATION_GRACE_MS) {
+      const read = rangeRequest(keysOf(parent).cancellation(parent.id), { countOnly: true });
+      if ((await ctx.race(store.range(read, ctx.callOptions()))).count > 0) {
+        request.graceMs *= 2;
+        return this.#schedule(id, request);
+      }
+    }
+    await completeCancellations(this.#typeContext, [id], ctx);
+  }
+
+  /** Returns a notice if this worker may act on it. */
+  #dueNotice(id: string, key: ByteString): Notice | undefined {
+    const notice = this.#notices.get(id)?.get(key);
+    return notice?.timer === null ? notice : undefined;
+  }
+
+  /** A retry writes the steps of a failed task before its record. */
+  #discardUnlessRetried(id: string): RequestOp {
+    const { keys } = this.#typeContext;
+    const key = keys.restoring(id);
+    const compare = [comparison(key, { modRevision: this.#dueNotice(id, key)?.modRevision ?? 0 })];
+    return { type: "txn", request: { compare, success: discardOps(keys, id), failure: [] } };
+  }
+
+  #opsFor({ id, message }: StoredTask, record: OpenRecord): readonly RequestOp[] {
+    const { keys } = this.#typeContext;
+    const deleteNotices = deletePrefixOp(keys.notices(id));
+    const { waits = [], dueMs: _, ...resumed } = record;
+    if (message?.waitsFor !== "delay") return [deleteNotices];
+    const awaited = awaitedNotices(keys, id, waits);
+    if (waits.length < MAX_LISTED_WAITS && !awaited.some((key) => this.#notices.get(id)?.has(key) === true)) {
+      // An awaited notice that this worker has yet to see causes another check.
+      const compare = awaited.map((key) => isAbsent(key));
+      return [{ type: "txn", request: { compare, success: [deleteNotices], failure: [] } }];
+    }
+    return [
+      deleteNotices,
+      deleteOp(message.key),
+      putOp(keys.record(id), encodeOpen(resumed, resumed.key)),
+      ...releaseOps(this.#typeContext, resumed, message.value),
+    ];
+  }
+}

@@ -1,0 +1,218 @@
+/** Takes a claimed task through one attempt: checks that it may start, and runs its handler. */
+import type { QuorateError } from "../../../../errors.ts";
+import { PendingMap } from "../../../../shared/collections/pending-map.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
+import { snoozeDelayOf } from "../../../context/snooze.ts";
+import { rangeRequest } from "../../../kv/requests.ts";
+import { traceProcess } from "../../../telemetry/tracing.ts";
+import type { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
+import type { Delivery } from "../../queue/delivery.ts";
+import type { AttemptFilter } from "../../shutdown.ts";
+import { cancels } from "../changes/cancel.ts";
+import { StartLimiter } from "../limits/start-limiter.ts";
+import { taskFailed, taskTimeout } from "../state/errors.ts";
+import type { Job } from "../state/record.ts";
+import type { DurableContext } from "../steps/context.ts";
+import { outcomesOf, type TaskOutcome } from "../store/dependencies.ts";
+import { Attempt } from "./attempt.ts";
+import { ClaimedTask } from "./claimed-task.ts";
+import type { Resumer } from "./resumer.ts";
+import type { Outcome, TaskSettler } from "./task-settler.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
+
+export type Handler = (input: never, context: DurableContext<never>) => unknown;
+
+/**
+ * With a rate limit, the most starts that wait at once for start writes that are sent one at a time. A longer wait
+ * would move a start out of the rate window that has counted it.
+ */
+const MAX_SINGLE_STARTS = 4;
+
+export class TaskRunner {
+  readonly #parts: TaskWorkerParts;
+  readonly #handler: Handler;
+  readonly #settler: TaskSettler;
+  readonly #prefetch: AdaptivePrefetch;
+  readonly #starts: StartLimiter;
+  readonly #resumer: Resumer;
+  readonly #running = new PendingMap<Attempt<unknown>, string>();
+  /** The values of the cancellation requests, by task ID. */
+  readonly #cancellations = new Map<string, string>();
+  /** The latest starts that `MAX_SINGLE_STARTS` limits, oldest first. */
+  readonly #singleStarts: Promise<unknown>[] = [];
+
+  constructor(
+    parts: TaskWorkerParts,
+    handler: Handler,
+    settler: TaskSettler,
+    prefetch: AdaptivePrefetch,
+    resumer: Resumer,
+  ) {
+    this.#resumer = resumer;
+    this.#parts = parts;
+    this.#handler = handler;
+    this.#settler = settler;
+    this.#prefetch = prefetch;
+    this.#starts = new StartLimiter(parts.typeContext, parts.perKey, () => parts.consumer.closing);
+  }
+
+  /** The running attempts, by task ID. */
+  get running(): Pick<PendingMap<Attempt<unknown>, string>, "keys" | "values"> {
+    return this.#running;
+  }
+
+  /** Records that a task's cancellation was requested, or that the request is gone. */
+  onCancellation(id: string, request: string | null): void {
+    if (request === null) return void this.#cancellations.delete(id);
+    this.#cancellations.set(id, request);
+    this.#running.get(id)?.cancel(request);
+  }
+
+  /** Lets a running handler see what has arrived for its task. */
+  onNotice(id: string): void {
+    this.#running.get(id)?.notify();
+  }
+
+  #isCancelled({ isCancelled, delivery: { value, messageId } }: ClaimedTask): boolean {
+    return isCancelled || cancels(this.#cancellations.get(value.id), messageId);
+  }
+
+  /** Aborts the selected attempts, whose tasks are then handed back. */
+  interrupt(reason: QuorateError, isSelected: AttemptFilter): void {
+    for (const attempt of this.#running.values()) if (isSelected(attempt, true)) attempt.interrupt(reason);
+  }
+
+  close(): void {
+    this.#starts.close();
+  }
+
+  /** Resolves when the task's outcome is committed. Calls `onHandled` as soon as the next handler may start. */
+  async process(delivery: Delivery<Job>, onHandled: () => void): Promise<void> {
+    let task: ClaimedTask | null = null;
+    try {
+      task = new ClaimedTask(this.#parts.typeContext, delivery, this.#parts.attempts, this.#resumer);
+      await this.#work(task, onHandled);
+    } catch (error) {
+      if (task === null) throw error;
+      await this.#settler.handleError(task, error);
+    } finally {
+      onHandled();
+      if (task !== null) this.#resumer.onReleased(delivery.value.id);
+    }
+  }
+
+  async #work(task: ClaimedTask, onHandled: () => void): Promise<void> {
+    const { delivery, maxAttempts } = task;
+    const { id, queueMs } = delivery.value;
+    const { typeContext, limits } = this.#parts;
+    const { store, keys } = typeContext;
+    const isLate = !delivery.hasRunBefore && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
+    const checkpoint = await task.load();
+    const { attemptsUsed } = task;
+    const willStart = !this.#isCancelled(task) && !isLate && attemptsUsed <= maxAttempts;
+    const starting = willStart ? this.#start(delivery) : undefined;
+    // Only a start that the rate limit denies resolves to false.
+    if (starting !== undefined && (await starting) === false) return await this.#settler.applyCancellation(id);
+    // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
+    if (this.#isCancelled(task)) return await this.#settler.finish(task, { state: "cancelled" });
+    if (isLate) {
+      const reason = taskTimeout("queue", queueMs).message;
+      return await this.#settler.fail(task, reason, 0, taskFailed(id, reason));
+    }
+    if (attemptsUsed > maxAttempts) {
+      const reason = `its worker crashed or stalled in each of ${attemptsUsed - 1} attempts`;
+      return await this.#settler.fail(task, reason, delivery.attempt - 1, taskFailed(id, reason));
+    }
+    // The claim may have been lost, for example if another handler blocked the event loop for longer than the session's
+    // TTL.
+    if (!delivery.held) return;
+    // Release the task if drain() began during the reads above: drain() would neither count nor abort a handler that
+    // starts now.
+    if (this.#parts.consumer.closing) return await delivery.unused();
+    const dependencies = (): Promise<readonly TaskOutcome[]> => this.#dependencies(task);
+    const { clock } = store;
+    const attempt = new Attempt<unknown>({
+      codec: typeContext.codec,
+      delivery,
+      keys,
+      clock,
+      limits,
+      checkpoint,
+      dependencies,
+      task,
+    });
+    this.#running.set(id, attempt);
+    // It may have arrived after the steps were loaded.
+    if (this.#resumer.hasNotices(id)) attempt.notify();
+    task.attempt = attempt;
+    task.recordStart();
+    try {
+      const outcome = await this.#runHandler(delivery, attempt);
+      const closing = attempt.closeSteps(outcome.type === "failed");
+      if (closing !== undefined) await closing;
+      onHandled();
+      await this.#settler.settle(task, attempt, outcome);
+    } finally {
+      attempt[Symbol.dispose]();
+      // A retry of the same task may already have replaced the entry.
+      if (this.#running.get(id) === attempt) this.#running.delete(id);
+    }
+  }
+
+  /** Starts the attempt, unless the worker is closing. Returns a promise only if that takes a request. */
+  #start(delivery: Delivery<Job>): Promise<unknown> | undefined {
+    const isClosing = (): boolean => this.#parts.consumer.closing;
+    const start = (): Promise<void> | undefined => (isClosing() ? undefined : delivery.start(false, isClosing));
+    if (this.#parts.perKey.rate === undefined) return start();
+    const startWithinRate = async (): Promise<boolean> => {
+      if (isClosing()) return true;
+      if (this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery))) return false;
+      await start();
+      return true;
+    };
+    if (!delivery.startsAlone) return startWithinRate();
+    const previous = this.#singleStarts.length < MAX_SINGLE_STARTS ? undefined : this.#singleStarts.shift();
+    const started = Promise.resolve(previous).then(startWithinRate);
+    this.#singleStarts.push(started.catch(() => undefined));
+    return started;
+  }
+
+  /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */
+  async #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>): Promise<Outcome> {
+    const ended = this.#prefetch.startHandler();
+    try {
+      const handler = this.#handler as (input: unknown, context: DurableContext) => unknown;
+      const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
+      const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
+      return await traceProcess<Outcome>(destination, message, async () => {
+        let result: unknown;
+        try {
+          result = await attempt.run(() => handler(attempt.decode(), attempt));
+        } catch (error) {
+          if (attempt.suspension === null) throw error;
+          return { type: "suspended", suspension: attempt.suspension };
+        }
+        if (snoozeDelayOf(result) !== undefined) throw result;
+        return { type: "done", result: attempt.encodeResult(result), returned: result };
+      });
+    } catch (error) {
+      // An aborted handler may throw any error, so the abort reason takes precedence.
+      return { type: "failed", thrown: attempt.reason ?? error };
+    } finally {
+      ended();
+    }
+  }
+
+  /** Returns true if the task's queue timeout has not expired, by the store's clock. */
+  async #isWithinQueueTimeout({ value, signal }: Delivery<Job>): Promise<boolean> {
+    const { store, keys } = this.#parts.typeContext;
+    const { kvs } = await store.range(rangeRequest(keys.queueTimeout(value.id), { keysOnly: true }), { signal });
+    return kvs.length > 0;
+  }
+
+  async #dependencies({ delivery, after }: ClaimedTask): Promise<readonly TaskOutcome[]> {
+    const { typeContext } = this.#parts;
+    using ctx = new OperationContext(typeContext.store.clock, { signal: delivery.signal });
+    return await outcomesOf(typeContext, after, ctx);
+  }
+}

@@ -1,0 +1,155 @@
+/** Decides what follows an attempt, commits it, and reports it to the worker's counters and listeners. */
+
+import { QuorateError } from "../../../../errors.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { reasonOf } from "../../../context/error-message.ts";
+import { hasCode } from "../../../context/operation-context.ts";
+import { snoozeDelayOf } from "../../../context/snooze.ts";
+import { decodeJson } from "../../../kv/codec.ts";
+import { rangeRequest } from "../../../kv/requests.ts";
+import { clusterContext } from "../../../session/cluster-context.ts";
+import { isRefusal } from "../../../session/errors.ts";
+import { handlerRetryDelayMs } from "../../handler-retry.ts";
+import { CLOSED_IN_LAST_ATTEMPT } from "../../shutdown.ts";
+import { completeCancellations } from "../changes/cancel.ts";
+import { isNonRetryable } from "../state/errors.ts";
+import { notStoredOf } from "../state/large-value.ts";
+import type { FinishedRecord } from "../state/record.ts";
+import { MAX_INLINE_BYTES, type Suspension } from "../state/record.ts";
+import type { Attempt } from "./attempt.ts";
+import type { ClaimedTask } from "./claimed-task.ts";
+import type { WorkerEvents } from "./events.ts";
+import type { FinishOptions } from "./finish.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
+
+/** The outcome of an attempt. */
+export type Outcome =
+  | { readonly type: "done"; readonly result: ByteString; readonly returned: unknown }
+  | { readonly type: "suspended"; readonly suspension: Suspension }
+  | { readonly type: "failed"; readonly thrown: unknown };
+
+export class TaskSettler {
+  readonly counts = { done: 0, failed: 0, cancelled: 0, retried: 0 };
+  readonly #parts: TaskWorkerParts;
+  readonly #events: WorkerEvents;
+
+  constructor(parts: TaskWorkerParts, events: WorkerEvents) {
+    this.#parts = parts;
+    this.#events = events;
+  }
+
+  async settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
+    const { delivery } = task;
+    if (!delivery.held) return;
+    if (outcome.type === "done") {
+      await this.#complete(task, outcome.result, attempt);
+      const { type } = this.#parts.typeContext;
+      return this.#events.emit("completed", {
+        type,
+        id: attempt.id,
+        attempt: delivery.attempt,
+        result: outcome.returned,
+      });
+    }
+    if (outcome.type === "suspended") {
+      await attempt.flush();
+      return await task.suspend(outcome.suspension);
+    }
+    // Check the abort reason, not the thrown error: a handler that awaits other tasks can throw the same error codes.
+    const { reason } = attempt;
+    if (hasCode(reason, "TASK_CANCELLED")) return await this.finish(task, { state: "cancelled" });
+    if (attempt.isInterrupted) {
+      if (!task.isLastAttempt || !hasCode(reason, "SESSION_CLOSED")) return await delivery.unused();
+      task.recordFailure(reason);
+      return await this.fail(task, CLOSED_IN_LAST_ATTEMPT, delivery.attempt, reason);
+    }
+    const { thrown } = outcome;
+    const snoozeMs = snoozeDelayOf(thrown);
+    if (snoozeMs !== undefined) {
+      await attempt.flush();
+      await task.snooze(snoozeMs);
+      return await this.applyCancellation(attempt.id);
+    }
+    task.recordFailure(thrown);
+    if (isNonRetryable(thrown) || attempt.steps?.isStoredFailure(thrown) === true || task.isLastAttempt) {
+      attempt.steps?.recordFailure(thrown);
+      return await this.fail(task, reasonOf(thrown), delivery.attempt, thrown);
+    }
+    this.counts.retried += 1;
+    await this.#retryLater(task, thrown);
+  }
+
+  async #retryLater(task: ClaimedTask, error: unknown): Promise<void> {
+    const { typeContext, retry } = this.#parts;
+    const { store, type } = typeContext;
+    const { attempt } = task.delivery;
+    const { id } = task.delivery.value;
+    const reason = reasonOf(error);
+    await task.retryIn(handlerRetryDelayMs(retry, task.attemptsUsed, error, store.random), reason);
+    this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
+    await this.applyCancellation(id);
+  }
+
+  /** Cancels a task that this worker has just released, if the cancellation was requested while it held the task. */
+  async applyCancellation(id: string): Promise<void> {
+    const { typeContext } = this.#parts;
+    const { store, keys } = typeContext;
+    const { count } = await store.range(rangeRequest(keys.cancellation(id), { countOnly: true }));
+    if (count === 0) return;
+    using ctx = clusterContext(store);
+    // The request is checked again, because the ID may belong to a new task by now.
+    await completeCancellations(typeContext, [id], ctx);
+  }
+
+  #complete(
+    task: ClaimedTask,
+    result: ByteString,
+    { effectList: effects, hasSavedState }: Attempt<unknown>,
+  ): Promise<void> {
+    const { attempt, value } = task.delivery;
+    const isClean = !task.mayHaveState && !hasSavedState;
+    if (result.length <= MAX_INLINE_BYTES && notStoredOf(result) === null) {
+      const record = { state: "done", result: decodeJson(value.id, result), attempts: attempt } as const;
+      return this.finish(task, record, { effects, isClean });
+    }
+    const record = { state: "done", result: null, attempts: attempt, apart: true } as const;
+    return this.finish(task, record, { effects, isClean, result });
+  }
+
+  async fail(task: ClaimedTask, reason: string, attempt: number, error: unknown): Promise<void> {
+    await this.finish(task, { state: "failed", reason, attempts: attempt });
+    const { type } = this.#parts.typeContext;
+    this.#events.emit("failed", { type, id: task.delivery.value.id, attempt, reason, error, willRetry: false });
+  }
+
+  async finish(task: ClaimedTask, record: FinishedRecord, options?: FinishOptions): Promise<void> {
+    await task.finish(record, options);
+    this.counts[record.state] += 1;
+  }
+
+  /**
+   * Handles an error outside the handler. The task is left to another attempt, unless the error would recur on every
+   * attempt, in which case the task fails. Rethrows `CLOSED` and any error that is not a `QuorateError`, which stops
+   * the worker.
+   */
+  async handleError(task: ClaimedTask, error: unknown, refusals = 0): Promise<void> {
+    const { delivery } = task;
+    if (!(error instanceof QuorateError) || hasCode(error, "CLOSED")) throw error;
+    if (!delivery.held) return;
+    if (!isRefusal(error) && !hasCode(error, "MALFORMED")) {
+      const isCounted = task.attempt !== null && task.isLastAttempt;
+      return await (isCounted ? delivery.retry() : delivery.unused()).catch(() => undefined);
+    }
+    // Try to record the failure with its history. If the store rejects that, try without the history. If it rejects
+    // that too, stop the worker.
+    if (refusals === 0) task.recordFailure(error);
+    else if (refusals === 1) task.dropHistory();
+    else throw error;
+    const reason = `it could not be started or completed: ${error.message}`;
+    try {
+      await this.fail(task, reason, delivery.attempt, error);
+    } catch (nextError) {
+      await this.handleError(task, nextError, refusals + 1);
+    }
+  }
+}

@@ -1,0 +1,190 @@
+/**
+ * Runs tasks of one type with bounded concurrency. Unless its handlers are very fast, a worker claims a task only when
+ * it has free capacity, so tasks do not wait on a busy worker while others are idle. Tasks with the same affinity go to
+ * the same worker while it has capacity.
+ */
+
+import { QuorateError } from "../../../../errors.ts";
+import { addedLater, checkOptions, olderNameOf, type Spec } from "../../../../shared/arguments/check.ts";
+import * as type from "../../../../shared/arguments/rules.ts";
+import type { CallOptions } from "../../../connection/store.ts";
+import { endedPromise } from "../../../context/background.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
+import { prefetchCount } from "../../option-rules.ts";
+import { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
+import type { Delivery } from "../../queue/delivery.ts";
+import type { AttemptFilter } from "../../shutdown.ts";
+import { KeyLimiter } from "../limits/key-limiter.ts";
+import { KeyedPromoter } from "../limits/keyed-promoter.ts";
+import { taskFailed } from "../state/errors.ts";
+import type { Job } from "../state/record.ts";
+import { watchControlKeys } from "./control-watch.ts";
+import { DependencyResolver } from "./dependency-resolver.ts";
+import { type TaskWorkerEvents, WorkerEvents } from "./events.ts";
+import { Resumer } from "./resumer.ts";
+import { type Handler, TaskRunner } from "./task-runner.ts";
+import { TaskSettler } from "./task-settler.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
+
+/** Options of a task worker. */
+export interface TaskWorkerOptions {
+  /**
+   * Maximum number of concurrent tasks; default 1. The worker prefetches more only while its handlers finish within
+   * about 20 ms.
+   */
+  readonly concurrency?: number;
+  /** Older name of `concurrency`. */
+  readonly capacity?: number;
+  /**
+   * Drains this client's earlier workers of the type, such as one that a hot reload left running; default false. Their
+   * running tasks finish. Without it, a second worker causes a warning, unless both have the same handler function or
+   * were started without an `await` in between.
+   */
+  readonly replace?: boolean;
+}
+
+export const WORKER: Spec<TaskWorkerOptions> = {
+  concurrency: prefetchCount,
+  capacity: olderNameOf("concurrency"),
+  replace: addedLater(type.boolean),
+};
+
+/** Runs tasks of one type until `drain()` is called. */
+export class TaskWorker<Out = unknown> implements AsyncDisposable {
+  /** Resolves when the worker has stopped, and rejects with the error that stopped it, if any. */
+  readonly ended: Promise<void>;
+  readonly #parts: TaskWorkerParts;
+  readonly #stop = new AbortController();
+  readonly #events: WorkerEvents;
+  readonly #settler: TaskSettler;
+  readonly #runner: TaskRunner;
+  readonly #resumer: Resumer;
+
+  /** @internal Use `TaskType.work()` or `TaskDefinition.start()`. */
+  constructor(parts: TaskWorkerParts, handler: Handler, { concurrency = 1 }: TaskWorkerOptions) {
+    this.#parts = parts;
+    this.#events = new WorkerEvents(parts.typeContext.store.clock);
+    // Prefetch beyond the concurrency only if handlers are very fast. Otherwise prefetched tasks would wait while other
+    // workers are idle.
+    const setPrefetch = (count: number): void => parts.consumer.aim(count);
+    const prefetch = new AdaptivePrefetch(
+      parts.typeContext.store.clock,
+      { concurrency, minPrefetch: concurrency },
+      setPrefetch,
+    );
+    this.#settler = new TaskSettler(parts, this.#events);
+    this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
+    this.#runner = new TaskRunner(parts, handler, this.#settler, prefetch, this.#resumer);
+    parts.consumer.onClientClose((reason, isSelected) => this.#runner.interrupt(reason, isSelected));
+    const watching = this.#watchControlKeys();
+    // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
+    watching.catch(() => parts.consumer.close());
+    const runs = Array.from({ length: concurrency }, () => this.#run());
+    const work = async (): Promise<void> => {
+      await Promise.all(runs);
+      this.#stop.abort();
+      this.#runner.close();
+      await watching;
+    };
+    this.ended = endedPromise(parts.typeContext.store, work());
+  }
+
+  /** IDs of the tasks that this worker is running. */
+  get running(): readonly string[] {
+    return [...this.#runner.running.keys()];
+  }
+
+  /** Number of attempts on this worker, by outcome. */
+  get counts(): Readonly<Record<"done" | "failed" | "cancelled" | "retried", number>> {
+    return this.#settler.counts;
+  }
+
+  /** Adds a listener for outcomes that this worker commits. Listeners are not awaited; their errors become warnings. */
+  on<Name extends keyof TaskWorkerEvents>(
+    event: Name,
+    listener: (event: TaskWorkerEvents<Out>[Name]) => unknown,
+  ): this {
+    this.#events.on(event, listener as (event: unknown) => unknown);
+    return this;
+  }
+
+  /** Removes a listener that was added with `on`. */
+  off<Name extends keyof TaskWorkerEvents>(
+    event: Name,
+    listener: (event: TaskWorkerEvents<Out>[Name]) => unknown,
+  ): this {
+    this.#events.off(event, listener as (event: unknown) => unknown);
+    return this;
+  }
+
+  /**
+   * Shuts down gracefully: stops claiming tasks and waits for the running ones to finish.
+   * @throws QuorateError `TIMEOUT`, `ABORTED`; the handlers are then aborted and their tasks go to other workers. A last
+   * attempt continues if its handler uses neither its signal, checkpoints nor steps.
+   */
+  async drain(options?: CallOptions): Promise<void> {
+    options = checkOptions("worker.drain", options, type.CALL);
+    const { consumer, typeContext } = this.#parts;
+    using ctx = new OperationContext(typeContext.store.clock, options);
+    try {
+      await ctx.race(Promise.all([consumer.close(), this.ended]));
+    } catch (error) {
+      // Handing back a last attempt that cannot be stopped would only make it run twice.
+      const isSelected: AttemptFilter = ({ isAbortable, isLastAttempt }) => isAbortable || !isLastAttempt;
+      if (error instanceof QuorateError) this.#runner.interrupt(error, isSelected);
+      throw error;
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.drain();
+  }
+
+  async #run(): Promise<void> {
+    const { consumer } = this.#parts;
+    const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
+    finished.catch(() => undefined);
+    // The number of tasks whose outcome is not committed yet, plus one until this loop ends.
+    let pending = 1;
+    const onDone = (): void => {
+      if (--pending === 0) resolve();
+    };
+    const onError = (error: unknown): void => {
+      reject(error);
+      void consumer.close();
+    };
+    for await (const first of consumer.unstarted()) {
+      for (let next: Delivery<Job> | undefined = first; next !== undefined; next = consumer.poll()) {
+        const delivery = next;
+        pending++;
+        // The next handler does not wait for the commit, so outcomes are batched. The prefetch count limits how many
+        // are uncommitted.
+        await new Promise<void>((onHandled) => void this.#runner.process(delivery, onHandled).then(onDone, onError));
+      }
+    }
+    onDone();
+    await finished;
+  }
+
+  async #watchControlKeys(): Promise<void> {
+    const { typeContext, perKey, consumer } = this.#parts;
+    const dependencyFailed = (id: string, reason: string): void => {
+      const error = taskFailed(id, reason);
+      this.#events.emit("failed", { type: typeContext.type, id, attempt: 0, reason, error, willRetry: false });
+    };
+    const resolver = new DependencyResolver(typeContext, (id) => consumer.rankFor(id), dependencyFailed);
+    const limiter = new KeyLimiter(typeContext, perKey);
+    const promoter = new KeyedPromoter(typeContext);
+    const onCancellation = (id: string, request: string | null): void => this.#runner.onCancellation(id, request);
+    const onNotice = (id: string): void => this.#runner.onNotice(id);
+    const handlers = { resolver, limiter, promoter, resumer: this.#resumer, onCancellation, onNotice };
+    try {
+      await watchControlKeys(typeContext, handlers, this.#stop.signal);
+    } finally {
+      resolver.close();
+      limiter.close();
+      promoter.close();
+      this.#resumer.close();
+    }
+  }
+}
