@@ -1,0 +1,74 @@
+/** Reads several keys or ranges at one revision, and returns the results by name or by key instead of by position. */
+import type { ByteString, Compare, KeyValue, RequestOp, ResponseOp } from "../../shared/wire/kv.ts";
+import type { ReadOptions, Store } from "../connection/store.ts";
+import { OperationContext } from "../context/operation-context.ts";
+import { getOp, prefixEnd, rangeAt } from "./requests.ts";
+
+type Range = ReturnType<typeof rangeAt>;
+
+/** Range operations by name. A value may also be a list or a record of such, to any depth. */
+export type Reads = RequestOp | readonly Reads[] | { readonly [name: string]: Reads };
+
+/** The results of `Reads`, in the same shape. */
+export type Results<Shape> = Shape extends RequestOp ? Range : { readonly [Name in keyof Shape]: Results<Shape[Name]> };
+
+/** Returns the operations of `reads`, for a caller that sends them itself. */
+export function opsOf(reads: Reads): RequestOp[] {
+  return isOp(reads) ? [reads] : Object.values(reads).flatMap(opsOf);
+}
+
+/** Gives the responses to `opsOf(reads)` the shape of `reads`. */
+export function resultsOf<const Shape extends Reads>(reads: Shape, responses: readonly ResponseOp[]): Results<Shape> {
+  let at = 0;
+  const shape = (part: Reads): unknown => {
+    if (isOp(part)) return rangeAt(responses, at++);
+    if (Array.isArray(part)) return part.map(shape);
+    return Object.fromEntries(Object.entries(part).map(([name, each]) => [name, shape(each)]));
+  };
+  return shape(reads) as Results<Shape>;
+}
+
+/** Executes `reads` in one transaction. */
+export async function readNamed<const Shape extends Readonly<Record<string, Reads>>>(
+  store: Store,
+  reads: Shape,
+  call: ReadOptions | OperationContext | undefined,
+): Promise<Results<Shape> & { readonly revision: number }> {
+  const { responses, header } = await send(store, opsOf(reads), call);
+  return Object.assign(resultsOf(reads, responses), { revision: header.revision });
+}
+
+/** Reads single keys in one transaction, and returns those that exist. */
+export async function readKeys(
+  store: Store,
+  keys: readonly (ByteString | RequestOp)[],
+  call: ReadOptions | OperationContext | undefined,
+): Promise<ReadonlyMap<ByteString, KeyValue>> {
+  const reads = keys.map((key) => (typeof key === "string" ? getOp(key) : key));
+  return byKey((await send(store, reads, call)).responses);
+}
+
+/** Returns the keys that the responses of range operations contain. */
+export function byKey(responses: readonly ResponseOp[]): ReadonlyMap<ByteString, KeyValue> {
+  return new Map(responses.flatMap((_, at) => rangeAt(responses, at).kvs).map((kv) => [kv.key, kv]));
+}
+
+/** Reads all keys that start with `prefix`. */
+export function getPrefixOp(prefix: ByteString, options: Parameters<typeof getOp>[1] = {}): RequestOp {
+  return getOp(prefix, { rangeEnd: prefixEnd(prefix), ...options });
+}
+
+function send(
+  store: Store,
+  success: readonly RequestOp[],
+  call: ReadOptions | OperationContext | undefined,
+): ReturnType<Store["txn"]> {
+  const request = { compare: [] as Compare[], success, failure: [] };
+  return call instanceof OperationContext
+    ? call.race(store.txn(request, call.callOptions()))
+    : store.txn(request, call);
+}
+
+function isOp(reads: Reads): reads is RequestOp {
+  return typeof (reads as { readonly type?: unknown }).type === "string";
+}
