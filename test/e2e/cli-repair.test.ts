@@ -1,5 +1,6 @@
 /** Runs `quorate repair` on data directories that real members wrote. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -77,6 +78,30 @@ test("a repair that loses an entry names its key and exits with code 1, and fenc
     assert.equal(await q.kv.count({ prefix: "key" }), keys);
     assert.ok((await q.lock("a").run(({ fence }) => fence)) > WRITES + 1);
   }
+});
+
+test("with the log cut and the tail file missing, repair, snapshot save and start() all report a possible loss", async () => {
+  const dataDir = join(folder, "cut");
+  {
+    await using q = await start({ dataDir });
+    for (let n = 0; n < WRITES; n++) await q.kv.put(`key/${n}`, value(n), { timeoutMs: 60_000 });
+  }
+  const [path, bytes] = [...filesIn(dataDir)].find(([, content]) => content.includes(value(20)));
+  writeFileSync(path, bytes.subarray(0, bytes.indexOf(value(20))));
+  rmSync(join(dataDir, "tail"));
+
+  const repaired = await quorate(["repair", dataDir, "--output", join(folder, "cut-repaired")]);
+  assert.equal(repaired.code, 1);
+  assert.match(repaired.stdout, /the end of its log may be missing.*\nunknown: writes after entry/);
+  const saved = await quorate(["snapshot", "save", join(folder, "cut.db"), "--data-dir", dataDir]);
+  assert.equal(saved.code, 1);
+  assert.match(saved.stderr, /writes after revision 21 may be missing/);
+
+  const warned = once(process, "warning");
+  await using q = await start({ dataDir });
+  assert.match((await warned)[0].message, /acknowledged writes may be missing.*Raising the revision from 21/);
+  assert.equal(await q.kv.count({ prefix: "key" }), 20);
+  assert.ok((await q.lock("a").run(({ fence }) => fence)) > WRITES + 1);
 });
 
 test("unsuitable directories are refused before anything is written", async () => {

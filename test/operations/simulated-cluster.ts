@@ -72,6 +72,10 @@ export class Member {
     await this.#sim.until(this.boot(more));
   }
 
+  async stop(): Promise<void> {
+    await this.run(async () => await this.#running?.stop({ handOver: false }));
+  }
+
   run<T>(action: () => Promise<T>): Promise<T> {
     return this.#sim.until(new Promise<T>((resolve) => this.machine.process?.enter(() => resolve(action()))));
   }

@@ -31,9 +31,9 @@ export async function readOffline(terminal: Terminal, command: Command): Promise
   });
   for (const finding of findings) terminal.err(`quorate: ${directory}: ${finding}\n`);
   if (loss === null) return { keyspace, shortfall: null };
-  const missing = `writes after revision ${keyspace.revision} are missing`;
+  const missing = `writes after revision ${keyspace.revision} ${loss === "doubt" ? "may be" : "are"} missing`;
   const shortfall =
-    loss === "damaged"
+    loss !== "not joined"
       ? {
           problem: `${directory} is damaged, so ${missing}`,
           remedy: "To recover more, run quorate repair DIR... --output NEW_DIR with the directories of all members",

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { defaultRevision, LONG_REVISION, microseconds } from "./revision.ts";
+import { LONG_REVISION, microseconds } from "../../server/member/safe-revision.ts";
+import { defaultRevision } from "./revision.ts";
 
 const NOW = Date.UTC(2030, 0);
 const DAY_MS = 86_400_000;

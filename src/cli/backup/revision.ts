@@ -1,47 +1,24 @@
 /** Raises the revision of a restore's target, so that its fencing tokens exceed those of every earlier cluster. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { GrpcStatus } from "../../errors.ts";
-import { MAX_BUMPED_REVISION } from "../../server/state-machine/mvcc.ts";
+import { LONG_REVISION, microseconds, type SavedRevision, safeRevision } from "../../server/member/safe-revision.ts";
 import { bumpRevision } from "../../shared/wire/backup-methods.ts";
 import { range } from "../../shared/wire/methods.ts";
 import { rangeRequest } from "../../shared/wire/range-request.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import { type Admin, hasStatus } from "./admin.ts";
 
-/** The earliest plausible time. A system clock that reports an earlier time has not been set. */
-const EARLIEST_MS = Date.UTC(2025, 0);
-/**
- * Clients that print numbers with 14 significant digits, such as Lua's cjson, round revisions at or above this value.
- */
-export const LONG_REVISION = 1e14;
-/**
- * The time at which `clockRevision` is 0. Changing `ORIGIN_MS` or `REVISIONS_PER_MS` could make fencing tokens go
- * backwards. With these values, `clockRevision` stays below `LONG_REVISION` until 2055.
- */
-const ORIGIN_MS = Date.UTC(2024, 0);
-const REVISIONS_PER_MS = 100;
-/** The largest margin added for writes made after the backup, if the cluster's revision was ahead of the clock. */
-const MAX_MARGIN = 1e9;
 const ATTEMPTS = 3;
 const RETRY_MS = 500;
 
-/** The revision recorded in a backup or snapshot, and when the file was saved. */
-export interface SavedRevision {
-  readonly revision: number;
-  /** Milliseconds since the Unix epoch. */
-  readonly savedAt?: number | undefined;
-}
-
 /**
- * Returns a revision above those of all earlier clusters. It is derived from the clock, because with a fixed increment
- * a second restore of the same file would repeat the fencing tokens of the first. For a given file, it increases with
- * `nowMs`. See docs/internals/backup.md.
+ * Returns `safeRevision`.
  * @param flag the flag that sets the revision manually, for the error message; null if the command has none
  * @throws QuorateError USAGE if the clock is evidently wrong
  */
 export function defaultRevision(saved: SavedRevision, nowMs: number, flag: string | null = "--revision"): number {
-  const revision = saved.revision >= LONG_REVISION ? microseconds(nowMs) : clockRevision(nowMs) + offsetOf(saved);
-  if (nowMs >= EARLIEST_MS && microseconds(nowMs) <= MAX_BUMPED_REVISION && revision > saved.revision) return revision;
+  const revision = safeRevision(saved, nowMs);
+  if (revision !== null) return revision;
   const override = flag === null ? "" : `, or pass ${flag} with a number above every fencing token issued so far`;
   throw usageError(
     `cannot derive a safe revision from the clock (${new Date(nowMs).toISOString()}) for a backup at revision ${saved.revision}: correct the clock${override}`,
@@ -66,30 +43,12 @@ export function checkedRevision(backup: SavedRevision, revision: number): number
   throw usageError(`--revision is ${revision}, but the backup is at revision ${backup.revision}: use a higher number`);
 }
 
-/** Returns the time in microseconds, which Quorate 0.1 uses as the revision of a restored cluster. */
-export function microseconds(nowMs: number): number {
-  return nowMs * 1_000;
-}
-
 /**
  * Returns the warning for restoring a Quorate 0.1 file to a revision below `LONG_REVISION`: that version may already
  * have restored it to a higher one.
  */
 export function olderRestoreWarning(remedy: string): string {
   return `the file was saved by Quorate 0.1. If that version has restored this cluster since, it issued 16-digit fencing tokens, and the new ones are lower: in that case ${remedy}`;
-}
-
-function clockRevision(nowMs: number): number {
-  return (nowMs - ORIGIN_MS) * REVISIONS_PER_MS;
-}
-
-/**
- * Returns the amount to add to the clock-based revision. It is 0 unless the saved revision was ahead of the clock-based
- * revision when the file was saved, for example because it had been raised manually.
- */
-function offsetOf({ revision, savedAt = EARLIEST_MS }: SavedRevision): number {
-  const lead = Math.max(0, revision + 1 - clockRevision(Math.max(savedAt, EARLIEST_MS)));
-  return lead + Math.min(lead, MAX_MARGIN);
 }
 
 /**

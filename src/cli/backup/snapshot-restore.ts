@@ -5,13 +5,14 @@ import { engines } from "../../server/consensus/engines.ts";
 import { DEFAULT_ENGINE, type InitialCluster, newCluster } from "../../server/member/bootstrap.ts";
 import { chooseEngine, formatEngineChoice } from "../../server/member/choose-engine.ts";
 import type { IdentifyOptions } from "../../server/member/identify.ts";
+import { LONG_REVISION, microseconds } from "../../server/member/safe-revision.ts";
 import { seedStorage } from "../../server/member/seed-storage.ts";
 import { clusterCommand } from "../../server/state-machine/command.ts";
 import { MAX_BUMPED_REVISION } from "../../server/state-machine/mvcc.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
 import { usageError } from "../failure.ts";
 import { incompleteWarning } from "./incomplete.ts";
-import { defaultRevision, LONG_REVISION, microseconds, olderRestoreWarning } from "./revision.ts";
+import { defaultRevision, olderRestoreWarning } from "./revision.ts";
 import { loadSnapshot, type SnapshotFile, verifySnapshot } from "./snapshot-reader.ts";
 import { populate, requireEmpty } from "./staging.ts";
 

@@ -49,7 +49,7 @@ export async function populate<T>(disk: Disk, target: Target, write: (staging: s
     await requireEmpty(disk, target);
     await clear();
     const result = await write(staging);
-    for (const name of [snapshotsName, logName, identityName, tailName]) {
+    for (const name of [snapshotsName, logName, tailName, identityName]) {
       await disk.rename(join(staging, name), join(directory, name));
       await disk.syncDirectory(directory);
     }

@@ -27,7 +27,8 @@ export function findingLines(salvaged: Salvaged, rebuilt: Rebuilt, skipMissing: 
     lines.push(
       `unknown: writes after entry ${next.index - 1}, because no complete log was found for ${unread.map(nameOf).join(", ")}`,
     );
-  if (rebuilt.isComplete) lines.push("no acknowledged write is missing");
+  const limit = salvaged.hasCrashed ? ", unless damage erased the last second of a log before its member crashed" : "";
+  if (rebuilt.isComplete) lines.push(`no acknowledged write is missing${limit}`);
   return lines;
 }
 

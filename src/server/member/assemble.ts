@@ -24,7 +24,7 @@ import { BootstrapId } from "./bootstrap-id.ts";
 import { type EngineChoice, parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
 import { encodeDescription } from "./cluster-description.ts";
 import { unlessDiskStaysFull } from "./disk-full-deadline.ts";
-import { forceNewCluster } from "./force-new-cluster.ts";
+import { forceNewCluster, makeSoleMember } from "./force-new-cluster.ts";
 import { type Identity, identify } from "./identify.ts";
 import { JoinTransport } from "./join-transport.ts";
 import { GROUP, type MemberOptions } from "./member-options.ts";
@@ -119,7 +119,7 @@ async function build(
   // The replica is created after its storage and transport, so their callbacks reach it through this variable.
   let replica: GroupReplica | null = null;
   let isDiskFull = false;
-  const storage = await openBootstrappedStorage(environment, options, identity, tuning, {
+  const storage = await openBootstrappedStorage(environment, engines, options, identity, tuning, {
     durable: (_group, write) => replica?.durable(write),
     synced: (tookMs) => replica?.counters.onSync?.(tookMs),
     full: (isFull) => {
@@ -306,19 +306,20 @@ async function build(
  */
 async function openBootstrappedStorage(
   environment: Environment,
-  { dataDir: directory, allowOtherFiles = false }: MemberOptions,
+  engines: Engines,
+  options: MemberOptions,
   { storage: identity, genesis }: Identity,
   { segmentBytes, segmentReuse }: MemberTuning,
   events: StorageEvents,
 ): Promise<Storage> {
+  const { dataDir: directory, allowOtherFiles = false } = options;
+  const alone = {
+    isConfigured: options.initialClusterState === "new" && options.initialCluster.length === 1,
+    acceptLoss: () => makeSoleMember(options, engines, environment, segmentBytes),
+  };
+  const settings = { identity, segmentBytes, segmentReuse, allowOtherFiles };
   const open = (listeners: StorageEvents): Promise<Storage> =>
-    openRepairable(environment, directory, {
-      identity,
-      events: listeners,
-      segmentBytes,
-      segmentReuse,
-      allowOtherFiles,
-    });
+    openRepairable(environment, directory, { ...settings, events: listeners }, alone);
   const storage = await open(events);
   const { state, snapshot, entries, untrusted } = storage.group(GROUP).recovered;
   const used = state !== null || snapshot !== null || entries.length > 0 || untrusted;

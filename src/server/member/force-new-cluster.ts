@@ -1,4 +1,7 @@
-/** --force-new-cluster: makes a stopped member the only member of its cluster. See docs/internals/backup.md. */
+/**
+ * Makes a stopped member the only member of its cluster: for --force-new-cluster, and for a sole voter whose log may
+ * have lost its end. See docs/internals/backup.md.
+ */
 import { randomBytes } from "node:crypto";
 import type { Environment } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -9,7 +12,8 @@ import type { Storage } from "../persistence/storage.ts";
 import { parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
 import { GROUP, type MemberOptions } from "./member-options.ts";
 import { replayLog } from "./read-data-directory.ts";
-import { type Seed, seedStorage, soleMemberState } from "./seed-storage.ts";
+import { revisionAfterLoss } from "./safe-revision.ts";
+import { raiseRevision, type Seed, seedStorage, soleMemberState } from "./seed-storage.ts";
 
 /** @throws QuorateError DATA_CORRUPT or CONFIG, before any data is changed */
 export async function forceNewCluster(
@@ -18,18 +22,30 @@ export async function forceNewCluster(
   environment: Environment,
   segmentBytes: number,
 ): Promise<void> {
-  const { disk, logger } = environment;
+  if ((await readIdentityFile(environment.disk, options.dataDir)) !== "missing")
+    await makeSoleMember(options, engines, environment, segmentBytes);
+  environment.logger.warn(
+    {},
+    "remove --force-new-cluster before adding members: every start with it removes all other members",
+  );
+}
+
+/** Removes all other members, and raises the revision if the end of the log is in doubt. */
+export async function makeSoleMember(
+  options: MemberOptions,
+  engines: Engines,
+  environment: Environment,
+  segmentBytes: number,
+): Promise<void> {
+  const { disk } = environment;
   const { dataDir } = options;
-  if ((await readIdentityFile(disk, dataDir)) !== "missing") {
-    await seedStorage(environment, dataDir, { identity: null, segmentBytes }, async (storage) => {
-      const seed = await plan(storage, options, engines, environment);
-      // The bootstrap ID file takes precedence over the snapshot, so clear it first. The member rewrites it when it
-      // starts.
-      if (seed !== null) await writeBootstrapId(disk, dataDir, 0n);
-      return seed;
-    });
-  }
-  logger.warn({}, "remove --force-new-cluster before adding members: every start with it removes all other members");
+  await seedStorage(environment, dataDir, { identity: null, segmentBytes }, async (storage) => {
+    const seed = await plan(storage, options, engines, environment);
+    // The bootstrap ID file takes precedence over the snapshot, so clear it first. The member rewrites it when it
+    // starts.
+    if (seed !== null) await writeBootstrapId(disk, dataDir, 0n);
+    return seed;
+  });
 }
 
 async function plan(
@@ -43,14 +59,16 @@ async function plan(
   refuseOtherEngine(options, choice, `${options.dataDir} was created with`);
   const group = storage.group(GROUP);
   const { state, snapshot, entries } = group.recovered;
-  const last = entries.at(-1) ?? snapshot;
+  const { doubt } = storage;
+  const last = entries.at(-1) ?? snapshot ?? { index: 0, epoch: 0 };
+  const isBootstrap = last.index === 0 && options.initialClusterState === "new";
   // An empty log means that the bootstrap was interrupted. The normal startup completes it.
-  if (last === null && options.initialClusterState === "new") return null;
+  if (isBootstrap && doubt === null) return null;
 
   const { keyspace, skipped } = await replayLog(clock, group, group.recovered);
   const { members } = keyspace;
   const self = members.get(memberId);
-  if (last === null || (self === null && !members.wasRemoved(memberId))) {
+  if (!isBootstrap && self === null && !members.wasRemoved(memberId)) {
     const message = `--force-new-cluster: the member in ${options.dataDir} has not received the cluster's data yet; use another member, or restore a snapshot`;
     throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, message);
   }
@@ -61,13 +79,23 @@ async function plan(
   const savedEpoch = state === null ? 0 : (choice.kind.inspector.state(state)?.epoch ?? 0);
   // Nothing needs to change if this is already the only member and no entries were skipped. The exception is a saved
   // epoch below the log's, which means that an earlier attempt crashed after it wrote its snapshot.
-  if (others.length === 0 && skipped === 0 && savedEpoch >= last.epoch) return null;
+  if (others.length === 0 && skipped === 0 && savedEpoch >= last.epoch && doubt === null) return null;
 
+  if (doubt !== null) {
+    const from = keyspace.revision;
+    raiseRevision(keyspace, revisionAfterLoss(from, clock.wallClock()));
+    logger.error(
+      { directory: options.dataDir },
+      `in ${options.dataDir}, ${doubt}. Raising the revision from ${from} to ${keyspace.revision}, so that no fencing token repeats. ` +
+        `Check the disk, and repeat or restore any writes after revision ${from}`,
+    );
+  }
   if (skipped > 0) logger.warn({ skipped }, "--force-new-cluster discards the entries after a gap in the log");
-  logger.warn(
-    { removed: others.map((id) => id.toString(16)).join(), revision: keyspace.revision },
-    "forcing a new cluster with this member only",
-  );
+  if (options.forceNewCluster === true || others.length > 0)
+    logger.warn(
+      { removed: others.map((id) => id.toString(16)).join(), revision: keyspace.revision },
+      "forcing a new cluster with this member only",
+    );
   const { name, advertiseClientUrls: clientUrls, initialAdvertisePeerUrls } = options;
   const peerUrls = self?.peerUrls ?? initialAdvertisePeerUrls;
   return {

@@ -13,10 +13,10 @@ export interface DataDirectory {
   /** Human-readable descriptions of damaged or missing data. Empty if the directory is intact. */
   readonly findings: readonly string[];
   /**
-   * Why `keyspace` may lack acknowledged writes: the member has lost some, or it has not caught up with the entry that
-   * added it. A torn tail is not a loss.
+   * Why `keyspace` may lack acknowledged writes: the member has lost some, the end of its log is in doubt, or it has not
+   * caught up with the entry that added it. A torn tail is not a loss.
    */
-  readonly loss: "damaged" | "not joined" | null;
+  readonly loss: "damaged" | "doubt" | "not joined" | null;
 }
 
 /**
@@ -27,7 +27,7 @@ export interface DataDirectory {
 export async function readDataDirectory(environment: Environment, path: string): Promise<DataDirectory> {
   const directory = await readDirectory(environment, path, GROUP);
   try {
-    const { identity, recovered } = directory;
+    const { identity, recovered, doubt } = directory;
     const { keyspace, skipped } = await replayLog(environment.clock, directory, recovered);
     const { members } = keyspace;
     const hasJoined = members.get(identity.memberId) !== null || members.wasRemoved(identity.memberId);
@@ -35,7 +35,7 @@ export async function readDataDirectory(environment: Environment, path: string):
     return {
       keyspace,
       findings: [...recovered.findings, ...gap],
-      loss: recovered.untrusted ? "damaged" : hasJoined ? null : "not joined",
+      loss: doubt !== null ? "doubt" : recovered.untrusted ? "damaged" : hasJoined ? null : "not joined",
     };
   } finally {
     await directory.close();

@@ -10,6 +10,7 @@ import { diskFull } from "../persistence/errors.ts";
 import { openStorage, type StorageOptions } from "../persistence/open-storage.ts";
 import type { Storage } from "../persistence/storage.ts";
 import { withSecret } from "../state-machine/auth/change.ts";
+import { clusterCommand } from "../state-machine/command.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import type { Member, MemberRegistry } from "../state-machine/members.ts";
 import type { ImageState } from "../state-machine/snapshot-writer.ts";
@@ -42,6 +43,16 @@ export function soleMemberState(members: MemberRegistry, self: Member, random: R
     bootstrapId: random.uint64() || 1n,
     requiredFormat: Math.max(2, members.requiredFormat),
   };
+}
+
+/** Raises the revision of a seed's keyspace, which also compacts its history. */
+export function raiseRevision(keyspace: Keyspace, revision: number): void {
+  // An active CORRUPT alarm would reject the command.
+  const alarms = keyspace.alarms.list();
+  for (const alarm of alarms) keyspace.apply(clusterCommand({ type: "alarm", action: "deactivate", ...alarm }));
+  const result = keyspace.apply(clusterCommand({ type: "bumpRevision", revision }));
+  if (result.type === "error") throw result.error;
+  for (const alarm of alarms) keyspace.apply(clusterCommand({ type: "alarm", action: "activate", ...alarm }));
 }
 
 /**

@@ -195,9 +195,9 @@ async function tryDamage(fixture: Fixture, kind: string, damage: Damage, seed: n
     }
   }
   assert.equal(
-    refused,
+    refused || withoutPeers.storage.doubt !== null,
     untrusted,
-    `${context()}: opening without peers fails if and only if the data is untrusted with peers`,
+    `${context()}: opening without peers fails or reports a doubt if and only if the data is untrusted with peers`,
   );
   await assertStaysUntrusted(copy, running, context());
   return untrusted ? "untrusted" : "whole";

@@ -121,12 +121,11 @@ async function open(
     full: () => walRef.wal?.freeSpace(),
   });
   const loaded = await snapshots.load();
-  const hint = storedTail !== null && sameIdentity(storedTail.identity, identity) ? storedTail.hint : null;
   const log = await recoverLog({
     disk,
     directory: `${directory}/${logName}`,
     identity,
-    hint,
+    tail: storedTail,
     snapshots: loaded.newest,
     repairable,
   });
@@ -155,6 +154,7 @@ async function open(
       segmentReuse,
       events,
       tail,
+      isEndInDoubt: log.doubt !== null,
     },
     {
       segments: log.segments.map(({ size, ...segment }) => ({ ...segment, bytes: size })),
@@ -171,11 +171,12 @@ async function open(
     },
   );
   walRef.wal = wal;
-  return new MemberStorage(identity, wal, snapshots, tail, lock, groups, log.emptyGroup);
+  return new MemberStorage(identity, wal, snapshots, tail, lock, groups, log);
 }
 
 class MemberStorage implements Storage {
   readonly identity: StorageIdentity;
+  readonly doubt: string | null;
   readonly #wal: Wal;
   readonly #snapshots: Snapshots;
   readonly #tail: TailFile;
@@ -192,8 +193,9 @@ class MemberStorage implements Storage {
     tail: TailFile,
     lock: { release(): Promise<void> },
     found: Map<GroupId, RecoveredGroup>,
-    emptyGroup: RecoveredGroup,
+    { emptyGroup, doubt }: RecoveredLog,
   ) {
+    this.doubt = doubt;
     this.identity = identity;
     this.#wal = wal;
     this.#snapshots = snapshots;
@@ -279,6 +281,11 @@ async function loadOrCreateIdentity(
   const { disk, logger } = environment;
   const stored = await readIdentityFile(disk, directory);
   if (stored !== "missing" && stored !== "damaged") return checkIdentity(directory, expected, stored);
+  const names = (await disk.list(directory)).filter((name) => !isIgnoredName(name));
+  if (stored === "missing" && names.includes(stagingName))
+    throw wrongDirectory(
+      `${directory} holds an unfinished restore or repair: empty it and run quorate snapshot restore or quorate repair again`,
+    );
   if (storedTail !== null && (stored === "damaged" || (await isUsed(disk, directory)))) {
     const identity = checkIdentity(directory, expected, storedTail.identity);
     logger.warn({ directory }, `the file ${identityName} is ${stored}: restored it from its second copy`);
@@ -288,11 +295,6 @@ async function loadOrCreateIdentity(
   if (stored === "damaged") {
     throw corrupt(`the file ${directory}/${identityName} is damaged, and so is its second copy. ${repairAdvice}`);
   }
-  const names = (await disk.list(directory)).filter((name) => !isIgnoredName(name));
-  if (names.includes(stagingName))
-    throw wrongDirectory(
-      `${directory} holds an unfinished restore or repair: empty it and run quorate snapshot restore or quorate repair again`,
-    );
   const others = allowOtherFiles ? names.filter((name) => !unfinishedNames.includes(name)) : [];
   if (others.length > 0)
     logger.warn({ directory, files: others.slice(0, 10) }, "the new data directory holds unrelated files");
@@ -363,12 +365,10 @@ async function create(disk: Disk, directory: string, identity: StorageIdentity):
   await disk.syncDirectory(directory);
   const tail = await TailFile.open(disk, directory, identity, null);
   try {
-    // Write both slots, so that later writes never grow the file.
-    for (let slot = 0; slot < 2; slot++) await tail.write({ segment: 0, batch: 0, chain: 0 });
+    await tail.write({ segment: 0, batch: 0, chain: 0, segmentBytes: 0 });
   } finally {
     await tail.close();
   }
-  await disk.syncDirectory(directory);
   await writeIdentityFile(disk, directory, identity);
 }
 

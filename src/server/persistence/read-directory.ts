@@ -14,6 +14,8 @@ import { readTail } from "./tail.ts";
 export interface DirectoryContent {
   readonly identity: StorageIdentity;
   readonly recovered: Recovered;
+  /** See `Storage.doubt`. */
+  readonly doubt: string | null;
   /** Opens the snapshot that `recovered.snapshot` describes. */
   openSnapshot(): Promise<SnapshotReader | null>;
   /** Releases the directory lock. */
@@ -49,7 +51,7 @@ export async function readDirectory(
       disk,
       directory: `${directory}/${logName}`,
       identity,
-      hint: storedTail?.hint ?? null,
+      tail: storedTail,
       snapshots: newest,
       repairable: true,
     });
@@ -57,6 +59,7 @@ export async function readDirectory(
     return {
       identity,
       recovered: { state, snapshot, entries, untrusted, findings: [...(findings.get(group) ?? []), ...logFindings] },
+      doubt: log.doubt,
       openSnapshot: () => snapshots.open(group),
       close: () => lock.release(),
     };

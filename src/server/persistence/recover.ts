@@ -9,8 +9,14 @@ import { type GroupReplay, type Replay, type ReplayedSegment, replay, type Segme
 import { salvageStates } from "./salvage/states.ts";
 import { decodeSegmentHeader, segmentHeaderBytes, sequenceOf } from "./segment.ts";
 import type { StorageIdentity } from "./storage.ts";
-import type { TailHint } from "./tail.ts";
+import { doubtAboutEnd, ownHint, type Tail, type TailHint } from "./tail.ts";
 import { readWhole } from "./whole-file.ts";
+
+/**
+ * The batch numbers that an untrusted member skips if its log's end is in doubt. The gap shows a later `quorate repair`
+ * that batches may be missing, after the tail file has been rewritten.
+ */
+const UNKNOWN_BATCHES = 2 ** 32;
 
 export interface RecoveredGroup {
   readonly log: GroupLog;
@@ -35,6 +41,8 @@ export interface RecoveredLog {
   readonly unusable: readonly string[];
   /** The state of the bytes after the last valid batch in the last of `segments`. */
   readonly rest: LogEnd;
+  /** See `Storage.doubt`. */
+  readonly doubt: string | null;
   /** The segment number, batch number and chain hash that the next segment continues from. */
   readonly sequence: number;
   readonly batch: number;
@@ -47,7 +55,7 @@ export interface RecoverOptions {
   readonly directory: string;
   /** Segments with a different cluster or member ID are treated as damaged. */
   readonly identity: StorageIdentity;
-  readonly hint: TailHint | null;
+  readonly tail: Tail | null;
   readonly snapshots: ReadonlyMap<GroupId, SnapshotMeta>;
   readonly repairable: boolean;
 }
@@ -58,13 +66,19 @@ export interface RecoverOptions {
  * checksums contradict each other
  */
 export async function recoverLog(options: RecoverOptions): Promise<RecoveredLog> {
-  const { disk, directory, hint, snapshots } = options;
-  const files = await findSegments(disk, directory, options.identity);
+  const { disk, directory, identity, tail, snapshots } = options;
+  const hint = ownHint(tail, identity);
+  const files = await findSegments(disk, directory, identity);
   const chain = linkChain(files);
-  const { result, skipped } = await bestReplay(options, chain);
+  const { result, skipped } = await bestReplay(options, chain, hint?.batch ?? 0);
 
-  const hinted = hint === null ? "none" : isHintBeyondLog(hint, result) ? "beyond" : "reached";
-  const lost = result.end === "damaged" || hinted === "beyond";
+  const unwritten = result.segments.filter(({ lastBatch }) => lastBatch === segmentHeaderBytes);
+  const summaries = files.map((file) => ({ ...file, hasWrites: !unwritten.some(({ path }) => path === file.path) }));
+  const reason = doubtAboutEnd(tail, identity, summaries);
+  const doubt = reason === null ? null : `acknowledged writes may be missing from the end of the log: ${reason}`;
+  const isBeyond = hint !== null && isHintBeyondLog(hint, result);
+  const hinted = isBeyond ? "beyond" : doubt === null ? "reached" : "doubtful";
+  const lost = result.end === "damaged" || isBeyond;
   const lastGood = result.segments.at(-1);
   const salvageFrom =
     lastGood?.sequence === chain[result.stoppedAt]?.sequence ? (lastGood?.end ?? 0) : segmentHeaderBytes;
@@ -89,6 +103,7 @@ export async function recoverLog(options: RecoverOptions): Promise<RecoveredLog>
     const location = result.where === "" ? "" : ` (${result.where})`;
     if (verdict === "refuse") throw unrepairableError(directory, id, reasons, location);
     const findings = reasons.length === 0 ? [] : [`${reasons.join("; ")}${location}`];
+    if (doubt !== null && verdict === "distrust") findings.push(doubt);
     if (skipped !== "") findings.push(`skipped a damaged segment: snapshots cover all of its entries (${skipped})`);
     const { log, entries, needsReset } = joined;
     return { log, entries, state, snapshot, untrusted: verdict === "distrust", findings, needsReset };
@@ -99,17 +114,19 @@ export async function recoverLog(options: RecoverOptions): Promise<RecoveredLog>
   for (const id of [...ids].sort((one, other) => one - other)) groups.set(id, recoverGroup(id));
   const used = new Set(result.segments.map(({ sequence }) => sequence));
   const unused = files.filter(({ sequence }) => !used.has(sequence)).map(({ path }) => path);
-  const isIntact = !lost && skipped === "" && [...groups.values()].every(({ untrusted }) => !untrusted);
+  const isIntact =
+    !lost && doubt === null && skipped === "" && [...groups.values()].every(({ untrusted }) => !untrusted);
   return {
     groups,
     emptyGroup: recoverGroup(null),
     segments: result.segments,
     orphans: isIntact ? unused : [],
     unusable: isIntact ? [] : unused,
-    rest: lost ? "damaged" : result.end,
+    rest: lost || (doubt !== null && result.end === "torn") ? "damaged" : result.end,
+    doubt,
     sequence: files.at(-1)?.sequence ?? 0,
     // Never reuse the numbers of lost batches, or an old tail hint could be taken to refer to a new batch.
-    batch: Math.max(result.batch, hint?.batch ?? 0),
+    batch: Math.max(result.batch, hint?.batch ?? 0) + (doubt !== null && options.repairable ? UNKNOWN_BATCHES : 0),
     chain: result.chain,
   };
 }
@@ -160,9 +177,9 @@ function linkChain(files: readonly SegmentFile[]): SegmentFile[] {
 async function bestReplay(
   options: RecoverOptions,
   chain: readonly SegmentFile[],
+  hintBatch: number,
 ): Promise<{ result: Replay; skipped: string }> {
-  const { disk, snapshots, hint } = options;
-  const hintBatch = hint?.batch ?? 0;
+  const { disk, snapshots } = options;
   const whole = await replay({ disk, chain, from: 0, snapshots, hintBatch });
   let last = whole;
   while (last.end === "damaged" && last.stoppedAt + 1 < chain.length) {

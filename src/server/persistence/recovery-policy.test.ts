@@ -23,9 +23,9 @@ test("logEnd() classifies the end of a segment as clean, torn or damaged for eve
 });
 
 test("decide() trusts a log that lost no data, and otherwise distrusts it if it is repairable or refuses it if it is not", () => {
-  const counts = { trust: 0, distrust: 0, refuse: 0 };
+  const counts = { trust: 0, distrust: 0, doubt: 0, refuse: 0 };
   for (const end of ["clean", "torn", "damaged"] as const) {
-    for (const hint of ["none", "reached", "beyond"] as const) {
+    for (const hint of ["doubtful", "reached", "beyond"] as const) {
       for (const cover of ["whole", "gap"] as const) {
         for (const markedUntrusted of both) {
           for (const repairable of both) {
@@ -33,7 +33,8 @@ test("decide() trusts a log that lost no data, and otherwise distrusts it if it 
             const { verdict, reasons } = decide(evidence);
             counts[verdict]++;
             const lossless = end !== "damaged" && hint !== "beyond" && cover === "whole" && !markedUntrusted;
-            const expected = lossless ? "trust" : repairable ? "distrust" : "refuse";
+            const alone = lossless ? "doubt" : "refuse";
+            const expected = lossless && hint === "reached" ? "trust" : repairable ? "distrust" : alone;
             assert.equal(verdict, expected, JSON.stringify(evidence));
             const facts = [end !== "clean", hint === "beyond", cover === "gap", markedUntrusted].filter(Boolean).length;
             assert.equal(reasons.length, facts, "there is one reason per anomaly");
@@ -42,6 +43,6 @@ test("decide() trusts a log that lost no data, and otherwise distrusts it if it 
       }
     }
   }
-  // The trusted cases are a clean or torn end, with an absent or reached hint, with or without peers.
-  assert.deepEqual(counts, { trust: 8, distrust: 32, refuse: 32 });
+  // The trusted cases are a clean or torn end, with a reached hint, with or without peers.
+  assert.deepEqual(counts, { trust: 4, distrust: 34, doubt: 2, refuse: 32 });
 });

@@ -38,10 +38,10 @@ export function logEnd(evidence: EndEvidence): LogEnd {
 export interface GroupEvidence {
   readonly end: LogEnd;
   /**
-   * "reached" if the log contains the batch that the tail hint reports as durable, "beyond" if it does not, and "none"
-   * if there is no tail hint.
+   * "reached" if the log contains the batch that the tail hint reports as durable, "beyond" if it does not, and
+   * "doubtful" if the tail file cannot confirm where the log ends.
    */
-  readonly hint: "none" | "reached" | "beyond";
+  readonly hint: "doubtful" | "reached" | "beyond";
   /**
    * "whole" if the entries continue from the newest valid snapshot (or from index 1 without one), and "gap" if some are
    * missing.
@@ -58,6 +58,8 @@ export type Verdict =
   | "trust"
   /** Start with the data that was verified, and mark the group as `untrusted`. */
   | "distrust"
+  /** Data may have been lost, and no peer can restore it. The caller must raise the revision, or fail. */
+  | "doubt"
   /** Acknowledged data was lost and no peer can restore it, so startup must fail. */
   | "refuse";
 
@@ -69,13 +71,18 @@ export interface Decision {
 
 export function decide(evidence: GroupEvidence): Decision {
   const reasons: string[] = [];
-  if (evidence.end === "torn") reasons.push("dropped a batch that was being written when the process ended");
+  if (evidence.end === "torn") {
+    const cause = evidence.hint === "doubtful" ? "is incomplete" : "was being written when the process ended";
+    reasons.push(`dropped a batch that ${cause}`);
+  }
   const losses: string[] = [];
   if (evidence.end === "damaged") losses.push("the log is damaged before batches that were already synced");
   if (evidence.hint === "beyond") losses.push("the log ends before a batch that was known to be durable");
   if (evidence.cover === "gap") losses.push("entries between the newest good snapshot and the log are missing");
   if (evidence.markedUntrusted)
     losses.push("data loss found at an earlier start has not been repaired by a leader yet");
-  const verdict = losses.length === 0 ? "trust" : evidence.repairable ? "distrust" : "refuse";
-  return { verdict, reasons: [...reasons, ...losses] };
+  if (losses.length > 0)
+    return { verdict: evidence.repairable ? "distrust" : "refuse", reasons: [...reasons, ...losses] };
+  if (evidence.hint !== "doubtful") return { verdict: "trust", reasons };
+  return { verdict: evidence.repairable ? "distrust" : "doubt", reasons };
 }

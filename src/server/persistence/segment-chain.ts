@@ -113,7 +113,13 @@ export interface ChainContext {
   readonly segmentReuse: ReusePolicy;
 }
 
+export interface ChainEvents extends PreallocatorEvents {
+  /** Records a new segment in the tail hint. Nothing else is written or truncated until it resolves. */
+  rolled(): Promise<void>;
+}
+
 export class SegmentChain {
+  readonly #events: ChainEvents;
   readonly #context: ChainContext;
   readonly #preallocator: Preallocator;
   readonly #recycled: RecycledSegments;
@@ -135,7 +141,8 @@ export class SegmentChain {
   /** Settles when the last recovered segment has been truncated. The segment must not be deleted before then. */
   #cleanup: Promise<void> = Promise.resolve();
 
-  constructor(context: ChainContext, start: ChainStart, events: PreallocatorEvents) {
+  constructor(context: ChainContext, start: ChainStart, events: ChainEvents) {
+    this.#events = events;
     this.#context = context;
     this.#sealed = start.segments.map(({ sequence, path, bytes, highest }) => ({ sequence, path, bytes, highest }));
     const last = start.segments.at(-1);
@@ -170,9 +177,12 @@ export class SegmentChain {
     );
   }
 
-  /** The position of the last durable batch. */
-  get tail(): TailHint {
-    return { segment: this.#sequence, batch: this.#batch, chain: this.#chain };
+  /** Returns the position of the last durable batch. If `isClosed`, the segment's size allows for `trim`. */
+  tail(isClosed: boolean): TailHint {
+    const active = this.#active;
+    let segmentBytes = this.#sealed.find(({ sequence }) => sequence === this.#sequence)?.bytes ?? 0;
+    if (active !== null) segmentBytes = isClosed && active.isRecycled ? active.offset : active.capacity;
+    return { segment: this.#sequence, batch: this.#batch, chain: this.#chain, segmentBytes, isClosed };
   }
 
   /**
@@ -326,12 +336,13 @@ export class SegmentChain {
     this.#chain = first.chain;
     this.#resets = [];
     if (replaced === null) {
-      this.#cleanup = this.#cleanUpAfterRecovery();
+      this.#cleanup = this.#events.rolled().then(() => this.#cleanUpAfterRecovery());
       await this.#cleanup;
     } else {
       this.#sealed.push({ ...replaced, bytes: Math.max(replaced.capacity, replaced.offset) });
       this.#recycled.filled(this.#averageBatchBytes);
       await replaced.file.close();
+      await this.#events.rolled();
     }
     this.#prepareSpare(capacity);
     return active;

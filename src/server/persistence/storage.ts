@@ -104,6 +104,12 @@ export interface GroupStorage {
 
 export interface Storage {
   readonly identity: StorageIdentity;
+  /**
+   * Says why acknowledged writes may be missing although the log itself may be valid, or is null. If peers can repair
+   * the member, its groups are `untrusted`. Otherwise the first write accepts the loss, so the caller must raise the
+   * revision before it.
+   */
+  readonly doubt: string | null;
   group(id: GroupId): GroupStorage;
   /** Bytes on disk, for status and metrics. */
   readonly bytes: number;

@@ -11,6 +11,15 @@ test("a tail hint slot round-trips through encoding, and is rejected if a byte i
   const bytes = encodeSlot(state);
   assert.deepEqual(decodeSlot(bytes, 1), state);
   assert.equal(decodeSlot(bytes, 0), null);
+  for (const [segmentBytes, stored] of [
+    [0, 0],
+    [8191, 4096],
+    [2 ** 26, 2 ** 26],
+    [2 ** 28, 2 ** 27 - 8192],
+  ]) {
+    const hint = { ...state.hint, segmentBytes, isClosed: segmentBytes > 0 };
+    assert.deepEqual(decodeSlot(encodeSlot({ ...state, hint }), 1).hint, { ...hint, segmentBytes: stored });
+  }
   for (let at = 0; at < bytes.length; at++) {
     const changed = Buffer.from(bytes);
     changed[at] = (changed[at] ?? 0) ^ 0x80;
@@ -48,8 +57,9 @@ test("if one slot is damaged the other is used, and a missing file yields null",
   const file = await TailFile.open(disk, ".", identity, null);
   for (let batch = 1; batch <= 4; batch++) await file.write({ segment: 1, batch, chain: 0 });
   assert.equal((await readTail(disk, "."))?.hint.batch, 4);
-  machine.alter(tailName, (content) => content.fill(0, 0, 20));
-  assert.equal((await readTail(disk, "."))?.hint.batch, 3);
+  machine.alter(tailName, (content) => content.fill(0, 4096, 4116));
+  const { hint, isOtherSlotDamaged } = await readTail(disk, ".");
+  assert.deepEqual([hint.batch, isOtherSlotDamaged], [3, true]);
   machine.alter(tailName, (content) => content.fill(0));
   assert.equal(await readTail(disk, "."), null);
 });

@@ -1,18 +1,22 @@
 /**
  * The tail hint records a recent durable position of the log. If the log ends before that position, data was lost, even
- * if the end looks like a torn batch. The hint is written periodically, alternating between two slots, so that a torn
- * write leaves the other slot intact. The file also holds a second copy of the identity.
+ * if the end looks like a torn batch. The hint is written periodically and for each new segment, alternating between
+ * two slots. The file also holds a second copy of the identity.
  *
- *     0    4      8         16        24       32        40       48     52  53          85           86  88
- *     | hc | form | version | cluster | member | segment | batch  | chain|len| engine ...| repairable | 0 |
+ *     0    4      8         16        24       32        40       48     52  53          85           86     88
+ *     | hc | form | version | cluster | member | segment | batch  | chain|len| engine ...| repairable | size |
  *
  * Slot 0 is at byte 0, slot 1 at 4096. `repairable` is 0 (unknown), 1 (no) or 2 (yes). Version 0.1.0 ignores it and writes 0.
+ * The low 15 bits of `size` are 1 plus the segment's size in whole pages, and the top bit marks a clean shutdown.
+ * Versions up to 0.2 ignore it and write 0.
  */
 import type { Disk, DiskFile } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
 import { checksum } from "./checksum.ts";
 import { isMissing } from "./errors.ts";
+import { sameIdentity } from "./identity.ts";
 import { readNumber, writeNumber } from "./record.ts";
+import { segmentName } from "./segment.ts";
 import type { StorageIdentity } from "./storage.ts";
 import { readWhole } from "./whole-file.ts";
 
@@ -20,6 +24,8 @@ export const tailName = "tail";
 const formatVersion = 1;
 const slotDistance = 4096;
 const slotBytes = 88;
+const pageBytes = 4096;
+const closedBit = 0x8000;
 export const maxEngineNameBytes = 32;
 
 /**
@@ -30,6 +36,13 @@ export interface TailHint {
   readonly segment: number;
   readonly batch: number;
   readonly chain: number;
+  /**
+   * A lower bound of the segment's file size. A writer that sets it also guarantees that no later segment has received
+   * a write, and that this one is not truncated before a newer hint is durable.
+   */
+  readonly segmentBytes?: number;
+  /** Whether the hint was written at shutdown. Stored only with `segmentBytes`. */
+  readonly isClosed?: boolean;
 }
 
 export interface Tail {
@@ -42,6 +55,8 @@ export interface Tail {
    * unknown.
    */
   readonly isRepairable?: boolean | undefined;
+  /** Set by `readTail` if the other slot, which may have been the newer one, is unreadable. */
+  readonly isOtherSlotDamaged?: boolean;
 }
 
 export function encodeSlot(state: Tail): Buffer {
@@ -60,6 +75,10 @@ export function encodeSlot(state: Tail): Buffer {
   bytes.writeUInt8(engine.length, 52);
   bytes.set(engine, 53);
   if (state.isRepairable !== undefined) bytes.writeUInt8(state.isRepairable ? 2 : 1, 85);
+  if (hint.segmentBytes !== undefined) {
+    const size = Math.min(1 + Math.floor(hint.segmentBytes / pageBytes), closedBit - 1);
+    bytes.writeUInt16LE(hint.isClosed === true ? size | closedBit : size, 86);
+  }
   bytes.writeUInt32LE(checksum(bytes.subarray(4), state.version % 2), 0);
   return bytes;
 }
@@ -75,7 +94,9 @@ export function decodeSlot(bytes: Buffer, slot: number): Tail | null {
   if (version === null || segment === null || batch === null || nameBytes > maxEngineNameBytes) return null;
   const engine = bytes.toString("utf8", 53, 53 + nameBytes);
   const identity = { clusterId: bytes.readBigUInt64LE(16), memberId: bytes.readBigUInt64LE(24), engine };
-  const tail = { version, identity, hint: { segment, batch, chain: bytes.readUInt32LE(48) } };
+  const size = bytes.readUInt16LE(86);
+  const extent = size === 0 ? {} : { segmentBytes: ((size % closedBit) - 1) * pageBytes, isClosed: size >= closedBit };
+  const tail = { version, identity, hint: { segment, batch, chain: bytes.readUInt32LE(48), ...extent } };
   const repairable = bytes.readUInt8(85);
   return repairable === 0 ? tail : { ...tail, isRepairable: repairable === 2 };
 }
@@ -91,8 +112,43 @@ export async function readTail(disk: Disk, directory: string): Promise<Tail | nu
   }
   const states = [0, 1].map((slot) => decodeSlot(bytes.subarray(slot * slotDistance), slot));
   const [zero = null, one = null] = states;
-  if (zero === null || one === null) return zero ?? one;
-  return zero.version > one.version ? zero : one;
+  if (zero !== null && one !== null) return zero.version > one.version ? zero : one;
+  const intact = zero ?? one;
+  return intact === null ? null : { ...intact, isOtherSlotDamaged: true };
+}
+
+/** Returns the hint, unless the file is unreadable or belongs to another member. */
+export function ownHint(tail: Tail | null, identity: StorageIdentity): TailHint | null {
+  return tail !== null && sameIdentity(tail.identity, identity) ? tail.hint : null;
+}
+
+export interface SegmentSummary {
+  readonly sequence: number;
+  readonly size: number;
+  /** Whether anything follows the segment's checkpoint batch. */
+  readonly hasWrites: boolean;
+}
+
+/**
+ * Returns the reason why the tail file cannot confirm where the log ends, or null if it can. No crash causes any of
+ * these findings, because every version makes both slots durable before it writes the identity file.
+ */
+export function doubtAboutEnd(
+  tail: Tail | null,
+  identity: StorageIdentity,
+  segments: readonly SegmentSummary[],
+): string | null {
+  if (tail === null) return `the file ${tailName} is missing or damaged`;
+  if (ownHint(tail, identity) === null) return `the file ${tailName} belongs to another member`;
+  if (tail.isOtherSlotDamaged === true) return `the file ${tailName} is partly damaged`;
+  const { segment, segmentBytes } = tail.hint;
+  if (segmentBytes === undefined) return null;
+  for (const { sequence, size, hasWrites } of segments) {
+    if (sequence === segment && size < segmentBytes)
+      return `${segmentName(sequence)} has ${size} bytes, but the file ${tailName} records at least ${segmentBytes}`;
+    if (sequence > segment && hasWrites) return `the file ${tailName} is older than ${segmentName(sequence)}`;
+  }
+  return null;
 }
 
 /** Writes the tail hint, alternating between the slots. Writes must not overlap. */
@@ -102,22 +158,33 @@ export class TailFile {
   readonly #file: DiskFile;
   readonly #identity: StorageIdentity;
   #version: number;
+  /** Makes the file's name durable. Null once both slots are known to be intact. */
+  #syncName: (() => Promise<void>) | null;
 
-  private constructor(file: DiskFile, identity: StorageIdentity, last: Tail | null) {
+  private constructor(file: DiskFile, identity: StorageIdentity, last: Tail | null, syncName: () => Promise<void>) {
+    this.#syncName = ownHint(last, identity) === null || last?.isOtherSlotDamaged === true ? syncName : null;
     this.#file = file;
     this.#identity = identity;
     this.#version = last?.version ?? 0;
     this.isRepairable = last?.isRepairable;
   }
 
-  /** Opens or creates the file. After creating it, the caller must sync the directory. */
+  /** Opens or creates the file. If it is new or damaged, the first write fills both slots. */
   static async open(disk: Disk, directory: string, identity: StorageIdentity, last: Tail | null): Promise<TailFile> {
     const file = await disk.open(`${directory}/${tailName}`, "write");
-    return new TailFile(file, identity, last);
+    return new TailFile(file, identity, last, () => disk.syncDirectory(directory));
   }
 
   /** @throws DiskError */
   async write(hint: TailHint): Promise<void> {
+    await this.#writeSlot(hint);
+    if (this.#syncName === null) return;
+    await this.#writeSlot(hint);
+    await this.#syncName();
+    this.#syncName = null;
+  }
+
+  async #writeSlot(hint: TailHint): Promise<void> {
     this.#version++;
     const slot = encodeSlot({
       version: this.#version,

@@ -20,6 +20,8 @@ const hintDelayMs = 1000;
 export interface WalContext extends ChainContext {
   readonly events: StorageEvents;
   readonly tail: TailFile;
+  /** If true, no hint is written before the first item is durable, so that a crash cannot erase `Storage.doubt`. */
+  readonly isEndInDoubt: boolean;
 }
 
 type WalState =
@@ -62,7 +64,7 @@ export class Wal {
    * completes.
    */
   #hintScheduled = false;
-  #hintWrite: Promise<void> = Promise.resolve();
+  #hintWrite: Promise<unknown> = Promise.resolve();
 
   constructor(context: WalContext, start: ChainStart) {
     this.#context = context;
@@ -73,6 +75,11 @@ export class Wal {
         if (!isFull) this.#wakeRetry?.();
       },
       failed: (error) => this.fail(asError(error)),
+      rolled: async () => {
+        this.#hintWrite = this.#hintWrite.then(() => this.#writeHint());
+        await this.#hintWrite;
+        if (this.#state.type === "failed") throw this.#state.error;
+      },
     });
   }
 
@@ -159,9 +166,8 @@ export class Wal {
     await this.#writeLoop;
     await this.#hintWrite;
     if (this.#state.type === "closing") {
-      await this.#writeHint();
       // Ignore errors, because recovery does not depend on the trim.
-      await this.#segments.trim().catch(() => undefined);
+      if (await this.#writeHint(true)) await this.#segments.trim().catch(() => undefined);
       this.#state = { type: "closed" };
     }
     await this.#segments.close();
@@ -246,6 +252,7 @@ export class Wal {
   }
 
   #completed(items: readonly LogItem[]): void {
+    if (this.#context.isEndInDoubt && this.#finished === 0) this.hintNow();
     this.#finished += items.length;
     while ((this.#waiters[0]?.after ?? Number.POSITIVE_INFINITY) <= this.#finished) this.#waiters.shift()?.resolve();
     const durableWrites = new Map<GroupId, number>();
@@ -274,12 +281,16 @@ export class Wal {
     });
   }
 
-  async #writeHint(): Promise<void> {
+  /** Returns whether the hint was written. */
+  async #writeHint(isClosed = false): Promise<boolean> {
+    if (this.#context.isEndInDoubt && this.#finished === 0) return false;
     try {
-      await this.#context.tail.write(this.#segments.tail);
+      await this.#context.tail.write(this.#segments.tail(isClosed));
+      return true;
     } catch (error) {
-      // A stale hint is harmless, so a full disk is ignored. Any other disk error fails the log.
+      // A stale hint loses no data, so a full disk is ignored. Any other disk error fails the log.
       if (!isFull(error)) this.fail(asError(error));
+      return false;
     }
   }
 }

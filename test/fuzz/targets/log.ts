@@ -124,7 +124,7 @@ const recovery: Parser = {
       disk: memoryDisk(files),
       directory: "log",
       identity,
-      hint: batch === 0 ? null : { segment: 1, batch, chain },
+      tail: { version: 2, identity, hint: { segment: 1, batch, chain } },
       snapshots: new Map(index === 0 ? [] : [[0, { index, epoch: 1, membership: MEMBERSHIP }]]),
       repairable: hasPeers !== 0,
     });

@@ -185,8 +185,8 @@ export const storage: readonly Mutant[] = [
     patches: [
       {
         file: "src/server/persistence/recover.ts",
-        text: '  const hinted = hint === null ? "none" : isHintBeyondLog(hint, result) ? "beyond" : "reached";',
-        replacement: '  const hinted = hint === null || isHintBeyondLog(hint, result) ? "none" : "reached";',
+        text: "  const isBeyond = hint !== null && isHintBeyondLog(hint, result);",
+        replacement: "  const isBeyond = false;",
       },
     ],
   },

@@ -9,7 +9,9 @@ import { readBootstrapId } from "../../persistence/bootstrap-id-file.ts";
 import { wrongDirectory } from "../../persistence/errors.ts";
 import { describeIdentity } from "../../persistence/identity.ts";
 import { lockForReading, readStoredIdentity } from "../../persistence/read-directory.ts";
+import { RecordType } from "../../persistence/record.ts";
 import {
+  type SalvagedSegment,
   type StoredSnapshot,
   salvageSegments,
   skippingBadSectors,
@@ -18,7 +20,7 @@ import {
 import { salvageSnapshot } from "../../persistence/salvage/snapshot.ts";
 import { isSetAside } from "../../persistence/set-aside.ts";
 import type { StorageIdentity } from "../../persistence/storage.ts";
-import { readTail } from "../../persistence/tail.ts";
+import { doubtAboutEnd, ownHint, readTail, type SegmentSummary } from "../../persistence/tail.ts";
 import { Keyspace, KeyspaceLoader } from "../../state-machine/keyspace.ts";
 import { type EngineChoice, parseEngineChoice } from "../choose-engine.ts";
 import { GROUP } from "../member-options.ts";
@@ -40,6 +42,8 @@ export interface Salvaged {
   readonly entries: readonly Candidate[];
   /** Members whose logs are known up to their last entry. */
   readonly complete: ReadonlySet<MemberId>;
+  /** Whether one of those members crashed. Erased writes of its last second would then look like a torn write. */
+  readonly hasCrashed: boolean;
   readonly damage: readonly Damage[];
 }
 
@@ -69,27 +73,50 @@ export async function salvage(realDisk: Disk, engines: Engines, directories: rea
     for (const position of snapshots) candidates.addCommitted(position);
 
     const complete = new Set<MemberId>();
+    let hasCrashed = false;
     for (const source of sources) {
       const reader = new LogReader(engine.kind, candidates);
-      const durableBatch = (await readTail(disk, source.directory))?.hint.batch ?? 0;
-      let hasLog = false;
-      for await (const segment of salvageSegments(disk, source.directory, source.identity, durableBatch)) {
+      const tail = await readTail(disk, source.directory);
+      const hint = ownHint(tail, source.identity);
+      const segments: SegmentSummary[] = [];
+      for await (const segment of salvageSegments(disk, source.directory, source.identity, hint?.batch ?? 0)) {
         reader.read(segment);
-        hasLog = true;
+        segments.push(summarize(segment));
       }
       const found = reader.finish(
         snapshots.some(({ path }) => path.startsWith(`${source.directory}/`) && isSetAside(path)),
       );
       for (const one of found.damage) damage.push(one);
-      if (!hasLog) damage.push({ path: source.directory, description: "it has no log" });
-      else if (found.isEndKnown) complete.add(source.identity.memberId);
+      const doubt = doubtAboutEnd(tail, source.identity, segments);
+      const path = source.directory;
+      if (segments.length === 0) damage.push({ path, description: "it has no log" });
+      else if (doubt !== null) damage.push({ path, description: `the end of its log may be missing: ${doubt}` });
+      else if (found.isEndKnown) {
+        complete.add(source.identity.memberId);
+        hasCrashed ||= hint?.isClosed === false;
+      }
     }
     const { base } = candidates;
     const snapshotPath = snapshot?.path ?? null;
-    return { identity, engine, keyspace, base, snapshotPath, entries: candidates.choose(), complete, damage };
+    return {
+      identity,
+      engine,
+      keyspace,
+      base,
+      snapshotPath,
+      entries: candidates.choose(),
+      complete,
+      hasCrashed,
+      damage,
+    };
   } finally {
     for (const lock of locks) await lock.release();
   }
+}
+
+function summarize({ sequence, size, parts }: SalvagedSegment): SegmentSummary {
+  const firstCommit = parts.findIndex((part) => part.is === "record" && part.type === RecordType.commit);
+  return { sequence, size, hasWrites: parts.findLastIndex((part) => part.is === "record") > firstCommit };
 }
 
 /** Checks that all sources belong to the same cluster and bootstrap, and returns the first source. */

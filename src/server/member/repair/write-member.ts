@@ -2,9 +2,8 @@
 import { randomBytes } from "node:crypto";
 import type { Environment } from "../../../environment.ts";
 import type { StorageIdentity } from "../../persistence/storage.ts";
-import { clusterCommand } from "../../state-machine/command.ts";
 import type { Member } from "../../state-machine/members.ts";
-import { seedStorage, soleMemberState } from "../seed-storage.ts";
+import { raiseRevision, seedStorage, soleMemberState } from "../seed-storage.ts";
 import type { Rebuilt } from "./rebuild.ts";
 import type { Salvaged } from "./salvage.ts";
 
@@ -36,14 +35,8 @@ export async function writeMember(
   const known = keyspace.members.get(id) ?? { id, name: "", clientUrls: [], peerUrls: [DEFAULT_PEER_URL] };
   const member = { ...known, isLearner: false };
   const identity = isComplete ? old : { ...old, clusterId: random.uint64() || 1n };
-  const alarms = keyspace.alarms.list();
-  if (!isComplete) {
-    // An active CORRUPT alarm would reject the revision bump. The alarms are restored from the seed state below.
-    for (const alarm of alarms) keyspace.apply(clusterCommand({ type: "alarm", action: "deactivate", ...alarm }));
-    const result = keyspace.apply(clusterCommand({ type: "bumpRevision", revision: safeRevision(keyspace.revision) }));
-    if (result.type === "error") throw result.error;
-  }
-  const state = { ...soleMemberState(keyspace.members, member, random), alarms };
+  if (!isComplete) raiseRevision(keyspace, safeRevision(keyspace.revision));
+  const state = soleMemberState(keyspace.members, member, random);
   const seed = { engine: engine.kind, keyspace, position: next, state, secret: randomBytes(32).toString("base64url") };
   await seedStorage(environment, directory, { identity }, async () => seed);
   return { identity, member };

@@ -23,6 +23,8 @@ const PAGE_BYTES = 4096;
 
 export interface SalvagedSegment {
   readonly path: string;
+  readonly sequence: number;
+  readonly size: number;
   /** Null if the header is damaged. */
   readonly header: SegmentHeader | null;
   readonly parts: readonly SegmentPart[];
@@ -61,7 +63,7 @@ export async function* salvageSegments(
     const next = files.find((file) => file.sequence > sequence);
     const durable = next === undefined ? durableBatch : (next.header?.firstBatch ?? 1) - 1;
     const own = isForeign ? null : header;
-    yield { path, header: own, parts: salvageSegment(bytes, own, durable) };
+    yield { path, sequence, size: bytes.length, header: own, parts: salvageSegment(bytes, own, durable) };
   }
 }
 

@@ -11,7 +11,7 @@ const MAX_ROWS_COMPACTED = 5_000;
 const REVISION_BUMP = 1_000_000_000;
 const REVISIONS_PER_SECOND = 100_000;
 /**
- * The clock of `quorate restore` (`cli/backup/revision.ts`), which runs faster than any store's revision. A history that
+ * The clock of `quorate restore` (`server/member/safe-revision.ts`), which runs faster than any store's revision. A history that
  * started ahead of it would have higher tokens than a later restore of an older backup.
  */
 const CLOCK_REVISION = `extract(epoch FROM clock_timestamp() - timestamptz '2024-01-01 00:00Z') * ${REVISIONS_PER_SECOND}`;
