@@ -137,6 +137,30 @@ test("a rate limiter admits at most `limit` calls per window across all clients"
   });
 });
 
+test("a rate limiter whose windowMs counts down to a fixed end admits `limit` calls in each period", async () => {
+  const world = new Participants();
+  const { store } = world.client();
+  const admitted = [0, 0];
+  for (let second = 0; second < 120; second += 4) {
+    await world.advance(second * 1_000 + 2_000 - world.timeline.now);
+    const limiter = new RateLimiter(store, "r", { limit: 3, windowMs: 60_000 - (world.timeline.now % 60_000) });
+    if (await world.runUntil(limiter.tryAcquire())) admitted[Math.floor(second / 60)]++;
+  }
+  assert.deepEqual(admitted, [3, 3]);
+});
+
+test("rate limiters with two window lengths leave no key or lease behind", async () => {
+  const world = new Participants();
+  const { store } = world.client();
+  for (const windowMs of [2_000, 10_000]) {
+    assert.equal(await world.runUntil(new RateLimiter(store, "r", { limit: 3, windowMs }).tryAcquire()), true);
+  }
+  await world.advance(5_000);
+  assert.deepEqual(world.keys("rate/"), ["rate/r//window.10000", "rate/r//window.10000-settings"]);
+  await world.advance(7_000);
+  assert.deepEqual([world.keys("rate/"), world.server.keyspace.leases.size], [[], 0]);
+});
+
 test("a rate limiter's window lasts at least windowMs, even if its first call is slow", async () => {
   const world = new Participants();
   const { store } = world.client();

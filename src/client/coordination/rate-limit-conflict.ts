@@ -1,20 +1,25 @@
 /**
- * The rules, on every backend, for a rate limiter that finds a window opened with other settings. A call fails with
- * `MISMATCH` only if that window would give it a wrong result, so that a deploy can change the limit:
+ * The rules, on every backend, for rate limiters that share a name but not their settings, as during a deploy.
  *
- * - The window is shorter than the caller's. The count would restart too early, and the caller's limit would not hold.
- * - The window is full, and has longer to run than a whole window of the caller's. The caller would wait too long.
+ * Windows of several lengths can be open. A call is counted in all of them, and admitted only if none is full.
  *
- * Any other call is counted in the open window against its own limit, with a warning.
+ * - A window *serves* the caller if it is at least as long as the caller's. It is full at the caller's limit.
+ * - A longer window with a higher limit serves the caller only once it ends within one of the caller's windows. Until
+ *   then it would admit fewer calls than either limiter allows.
+ * - Any other window is full at the higher of the two limits.
+ * - If no window serves the caller, the caller opens one.
+ *
+ * `backends/redis/scripts/counter.ts` has the same rules in Lua.
  */
-import type { QuorateError } from "../../errors.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
-import { mismatch } from "./errors.ts";
 
-interface Settings {
+export interface Settings {
   readonly limit: number;
   readonly windowMs: number;
 }
+
+/** The most windows that can be open under one name. A caller that needs another is denied until one has ended. */
+export const MAX_WINDOWS = 16;
 
 /** Allows for rounding, and for a `windowMs` that each caller computes from a fixed end, such as midnight. */
 const TOLERANCE_MS = 1_000;
@@ -26,27 +31,23 @@ export function parseSettings(stored: string): Settings | null {
 }
 
 /**
- * Returns the shortest open window that the caller may be counted in. Concurrent callers that compute `windowMs` from
- * a fixed end can arrive in any order, so the one with the smaller value may open the window.
+ * Returns the shortest open window that serves the caller. Concurrent callers that compute `windowMs` from a fixed end
+ * can arrive in any order, so the one with the smaller value may open the window.
  */
 export function shortestWindowMs(own: Settings): number {
   return own.windowMs - Math.floor(Math.min(TOLERANCE_MS, own.windowMs / 10));
 }
 
-/** Whether a full window that ends in `remainingMs` keeps the caller waiting for longer than its own window would. */
-export function isStarved(remainingMs: number, own: Settings): boolean {
-  return remainingMs > own.windowMs + TOLERANCE_MS;
-}
-
-export function settingsMismatch(description: string, opened: Settings, own: Settings): QuorateError {
-  return mismatch(description, `an open window of ${opened.windowMs} ms`, `${own.windowMs} ms`);
+/** Returns the most time that a window with a higher limit may have left to serve the caller. */
+export function longestWaitMs(own: Settings): number {
+  return own.windowMs + TOLERANCE_MS;
 }
 
 /** Warns once per process, because applications often have a name for each user. */
 export function warnOtherSettings(description: string, opened: Settings, own: Settings): void {
   const code = "QUORATE_RATE_LIMIT_SETTINGS";
   warnOnce(
-    `${description} allows ${own.limit} per ${own.windowMs} ms, but shares its count with one that allows ${opened.limit} per ${opened.windowMs} ms. Unless a deploy is changing the settings, give each its own name.`,
+    `${description} allows ${own.limit} per ${own.windowMs} ms, but its calls also count in an open window of ${opened.limit} per ${opened.windowMs} ms, and are denied while that is full. Unless a deploy is changing the settings, give each limiter its own name.`,
     code,
     code,
   );

@@ -3,6 +3,8 @@
  *
  *     rate/<name>//window              the number of calls admitted in the window, in decimal; its lease ends the window
  *     rate/<name>//window-settings     `<limit> <windowMs>` of the call that opened the window, on the same lease
+ *     rate/<name>//window.<ms>         a further window of another length (`rate-limit-conflict.ts`), with its own
+ *                                      lease and `-settings` key. Releases 0.1 and 0.2 do not read it.
  *
  *     no window ──(first call grants a lease)──▶ 1 ──▶ 2 ──▶ … ──▶ limit: full ──(the lease expires)──▶ no window
  *
@@ -15,7 +17,7 @@
  * may still use a slot, so the limiter may admit too few calls, but never too many.
  *
  * Failure modes: `OUTCOME_UNKNOWN` if a response is lost. The call may have been counted, but the caller must not
- * proceed. `MISMATCH` as described in `rate-limit-conflict.ts`.
+ * proceed.
  */
 
 import { checkOptions, required, type Spec } from "../../shared/arguments/check.ts";
@@ -25,12 +27,13 @@ import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
-import { comparison, putOp, rangeRequest } from "../kv/requests.ts";
+import { comparison, prefixRange, putOp, rangeRequest } from "../kv/requests.ts";
 import { parseCounterValue } from "./counter.ts";
 import {
-  isStarved,
+  longestWaitMs,
+  MAX_WINDOWS,
   parseSettings,
-  settingsMismatch,
+  type Settings,
   shortestWindowMs,
   warnOtherSettings,
 } from "./rate-limit-conflict.ts";
@@ -49,18 +52,27 @@ export const RATE_LIMITER: Spec<RateLimiterOptions> = {
   windowMs: required(is.positiveDuration),
 };
 
+const SETTINGS_SUFFIX = "-settings";
+
+interface OpenWindow {
+  readonly kv: KeyValue;
+  readonly count: bigint;
+  /** Null if 0.1 opened the window. */
+  readonly settings: Settings | null;
+}
+
+/** The window that must end before a call can be admitted, and the revision at which it was read. */
+interface Denial {
+  readonly key: ByteString;
+  readonly revision: number;
+}
+
 /**
  * A fixed-window rate limiter, shared by all clients and timed by the store. It is not fair and allows bursts. Use it
  * for expensive operations rather than for every request.
  *
- * Limiters with one name share one count. If the open window has other settings:
- *
- * - With another `limit`, each limiter applies its own, with a warning.
- * - If the open window is shorter by over a second or 10%, calls fail with `MISMATCH` until it ends.
- * - In any other window the request counts, with a warning. It fails with `MISMATCH` if that window is full and has
- *   over a second more to run than `windowMs`.
- *
- * Windows that version 0.1 opened are not checked.
+ * Limiters with one name count each other's calls, and warn if their settings differ. With another `limit`, each applies
+ * its own. With another `windowMs`, both windows hold: a call is denied while either is full.
  */
 export class RateLimiter {
   readonly name: string;
@@ -68,7 +80,6 @@ export class RateLimiter {
   readonly #store: Store;
   readonly #ttlSeconds: number;
   readonly #key: ByteString;
-  readonly #settingsKey: ByteString;
   readonly #description: string;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name, `limit` or `windowMs` is invalid */
@@ -79,7 +90,6 @@ export class RateLimiter {
     this.#store = store;
     this.#ttlSeconds = Math.ceil(windowMs / 1_000);
     this.#key = `${namePrefix("rate", name)}window`;
-    this.#settingsKey = `${this.#key}-settings`;
     this.#description = describeNamed("rate limiter", name);
   }
 
@@ -87,7 +97,7 @@ export class RateLimiter {
   async tryAcquire(options?: CallOptions): Promise<boolean> {
     options = checkOptions("rateLimiter.tryAcquire", options, is.CALL);
     using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), label: this.#description });
-    return (await this.#tryOnce(ctx)).admitted;
+    return (await this.#tryOnce(ctx)) === null;
   }
 
   /** Waits for a slot. Waiters are not served in order. */
@@ -96,71 +106,90 @@ export class RateLimiter {
     using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), label: this.#description });
     const waitQueue = new WaitQueue(this.#store, this.#key, this.#description);
     for (;;) {
-      const { admitted, revision } = await this.#tryOnce(ctx);
-      if (admitted) return;
-      await waitQueue.waitForDeletion(this.#key, revision, ctx);
+      const denial = await this.#tryOnce(ctx);
+      if (denial === null) return;
+      await waitQueue.waitForDeletion(denial.key, denial.revision, ctx);
     }
   }
 
-  /**
-   * Takes a slot if the current window has a free one. If the window is full, `revision` is the revision at which the
-   * window was read.
-   */
-  async #tryOnce(ctx: OperationContext): Promise<{ readonly admitted: boolean; readonly revision: number }> {
+  /** Takes a slot in every open window. Returns null if the call is admitted. */
+  async #tryOnce(ctx: OperationContext): Promise<Denial | null> {
     const backoff = new Backoff(this.#store.random);
     for (;;) {
-      const request = rangeRequest(this.#key, { rangeEnd: `${this.#settingsKey}\0` });
+      const request = rangeRequest(this.#key, { rangeEnd: prefixRange(this.#key).rangeEnd });
       const { kvs, header } = await ctx.race(this.#store.range(request, ctx.callOptions()));
-      const window = kvs.find(({ key }) => key === this.#key) ?? null;
-      const count = parseCounterValue(window?.value ?? null, this.#description);
-      // Earlier releases store no settings.
-      const settings = kvs.find(({ key, lease }) => key === this.#settingsKey && lease === window?.lease);
-      if (settings !== undefined && settings.value !== this.#storedSettings) {
-        await this.#checkOtherSettings(settings, count >= this.limit, ctx);
+      const windows = this.#windowsIn(kvs);
+      let isServed = false;
+      for (const window of windows) {
+        const serves = await this.#serves(window, ctx);
+        const limit = serves ? this.limit : Math.max(this.limit, window.settings?.limit ?? 0);
+        if (window.count >= limit) return { key: window.kv.key, revision: header.revision };
+        isServed ||= serves;
       }
-      if (count >= this.limit) return { admitted: false, revision: header.revision };
-      if (await this.#tryIncrement(window, count + 1n, ctx)) return { admitted: true, revision: header.revision };
+      // Every call is counted under the main key, so that earlier releases see it and concurrent calls conflict.
+      const main = windows.find(({ kv }) => kv.key === this.#key);
+      let newKey: ByteString | null = null;
+      if (main === undefined) newKey = this.#key;
+      else if (!isServed) {
+        if (windows.length >= MAX_WINDOWS) return { key: this.#key, revision: header.revision };
+        newKey = `${this.#key}.${this.#settings.windowMs}`;
+      }
+      if (await this.#tryIncrement(windows, newKey, ctx)) return null;
       await ctx.sleep(backoff.next());
     }
   }
 
   /** The settings in effect, with the window rounded up to whole seconds. */
-  get #settings(): RateLimiterOptions {
+  get #settings(): Settings {
     return { limit: this.limit, windowMs: this.#ttlSeconds * 1_000 };
   }
 
-  get #storedSettings(): ByteString {
-    return `${this.limit} ${this.#settings.windowMs}`;
+  #windowsIn(kvs: readonly KeyValue[]): OpenWindow[] {
+    return kvs
+      .filter(({ key }) => !key.endsWith(SETTINGS_SUFFIX))
+      .map((kv) => {
+        const stored = kvs.find(({ key, lease }) => key === kv.key + SETTINGS_SUFFIX && lease === kv.lease);
+        const settings = parseSettings(stored?.value ?? "");
+        return { kv, count: parseCounterValue(kv.value, this.#description), settings };
+      });
   }
 
-  async #checkOtherSettings({ value, lease }: KeyValue, isFull: boolean, ctx: OperationContext): Promise<void> {
-    const [opened, own] = [parseSettings(value), this.#settings];
-    if (opened === null) return;
-    if (opened.windowMs < shortestWindowMs(own)) throw settingsMismatch(this.#description, opened, own);
-    if (isFull && opened.windowMs > own.windowMs) {
-      const { ttlSeconds } = await ctx.race(this.#store.leaseState(lease, false, ctx.callOptions()));
-      if (isStarved(ttlSeconds * 1_000, own)) throw settingsMismatch(this.#description, opened, own);
-    }
-    warnOtherSettings(this.#description, opened, own);
+  /** Whether the window can stand for this limiter's own. Warns if it has other settings. */
+  async #serves({ kv, settings }: OpenWindow, ctx: OperationContext): Promise<boolean> {
+    const own = this.#settings;
+    if (settings === null || (settings.limit === own.limit && settings.windowMs === own.windowMs)) return true;
+    warnOtherSettings(this.#description, settings, own);
+    if (settings.windowMs < shortestWindowMs(own)) return false;
+    if (settings.limit <= own.limit || settings.windowMs <= longestWaitMs(own)) return true;
+    const { ttlSeconds } = await ctx.race(this.#store.leaseState(kv.lease, false, ctx.callOptions()));
+    return ttlSeconds * 1_000 <= longestWaitMs(own);
   }
 
   /**
-   * Writes the new count if the window is unchanged, or creates a window if `window` is null. Returns false if another
-   * call changed or created the window first, or if its lease has expired.
+   * Counts the call in each of `windows`, and opens a window under `newKey` unless that is null. Returns false if
+   * another call changed or created one of them first, or if a lease has expired.
    */
-  async #tryIncrement(window: KeyValue | null, count: bigint, ctx: OperationContext): Promise<boolean> {
+  async #tryIncrement(
+    windows: readonly OpenWindow[],
+    newKey: ByteString | null,
+    ctx: OperationContext,
+  ): Promise<boolean> {
     const store = this.#store;
-    const lease = window?.lease ?? (await ctx.race(store.grantLease(this.#ttlSeconds, 0n, ctx.callOptions()))).id;
+    const compare = windows.map(({ kv }) => comparison(kv.key, { modRevision: kv.modRevision }));
+    const success = windows.map(({ kv, count }) => putOp(kv.key, `${count + 1n}`, kv.lease));
+    let lease: LeaseId | null = null;
+    if (newKey !== null) {
+      lease = (await ctx.race(store.grantLease(this.#ttlSeconds, 0n, ctx.callOptions()))).id;
+      const settings = `${this.limit} ${this.#settings.windowMs}`;
+      compare.push(comparison(newKey, { modRevision: 0 }));
+      success.push(putOp(newKey, "1", lease), putOp(newKey + SETTINGS_SUFFIX, settings, lease));
+    }
     let counted = false;
     try {
-      const compare = [comparison(this.#key, { modRevision: window?.modRevision ?? 0 })];
-      const success = [putOp(this.#key, `${count}`, lease)];
-      if (window === null) success.push(putOp(this.#settingsKey, this.#storedSettings, lease));
-      const request = { compare, success, failure: [] };
       // Pass the signal instead of racing the call, so that a request aborted after it was sent fails with
       // `OUTCOME_UNKNOWN`.
-      counted = (await store.txn(request, ctx.callOptions())).succeeded;
-      if (counted && window === null) await this.#startWindow(lease, ctx);
+      counted = (await store.txn({ compare, success, failure: [] }, ctx.callOptions())).succeeded;
+      if (counted && lease !== null) await this.#startWindow(lease, ctx);
       return counted;
     } catch (error) {
       counted = hasCode(error, "OUTCOME_UNKNOWN");
@@ -172,7 +201,7 @@ export class RateLimiter {
     } finally {
       // If a lease was granted for a window that was not created, revoke it. A failure is harmless, because the lease
       // expires anyway.
-      if (!counted && window === null) store.revokeLease(lease).catch(() => undefined);
+      if (!counted && lease !== null) store.revokeLease(lease).catch(() => undefined);
     }
   }
 

@@ -214,13 +214,46 @@ function counters(suite: SuiteContext): void {
     assert.deepEqual([await take(599_999), await take(600_001), await take(600_002)], [true, true, false]);
   });
 
-  suite.test("rateLimiter", "a window that would give a wrong result causes MISMATCH", async (name) => {
-    const take = (windowMs: number) => suite.a.rateLimiter(name, { limit: 2, windowMs }).tryAcquire(LIMIT);
-    assert.equal(await take(600_000), true);
-    await assert.rejects(take(3_600_000), { code: "MISMATCH", message: /600000 ms, not 3600000 ms/ });
-    assert.equal(await take(1_000), true, "the refused call was counted");
-    await assert.rejects(take(1_000), { code: "MISMATCH", message: /600000 ms, not 1000 ms/ });
-    assert.equal(await take(599_000), false);
+  suite.test("rateLimiter", "a longer window holds after the shorter one that was open has ended", async (name) => {
+    const short = suite.a.rateLimiter(name, { limit: 2, windowMs: 1_000 });
+    const long = suite.b.rateLimiter(name, { limit: 2, windowMs: 600_000 });
+    await short.acquire(LIMIT);
+    await long.acquire(LIMIT);
+    // This call is the third, so it may have to wait for the short window to end.
+    await long.acquire(LIMIT);
+    await assert.rejects(long.acquire({ timeoutMs: 3_000 }), { code: "TIMEOUT" });
+    assert.deepEqual([await long.tryAcquire(LIMIT), await short.tryAcquire(LIMIT)], [false, false]);
+  });
+
+  suite.test("rateLimiter", "a shorter window renews inside a longer one until that is full", async (name) => {
+    const long = suite.a.rateLimiter(name, { limit: 3, windowMs: 600_000 });
+    const short = suite.b.rateLimiter(name, { limit: 1, windowMs: 1_000 });
+    await long.acquire(LIMIT);
+    await short.acquire(LIMIT);
+    await short.acquire(LIMIT);
+    await assert.rejects(short.acquire({ timeoutMs: 3_000 }), { code: "TIMEOUT" });
+    assert.equal(await long.tryAcquire(LIMIT), false);
+  });
+
+  suite.test("rateLimiter", "concurrent calls with two window lengths exceed neither limit", async (name) => {
+    const take = (limit: number, windowMs: number) => suite.a.rateLimiter(name, { limit, windowMs }).tryAcquire(LIMIT);
+    assert.equal(await take(6, 600_000), true);
+    const admitted = await Promise.all([1, 2, 3, 4].map(() => take(2, 60_000)));
+    assert.equal(admitted.filter(Boolean).length, 2);
+    const more = await Promise.all([1, 2, 3, 4, 5].map(() => take(6, 600_000)));
+    assert.equal(more.filter(Boolean).length, 3);
+  });
+
+  suite.test("rateLimiter", "a lower limit applies to a window that ends as the caller's would", async (name) => {
+    const take = (limit: number, windowMs: number) => suite.a.rateLimiter(name, { limit, windowMs }).tryAcquire(LIMIT);
+    assert.deepEqual([await take(5, 600_000), await take(2, 599_000), await take(2, 599_000)], [true, true, false]);
+  });
+
+  suite.test("rateLimiter", "a call that needs a 17th open window is denied", async (name) => {
+    const take = (hours: number) =>
+      suite.a.rateLimiter(name, { limit: 99, windowMs: hours * 3_600_000 }).tryAcquire(LIMIT);
+    for (let hours = 1; hours <= 16; hours++) assert.equal(await take(hours), true);
+    assert.deepEqual([await take(17), await take(16)], [false, true]);
   });
 
   suite.test(

@@ -10,9 +10,8 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { parseCounterValue } from "../../coordination/counter.ts";
 import { mismatch, outcomeUnknown } from "../../coordination/errors.ts";
 import {
-  isStarved,
+  longestWaitMs,
   parseSettings,
-  settingsMismatch,
   shortestWindowMs,
   warnOtherSettings,
 } from "../../coordination/rate-limit-conflict.ts";
@@ -52,15 +51,12 @@ export class Counters {
     const description = describeNamed("rate limiter", name);
     // The bound, some 285,000 years, keeps the expiry time within what Redis accepts.
     const own = { limit, windowMs: Math.min(Math.ceil(windowMs), Number.MAX_SAFE_INTEGER) };
-    const args = [String(own.limit), String(own.windowMs), String(shortestWindowMs(own))];
+    const args = [own.limit, own.windowMs, shortestWindowMs(own), longestWaitMs(own)].map(String);
     return {
       take: async (ctx) => {
         const reply = await this.#update(description, ADMIT, key, args, ctx);
         const [result, settings] = typeof reply === "object" && reply?.length === 2 ? reply : [reply];
         const opened = parseSettings(String(settings));
-        if (opened !== null && (result === "" || isStarved(Number(result), own))) {
-          throw settingsMismatch(description, opened, own);
-        }
         if (opened !== null) warnOtherSettings(description, opened, own);
         return Number(numberOf(result, description)) || null;
       },
