@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Barrier } from "./barrier.ts";
-import { DoubleBarrier } from "./double-barrier.ts";
+import { DoubleBarrier, type Participation } from "./double-barrier.ts";
 import { Latch } from "./latch.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
@@ -125,24 +125,37 @@ test("a participant that is slow to leave a double barrier does not wait for the
   assert.equal(left.value, "over");
 });
 
-test("a participant that expects another number of parties gets MISMATCH, and starts no round", async () => {
-  for (const [parties, other] of [
-    [2, 3],
-    [3, 2],
-  ] as const) {
+test("participants that disagree on the number of parties wait for the largest, with a warning", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => undefined);
+  for (const counts of [
+    [2, 3, 2],
+    [3, 2, 2],
+    [2, 4, 3, 1],
+  ]) {
     const world = new Participants();
-    const enter = (count: number) =>
-      new Outcome(new DoubleBarrier(world.join().source, "d", { parties: count }).enter());
-    const first = enter(parties);
-    await world.advance(100);
-    const conflicting = enter(other);
-    await world.advance(100);
-    assert.equal(conflicting.code, "MISMATCH");
-    assert.ok(first.pending);
-    for (let count = 1; count < parties; count++) enter(parties);
-    await world.advance(100);
-    assert.ok(first.value?.held);
+    const entered: Outcome<Participation>[] = [];
+    for (const parties of counts) {
+      assert.ok(entered.every(({ pending }) => pending));
+      entered.push(new Outcome(new DoubleBarrier(world.join().source, "d", { parties }).enter()));
+      await world.advance(100);
+    }
+    assert.ok(entered.every(({ value }) => value?.held));
   }
+  assert.match(String(warn.mock.calls[0]?.arguments[0]), /expect [23] and [23] parties, so it waits for the larger/);
+});
+
+test("a double barrier stops waiting for a larger number of parties when its participant gives up", async () => {
+  const world = new Participants();
+  const enter = (parties: number, options = {}) =>
+    new Outcome(new DoubleBarrier(world.join().source, "d", { parties }).enter(options));
+  const large = enter(5, { timeoutMs: 1_000 });
+  await world.advance(100);
+  const small = [enter(2), enter(2)];
+  await world.advance(100);
+  assert.ok(small.every(({ pending }) => pending));
+  await world.advance(1_000);
+  assert.equal(large.code, "TIMEOUT");
+  assert.ok(small.every(({ value }) => value?.held));
 });
 
 test("a dead participant blocks a double barrier only until its session expires", async () => {

@@ -13,13 +13,14 @@
  *
  * Not guaranteed: a participant may already be dead when its round starts. If it dies after it was counted, it is
  * treated as having left. A round may have more than `parties` participants, because it includes any that arrive just
- * before it starts.
+ * before it starts. The round does not wait for the larger `parties` of such a late arrival.
  *
  * Source: the ZooKeeper and etcd recipes of that name.
  */
 
 import { checkOptions, required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { warnOnce } from "../../shared/arguments/warning.ts";
 import type { ByteString, KeyValue, TxnRequest } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost } from "../connection/no-space.ts";
@@ -30,7 +31,7 @@ import { describeNamed, namePrefix } from "../kv/names.ts";
 import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, putOp } from "../kv/requests.ts";
 import { clientClosed } from "../session/errors.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { evicted, mismatch } from "./errors.ts";
+import { evicted } from "./errors.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
 import { IN_SESSION, JOIN } from "./option-rules.ts";
 import { WaitQueue } from "./wait-queue.ts";
@@ -38,7 +39,7 @@ import { withSession } from "./with-session.ts";
 
 /** Options for `DoubleBarrier`. */
 export interface DoubleBarrierOptions {
-  /** The number of participants. All clients must use the same value, or get `MISMATCH`. */
+  /** The number of participants. If those in the barrier disagree, the largest number applies, with a warning. */
   readonly parties: number;
   /** The session to use. Default: the client's shared session. */
   readonly session?: Session;
@@ -141,15 +142,15 @@ export class DoubleBarrier {
    * Waits until the participant's round starts. Returns the revision at which it started, which identifies the round.
    */
   async #waitForRoundStart(waiter: WaiterKey, ctx: OperationContext): Promise<number> {
-    let isChecked = false;
+    let isFirstView = true;
     for await (const { kvs } of this.#watchKeys(ctx)) {
       if (kvs.get(waiter.key)?.createRevision !== waiter.revision) break;
       const ready = kvs.get(this.#readyKey);
       if (ready !== undefined) return ready.createRevision;
-      // One check is enough for a participant that waits, because later participants compare themselves with it.
-      if (!isChecked) this.#checkParties(kvs.values());
-      isChecked = true;
-      if (kvs.size < this.parties || this.#countAgreeing(kvs.values()) < this.parties) {
+      // The participants are checked when this one arrives, and when the round could start.
+      const isChecking = isFirstView || kvs.size >= this.parties;
+      isFirstView = false;
+      if (kvs.size < (isChecking ? this.#largestParties(kvs.values()) : this.parties)) {
         ctx.beforeBlocking();
         continue;
       }
@@ -162,19 +163,18 @@ export class DoubleBarrier {
     throw evicted(this.#waitQueue.description);
   }
 
-  /** @throws QuorateError `MISMATCH` if the first participant expects another number. Earlier releases store none. */
-  #checkParties(participants: Iterable<KeyValue>): void {
-    let first: KeyValue | undefined;
-    for (const kv of participants) {
-      if (kv.value !== "" && kv.createRevision < (first?.createRevision ?? Infinity)) first = kv;
+  /** Returns the largest `parties` of the participants, and warns if they disagree. Those of 0.1 store none. */
+  #largestParties(participants: Iterable<KeyValue>): number {
+    let largest = this.parties;
+    for (const { value } of participants) {
+      const parties = Number(value) || this.parties;
+      if (parties === this.parties) continue;
+      largest = Math.max(largest, parties);
+      const code = "QUORATE_BARRIER_PARTIES";
+      const problem = `${this.#waitQueue.description} has participants that expect ${this.parties} and ${parties} parties`;
+      warnOnce(`${problem}, so it waits for the larger number. Set the same parties in every client.`, code, code);
     }
-    if (first === undefined || first.value === `${this.parties}`) return;
-    throw mismatch(this.#waitQueue.description, `${first.value} parties`, `${this.parties}`);
-  }
-
-  /** Leaves out participants that are about to fail with `MISMATCH`. */
-  #countAgreeing(participants: Iterable<KeyValue>): number {
-    return [...participants].filter(({ value }) => value === "" || value === `${this.parties}`).length;
+    return largest;
   }
 
   /**
