@@ -80,13 +80,28 @@ export function foreignTests(setup: () => Setup): void {
     assert.equal(letter.headers.stack.length, 130_000);
   });
 
-  test("refuses a stream, with or without the configure permission", async (t) => {
-    await (await nativeChannel(t, url())).assertQueue("stream", { arguments: { "x-queue-type": "stream" } });
+  test("sends to a stream but refuses to consume it, with or without the configure permission", async (t) => {
+    const native = await nativeChannel(t, url());
+    await native.assertQueue("stream", { arguments: { "x-queue-type": "stream" } });
+    const queue = (await open(t, url())).queue("stream");
+    await queue.send("delayed", { delayMs: 300 });
     for (const options of [{}, WORKER, { create: false }]) {
       const queue = (await open(t, url(), options)).queue("stream");
-      await assert.rejects(queue.send("x"), { code: "MISMATCH", message: /is a stream/ });
-      await assert.rejects(next(queue.consumer()), { code: "MISMATCH" });
+      await queue.send("before");
+      await assert.rejects(next(queue.consumer()), { code: "MISMATCH", message: /is a stream/ });
+      await queue.sendAll(["after"]);
     }
+    const bodies: string[] = [];
+    await native.prefetch(100);
+    const fromStart = { arguments: { "x-stream-offset": "first" } };
+    await native.consume("stream", (message) => message && bodies.push(String(message.content)), fromStart);
+    const expected = ["after", "after", "after", "before", "before", "before", "delayed"];
+    await until(() => assert.deepEqual(bodies.toSorted(), expected));
+
+    await native.deleteQueue("stream");
+    await native.assertQueue("stream");
+    await queue.send("to a queue");
+    assert.equal((await next(queue.consumer())).value, "to a queue");
   });
 
   test("does not declare another program's deleted queue, and resumes when it is back", async (t) => {

@@ -135,7 +135,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   async #consume(activity: Activity): Promise<unknown> {
     const context = this.#context;
     const { broker, topology, layout } = context;
-    const open = async () => (await topology.ensure().then(() => broker.connection())).channel();
+    const open = async () => (await topology.ensureConsumable().then(() => broker.connection())).channel();
     const channel = await broker.watch(activity, open());
     const subscription: Subscription = new Subscription(channel, layout.main, (raw) =>
       this.#accept({ context, subscription, raw, consumer: this }),

@@ -45,6 +45,7 @@ export class Topology implements Routes {
   readonly creates: boolean;
   /** Whether another program declared the main queue. It is then never declared again. */
   #isForeign = false;
+  #isStream = false;
   /** The queues that this client has declared, and not found missing since. */
   readonly #declared = new Set<string>();
   readonly #broker: Broker;
@@ -92,6 +93,16 @@ export class Topology implements Routes {
       // Another caller may need more levels than this one.
       await (level < levels ? done : done.catch(() => undefined));
     }
+  }
+
+  /** Like `ensure`, but refuses a stream, because a new consumer of a stream skips the messages that it holds. */
+  async ensureConsumable(): Promise<void> {
+    // An operator may have replaced the stream with a queue.
+    if (this.#isStream) this.invalidate();
+    await this.ensure();
+    if (!this.#isStream) return;
+    const problem = `${this.#layout.describe(this.#layout.main)} is a stream, so workers would skip its messages`;
+    throw mismatch(`${problem}: read it with a stream client, or use another name`);
   }
 
   /** Declares the first `levels` delay levels again if one of their queues is missing. */
@@ -171,26 +182,25 @@ export class Topology implements Routes {
     const found = mayDeclare ? await this.#declare(main, deadLetterTo("", dead), true) : undefined;
     this.keepsRejected = found?.is === "declared";
     this.#isForeign ||= found?.is === "different";
-    if (!this.keepsRejected) await this.#refuseStream();
+    this.#isStream = !this.keepsRejected && (await this.#probeForStream());
     if (found !== undefined) this.#warnIfDifferent(main, found);
   }
 
   /**
-   * A new consumer of a stream skips the messages that it holds. The probe is a subscription that is invalid for every
-   * type of queue, with an error that depends on the type. It needs only the read permission.
+   * Returns whether the main queue is a stream. The probe is a subscription that is invalid for every type of queue,
+   * with an error that depends on the type. It needs only the read permission.
    */
-  async #refuseStream(): Promise<void> {
+  async #probeForStream(): Promise<boolean> {
     const { main } = this.#layout;
     try {
       await this.#run((channel) =>
         channel.consume(main, () => undefined, { arguments: { "x-stream-offset": "next" } }),
       );
+      return false;
     } catch (error) {
       if (isMissingQueue(error)) throw this.#missing(main);
       if (replyCode(error) !== PRECONDITION_FAILED && replyCode(error) !== ACCESS_REFUSED) throw error;
-      if (!messageOf(error).includes("prefetch count is not set")) return;
-      const remedy = `use another name, or publish to it with exchange("") and its name as the routing key`;
-      throw mismatch(`${this.#layout.describe(main)} is a stream, so workers would skip its messages: ${remedy}`);
+      return messageOf(error).includes("prefetch count is not set");
     }
   }
 
