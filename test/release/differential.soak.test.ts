@@ -1,4 +1,5 @@
 /** Like differential.test.ts, but with every edge case of every call. */
-import { compareWithReleases } from "./differential/compare.ts";
+import { compareCalls } from "./differential/compare.ts";
+import { loadVersions } from "./differential/versions.ts";
 
-await compareWithReleases(Infinity);
+compareCalls(await loadVersions(), Infinity);
