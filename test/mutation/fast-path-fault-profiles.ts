@@ -49,7 +49,7 @@ export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile
       cluster: {
         ...cluster,
         snapshotCount: NEVER,
-        directIo: { bufferBytes: 32 * KIB, alignmentBytes: 4 * KIB, shortWriteChance: 0.5, ownsThread: true },
+        directIo: { bufferBytes: 32 * KIB, alignmentBytes: 4 * KIB, shortWriteChance: 0.5 },
         tuning: { ...cluster.tuning, segmentBytes: 64 * KIB, snapshotLogBytes: 64 << 20 },
       },
       workload: { ...workload, ...QUIET, clients: 3, thinkMs: 60, valueBytes: 3_000 },

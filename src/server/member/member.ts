@@ -4,7 +4,6 @@ import { resolve } from "node:path";
 import { crc32 as zlibCrc32 } from "node:zlib";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { blockingDisk } from "../../shared/node/disk.ts";
 import { diskCapacity } from "../../shared/node/disk-capacity.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
@@ -36,16 +35,10 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
   return await startMemberWithServer(options, startServer);
 }
 
-/**
- * Starts a member whose client server is created by `openServer`.
- *
- * @param ownsThread true if no application code runs in this thread, which allows a member without peers to block on
- * disk IO
- */
+/** Starts a member whose client server is created by `openServer`. */
 export async function startMemberWithServer(
   options: MemberOptions,
   openServer: MemberDependencies["openServer"],
-  ownsThread = false,
   {
     memory = memoryLimits(),
     keyReserveBytes = 0,
@@ -53,11 +46,10 @@ export async function startMemberWithServer(
 ): Promise<RunningMember> {
   const { logger = nullLogger } = options;
   const { clients, peerNetwork, [Symbol.dispose]: disposeTls } = await stayAlive(openTlsContexts(options, logger));
-  let mayBlock = (): boolean => false;
   const start = async (): Promise<RunningMember> => {
     const tuning = tuningForCapacity(await diskCapacity(resolve(options.dataDir)));
     return await assemble(options, {
-      environment: { ...nodeEnvironment({ logger, network: peerNetwork }), disk: blockingDisk(() => mayBlock()) },
+      environment: nodeEnvironment({ logger, network: peerNetwork }),
       engines,
       openServer: (serverOptions) => openServer({ ...serverOptions, encryption: clients }),
       checksum: frameChecksum,
@@ -66,7 +58,6 @@ export async function startMemberWithServer(
   };
   try {
     const member = await stayAlive(start());
-    if (ownsThread) mayBlock = () => member.replica.counters.peers.size === 0;
     member.replica.startProbes();
     return {
       ...member,

@@ -11,12 +11,6 @@
 import type { DiskFile } from "../../environment.ts";
 
 export const BLOCK_BYTES = 4096;
-/**
- * An append may block the calling thread if its size is within `BLOCKING_BYTES` and recent appends took less than
- * `BLOCKING_MS` on average.
- */
-const BLOCKING_BYTES = 16 * 1024;
-const BLOCKING_MS = 1;
 
 /** A file that is open with `O_DIRECT | O_DSYNC`. */
 export interface DirectDescriptor {
@@ -25,45 +19,34 @@ export interface DirectDescriptor {
    * cache.
    */
   readonly buffer: Uint8Array;
-  /**
-   * Writes the first `length` bytes of the buffer, and resolves to the number written.
-   * @param blocking wait in the calling thread instead of the thread pool
-   */
-  write(length: number, position: number, blocking: boolean): Promise<number>;
+  /** Writes the first `length` bytes of the buffer, and resolves to the number written. */
+  write(length: number, position: number): Promise<number>;
 }
 
-export interface DirectWriterOptions {
-  readonly descriptor: DirectDescriptor;
-  /** The same file, opened for ordinary IO through the page cache. */
-  readonly cached: Pick<DiskFile, "read" | "writeAndSync">;
-  readonly now: () => number;
-  readonly mayBlock: () => boolean;
-}
+type CachedFile = Pick<DiskFile, "read" | "writeAndSync">;
 
 export class DirectWriter {
-  readonly #options: DirectWriterOptions;
+  readonly #descriptor: DirectDescriptor;
+  readonly #cached: CachedFile;
   /** The file offset at which the partial block at the start of the buffer ends. */
   #end = 0;
   #supported = true;
-  /** The moving average of the duration of appends. */
-  #appendMs = BLOCKING_MS;
 
-  constructor(options: DirectWriterOptions) {
-    this.#options = options;
+  /** @param cached the same file, opened for ordinary IO through the page cache */
+  constructor(descriptor: DirectDescriptor, cached: CachedFile) {
+    this.#descriptor = descriptor;
+    this.#cached = cached;
   }
 
   /** See `DiskFile.append`. */
   async append(pieces: readonly Uint8Array[], offset: number): Promise<void> {
-    const { descriptor, cached, now, mayBlock } = this.#options;
+    const cached = this.#cached;
     let bytes = 0;
     for (const piece of pieces) bytes += piece.length;
-    const fits = bytes <= descriptor.buffer.length - BLOCK_BYTES;
+    const fits = bytes <= this.#descriptor.buffer.length - BLOCK_BYTES;
     if (!this.#supported || !fits) return await cached.writeAndSync(pieces, offset);
     if (offset !== this.#end && offset % BLOCK_BYTES !== 0) await this.#loadFirstBlock(offset);
-    const blocking = bytes <= BLOCKING_BYTES && this.#appendMs < BLOCKING_MS && mayBlock();
-    const startedAt = now();
-    if (!(await this.#write(pieces, offset, blocking))) await cached.writeAndSync(pieces, offset);
-    this.#appendMs += (now() - startedAt - this.#appendMs) / 8;
+    if (!(await this.#write(pieces, offset))) await cached.writeAndSync(pieces, offset);
   }
 
   /** Forgets the buffered partial block. Call it after the file was changed through another descriptor. */
@@ -73,16 +56,16 @@ export class DirectWriter {
 
   async #loadFirstBlock(offset: number): Promise<void> {
     const earlier = new Uint8Array(offset % BLOCK_BYTES);
-    await this.#options.cached.read(earlier, offset - earlier.length);
-    this.#options.descriptor.buffer.set(earlier);
+    await this.#cached.read(earlier, offset - earlier.length);
+    this.#descriptor.buffer.set(earlier);
   }
 
   /**
    * Writes the buffers with direct IO. Resolves to true once they are durable, or to false if all of them must be
    * written again through the page cache.
    */
-  async #write(pieces: readonly Uint8Array[], offset: number, blocking: boolean): Promise<boolean> {
-    const { descriptor } = this.#options;
+  async #write(pieces: readonly Uint8Array[], offset: number): Promise<boolean> {
+    const descriptor = this.#descriptor;
     const { buffer } = descriptor;
     let used = offset % BLOCK_BYTES;
     const position = offset - used;
@@ -94,7 +77,7 @@ export class DirectWriter {
     buffer.fill(0, used, length);
     this.invalidate();
     try {
-      if ((await descriptor.write(length, position, blocking)) < length) return false;
+      if ((await descriptor.write(length, position)) < length) return false;
     } catch (error) {
       const { code } = error as { code?: unknown };
       if (code === "EINVAL") this.#supported = false;

@@ -3,8 +3,8 @@ import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
-import type { Disk, DiskFile } from "../../environment.ts";
-import { blockingDisk, nodeDisk } from "./disk.ts";
+import type { DiskFile } from "../../environment.ts";
+import { nodeDisk } from "./disk.ts";
 import { diskError } from "./disk-error.ts";
 
 interface Log {
@@ -12,9 +12,9 @@ interface Log {
   verify(): void;
 }
 
-async function openLog(t: TestContext, disk: Disk = nodeDisk): Promise<Log> {
+async function openLog(t: TestContext): Promise<Log> {
   const directory = fs.mkdtempSync(join(tmpdir(), "quorate-append-"));
-  const file = (await disk.open(join(directory, "log"), "create")) as Required<DiskFile>;
+  const file = (await nodeDisk.open(join(directory, "log"), "create")) as Required<DiskFile>;
   t.after(() => file.close().then(() => fs.rmSync(directory, { recursive: true })));
   let expected = Buffer.alloc(0);
   return {
@@ -92,26 +92,5 @@ describe("direct appends", { skip: lacksDirectIo() }, () => {
     const log = await openLog(t);
     completeWrites(t, "EIO", 0);
     await assert.rejects(log.add(100), { code: "EIO" });
-  });
-
-  it("block the thread only if blocking is allowed, the append is small and the disk is fast", async (t) => {
-    let [allowed, now, diskMs] = [false, 0, 0.1];
-    const log = await openLog(
-      t,
-      blockingDisk(() => allowed),
-    );
-    t.mock.method(performance, "now", () => (now += diskMs));
-    const pooled = t.mock.method(fs, "write").mock;
-    const blocks = async (bytes: number): Promise<boolean> => {
-      pooled.resetCalls();
-      await log.add(bytes);
-      return pooled.callCount() === 0;
-    };
-    assert.deepEqual([await blocks(100), await blocks(100)], [false, false]);
-    allowed = true;
-    assert.deepEqual([await blocks(100), await blocks(100_000)], [true, false]);
-    diskMs = 10;
-    assert.deepEqual([await blocks(100), await blocks(100)], [true, false]);
-    log.verify();
   });
 });

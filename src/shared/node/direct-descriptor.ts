@@ -29,9 +29,8 @@ export class NodeDirectDescriptor implements DirectDescriptor {
     this.#descriptor = descriptor;
   }
 
-  write(length: number, position: number, blocking: boolean): Promise<number> {
+  write(length: number, position: number): Promise<number> {
     return new Promise((resolve, reject) => {
-      if (blocking) return resolve(fs.writeSync(this.#descriptor, this.buffer, 0, length, position));
       fs.write(this.#descriptor, this.buffer, 0, length, position, (error, written) =>
         error === null ? resolve(written) : reject(error),
       );

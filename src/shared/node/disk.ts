@@ -1,7 +1,4 @@
-/**
- * The `Disk` implementation for Node. Blocking IO runs in the thread pool, except for small writes to the page cache
- * and the appends of `blockingDisk`.
- */
+/** The `Disk` implementation for Node. Every call runs in the thread pool, so a stalled disk blocks no event loop. */
 import fs from "node:fs";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
@@ -11,12 +8,6 @@ import { sleep } from "./clock.ts";
 import { NodeDirectDescriptor } from "./direct-descriptor.ts";
 import { lockDirectory } from "./directory-lock.ts";
 import { diskError } from "./disk-error.ts";
-
-/**
- * `writeAndSync` writes batches up to this size to the page cache on the calling thread. Only the sync uses the thread
- * pool.
- */
-const smallBatchBytes = 64 * 1024;
 
 /** Maximum number of buffers in one system call (IOV_MAX on Linux and macOS). */
 const maxPiecesPerCall = 1024;
@@ -33,7 +24,7 @@ const truncateFile = promisify(fs.ftruncate);
 const statFile = promisify(fs.fstat);
 
 export const nodeDisk: Disk = {
-  open: (path, mode) => openNodeFile(path, mode, () => false),
+  open: openNodeFile,
   async list(directory: string): Promise<string[]> {
     return (await withDescriptor(() => fs.promises.readdir(directory))).sort();
   },
@@ -69,23 +60,10 @@ export const nodeDisk: Disk = {
   lock: lockDirectory,
 };
 
-/**
- * Returns a disk on which small appends block the calling thread, while `mayBlock` returns true and the disk is fast.
- * This saves two thread switches. A hung disk then blocks the thread, so the thread must run neither application code
- * nor heartbeats.
- */
-export function blockingDisk(mayBlock: () => boolean): Disk {
-  return { ...nodeDisk, open: (path, mode) => openNodeFile(path, mode, mayBlock) };
-}
-
-async function openNodeFile(
-  path: string,
-  mode: "read" | "write" | "create",
-  mayBlock: () => boolean,
-): Promise<DiskFile> {
+async function openNodeFile(path: string, mode: "read" | "write" | "create"): Promise<DiskFile> {
   const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
   const flags = mode === "read" ? O_RDONLY : mode === "write" ? O_RDWR | O_CREAT : O_RDWR | O_CREAT | O_EXCL;
-  return new NodeFile(path, await openFile(path, flags, 0o600), mayBlock);
+  return new NodeFile(path, await openFile(path, flags, 0o600));
 }
 
 function openFile(path: string, flags: number, mode?: number): Promise<number> {
@@ -121,7 +99,6 @@ async function isDirectory(path: string): Promise<boolean> {
 class NodeFile implements DiskFile {
   readonly path: string;
   readonly #descriptor: number;
-  readonly #mayBlock: () => boolean;
   /**
    * The writer for direct IO. Undefined until the first append opens it, and null if direct IO is unavailable or the
    * file is closed.
@@ -129,8 +106,7 @@ class NodeFile implements DiskFile {
   #direct: DirectWriter | null | undefined;
   #directDescriptor: NodeDirectDescriptor | null = null;
 
-  constructor(path: string, descriptor: number, mayBlock: () => boolean) {
-    this.#mayBlock = mayBlock;
+  constructor(path: string, descriptor: number) {
     this.path = path;
     this.#descriptor = descriptor;
   }
@@ -171,10 +147,7 @@ class NodeFile implements DiskFile {
   }
 
   async writeAndSync(pieces: readonly Uint8Array[], offset: number): Promise<void> {
-    let bytes = 0;
-    for (const piece of pieces) bytes += piece.length;
-    if (bytes <= smallBatchBytes) this.#writeSync(pieces, offset);
-    else await this.write(pieces, offset);
+    await this.write(pieces, offset);
     await sync(this.#descriptor, fs.fdatasync);
   }
 
@@ -197,21 +170,8 @@ class NodeFile implements DiskFile {
 
   async #openDirect(): Promise<void> {
     const descriptor = await NodeDirectDescriptor.reopen(this.#descriptor);
-    const now = (): number => performance.now();
     this.#directDescriptor = descriptor;
-    this.#direct = descriptor && new DirectWriter({ descriptor, cached: this, now, mayBlock: this.#mayBlock });
-  }
-
-  #writeSync(pieces: readonly Uint8Array[], offset: number): void {
-    this.#direct?.invalidate();
-    for (let first = 0; first < pieces.length; first += maxPiecesPerCall) {
-      let rest = pieces.slice(first, first + maxPiecesPerCall);
-      while (rest.length > 0) {
-        const written = fs.writevSync(this.#descriptor, rest, offset);
-        offset += written;
-        rest = skipBytes(rest, written);
-      }
-    }
+    this.#direct = descriptor && new DirectWriter(descriptor, this);
   }
 }
 

@@ -45,7 +45,6 @@ const effectCounters = ["snapshot sent", "snapshot installed", "log truncated", 
 export const fastPathCounters = [
   "segment reused",
   "direct write",
-  "blocking direct write",
   "short direct write",
   "failed direct write",
   "lease renewal endorsed",

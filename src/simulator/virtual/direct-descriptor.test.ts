@@ -11,7 +11,7 @@ async function openLog(seed: number, options: Partial<DirectIo> = {}) {
   const sim = new MachineFixture(seed);
   const machine = sim.machine("a");
   const events: DirectWriteEvent[] = [];
-  const defaults = { bufferBytes: 8 * BLOCK, alignmentBytes: BLOCK, shortWriteChance: 0, mayBlock: () => false };
+  const defaults = { bufferBytes: 8 * BLOCK, alignmentBytes: BLOCK, shortWriteChance: 0 };
   machine.disk.directIo = { ...defaults, onEvent: (event) => events.push(event), ...options };
   machine.disk.place("log", new Uint8Array(0));
   const { disk, clock } = sim.boot(machine);
@@ -91,19 +91,14 @@ test("on a full disk, an append rejects with ENOSPC, and a retry succeeds once t
   assert.deepEqual(afterCrash().subarray(0, BLOCK + 100), filled(BLOCK + 100, 1).fill(2, BLOCK));
 });
 
-for (const [mayBlock, expected] of [
-  [true, ["append", "timer"]],
-  [false, ["timer", "append"]],
-] as const) {
-  test(`timers ${mayBlock ? "wait for a blocking" : "fire during a pooled"} append`, async () => {
-    const { sim, disk, clock, file, append } = await openLog(1, { mayBlock: () => mayBlock });
-    disk.latency = { readMs: [0, 0], writeMs: [0, 0], syncMs: [0.1, 0.1] };
-    await append(filled(100, 1), 0);
-    disk.latency = { ...disk.latency, syncMs: [50, 50] };
-    const order: string[] = [];
-    clock.after(10, () => order.push("timer"));
-    void file.append([filled(100, 2)], 100).then(() => order.push("append"));
-    await sim.timeline.run(100, () => order.length === 2);
-    assert.deepEqual(order, expected);
-  });
-}
+test("timers fire during an append", async () => {
+  const { sim, disk, clock, file, append } = await openLog(1);
+  disk.latency = { readMs: [0, 0], writeMs: [0, 0], syncMs: [0.1, 0.1] };
+  await append(filled(100, 1), 0);
+  disk.latency = { ...disk.latency, syncMs: [50, 50] };
+  const order: string[] = [];
+  clock.after(10, () => order.push("timer"));
+  void file.append([filled(100, 2)], 100).then(() => order.push("append"));
+  await sim.timeline.run(100, () => order.length === 2);
+  assert.deepEqual(order, ["timer", "append"]);
+});

@@ -26,7 +26,7 @@ export class VirtualDirectDescriptor implements DirectDescriptor {
     this.#checkWritable = checkWritable;
   }
 
-  write(length: number, position: number, blocking: boolean): Promise<number> {
+  write(length: number, position: number): Promise<number> {
     const disk = this.#disk;
     const inode = this.#inode;
     const offset = position + disk.misdirects(inode.path, position);
@@ -34,7 +34,7 @@ export class VirtualDirectDescriptor implements DirectDescriptor {
     const transfer: Step<void> = {
       operation: "write",
       delay: disk.latency.writeMs,
-      systemCall: blocking ? "blocking" : "pooled",
+      joinsNext: true,
       work: () => {
         written = this.#acceptedBytes(length, position);
         const before = inode.size;
@@ -47,7 +47,7 @@ export class VirtualDirectDescriptor implements DirectDescriptor {
       delay: disk.latency.syncMs,
       work: () => {
         inode.syncRange(offset, offset + written);
-        this.#io.onEvent(written < length ? "short direct write" : blocking ? "blocking direct write" : "direct write");
+        this.#io.onEvent(written < length ? "short direct write" : "direct write");
         return written;
       },
     };

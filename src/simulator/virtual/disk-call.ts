@@ -59,13 +59,8 @@ export interface Step<T> {
   readonly start?: () => void;
   /** Performs the step, or the rest of it if `start` is set. */
   readonly work: () => T;
-  /** If set, the step runs synchronously, without yielding to the event loop. */
-  readonly inline?: true;
-  /**
-   * Set on the first of two steps that together form one system call, which continues while the process is paused. A
-   * `pooled` call models the thread pool. A `blocking` call also delays all other events of the process.
-   */
-  readonly systemCall?: "pooled" | "blocking";
+  /** Set on the first of two steps that together form one system call, which continues while the process is paused. */
+  readonly joinsNext?: true;
 }
 
 /**
@@ -77,7 +72,6 @@ export class DiskCall<T> implements Action, PendingCall {
   readonly process: VirtualProcess;
   readonly promise: Promise<T>;
   readonly #driver: DiskDriver;
-  readonly #isBlocking: boolean;
   #step: Step<unknown>;
   /** The second step. Null if there is none, or once it has started. */
   #last: Step<T> | null;
@@ -91,8 +85,6 @@ export class DiskCall<T> implements Action, PendingCall {
     this.#driver = driver;
     this.process = process;
     this.path = path;
-    this.#isBlocking = first.systemCall === "blocking";
-    if (this.#isBlocking) process.block();
     this.#step = first;
     this.#last = last;
     this.promise = new Promise((resolve, reject) => {
@@ -120,14 +112,10 @@ export class DiskCall<T> implements Action, PendingCall {
       this.#isDone = true;
     } else if (step.start !== undefined) {
       this.#attempt(step.start);
-    } else if (step.inline || driver.random.bernoulli(0.5)) {
+    } else if (driver.random.bernoulli(0.5)) {
       this.#work();
     }
     driver.onStarted(this);
-    if (step.inline && this.#error === null) {
-      this.#advance();
-      return;
-    }
     const [min, max] = step.delay;
     const delay = max > min ? driver.random.between(min, max) : min;
     driver.timeline.schedule(driver.timeline.now + delay, this);
@@ -137,8 +125,7 @@ export class DiskCall<T> implements Action, PendingCall {
   fire(): void {
     if (!this.process.alive) return;
     if (!this.#isDone) this.#work();
-    if (this.#step.systemCall !== undefined && this.#last !== null && this.#error === null) this.#advance();
-    else if (this.#isBlocking) this.process.unblock(() => this.#advance());
+    if (this.#step.joinsNext && this.#last !== null && this.#error === null) this.#advance();
     else if (this.process.isRunnable) this.#advance();
     else this.process.enter(() => this.#advance());
   }

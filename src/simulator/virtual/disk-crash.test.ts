@@ -165,7 +165,8 @@ test("a sync in flight during a power failure may or may not take effect", async
     const file = await sim.until(disk.open("file", "create"));
     await sim.until(disk.syncDirectory("/"));
     const size = 64 * 512;
-    void file.writeAndSync([new Uint8Array(size).fill(7)], 0);
+    await sim.until(file.write([new Uint8Array(size).fill(7)], 0));
+    void file.sync();
     machine.crash();
     const content = machine.disk.contentOf("file");
     outcomes.add(content.length === size && content.every((byte) => byte === 7));

@@ -161,9 +161,8 @@ test("operations take the configured latency and can complete out of order", asy
   const write = await timed(() => file.write([bytes("x")], 0));
   assert.ok(write >= 2 && write < 3);
   assert.equal(await timed(() => file.sync()), 10);
-  assert.equal(await timed(() => file.writeAndSync([bytes("x")], 0)), 10, "a small batch is written synchronously");
-  const large = await timed(() => file.writeAndSync([new Uint8Array(100_000)], 0));
-  assert.ok(large >= 12 && large < 13);
+  const both = await timed(() => file.writeAndSync([bytes("x")], 0));
+  assert.ok(both >= 12 && both < 13);
   const orders = new Set<string>();
   for (let round = 0; round < 20; round++) {
     const order: number[] = [];

@@ -3,7 +3,7 @@ import type { DiskLatency, Step } from "./disk-call.ts";
 import type { Inode } from "./inode.ts";
 import type { VirtualProcess } from "./process.ts";
 
-export type DirectWriteEvent = "direct write" | "blocking direct write" | "short direct write" | "failed direct write";
+export type DirectWriteEvent = "direct write" | "short direct write" | "failed direct write";
 
 /** The direct IO settings of a simulated disk. */
 export interface DirectIo {
@@ -13,14 +13,11 @@ export interface DirectIo {
   readonly alignmentBytes: number;
   /** The probability that a write stops early although there is space. */
   readonly shortWriteChance: number;
-  /** Whether the process allows appends to block its thread. */
-  readonly mayBlock: () => boolean;
   readonly onEvent: (event: DirectWriteEvent) => void;
 }
 
 /** The part of the disk that a `VirtualFile` depends on. */
 export interface FileDisk {
-  readonly timeline: { readonly now: number };
   readonly latency: DiskLatency;
   readonly directIo: DirectIo | null;
   readonly random: SeededRandom;

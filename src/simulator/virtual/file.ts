@@ -7,10 +7,6 @@ import type { FileDisk } from "./file-disk.ts";
 import type { Inode } from "./inode.ts";
 import type { VirtualProcess } from "./process.ts";
 
-/**
- * `writeAndSync` writes a batch up to this size to the page cache synchronously, as the real disk implementation does.
- */
-const SMALL_BATCH_BYTES = 64 * 1024;
 /** The granularity at which a kill can cut off a write in flight. */
 const PAGE_BYTES = 4096;
 
@@ -53,10 +49,7 @@ export class VirtualFile implements DiskFile {
 
   writeAndSync(pieces: readonly Uint8Array[], offset: number): Promise<void> {
     const bytes = lengthOf(pieces);
-    const write =
-      bytes <= SMALL_BATCH_BYTES
-        ? { ...this.#writeStep(pieces, bytes, 0, offset), inline: true as const }
-        : this.#writeStep(pieces, bytes, this.#initialBytes(bytes), offset);
+    const write = this.#writeStep(pieces, bytes, this.#initialBytes(bytes), offset);
     return this.#disk.run(this.#process, this.#inode.path, write, this.#syncStep());
   }
 
@@ -64,14 +57,10 @@ export class VirtualFile implements DiskFile {
     const disk = this.#disk;
     const { directIo } = disk;
     if (directIo === null) return this.writeAndSync(pieces, offset);
-    this.#direct ??= new DirectWriter({
-      descriptor: new VirtualDirectDescriptor(disk, directIo, this.#process, this.#inode, () =>
-        this.#requireWritable(),
-      ),
-      cached: this,
-      now: () => disk.timeline.now,
-      mayBlock: directIo.mayBlock,
-    });
+    this.#direct ??= new DirectWriter(
+      new VirtualDirectDescriptor(disk, directIo, this.#process, this.#inode, () => this.#requireWritable()),
+      this,
+    );
     return this.#direct.append(pieces, offset);
   }
 

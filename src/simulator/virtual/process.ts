@@ -8,15 +8,13 @@ export class VirtualProcess implements Action {
   readonly #timeline: Timeline;
   #state: "running" | "paused" | "dead" = "running";
   /**
-   * Events that arrived while the process was paused or blocked, followed by those that arrived while it was catching
+   * Events that arrived while the process was paused, followed by those that arrived while it was catching
    * up.
    */
   #waiting: (() => void)[] = [];
   /** True while a timeline event is scheduled to run the next entry of `#waiting`. */
   #resuming = false;
   #deathHandlers: (() => void)[] = [];
-  /** The number of unfinished system calls that block the process's thread. */
-  #blockingCalls = 0;
 
   constructor(timeline: Timeline) {
     this.#timeline = timeline;
@@ -32,7 +30,7 @@ export class VirtualProcess implements Action {
 
   /** True if `enter` would run its callback immediately. */
   get isRunnable(): boolean {
-    return this.#state === "running" && this.#blockingCalls === 0 && this.#waiting.length === 0;
+    return this.#state === "running" && this.#waiting.length === 0;
   }
 
   /** Runs the callback now if the process is runnable, drops it if the process is dead, and otherwise queues it. */
@@ -49,21 +47,6 @@ export class VirtualProcess implements Action {
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";
-    this.#scheduleNext();
-  }
-
-  /** Blocks the process's thread in a system call. Events are queued until `unblock`. */
-  block(): void {
-    this.#blockingCalls++;
-  }
-
-  /**
-   * Unblocks the thread when a blocking system call returns. `continuation` runs before the events that were queued.
-   */
-  unblock(continuation: () => void): void {
-    if (this.#state === "dead") return;
-    this.#blockingCalls--;
-    this.#waiting.unshift(continuation);
     this.#scheduleNext();
   }
 
@@ -85,7 +68,7 @@ export class VirtualProcess implements Action {
   /** Called by the timeline to run the next queued callback. */
   fire(): void {
     this.#resuming = false;
-    if (this.#state !== "running" || this.#blockingCalls > 0) return;
+    if (this.#state !== "running") return;
     const run = this.#waiting.shift();
     this.#scheduleNext();
     run?.();

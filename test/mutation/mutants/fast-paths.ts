@@ -135,8 +135,8 @@ export const fastPaths: readonly Mutant[] = [
     patches: [
       {
         file: direct,
-        text: "      if ((await descriptor.write(length, position, blocking)) < length) return false;",
-        replacement: "      await descriptor.write(length, position, blocking);",
+        text: "      if ((await descriptor.write(length, position)) < length) return false;",
+        replacement: "      await descriptor.write(length, position);",
       },
     ],
   },

@@ -74,7 +74,6 @@ async function start(): Promise<RunningMember> {
           return new PortServer({ ...table, port: calls, clock: serverOptions.environment.clock });
         },
       }),
-    true,
     { memory, keyReserveBytes: keyReserveBytes(options, memory) },
   );
   const { voters, learners } = member.replica.status().engine.membership;

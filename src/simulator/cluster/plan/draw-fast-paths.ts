@@ -44,10 +44,8 @@ function withDirectIo(cluster: ClusterPlan, random: SeededRandom): ClusterPlan {
     bufferBytes: pick(random, [8, 32, 32]) * KIB,
     alignmentBytes: random.bernoulli(0.1) ? 8 * KIB : 4 * KIB,
     shortWriteChance: pick(random, [0, 0.1, 0.5]),
-    ownsThread: random.bernoulli(0.8),
   };
-  // In a single-member cluster whose member owns its thread, use a fast disk, because appends block the thread only if
-  // the disk is fast.
-  const syncMs = directIo.ownsThread && cluster.members === 1 ? 0.5 : cluster.syncMs;
+  // Most single members are embedded, on a fast local disk.
+  const syncMs = random.bernoulli(0.8) && cluster.members === 1 ? 0.5 : cluster.syncMs;
   return { ...cluster, directIo, syncMs };
 }

@@ -12,13 +12,7 @@ import type { RecipePlan } from "./recipe-plan.ts";
 import type { WorkloadPlan } from "./workload-plan.ts";
 
 /** Direct IO settings. `shortWriteChance` is the probability that a write transfers only some of its bytes. */
-export interface DirectIoPlan extends Pick<DirectIo, "bufferBytes" | "alignmentBytes" | "shortWriteChance"> {
-  /**
-   * Whether the member has its own thread, as an embedded member does. If so, small appends may block that thread while
-   * the member has no peers.
-   */
-  readonly ownsThread: boolean;
-}
+export type DirectIoPlan = Pick<DirectIo, "bufferBytes" | "alignmentBytes" | "shortWriteChance">;
 
 /** The settings shared by all members. */
 export interface ClusterPlan {

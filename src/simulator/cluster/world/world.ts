@@ -162,11 +162,7 @@ export class World {
     const { directIo } = this.plan.cluster;
     const { coverage } = this.observer;
     const { disk } = member.machine;
-    disk.directIo = directIo && {
-      ...directIo,
-      mayBlock: () => directIo.ownsThread && member.replica?.counters.peers.size === 0,
-      onEvent: (event) => coverage.hit(event),
-    };
+    disk.directIo = directIo && { ...directIo, onEvent: (event) => coverage.hit(event) };
     disk.onOperation = (_number, operation, path) => coverage.diskOperation(operation, path);
     this.resetDiskLatency(member);
   }
