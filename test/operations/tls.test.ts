@@ -177,7 +177,7 @@ test("a generated certificate is replaced when it is damaged, expired or about t
   await eventually("the certificate is renewed", () => assert.equal(generated, 4), SOON);
 });
 
-test("a CRL file may contain several PEM lists, and an empty, invalid or missing file causes every certificate to be rejected", () => {
+test("a CRL file may contain several PEM lists, and an empty, invalid or missing file causes every certificate to be rejected", async () => {
   const revoked = [pki.issue("a"), pki.issue("b")];
   const listOf = (content: string | Uint8Array): RevocationList => {
     const path = pki.path();
@@ -186,12 +186,12 @@ test("a CRL file may contain several PEM lists, and an empty, invalid or missing
   };
   const both = listOf(revoked.map((one) => readFileSync(pki.crl([one], "PEM"), "utf8")).join(""));
   for (const { cert } of revoked)
-    assert.match(both.problem([`00${new X509Certificate(cert).serialNumber}`]) ?? "", /is revoked/);
-  assert.equal(both.problem(["01"]), null);
+    assert.match((await both.problem([`00${new X509Certificate(cert).serialNumber}`])) ?? "", /is revoked/);
+  assert.equal(await both.problem(["01"]), null);
   for (const content of ["", pki.ca.cert, new X509Certificate(pki.ca.cert).raw]) {
-    assert.match(listOf(content).problem(["01"]) ?? "", /not a complete CRL/);
+    assert.match((await listOf(content).problem(["01"])) ?? "", /not a complete CRL/);
   }
-  assert.match(new RevocationList(pki.path()).problem(["01"]) ?? "", /cannot load the CRL/);
+  assert.match((await new RevocationList(pki.path()).problem(["01"])) ?? "", /cannot load the CRL/);
 });
 
 test("listen() refuses a path that is a socket in use or a regular file, and close() removes the listener's socket file", async () => {

@@ -6,6 +6,8 @@ import { raiseHeapLimit } from "./heap.ts";
 import { collectWhenIdle } from "./idle-collector.ts";
 
 export async function prepareServerProcess(): Promise<void> {
+  // The same default as in bin/quorate, for command lines that imply `serve`.
+  process.env["UV_THREADPOOL_SIZE"] ??= "8";
   raiseHeapLimit(process.env["NOTIFY_SOCKET"] ? (await import("./systemd.ts")).notifyLauncher() : []);
   collectWhenIdle();
 }

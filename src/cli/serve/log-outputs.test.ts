@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,6 +8,7 @@ import { type TestContext, test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { journalOutput, openLogOutputs } from "./log-outputs.ts";
 import { parseRotation, RotatingFile, type Rotation } from "./log-rotation.ts";
+import { flushLogs, LogWriter } from "./log-writer.ts";
 
 function directory(t: TestContext): string {
   const path = mkdtempSync(join(tmpdir(), "quorate-log-"));
@@ -19,6 +20,7 @@ test("a file that is listed under several names receives each line once", (t) =>
   const [a, b] = [join(directory(t), "a"), join(directory(t), "b")];
   writeFileSync(a, "old\n");
   openLogOutputs({ logOutputs: [a, b, `file://${a}`, ""] })("new\n", "info");
+  flushLogs();
   assert.deepEqual([readFileSync(a, "utf8"), readFileSync(b, "utf8")], ["old\nnew\n", "new\n"]);
 });
 
@@ -38,7 +40,9 @@ test("rotation keeps the newest files, compressed", async (t) => {
   const rotation = parseRotation('{"MaxSize":1,"maxbackups":2,"compress":true}') as Rotation;
   const file = new RotatingFile(join(dir, "etcd.log"), rotation, assert.ifError);
   const lines = ["a", "b", "c", "d"].map((letter) => letter.repeat(600_000));
-  for (const line of lines) file.write(line);
+  const writer = new LogWriter(file, assert.ifError);
+  for (const line of lines) writer.write(line);
+  await writer.drained;
   await file.cleaned;
   const names = readdirSync(dir).sort();
   assert.match(names.join(), /^(etcd-[-\d]{10}T[-\d]{8}\.\d{3}\.log\.gz,){2}etcd\.log$/);
@@ -47,6 +51,17 @@ test("rotation keeps the newest files, compressed", async (t) => {
     contents.map((bytes, at) => String(at < 2 ? gunzipSync(bytes) : bytes)),
     lines.slice(1),
   );
+});
+
+test("lines that exceed the buffer are counted in the log, and the others keep their order", async (t) => {
+  const path = join(directory(t), "log");
+  const writer = new LogWriter({ descriptor: openSync(path, "a") }, assert.ifError);
+  const lines = Array.from({ length: 4_100 }, (_, n) => String(n).padEnd(1_023));
+  for (const line of lines) writer.write(`${line}\n`);
+  await writer.drained;
+  const written = readFileSync(path, "utf8").split("\n").slice(0, -1);
+  assert.match(JSON.parse(written.pop() ?? "").msg, /^dropped 4 log lines/);
+  assert.deepEqual(written, lines.slice(0, 4_096));
 });
 
 test("the maxage setting removes rotated logs that are older than the limit, and keeps all other files", async (t) => {

@@ -3,18 +3,15 @@ import { fstatSync, openSync } from "node:fs";
 import { connect } from "node:net";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { pino } from "pino";
 import { oneLine, usageError } from "../failure.ts";
 import type { LogLevel, ServeConfig } from "./config.ts";
 import { parseRotation, RotatingFile, type Rotation } from "./log-rotation.ts";
+import { LogWriter } from "./log-writer.ts";
 
 /** Writes one complete log line. */
 export type LogOutput = (line: string, level: LogLevel) => void;
 
-/**
- * Lines that could not be written are buffered, up to this many bytes, and retried with the next line. Further lines
- * are dropped.
- */
+/** Above this many unsent bytes, lines for the journal go to standard error instead. */
 const MAX_WAITING_BYTES = 1024 * 1024;
 const JOURNAL = "systemd/journal";
 const SYSLOG_PRIORITIES: Readonly<Record<LogLevel, number>> = { debug: 7, info: 6, warn: 4, error: 3 };
@@ -62,16 +59,14 @@ function open(target: string | number, rotation: Rotation | null): LogOutput {
     if (!reported) descriptorOutput(2)(`quorate: cannot write or rotate ${target}: ${oneLine(error)}\n`, "error");
     reported = true;
   };
-  if (rotation === null) return descriptorOutput(openSync(target, "a"), failed);
-  const file = new RotatingFile(target, rotation, failed);
-  return (line) => file.write(line);
+  const file = rotation === null ? { descriptor: openSync(target, "a") } : new RotatingFile(target, rotation, failed);
+  const writer = new LogWriter(file, failed);
+  return (line) => writer.write(line);
 }
 
-/** Writes synchronously, so that nothing is lost at exit. */
-export function descriptorOutput(descriptor: number, failed: (error: unknown) => void = () => {}): LogOutput {
-  const destination = pino.destination({ dest: descriptor, sync: true, maxLength: MAX_WAITING_BYTES });
-  destination.on("error", failed);
-  return (line) => void destination.write(line);
+export function descriptorOutput(descriptor: number): LogOutput {
+  const writer = new LogWriter({ descriptor }, () => {});
+  return (line) => writer.write(line);
 }
 
 /**

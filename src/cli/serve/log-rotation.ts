@@ -2,19 +2,11 @@
  * Rotates a log file by size, with etcd's settings and file names: `etcd.log` becomes
  * `etcd-2026-01-31T10-00-00.000.log`.
  */
-import {
-  appendFileSync,
-  closeSync,
-  createReadStream,
-  createWriteStream,
-  existsSync,
-  fstatSync,
-  mkdirSync,
-  openSync,
-  renameSync,
-} from "node:fs";
-import { readdir, rm, stat } from "node:fs/promises";
+import { close, createReadStream, createWriteStream, fstat, mkdirSync, open, openSync } from "node:fs";
+import { readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname, join, parse } from "node:path";
+import { promisify } from "node:util";
+import type { LogTarget } from "./log-writer.ts";
 
 export interface Rotation {
   /** The file size that triggers a rotation, in MiB. */
@@ -58,11 +50,11 @@ export function parseRotation(json = ""): Rotation | string {
   return rotation;
 }
 
-export class RotatingFile {
+export class RotatingFile implements LogTarget {
   readonly #path: string;
   readonly #rotation: Rotation;
   readonly #failed: (error: unknown) => void;
-  #descriptor: number;
+  descriptor: number;
   #rotatedAt = 0;
   /** Resolves when the files rotated so far are compressed and pruned. */
   cleaned: Promise<void>;
@@ -73,34 +65,25 @@ export class RotatingFile {
     this.#rotation = rotation;
     this.#failed = failed;
     mkdirSync(dirname(path), { recursive: true });
-    this.#descriptor = openSync(path, "a", 0o600);
+    this.descriptor = openSync(path, "a", 0o600);
     this.cleaned = this.#clean().catch(failed);
   }
 
-  write(line: string): void {
-    // If rotation fails, the line still goes to the current file.
-    this.#attempt(() => this.#rotateBefore(line));
-    this.#attempt(() => appendFileSync(this.#descriptor, line));
+  /** If rotation fails, the bytes still go to the current file. */
+  prepare(bytes: number): Promise<void> {
+    return this.#rotateBefore(bytes).catch(this.#failed);
   }
 
-  #attempt(step: () => void): void {
-    try {
-      step();
-    } catch (error) {
-      this.#failed(error);
-    }
-  }
-
-  #rotateBefore(line: string): void {
-    const { size, mode } = fstatSync(this.#descriptor);
-    if (size === 0 || size + Buffer.byteLength(line) <= this.#rotation.maxsize * 1024 ** 2) return;
+  async #rotateBefore(bytes: number): Promise<void> {
+    const { size, mode } = await promisify(fstat)(this.descriptor);
+    if (size === 0 || size + bytes <= this.#rotation.maxsize * 1024 ** 2) return;
     this.#rotatedAt = Math.max(this.#now(), this.#rotatedAt + 1);
     const stamp = new Date(this.#rotatedAt).toISOString().slice(0, -1).replaceAll(":", "-");
     const { dir, name, ext } = parse(this.#path);
-    if (existsSync(this.#path)) renameSync(this.#path, join(dir, `${name}-${stamp}${ext}`));
-    const previous = this.#descriptor;
-    this.#descriptor = openSync(this.#path, "a", mode & 0o777);
-    closeSync(previous);
+    if (await exists(this.#path)) await rename(this.#path, join(dir, `${name}-${stamp}${ext}`));
+    const previous = this.descriptor;
+    this.descriptor = await promisify(open)(this.#path, "a", mode & 0o777);
+    await promisify(close)(previous);
     this.cleaned = this.cleaned.then(() => this.#clean()).catch(this.#failed);
   }
 
@@ -123,9 +106,13 @@ export class RotatingFile {
       count++;
       if ((maxbackups > 0 && count > maxbackups) || (maxage > 0 && ageMs > maxage * DAY_MS)) {
         for (const each of [path, `${path}.gz`]) await rm(each, { force: true });
-      } else if (compress && existsSync(path)) await gzip(path);
+      } else if (compress && (await exists(path))) await gzip(path);
     }
   }
+}
+
+async function exists(path: string): Promise<boolean> {
+  return (await stat(path).catch(() => null)) !== null;
 }
 
 async function gzip(path: string): Promise<void> {

@@ -17,6 +17,7 @@ import { ShutdownSignals } from "../shutdown-signals.ts";
 import type { Terminal } from "../terminal.ts";
 import type { LogLevel, ServeConfig } from "./config.ts";
 import { openLogOutputs } from "./log-outputs.ts";
+import { flushLogs } from "./log-writer.ts";
 import { createLogger } from "./logger.ts";
 import { type JoiningReplica, waitUntilJoined } from "./readiness.ts";
 import { logReady, logSettings } from "./startup-log.ts";
@@ -67,6 +68,7 @@ export async function runServe(
   if (tooLittleMemory !== null) logger.warn({}, tooLittleMemory);
   const signals = new ShutdownSignals(["SIGTERM", "SIGINT"]);
   const fail = (code: ExitCode, line: string): never => {
+    flushLogs();
     terminal.err(`quorate: ${line}\n`);
     process.exit(code);
   };

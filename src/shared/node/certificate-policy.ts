@@ -50,7 +50,7 @@ export async function policyProblem(
   if (hostnames.length > 0 && !hostnames.some((host) => isValidFor(certificate, host))) {
     return `${failed}: the certificate is not valid for ${hostnames.join(" or ")}`;
   }
-  const revocation = revoked?.problem(presented.map(({ serialNumber }) => serialNumber)) ?? null;
+  const revocation = (await revoked?.problem(presented.map(({ serialNumber }) => serialNumber))) ?? null;
   if (revocation !== null) return revocation;
   const isUnixSocket = socket.localAddress === undefined;
   if (!isIncoming || isUnixSocket || checksSource?.(certificate) !== true) return null;

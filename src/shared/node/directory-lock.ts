@@ -95,7 +95,11 @@ async function tryLockAt(
   keepStale: boolean,
 ): Promise<{ release(): Promise<void> }> {
   const ownName = `${ownPrefix()}${randomBytes(4).toString("hex")}`;
+  // Node creates and removes a socket's file on the event loop. Unlinking the name in the thread pool first makes the
+  // caller wait there if the file system is frozen.
+  const unlink = (): Promise<void> => fs.promises.unlink(location.socketPath(ownName)).catch(() => undefined);
   try {
+    await unlink();
     const server = await listenOnPath(location.socketPath(ownName));
     try {
       for (const name of await fs.promises.readdir(location.directory)) {
@@ -109,6 +113,7 @@ async function tryLockAt(
       // Between bind and listen a socket refuses connections, so a competitor may have removed ours as stale.
       if (!(await isLockSocket(location.directory, ownName))) throw inUseError(directory, "another process");
     } catch (error) {
+      await unlink();
       await stop(server);
       throw error;
     }
@@ -117,6 +122,7 @@ async function tryLockAt(
       async release(): Promise<void> {
         if (released) return;
         released = true;
+        await unlink();
         await stop(server);
         await location.close();
       },

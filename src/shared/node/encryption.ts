@@ -25,7 +25,8 @@ import { socketHostName } from "../wire/urls.ts";
 import { checkedSocketPath, remoteIpOf } from "./bind.ts";
 import { type CertificatePolicy, policyProblem, presentedBy } from "./certificate-policy.ts";
 import { nodeClock } from "./clock.ts";
-import { readPemFile } from "./pem-file.ts";
+import { loadPemFile, readPemFile } from "./pem-file.ts";
+import { SerialQueue } from "./serial-queue.ts";
 import { onceAMinute } from "./throttle.ts";
 import { Trust } from "./trust.ts";
 import { VerifiedConnections } from "./verified-connections.ts";
@@ -84,6 +85,7 @@ export class Encryption implements Disposable {
   readonly #servers = new Set<ReturnType<typeof createServer>>();
   readonly #warnRejected: (message: string) => void;
   readonly #connections: VerifiedConnections;
+  readonly #reloads = new SerialQueue();
   #credentials: Credentials;
 
   /** @throws QuorateError `CONFIG` naming the file that cannot be used */
@@ -91,7 +93,7 @@ export class Encryption implements Disposable {
     this.#files = files;
     this.#options = options;
     this.#warnRejected = throttledWarning(options.logger);
-    this.#credentials = loadCredentials(files, options);
+    this.#credentials = loadCredentials(files, options, readPem);
     const warnClosed = throttledWarning(options.logger);
     this.#connections = new VerifiedConnections({
       trust: () => this.#credentials.trust,
@@ -203,10 +205,18 @@ export class Encryption implements Disposable {
     for (const path of pathsOf(this.#files)) unwatchFile(path, this.#reload);
   }
 
+  /** A reload that is already waiting will read the latest files, so no further one is queued. */
   readonly #reload = (): void => {
+    if (this.#reloads.count < 2) void this.#reloads.run(() => this.#loadAgain());
+  };
+
+  async #loadAgain(): Promise<void> {
     const { logger, side } = this.#options;
     try {
-      this.#credentials = loadCredentials(this.#files, this.#options);
+      const texts = new Map<string, string | null>();
+      for (const path of pathsOf(this.#files))
+        texts.set(path, await loadPemFile(path).catch((error: unknown) => unreadable(path, error)));
+      this.#credentials = loadCredentials(this.#files, this.#options, (path) => texts.get(path) ?? notPem(path));
       for (const server of this.#servers) {
         server.setSecureContext(this.#credentials.incoming);
         this.#credentials.trust.applyTo(server);
@@ -217,7 +227,7 @@ export class Encryption implements Disposable {
       const reason = isError(error) ? error.message : String(error);
       logger.warn({}, `cannot load the new certificates for ${side}s, keeping the previous ones: ${reason}`);
     }
-  };
+  }
 }
 
 /** Returns a human-readable reason for a failed TLS handshake. */
@@ -270,11 +280,14 @@ function pathsOf({ certFile, keyFile, trustedCaFile, clientCertFile, clientKeyFi
 function loadCredentials(
   files: CertificateFiles,
   { context, policy, clientCertAuth, logger }: EncryptionOptions,
+  read: (path: string) => string,
 ): Credentials {
   const { certFile, keyFile, trustedCaFile, clientCertFile, clientKeyFile } = files;
+  const readPair = (cert: string | undefined, key: string | undefined): SecureContextOptions | null =>
+    cert === undefined || key === undefined ? null : { cert: read(cert), key: read(key) };
   const verifies = clientCertAuth === true || policy !== undefined;
   const withoutFile = (): Trust => (verifies ? Trust.system() : Trust.default());
-  const trust = trustedCaFile === undefined ? withoutFile() : readTrust(trustedCaFile, logger);
+  const trust = trustedCaFile === undefined ? withoutFile() : trustOf(read(trustedCaFile), trustedCaFile, logger);
   const incoming: SecureContextOptions = {
     minVersion: "TLSv1.2",
     ...context,
@@ -302,12 +315,8 @@ function loadCredentials(
   }
 }
 
-function readPair(certFile: string | undefined, keyFile: string | undefined): SecureContextOptions | null {
-  return certFile === undefined || keyFile === undefined ? null : { cert: readPem(certFile), key: readPem(keyFile) };
-}
-
-function readTrust(path: string, logger: Logger): Trust {
-  const trust = Trust.of(readPem(path));
+function trustOf(pem: string, path: string, logger: Logger): Trust {
+  const trust = Trust.of(pem);
   const damaged = (trust.options.ca?.length ?? 0) - trust.anchors.length;
   if (trust.anchors.length === 0) {
     logger.warn({}, `${path} has no readable certificate, so every certificate is rejected: add the CA's certificate`);
@@ -320,10 +329,17 @@ function readPem(path: string): string {
   try {
     text = readPemFile(path);
   } catch (error) {
-    throw configError(`${path} cannot be read`, error, "provide a PEM file that this user can read");
+    unreadable(path, error);
   }
-  if (text === null) throw configError(`${path} is not a PEM file`, null, "convert it with openssl");
-  return text;
+  return text ?? notPem(path);
+}
+
+function unreadable(path: string, error: unknown): never {
+  throw configError(`${path} cannot be read`, error, "provide a PEM file that this user can read");
+}
+
+function notPem(path: string): never {
+  throw configError(`${path} is not a PEM file`, null, "convert it with openssl");
 }
 
 function configError(description: string, cause: unknown, advice: string): QuorateError {

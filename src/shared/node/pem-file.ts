@@ -1,12 +1,21 @@
 import { isUtf8 } from "node:buffer";
-import { decodeText, readFileBytes } from "./text-reader.ts";
+import { createReadStream } from "node:fs";
+import { decodeText, readBytes, readFileBytes } from "./text-reader.ts";
 
 /** The size limit of a PEM file, which is several times the size of a system's CA bundle. */
 const LIMIT = { maxBytes: 4 * 1024 * 1024, remedy: "check that it is a certificate or key file" };
 
 /** Returns the text of a PEM file, or null if it has no PEM block (a DER file, for example). */
 export function readPemFile(path: string): string | null {
-  const bytes = readFileBytes(path, LIMIT);
+  return pemText(readFileBytes(path, LIMIT), path);
+}
+
+/** Like `readPemFile`, but does not block the event loop. */
+export async function loadPemFile(path: string): Promise<string | null> {
+  return pemText(await readBytes(createReadStream(path), path, LIMIT), path);
+}
+
+function pemText(bytes: Buffer, path: string): string | null {
   const marker = "-----BEGIN ";
   const isAscii = bytes.includes(marker);
   if (!isAscii && !bytes.includes(Buffer.from(marker, "utf16le"))) return null;

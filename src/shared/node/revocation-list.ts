@@ -3,11 +3,15 @@
  * its serial numbers count, not its signature or dates. They are read directly, without building an ASN.1 tree, because
  * a large list is reloaded on the member's event loop.
  */
-import { statSync } from "node:fs";
+import { createReadStream } from "node:fs";
+import { stat } from "node:fs/promises";
+import { nodeClock } from "./clock.ts";
 import { children, elements, INTEGER, MalformedDer, SEQUENCE } from "./der.ts";
-import { readFileBytes } from "./text-reader.ts";
+import { readBytes } from "./text-reader.ts";
 
 const LIMIT = { maxBytes: 16 * 1024 * 1024, remedy: "remove expired certificates from the CRL" };
+/** How long a caller waits for the file. On a stalled disk, the result of the last reload stays in force. */
+const RELOAD_WAIT_MS = 1_000;
 const PEM_BLOCK = /-----BEGIN X509 CRL-----([^-]*)/g;
 const TIMES: readonly (number | undefined)[] = [0x17, 0x18];
 
@@ -15,29 +19,35 @@ export class RevocationList {
   readonly #path: string;
   #version = "";
   #serials: ReadonlySet<string> = new Set();
+  #unusable: string | null;
+  /** Set while a reload is in progress. Resolves when it ends or is overdue. */
+  #reloading: Promise<void> | null = null;
 
   constructor(path: string) {
     this.#path = path;
+    this.#unusable = this.#describe("the disk does not respond");
   }
 
   /**
    * Returns the reason for rejecting certificates with these hexadecimal serial numbers, or null if they are accepted.
    * If the file is unusable, all certificates are rejected.
    */
-  problem(serials: readonly string[]): string | null {
-    return this.refresh() ?? this.revocation(serials);
+  async problem(serials: readonly string[]): Promise<string | null> {
+    await this.refresh();
+    return this.#unusable ?? this.revocation(serials);
   }
 
-  /** Reloads the file if it has changed. Returns the reason why it is unusable, or null if it is usable. */
-  refresh(): string | null {
-    try {
-      this.#load();
-      return null;
-    } catch (error) {
-      const why =
-        error instanceof MalformedDer ? "it is not a complete CRL in DER or PEM format" : (error as Error).message;
-      return `cannot load the CRL ${this.#path}: ${why}; all certificates are rejected until it is replaced`;
-    }
+  /** Reloads the file if it has changed. Never rejects. */
+  refresh(): Promise<void> {
+    this.#reloading ??= new Promise((resolve) => {
+      const timer = nodeClock.after(RELOAD_WAIT_MS, resolve);
+      void this.#reload().then(() => {
+        timer.cancel();
+        this.#reloading = null;
+        resolve();
+      });
+    });
+    return this.#reloading;
   }
 
   /** Like `problem`, but checks against the last list that was loaded successfully. */
@@ -46,11 +56,26 @@ export class RevocationList {
     return revoked === undefined ? null : `certificate serial ${revoked} is revoked in ${this.#path}`;
   }
 
-  #load(): void {
-    const { ino, size, ctimeNs } = statSync(this.#path, { bigint: true });
+  async #reload(): Promise<void> {
+    try {
+      await this.#load();
+      this.#unusable = null;
+    } catch (error) {
+      this.#unusable = this.#describe(
+        error instanceof MalformedDer ? "it is not a complete CRL in DER or PEM format" : (error as Error).message,
+      );
+    }
+  }
+
+  #describe(why: string): string {
+    return `cannot load the CRL ${this.#path}: ${why}; all certificates are rejected until it is replaced`;
+  }
+
+  async #load(): Promise<void> {
+    const { ino, size, ctimeNs } = await stat(this.#path, { bigint: true });
     const version = `${ino} ${size} ${ctimeNs}`;
     if (version === this.#version) return;
-    const bytes = readFileBytes(this.#path, LIMIT);
+    const bytes = await readBytes(createReadStream(this.#path), this.#path, LIMIT);
     const blocks = [...bytes.toString("latin1").matchAll(PEM_BLOCK)].map(([, text = ""]) =>
       Buffer.from(text, "base64"),
     );

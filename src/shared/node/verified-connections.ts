@@ -40,7 +40,7 @@ export class VerifiedConnections {
     const group = this.#groups.get(key) ?? { presented, serials, sockets: new Set(), verified: null };
     this.#groups.set(key, group);
     group.sockets.add(socket);
-    this.#timer ??= setInterval(() => this.#check(), CHECK_EVERY_MS).unref();
+    this.#timer ??= setInterval(() => void this.#check(), CHECK_EVERY_MS).unref();
     socket.once("close", () => {
       group.sockets.delete(socket);
       if (group.sockets.size === 0) this.#groups.delete(key);
@@ -50,11 +50,11 @@ export class VerifiedConnections {
     });
   }
 
-  #check(): void {
+  async #check(): Promise<void> {
     const { revoked, closing } = this.#options;
     // Ignore a failed reload and keep the previous list, because a CRL that is missing or being rewritten must not
     // disconnect the whole cluster.
-    revoked?.refresh();
+    await revoked?.refresh();
     for (const group of this.#groups.values()) {
       const reason = revoked?.revocation(group.serials) ?? this.#pathProblem(group);
       if (reason === null) continue;

@@ -122,21 +122,21 @@ async function open(
         {
           ...common,
           clientCertAuth: settings.clientCertAuth ?? false,
-          policy: policyOf(settings, logger, checksSource),
+          policy: await policyOf(settings, logger, checksSource),
         },
       );
   context.opened.push(encryption);
   return encryption;
 }
 
-function policyOf(
+async function policyOf(
   { crlFile, commonNames, hostnames }: TlsSettings,
   logger: Logger,
   checksSource: CertificatePolicy["checksSource"],
-): CertificatePolicy | undefined {
+): Promise<CertificatePolicy | undefined> {
   if ((crlFile ?? commonNames[0] ?? hostnames[0] ?? checksSource) === undefined) return undefined;
   const revoked = crlFile === undefined ? null : new RevocationList(resolve(crlFile));
-  const error = revoked?.problem([]);
+  const error = await revoked?.problem([]);
   if (error) logger.warn({}, error);
   return { revoked, commonNames, hostnames, ...(checksSource === undefined ? {} : { checksSource }) };
 }
