@@ -23,6 +23,9 @@ import { Keyspace } from "../state-machine/keyspace.ts";
 import { BootstrapId } from "./bootstrap-id.ts";
 import { type EngineChoice, parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
 import { encodeDescription } from "./cluster-description.ts";
+import { DirectoryMonitor } from "./disk/directory-monitor.ts";
+import type { GuardedDisk } from "./disk/guarded-disk.ts";
+import { stallCheck } from "./disk/stall-check.ts";
 import { unlessDiskStaysFull } from "./disk-full-deadline.ts";
 import { forceNewCluster, makeSoleMember } from "./force-new-cluster.ts";
 import { type Identity, identify } from "./identify.ts";
@@ -47,6 +50,8 @@ export interface MemberDependencies {
   /** Computes the CRC-32 of peer frames. Default: the transport's own implementation. */
   readonly checksum?: Checksum;
   readonly tuning?: Partial<MemberTuning>;
+  /** The environment's disk, if it can detect that the data directory is gone. */
+  readonly guardedDisk?: GuardedDisk;
 }
 
 /** Options for stopping a member. */
@@ -106,7 +111,7 @@ export async function assemble(options: MemberOptions, dependencies: MemberDepen
 
 async function build(
   options: MemberOptions,
-  { environment, engines, openServer, checksum, tuning: overrides = {} }: MemberDependencies,
+  { environment, engines, openServer, checksum, guardedDisk, tuning: overrides = {} }: MemberDependencies,
   cleanups: (() => Promise<void>)[],
 ): Promise<RunningMember> {
   const { clock, logger } = environment;
@@ -253,6 +258,16 @@ async function build(
   trackRepairability(running, storage);
   const stopReporting = reportUntilRepaired(running, environment, options.dataDir);
   cleanups.push(async () => stopReporting());
+  const diskOptions = { clock, logger, dataDir: options.dataDir };
+  const monitor =
+    guardedDisk && new DirectoryMonitor({ ...diskOptions, disk: guardedDisk, replica: running, failed: fail });
+  cleanups.push(async () => monitor?.stop());
+  const checkStall = stallCheck({
+    ...diskOptions,
+    limitMs: settings.diskStallMs,
+    probe: () => storage.probe(),
+    isLogStalled: () => running.status().engine.diskStalled,
+  });
   running.start();
   joinTransport?.start();
 
@@ -265,6 +280,7 @@ async function build(
       member: options,
       surveyPeers: () => surveyPeers(running, environment),
       unconfirmedState,
+      diskProblem: async () => monitor?.problem ?? (await checkStall()),
       quotaBytes,
       maxPendingBytes: tuning.maxPendingBytes,
       keyReserveBytes: tuning.keyReserveBytes,
@@ -281,6 +297,7 @@ async function build(
   const stopPublishing = publish(running, clock, { ...attributes, bootstrap: bootstrapId.proposal });
 
   const stop = async (stopOptions: StopOptions = {}): Promise<void> => {
+    monitor?.stop();
     stopPublishing();
     stopReporting();
     if (stopOptions.handOver ?? true) await transferLeadershipIfLeader(running, environment);

@@ -13,6 +13,8 @@ export interface HealthContext {
   readonly replica: Replica;
   readonly view: ClusterView;
   readonly checked?: CheckObserver;
+  /** Resolves to the reason why the member cannot write to its data directory, or to null. */
+  readonly diskProblem?: (() => Promise<FailureReason>) | undefined;
 }
 
 /** The reason why a check failed, or null if it passed. */
@@ -21,11 +23,16 @@ export type FailureReason = string | null;
 export interface Check {
   readonly name: string;
   readonly run: () => Promise<FailureReason>;
+  /** Set for a check that etcd lacks. A listing omits it while it passes, and then equals etcd's. */
+  readonly isExtra?: true;
 }
 
+/** The time limit of the read check on a stalled member, which may be unable to apply what the read waits for. */
+const STALLED_READ_TIMEOUT_MS = 500;
+
 /**
- * Runs the `/health` check: alarms first, then the presence of a leader, then a linearizable read. With `serializable`,
- * skips the leader check and reads locally. `exclude` lists the alarms to ignore.
+ * Runs the `/health` check: alarms first, then the presence of a leader, then the disk, then a linearizable read. With
+ * `serializable`, only checks alarms and reads locally. `exclude` lists the alarms to ignore.
  */
 export async function checkHealth(
   context: HealthContext,
@@ -36,6 +43,8 @@ export async function checkHealth(
     if (!options.exclude.has(name)) return `ALARM ${name}`;
   }
   if (!options.serializable && !context.view.hasLeader) return "RAFT NO LEADER";
+  const diskProblem = options.serializable ? null : await context.diskProblem?.();
+  if (diskProblem) return `DISK ERROR:${diskProblem}`;
   const reason = options.serializable ? serializableRead(context) : await linearizableRead(context);
   return reason === null ? null : `RANGE ERROR:${reason}`;
 }
@@ -59,6 +68,7 @@ export function readyChecks(context: HealthContext): Check[] {
       name: "non_learner",
       run: () => Promise.resolve(context.view.isLearner ? "not supported for learner" : null),
     },
+    { name: "disk", run: async () => (await context.diskProblem?.()) ?? null, isExtra: true },
   ]);
 }
 
@@ -67,11 +77,11 @@ function serializableCheck(context: HealthContext): Check {
 }
 
 function withObserver({ checked }: HealthContext, probe: "livez" | "readyz", checks: readonly Check[]): Check[] {
-  return checks.map(({ name, run }) => ({
-    name,
+  return checks.map((check) => ({
+    ...check,
     run: async () => {
-      const reason = await run();
-      checked?.(probe, name, reason === null);
+      const reason = await check.run();
+      checked?.(probe, check.name, reason === null);
       return reason;
     },
   }));
@@ -123,6 +133,7 @@ function linearizableRead({ replica, view }: HealthContext): Promise<FailureReas
   const unsubscribe = view.onChange(() => {
     if (!view.hasLeader) resolve(etcdErrors.leaderChanged().message);
   });
-  replica.linearize((error) => resolve(error?.message ?? null));
+  const options = replica.status().engine.diskStalled ? { timeoutMs: STALLED_READ_TIMEOUT_MS } : {};
+  replica.linearize((error) => resolve(error?.message ?? null), options);
   return promise.finally(unsubscribe);
 }

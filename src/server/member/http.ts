@@ -166,10 +166,11 @@ async function sendProbe(
   checks: readonly Check[],
   query: URLSearchParams,
 ): Promise<void> {
-  const results = await Promise.all(checks.map(async ({ name, run }) => ({ name, reason: await run() })));
+  const results = await Promise.all(checks.map(async (check) => ({ ...check, reason: await check.run() })));
   const failed = results.some(({ reason }) => reason !== null);
   if (!failed && !query.has("verbose")) return send(exchange, 200, TEXT_TYPE, "ok\n");
-  const lines = results.map(({ name, reason }) => (reason === null ? `[+]${name} ok` : `[-]${name} failed: ${reason}`));
+  const listed = results.filter(({ isExtra, reason }) => !isExtra || reason !== null || checks.length === 1);
+  const lines = listed.map(({ name, reason }) => (reason === null ? `[+]${name} ok` : `[-]${name} failed: ${reason}`));
   lines.push(failed ? `${probe} check failed` : "ok");
   send(exchange, failed ? 503 : 200, TEXT_TYPE, `${lines.join("\n")}\n`);
 }

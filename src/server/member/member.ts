@@ -11,6 +11,7 @@ import { nullLogger } from "../../shared/node/logger.ts";
 import { engines } from "../consensus/engines.ts";
 import { crc32 } from "../peers/checksum.ts";
 import { assemble, type MemberDependencies, type RunningMember } from "./assemble.ts";
+import { GuardedDisk } from "./disk/guarded-disk.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { tuningForCapacity } from "./member-tuning.ts";
 import { fitTuning } from "./memory-budget.ts";
@@ -48,8 +49,10 @@ export async function startMemberWithServer(
   const { clients, peerNetwork, [Symbol.dispose]: disposeTls } = await stayAlive(openTlsContexts(options, logger));
   const start = async (): Promise<RunningMember> => {
     const tuning = tuningForCapacity(await diskCapacity(resolve(options.dataDir)));
+    const disk = new GuardedDisk();
     return await assemble(options, {
-      environment: nodeEnvironment({ logger, network: peerNetwork }),
+      environment: { ...nodeEnvironment({ logger, network: peerNetwork }), disk },
+      guardedDisk: disk,
       engines,
       openServer: (serverOptions) => openServer({ ...serverOptions, encryption: clients }),
       checksum: frameChecksum,

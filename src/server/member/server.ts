@@ -14,6 +14,7 @@ import type { Replica } from "../replica/interface.ts";
 import { createRejectionLogger, descriptorLimit, maxConnectionsPerPort } from "./connection-limit.ts";
 import { Gateway } from "./gateway.ts";
 import { createGrpcListener, type GrpcListener, type Method } from "./grpc-listener.ts";
+import type { HealthContext } from "./health-checks.ts";
 import { createHttpListener, type HttpListener } from "./http.ts";
 import { HttpAccess } from "./http-access.ts";
 import { type ListenerPlan, planListeners } from "./listeners.ts";
@@ -33,6 +34,7 @@ export interface ServerOptions extends MethodOptions {
   readonly maxUnreadBytes?: number;
   /** Maximum number of connections per port. Default: 10,000, or fewer if the file descriptor limit requires it. */
   readonly maxConnections?: number;
+  readonly diskProblem?: HealthContext["diskProblem"];
 }
 
 export interface StartOptions {
@@ -106,6 +108,7 @@ export async function startServer(start: StartOptions): Promise<RunningServer> {
     healthSucceeded: metrics.healthSucceeded,
     healthFailed: metrics.healthFailed,
     checked: metrics.checked,
+    diskProblem: options.diskProblem,
   };
   const http = createHttpListener({
     ...statusOptions,

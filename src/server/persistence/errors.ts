@@ -27,6 +27,11 @@ export function isBusy(error: unknown): boolean {
   return codeOf(error) === "EBUSY";
 }
 
+/** Returns true if a call was abandoned because the member is stopping. */
+export function isCanceled(error: unknown): boolean {
+  return codeOf(error) === "ECANCELED" || (isError(error) && isCanceled(error.cause));
+}
+
 function codeOf(error: unknown): unknown {
   return isError(error) && "code" in error ? error.code : undefined;
 }

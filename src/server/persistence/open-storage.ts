@@ -226,7 +226,11 @@ class MemberStorage implements Storage {
   recordRepairable(isRepairable: boolean): void {
     if (this.#tail.isRepairable === isRepairable) return;
     this.#tail.isRepairable = isRepairable;
-    this.#wal.hintNow();
+    void this.#wal.hintNow();
+  }
+
+  probe(): Promise<void> {
+    return this.#wal.hintNow();
   }
 
   finish(): Promise<void> {

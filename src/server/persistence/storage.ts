@@ -115,6 +115,8 @@ export interface Storage {
   readonly bytes: number;
   /** Persists whether peers can repair this member. A later startup uses the value if it cannot read the membership. */
   recordRepairable(isRepairable: boolean): void;
+  /** Makes a small durable write, to find out whether the disk responds. Never rejects. */
+  probe(): Promise<void>;
   /**
    * Stops accepting writes, and resolves when the queued writes are durable or abandoned. On a full disk they are
    * retried once, and then snapshot commits that wait for the log are rejected so that their callers can finish. There

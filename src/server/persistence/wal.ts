@@ -6,7 +6,7 @@
  * fatal, because the disk's contents are then unknown and a retried sync may falsely report success.
  */
 import type { GroupId } from "../../environment.ts";
-import { asError, isFull, storageFailed } from "./errors.ts";
+import { asError, isCanceled, isFull, storageFailed } from "./errors.ts";
 import { retryMs } from "./preallocator.ts";
 import { type ChainContext, type ChainStart, type LogItem, SegmentChain } from "./segment-chain.ts";
 import type { StorageEvents } from "./storage.ts";
@@ -124,10 +124,10 @@ export class Wal {
     this.#segments.freeSpace();
   }
 
-  /** Starts to write the tail hint. */
-  hintNow(): void {
-    if (this.#state.type !== "open") return;
-    this.#hintWrite = this.#hintWrite.then(() => this.#writeHint());
+  /** Writes the tail hint. Never rejects. */
+  hintNow(): Promise<void> {
+    if (this.#state.type === "open") this.#hintWrite = this.#hintWrite.then(() => this.#writeHint());
+    return this.#hintWrite;
   }
 
   /** Fails the log permanently. No further write becomes durable. */
@@ -139,6 +139,7 @@ export class Wal {
     this.#queue = [];
     for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
     this.#wakeRetry?.();
+    if (isCanceled(cause)) return;
     logger.error({ error: cause.message, directory }, "the write-ahead log failed");
     events.failed(error);
   }
@@ -277,7 +278,7 @@ export class Wal {
     this.#hintScheduled = true;
     this.#context.clock.after(hintDelayMs, () => {
       this.#hintScheduled = false;
-      this.hintNow();
+      void this.hintNow();
     });
   }
 

@@ -14,7 +14,7 @@
  * member's batches in sequence order and ignores duplicates (`ForwardDeduplicator`).
  */
 import type { MemberId } from "../../environment.ts";
-import { InvariantViolation } from "../../errors.ts";
+import { InvariantViolation, type QuorateError } from "../../errors.ts";
 import { PendingMap } from "../../shared/collections/pending-map.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
@@ -277,18 +277,20 @@ export class Proposals {
   }
 
   /**
-   * Fails all commands when the replica stops. Commands that were never sent had no effect. Commands in flight may
-   * still be committed by other members.
+   * Fails all commands when the replica stops or cannot write. Commands that were never sent had no effect. Commands in
+   * flight may still be committed.
    */
-  stop(revision: number): void {
+  stop(
+    revision: number,
+    unsent: QuorateError = etcdErrors.serverStopped(),
+    inFlight: QuorateError = etcdErrors.timeout(),
+  ): void {
     const waiting = this.#waiting;
     const sent = [...this.#inFlight.values()].flatMap((batch) => batch.commands);
     this.#waiting = [];
     this.#inFlight.clear();
-    for (const pending of waiting) {
-      this.#complete(pending, { type: "error", revision, error: etcdErrors.serverStopped() });
-    }
-    for (const pending of sent) this.#complete(pending, { type: "error", revision, error: etcdErrors.timeout() });
+    for (const pending of waiting) this.#complete(pending, { type: "error", revision, error: unsent });
+    for (const pending of sent) this.#complete(pending, { type: "error", revision, error: inFlight });
   }
 
   #complete(pending: PendingCommand, result: CommandResult): void {

@@ -5,6 +5,7 @@
  */
 
 import type { Clock, GroupId, MemberId } from "../../environment.ts";
+import type { QuorateError } from "../../errors.ts";
 import { PendingMap } from "../../shared/collections/pending-map.ts";
 import type { Input, Refusal, Status } from "../consensus/engine.ts";
 import { FrameKind, type Transport } from "../peers/transport.ts";
@@ -219,9 +220,10 @@ export class Proposer {
     return this.#proposals.expire(now, hasLeader, revision);
   }
 
-  stop(revision: number): void {
+  /** Fails all pending commands. See `Proposals.stop`. */
+  stop(revision: number, unsent?: QuorateError, inFlight?: QuorateError): void {
     this.#delay.reset();
-    this.#proposals.stop(revision);
+    this.#proposals.stop(revision, unsent, inFlight);
   }
 
   /** Counts the waiting commands, but stops at a full round, because an overloaded member has thousands. */

@@ -20,8 +20,7 @@ export class Rejections {
     this.#revision = revision;
   }
 
-  add(done: Done, reason: "stopped" | "overloaded"): void {
-    const error = reason === "stopped" ? etcdErrors.serverStopped() : this.#overloaded;
+  add(done: Done, error: QuorateError = this.#overloaded): void {
     if (this.#waiting.push({ done, error }) === 1) this.#clock.soon(() => this.#flush());
   }
 

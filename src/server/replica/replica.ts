@@ -13,7 +13,7 @@
  */
 
 import type { Clock, ClusterId, Logger, MemberId } from "../../environment.ts";
-import type { QuorateError } from "../../errors.ts";
+import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import type { Effects, Engine, Input, Refusal } from "../consensus/engine.ts";
@@ -89,6 +89,7 @@ export class GroupReplica implements Replica {
   #mayHaveEffects = true;
   #stopped = false;
   #diskFull = false;
+  #refusal: QuorateError | null = null;
 
   constructor(baseOptions: ReplicaOptions) {
     const { environment, group, memberId } = baseOptions;
@@ -265,13 +266,24 @@ export class GroupReplica implements Replica {
     this.#diskFull = isFull;
   }
 
+  /** Fails proposals and lease renewals with `error`, until this is called with null. */
+  refuseWrites(error: QuorateError | null): void {
+    this.#refusal = error;
+    if (error === null) return;
+    // Clients treat this status as an unknown outcome. A command that is in the log takes effect if writes resume.
+    const unknown = new QuorateError("DATA_LOSS", GrpcStatus.dataLoss, error.message);
+    this.#proposer.stop(this.keyspace.revision, error, unknown);
+  }
+
   // ── The Replica interface ──────────────────────────────────────────────────────────────────────────────────────────
 
   propose(command: Uint8Array, done: (result: CommandResult) => void, options: ProposeOptions = {}): void {
+    // The leader's own commands wait instead, because some are proposed again as soon as they fail.
+    if (this.#refusal !== null && options.onlyInEpoch === undefined) return this.#rejections.add(done, this.#refusal);
     if (!this.#stopped && this.#proposer.add(command, done, this.#deadline(options), options))
       return this.#scheduler.wake();
     this.counters.proposalsFailed++;
-    this.#rejections.add(done, this.#stopped ? "stopped" : "overloaded");
+    this.#rejections.add(done, this.#stopped ? etcdErrors.serverStopped() : undefined);
   }
 
   linearize(done: (error: QuorateError | null) => void, options: CallOptions = {}): void {
@@ -282,7 +294,7 @@ export class GroupReplica implements Replica {
   }
 
   renewLease(id: LeaseId): Promise<number> {
-    return this.#leaderCalls.renewLease(id);
+    return this.#refusal === null ? this.#leaderCalls.renewLease(id) : Promise.reject(this.#refusal);
   }
 
   leaseTimeToLive(id: LeaseId): Promise<{ grantedTtl: number; ttl: number } | null> {

@@ -22,6 +22,7 @@ const readFile = promisify(fs.read);
 const writePieces = promisify(fs.writev);
 const truncateFile = promisify(fs.ftruncate);
 const statFile = promisify(fs.fstat);
+const statPath = promisify(fs.stat);
 
 export const nodeDisk: Disk = {
   open: openNodeFile,
@@ -60,7 +61,7 @@ export const nodeDisk: Disk = {
   lock: lockDirectory,
 };
 
-async function openNodeFile(path: string, mode: "read" | "write" | "create"): Promise<DiskFile> {
+export async function openNodeFile(path: string, mode: "read" | "write" | "create"): Promise<NodeFile> {
   const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
   const flags = mode === "read" ? O_RDONLY : mode === "write" ? O_RDWR | O_CREAT : O_RDWR | O_CREAT | O_EXCL;
   return new NodeFile(path, await openFile(path, flags, 0o600));
@@ -96,7 +97,7 @@ async function isDirectory(path: string): Promise<boolean> {
   }
 }
 
-class NodeFile implements DiskFile {
+export class NodeFile implements DiskFile {
   readonly path: string;
   readonly #descriptor: number;
   /**
@@ -105,6 +106,7 @@ class NodeFile implements DiskFile {
    */
   #direct: DirectWriter | null | undefined;
   #directDescriptor: NodeDirectDescriptor | null = null;
+  #identity: fs.BigIntStats | null = null;
 
   constructor(path: string, descriptor: number) {
     this.path = path;
@@ -113,6 +115,15 @@ class NodeFile implements DiskFile {
 
   async size(): Promise<number> {
     return (await statFile(this.#descriptor)).size;
+  }
+
+  /** Returns true if `path` leads to this file. Rejects if nothing is there. */
+  async isAt(path: string): Promise<boolean> {
+    const { dev, ino } = await statPath(path, { bigint: true });
+    if (this.#identity?.ino === ino && this.#identity.dev === dev) return true;
+    // Ask again after a mismatch, because some file systems renumber an open file.
+    this.#identity = await statFile(this.#descriptor, { bigint: true });
+    return this.#identity.ino === ino && this.#identity.dev === dev;
   }
 
   async read(into: Uint8Array, offset: number): Promise<number> {
