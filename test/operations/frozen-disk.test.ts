@@ -87,6 +87,7 @@ describe("on a frozen file system", { skip }, () => {
       await until("the stall is logged", () => assert.match(member.log, /is stalled/));
     });
     await until("the member is ready", async () => assert.match(await probe(member, "readyz"), /^200/));
+    assert.match(await probe(member, "metrics"), /etcd_server_healthcheck\{name="disk",type="readyz"\} 1/);
     await until("the log file is complete", () => assert.match(logFile(), /is stalled.*responds again/s));
   });
 

@@ -7,7 +7,7 @@ import type { Replica } from "../replica/interface.ts";
 import { AlarmType } from "../state-machine/alarms.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
-export type CheckObserver = (probe: "livez" | "readyz", name: string, passed: boolean) => void;
+export type CheckObserver = (probe: "livez" | "readyz", check: Check, passed: boolean) => void;
 
 export interface HealthContext {
   readonly replica: Replica;
@@ -81,7 +81,7 @@ function withObserver({ checked }: HealthContext, probe: "livez" | "readyz", che
     ...check,
     run: async () => {
       const reason = await check.run();
-      checked?.(probe, check.name, reason === null);
+      checked?.(probe, check, reason === null);
       return reason;
     },
   }));

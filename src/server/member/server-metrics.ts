@@ -35,12 +35,16 @@ export function createServerMetrics(
   healthFailed.add(0);
   const lastResult = metrics.gauges("etcd_server_healthcheck", "Whether a check passed when it last ran: 1 or 0.");
   const results = metrics.counter("etcd_server_healthchecks_total", "Number of /livez and /readyz checks.");
+  const failedChecks = new Set<string>();
   return {
     text: () => metrics.text(),
     meter: addCallMetrics(metrics, clock, level === "extensive"),
     healthSucceeded,
     healthFailed,
-    checked: (type, name, passed) => {
+    checked: (type, { name, isExtra }, passed) => {
+      // A check that etcd lacks has no series until it first fails.
+      if (!passed) failedChecks.add(name);
+      if (isExtra && !failedChecks.has(name)) return;
       lastResult({ name, type }).value = Number(passed);
       results.add(1, { name, status: passed ? "success" : "error", type });
     },
