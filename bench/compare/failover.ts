@@ -3,6 +3,7 @@
  * earlier responses: a client that waited would measure its own timeout. The result is the longest gap between two
  * acknowledgements.
  */
+import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterUnderTest } from "../../test/support/cluster.ts";
 import { eventually } from "../../test/support/eventually.ts";
 import { OpenLoopWriter } from "./open-loop-writer.ts";
@@ -11,6 +12,8 @@ import type { Workload } from "./workload.ts";
 
 /** How long writes must succeed after the fault, so that a second interruption is measured too. */
 const RECOVERED_MS = 500;
+/** How much longer a frozen leader stays frozen. Members wait longer for the next leader if it resumes within 1 s. */
+const FROZEN_MS = 500;
 const WITHIN_MS = 30_000;
 
 /** `kill` closes the leader's sockets. `freeze` leaves them open and silent, as the loss of its machine does. */
@@ -33,7 +36,9 @@ async function pauseInWrites(cluster: ClusterUnderTest, fault: Fault, steadyMs: 
     await eventually("puts are acknowledged again", () => writer.assertSteady(RECOVERED_MS, failedAt), {
       withinMs: WITHIN_MS,
     });
-    return writer.longestGap(failedAt);
+    const gapMs = writer.longestGap(failedAt);
+    if (fault === "freeze") await delay(FROZEN_MS);
+    return gapMs;
   } finally {
     await writer.stop();
     if (leader.isRunning) leader.resume();

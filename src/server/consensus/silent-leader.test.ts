@@ -17,13 +17,15 @@ function pauseFor(cluster: Cluster, ids: bigint[], ms: number): void {
   for (const id of ids) cluster.resume(id);
 }
 
-/** Freezes the leader until a successor has committed an entry, and returns how long that took. */
+/** Freezes the leader for longer than the election timeout, and returns how soon a successor committed an entry. */
 function failover(cluster: Cluster): number {
   const { leader, time } = cluster;
   cluster.pause(leader);
   cluster.runUntil(() => cluster.leader !== leader && cluster.engine(cluster.leader).status.settled, 5_000, "a leader");
+  const ms = cluster.time - time;
+  cluster.run(1_000);
   cluster.resume(leader);
-  return cluster.time - time;
+  return ms;
 }
 
 for (const [name, kind] of engines) {
@@ -99,6 +101,33 @@ for (const [name, kind] of engines) {
       cluster.heal();
       cluster.run(3_000);
       assert.deepEqual([suspicions(cluster), epochs(cluster)], [1, before]);
+    });
+
+    for (const size of [3, 5]) {
+      it(`is not replaced for short pauses once a majority has seen one, with ${size} members`, () => {
+        for (const [pauseMs, periodMs] of [
+          [500, 2_000],
+          [700, 5_000],
+          [850, 10_000],
+        ]) {
+          const cluster = start(size, { voters: [1n, 2n, 3n, 4n, 5n].slice(0, size) });
+          const leaders = [cluster.leader];
+          for (let round = 0; round < 4; round++) {
+            pauseFor(cluster, [cluster.leader], pauseMs);
+            cluster.run(periodMs - pauseMs);
+            if (cluster.leader !== leaders.at(-1)) leaders.push(cluster.leader);
+          }
+          // Each election teaches at least the paused leader and its successor.
+          assert.ok(leaders.length >= 2 && leaders.length <= (size + 1) / 2, `${pauseMs} ms every ${periodMs} ms`);
+        }
+      });
+    }
+
+    it("is replaced within 500 ms again once a false suspicion is 80 s old", () => {
+      const cluster = start(1);
+      pauseFor(cluster, [cluster.leader], 700);
+      cluster.run(80_000);
+      assert.ok(failover(cluster) < 500);
     });
 
     it("is given more time after it has paused, until its timing has been regular for long", () => {

@@ -5,6 +5,7 @@ import { isMember } from "../consensus/membership.ts";
 import type { ApplierEvents } from "./applier.ts";
 import type { Replica } from "./interface.ts";
 import type { LeaderTracker } from "./leader-tracker.ts";
+import type { LeaseCarryOver } from "./lease-carry-over.ts";
 import type { Leasing } from "./leasing.ts";
 import type { LogTrimmer } from "./log-trimmer.ts";
 import type { Peers } from "./peers.ts";
@@ -24,6 +25,7 @@ interface Parts {
   readonly leaderTracker: LeaderTracker;
   readonly reconfigurations: Reconfigurations;
   readonly leasing: Leasing;
+  readonly carryOver: LeaseCarryOver;
   readonly removed: () => void;
   readonly step: (input: Input) => void;
   readonly failed: (error: unknown) => void;
@@ -43,6 +45,7 @@ export function applierEvents(replica: Replica, parts: Parts): ApplierEvents {
     entryApplied: (entry) => {
       recoveredAuth.applied(entry);
       proposer.epochApplied(entry.epoch);
+      parts.carryOver.entryApplied(entry.epoch);
       snapshots.entryApplied(entry.data.length);
       trimmer.entryApplied(entry.index, entry.data.length);
     },
@@ -62,6 +65,7 @@ export function applierEvents(replica: Replica, parts: Parts): ApplierEvents {
     compacted: () => watches.compacted(),
     installed: (meta) => {
       recoveredAuth.applied(meta);
+      parts.carryOver.snapshotInstalled(meta.epoch);
       proposer.outcomeLost(replica.keyspace.revision);
       watches.replaceSource(replica.keyspace);
       updatePeers();

@@ -1,16 +1,20 @@
 /**
- * Handlers for the requests that other members send to the leader. Arguments come from the network, so they are
- * validated.
+ * Handlers for the requests that other members send to the leader, and that a leader sends to its predecessor.
+ * Arguments come from the network, so they are validated.
  */
 import type { MemberId } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { MemberChange } from "./interface.ts";
 import type { LeaderCalls } from "./leader-calls.ts";
+import type { LeaseCarryOver } from "./lease-carry-over.ts";
 import { Operation, type RpcHandler } from "./peer-rpc.ts";
 
-/** @param calls returns the `LeaderCalls`; it is not called before the first request */
-export function leaderHandlers(calls: () => LeaderCalls): ReadonlyMap<number, RpcHandler> {
+/** Neither `calls` nor `carryOver` is called before the first request. */
+export function leaderHandlers(
+  calls: () => LeaderCalls,
+  carryOver: () => LeaseCarryOver,
+): ReadonlyMap<number, RpcHandler> {
   /** A request is forwarded at most once: a member that is not the leader rejects it with NOT_LEADER. */
   const asLeader =
     (handler: (args: Record<string, unknown>, from: MemberId) => Promise<unknown>): RpcHandler =>
@@ -32,6 +36,13 @@ export function leaderHandlers(calls: () => LeaderCalls): ReadonlyMap<number, Rp
       Operation.changeMembership,
       asLeader(async (args) => (await calls().changeMembership(toChange(args))).member.id.toString()),
     ],
+    [
+      Operation.leaseReport,
+      async (args) => {
+        const { epoch, offset } = (args ?? {}) as Record<string, unknown>;
+        return await carryOver().report({ epoch: toCount(epoch), offset: toCount(offset) });
+      },
+    ],
   ]);
 }
 
@@ -46,6 +57,11 @@ function malformed(description: string): QuorateError {
 function toId(value: unknown): bigint {
   if (typeof value === "string" && /^-?\d{1,20}$/.test(value)) return BigInt(value);
   throw malformed(`id ${String(value)}`);
+}
+
+function toCount(value: unknown): number {
+  if (typeof value === "number" && Number.isSafeInteger(value) && value >= 0) return value;
+  throw malformed(`number ${String(value)}`);
 }
 
 function toChange(args: Record<string, unknown>): MemberChange {

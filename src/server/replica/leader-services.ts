@@ -3,9 +3,10 @@
 import type { Input } from "../consensus/engine.ts";
 import type { Replica } from "./interface.ts";
 import { LeaderCalls } from "./leader-calls.ts";
+import { type LeaderPorts, LeaseCarryOver } from "./lease-carry-over.ts";
 import { Leasing } from "./leasing.ts";
 import type { ReplicaOptions } from "./options.ts";
-import type { PeerRpc } from "./peer-rpc.ts";
+import { Operation, type PeerRpc } from "./peer-rpc.ts";
 import { Reconfigurations } from "./reconfigurations.ts";
 
 interface Ports {
@@ -19,15 +20,32 @@ export function leaderServices(
   replica: Replica,
   { environment: { clock }, engine, strictReconfigCheck, maxLearners, callTimeoutMs }: ReplicaOptions,
   { rpc, step, wake, stopped }: Ports,
-): { readonly leasing: Leasing; readonly reconfigurations: Reconfigurations; readonly calls: LeaderCalls } {
+): {
+  readonly leasing: Leasing;
+  readonly carryOver: LeaseCarryOver;
+  readonly reconfigurations: Reconfigurations;
+  readonly calls: LeaderCalls;
+} {
   const { counters } = replica;
   const reconfigurations = new Reconfigurations(step);
-  const leasing = new Leasing({
+  const shared: LeaderPorts = {
     clock,
     keyspace: () => replica.keyspace,
-    leaderEpoch: () => (engine.status.role === "leader" ? engine.status.epoch : 0),
-    propose: (command, epoch, done) => replica.propose(command, done, { onlyInEpoch: epoch }),
+    leaderEpoch: () => (engine.status.role === "leader" && !stopped() ? engine.status.epoch : 0),
     linearize: (done) => replica.linearize(done),
+  };
+  const carryOver: LeaseCarryOver = new LeaseCarryOver({
+    ...shared,
+    members: () => replica.keyspace.members.list().map(({ id }) => id),
+    requestReport: (member, request) =>
+      member === replica.memberId
+        ? carryOver.report(request)
+        : rpc.call(member, Operation.leaseReport, request, callTimeoutMs),
+  });
+  const leasing = new Leasing({
+    ...shared,
+    carryOver,
+    propose: (command, epoch, done) => replica.propose(command, done, { onlyInEpoch: epoch }),
     expired: () => {
       counters.leasesExpired++;
     },
@@ -49,5 +67,5 @@ export function leaderServices(
     maxLearners,
     timeoutMs: callTimeoutMs,
   });
-  return { leasing, reconfigurations, calls };
+  return { leasing, carryOver, reconfigurations, calls };
 }

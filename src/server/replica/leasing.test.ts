@@ -21,6 +21,7 @@ function setupLeader() {
     propose: (command, epoch) => state.proposed.push({ command: decodeCommand(command).type, epoch }),
     linearize: (done) => done(null),
     expired: () => {},
+    carryOver: { keep() {}, fetch() {}, tick() {} },
   });
   leasing.promote();
   return { state, leasing };

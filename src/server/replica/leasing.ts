@@ -1,34 +1,30 @@
 /**
  * Lease expiry. Only the leader counts down TTLs. It proposes the revocation of expired leases, and checkpoints the
- * remaining TTL of long leases so that a new leader does not restart them from their full TTL.
+ * remaining TTL of long leases so that a new leader does not restart them from their full TTL. A predecessor that is
+ * still running reports the remaining time of all leases (`lease-carry-over.ts`).
  *
  * The leader serves renewals and time-to-live requests only after confirming its leadership, because a deposed leader
  * must not extend a lease that its successor lets expire.
  */
-import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import { clusterCommand } from "../state-machine/command.ts";
-import type { CommandResult, Keyspace } from "../state-machine/keyspace.ts";
+import type { CommandResult } from "../state-machine/keyspace.ts";
 import { Lessor } from "../state-machine/lessor.ts";
+import type { LeaderPorts, LeaseCarryOver } from "./lease-carry-over.ts";
 
 /** Maximum number of revocations proposed per tick. */
 const MAX_EXPIRED_PER_TICK = 100;
 
-export interface LeasingPorts {
-  readonly clock: Clock;
-  readonly keyspace: () => Keyspace;
-  /** Returns the current epoch if the engine is the leader, otherwise 0. */
-  readonly leaderEpoch: () => number;
+export interface LeasingPorts extends LeaderPorts {
   /**
    * Proposes a command that is valid only in `epoch`. A decision based on one leader's clock must not take effect under
    * the next leader.
    */
   readonly propose: (command: Uint8Array, epoch: number, done: (result: CommandResult) => void) => void;
-  /** Calls `done` once the leadership is confirmed and this member has applied all committed entries. */
-  readonly linearize: (done: (error: QuorateError | null) => void) => void;
   readonly expired: () => void;
+  readonly carryOver: Pick<LeaseCarryOver, "keep" | "fetch" | "tick">;
 }
 
 /** A caller that is waiting for an expired lease to be revoked. */
@@ -68,10 +64,12 @@ export class Leasing {
     this.demote();
     this.#epoch = epoch;
     this.#lessor.promote(this.#ports.clock.now(), this.#ports.keyspace().leases.list());
+    this.#ports.carryOver.fetch(epoch, (id, ms) => this.#lessor.shorten(id, this.#ports.clock.now() + ms));
   }
 
   demote(): void {
     if (this.#epoch === 0) return;
+    this.#ports.carryOver.keep(this.#epoch, this.#lessor.deadlines());
     this.#epoch = 0;
     this.#lessor.demote();
     const waiting = [...this.#revocationWaiters.values()].flat();
@@ -102,6 +100,7 @@ export class Leasing {
   }
 
   tick(): void {
+    this.#ports.carryOver.tick();
     const { epoch } = this;
     if (epoch === 0) return;
     const now = this.#ports.clock.now();

@@ -18,7 +18,13 @@ const decoder = new TextDecoder();
  * The RPC operations. The numbers are part of the wire format. Do not reuse 6: a leader of 0.2 sends it before it compacts
  * unused history, and keeps that history as long as a member does not respond.
  */
-export const Operation = { renewLease: 1, leaseTimeToLive: 2, changeMembership: 3, retainedIndex: 5 } as const;
+export const Operation = {
+  renewLease: 1,
+  leaseTimeToLive: 2,
+  changeMembership: 3,
+  retainedIndex: 5,
+  leaseReport: 7,
+} as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 
 /** Maximum size of one request or response, in bytes. */

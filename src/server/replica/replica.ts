@@ -139,7 +139,11 @@ export class GroupReplica implements Replica {
       leaderEpoch: () => this.leasing.epoch,
     });
     this.#maintenance = maintenance;
-    this.#rpc = new PeerRpc(options, new Map([...leaderHandlers(() => this.#leaderCalls), ...maintenance.handlers]));
+    const handlers = leaderHandlers(
+      () => this.#leaderCalls,
+      () => leader.carryOver,
+    );
+    this.#rpc = new PeerRpc(options, new Map([...handlers, ...maintenance.handlers]));
     const leader = leaderServices(this, options, { rpc: this.#rpc, step, wake, stopped: () => this.#stopped });
     this.leasing = leader.leasing;
     this.#reconfigurations = leader.reconfigurations;
@@ -156,6 +160,7 @@ export class GroupReplica implements Replica {
       leaderTracker: this.#leaderTracker,
       reconfigurations: this.#reconfigurations,
       leasing: this.leasing,
+      carryOver: leader.carryOver,
       removed: () => options.events.removed(),
       step,
       failed,

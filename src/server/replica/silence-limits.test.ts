@@ -17,6 +17,8 @@ async function writeOutage(cluster: TestCluster): Promise<number> {
   cluster.network.isolate(leader);
   assert.equal((await cluster.run(leader === 1n ? 2n : 1n, put("a", "1"))).type, "put");
   const ms = cluster.clock.now() - startedAt;
+  // A leader that returns within the election timeout would teach the others to wait longer.
+  await cluster.timeline.run(1_000);
   cluster.network.heal();
   await cluster.timeline.run(300);
   return ms;

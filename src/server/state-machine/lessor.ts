@@ -7,8 +7,8 @@
  *                └renew┘
  *
  * A new leader restarts each lease from its last checkpoint or, if there is none, with its full TTL, because clients
- * could not renew while there was no leader. The caller passes the time as an argument, in milliseconds on a monotonic
- * clock.
+ * could not renew while there was no leader. It may then `shorten` those that it has not renewed. The caller passes the
+ * time as an argument, in milliseconds on a monotonic clock.
  */
 
 import type { LeaseId } from "../../shared/wire/kv.ts";
@@ -35,6 +35,8 @@ const RATE_WINDOW_MS = 500;
  * A new leader spreads deadlines to use at most this fraction of the expiry rate, leaving the rest for normal expiries.
  */
 const PROMOTION_SHARE = 0.75;
+/** `shorten` leaves clients this long after the promotion to reach the new leader. */
+const MIN_INHERITED_MS = 1_000;
 
 /** A lease's entry in the expiry heap or the checkpoint heap. */
 class LeaseTimer implements DeadlineEntry {
@@ -60,6 +62,8 @@ class TrackedLease {
    * predates the last renewal, and its reset (a checkpoint with `remainingTtl` 0) has not been applied yet.
    */
   checkpointed: "no" | "yes" | "void";
+  /** True if the deadline dates from the promotion: this leader has neither granted nor renewed the lease. */
+  isInherited = false;
 
   constructor(stored: Lease, deadline: number) {
     this.id = stored.id;
@@ -76,6 +80,7 @@ export class Lessor {
   readonly #checkpointMs: number;
   readonly #graceMs: number;
   #isLeader = false;
+  #promotedAt = 0;
   readonly #leases = new Map<LeaseId, TrackedLease>();
   readonly #expiries = new DeadlineHeap<LeaseTimer>();
   readonly #checkpoints = new DeadlineHeap<LeaseTimer>();
@@ -102,6 +107,7 @@ export class Lessor {
   promote(now: number, leases: Iterable<Lease>): void {
     this.demote();
     this.#isLeader = true;
+    this.#promotedAt = now;
     const scheduled = [...leases].map((lease) => {
       const remainingMs = 1_000 * (lease.remainingTtl > 0 ? Math.min(lease.remainingTtl, lease.ttl) : lease.ttl);
       return { lease, deadline: now + this.#graceMs + remainingMs };
@@ -113,8 +119,21 @@ export class Lessor {
     scheduled.forEach((entry, index) => {
       const earlier = scheduled[index - perSecond];
       if (earlier !== undefined) entry.deadline = Math.max(entry.deadline, earlier.deadline + 1_000);
-      this.#track(entry.lease, entry.deadline, now);
+      this.#track(entry.lease, entry.deadline, now).isInherited = true;
     });
+  }
+
+  /** Brings an inherited deadline forward to the one that the previous leader had. Ignores any other lease. */
+  shorten(id: LeaseId, deadline: number): void {
+    const lease = this.#leases.get(id);
+    const shortened = Math.max(deadline, this.#promotedAt + MIN_INHERITED_MS);
+    if (lease === undefined || !lease.isInherited || shortened >= lease.deadline) return;
+    lease.deadline = shortened;
+    this.#expiries.set(lease.expiry, shortened);
+  }
+
+  deadlines(): Iterable<{ readonly id: LeaseId; readonly deadline: number }> {
+    return this.#leases.values();
   }
 
   /** Stops tracking all leases when this member loses leadership. */
@@ -152,6 +171,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined || lease.deadline <= now) return null;
     lease.deadline = now + lease.ttlMs;
+    lease.isInherited = false;
     this.#expiries.set(lease.expiry, lease.deadline);
     if (lease.checkpointed === "no") {
       this.#scheduleCheckpoint(lease, now);
@@ -263,14 +283,16 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     lease.deadline += ms;
+    lease.isInherited = false;
     this.#expiries.set(lease.expiry, lease.deadline);
   }
 
-  #track(stored: Lease, deadline: number, now: number): void {
+  #track(stored: Lease, deadline: number, now: number): TrackedLease {
     const lease = new TrackedLease(stored, deadline);
     this.#leases.set(lease.id, lease);
     this.#expiries.set(lease.expiry, deadline);
     this.#scheduleCheckpoint(lease, now);
+    return lease;
   }
 
   #scheduleCheckpoint(lease: TrackedLease, now: number): void {

@@ -154,6 +154,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
       case "tick":
         return this.#onTick();
       case "message":
+        s.silence.recordPeer(input.from, s.now);
         return protocol.onMessage(s, input.from, input.bytes);
       case "propose":
         return this.#onPropose(input.id, input.epoch, input.data);

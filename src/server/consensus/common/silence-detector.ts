@@ -4,6 +4,9 @@
  * The detector is active only while the owner supplies a limit for the current leader (the `silenceLimit` input). Its
  * timeout is that limit, or twice the longest recent gap between the leader's messages if that is longer. A suspicion
  * only starts a pre-vote, so the leader stays unless a quorum suspects it.
+ *
+ * Gaps are remembered across epochs. The silence of a suspected leader counts once it ends, even if that leader has been
+ * replaced, and so does a pause of this member. Repeated short pauses therefore do not each cause an election.
  */
 import type { MemberId } from "../../../environment.ts";
 import type { EngineOptions, Input } from "../engine.ts";
@@ -25,6 +28,8 @@ export class SilenceDetector {
   #pausedMs = 0;
   #longestGapMs = 0;
   #isSuspected = false;
+  /** The last leader that was suspected, until its next message. */
+  #suspect: { readonly leader: MemberId; readonly heardAt: number } | null = null;
 
   constructor(options: EngineOptions) {
     this.#options = options;
@@ -47,11 +52,21 @@ export class SilenceDetector {
     this.#limit = limit;
   }
 
+  /** Records a message of any kind and epoch. */
+  recordPeer(from: MemberId, now: number): void {
+    if (this.#suspect?.leader !== from) return;
+    this.#recordGap(now - this.#suspect.heardAt);
+    this.#suspect = null;
+  }
+
+  #recordGap(gapMs: number): void {
+    const { electionTimeoutMs, heartbeatIntervalMs } = this.#options;
+    // A pause beyond the election timeout is an outage, and says nothing about the usual timing.
+    if (gapMs < electionTimeoutMs + heartbeatIntervalMs) this.#longestGapMs = Math.max(this.#longestGapMs, gapMs);
+  }
+
   recordMessage(leader: MemberId, epoch: number, now: number): void {
-    const gapMs = now - this.#heardAt;
-    // A gap beyond the election timeout is an outage, and says nothing about the usual timing.
-    if (epoch === this.#epoch && gapMs < this.#options.electionTimeoutMs)
-      this.#longestGapMs = Math.max(this.#longestGapMs, gapMs);
+    if (epoch === this.#epoch) this.#recordGap(now - this.#heardAt);
     this.#leader = leader;
     this.#epoch = epoch;
     this.#heardAt = now;
@@ -66,11 +81,13 @@ export class SilenceDetector {
   tick(leader: MemberId, epoch: number, now: number, elapsedMs: number): boolean {
     const { electionTimeoutMs, heartbeatIntervalMs } = this.#options;
     this.#longestGapMs *= 0.5 ** (elapsedMs / (GAP_HALF_LIFE * electionTimeoutMs));
+    this.#recordGap(elapsedMs);
     // The leader's messages may be waiting to be read after a late tick, so that time is not silence.
     if (elapsedMs > heartbeatIntervalMs) this.#pausedMs += Math.min(elapsedMs, now - this.#heardAt);
     if (this.#isSuspected || leader !== this.#leader || epoch !== this.#epoch) return false;
     const { timeoutMs } = this;
     this.#isSuspected = timeoutMs < electionTimeoutMs && now - this.#heardAt - this.#pausedMs >= timeoutMs;
+    if (this.#isSuspected) this.#suspect = { leader, heardAt: this.#heardAt };
     return this.#isSuspected;
   }
 
