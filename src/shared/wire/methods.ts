@@ -82,6 +82,16 @@ export const watch: Method<WatchRequest, WatchResponse> = {
   decode: codec.decodeWatchResponse,
 };
 
+/** The standard gRPC health check, for a client that only needs to know whether the member responds. */
+export const livenessProbe: Method<null, { readonly header?: undefined }> = {
+  path: "/grpc.health.v1.Health/Check",
+  repeatable: true,
+  encode: () => new Uint8Array(0),
+  decode: () => ({}),
+};
+/** The metadata that marks a `livenessProbe`, which the audit log leaves out. */
+export const LIVENESS_PROBE_HEADER = "quorate-probe";
+
 /** Defines a method whose messages are encoded and decoded by generated code. */
 export function generated<Q extends DescMessage, R extends DescMessage>(
   path: string,

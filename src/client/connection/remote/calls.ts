@@ -4,6 +4,9 @@
  * A read is retried on other members until it times out. A write is retried only if it certainly had no effect: it was
  * never sent, or the member reported that it did not apply it. Otherwise the write succeeds, fails with the member's
  * error, or fails with OUTCOME_UNKNOWN.
+ *
+ * A read that moves away from an unresponsive member takes the first response from either member, so that the move
+ * cannot make a slow read slower.
  */
 import type { Clock, Random } from "../../../environment.ts";
 import { isError, type QuorateError } from "../../../errors.ts";
@@ -94,21 +97,46 @@ export class Calls {
   }
 
   /** Runs `send` with authentication, retries and failover. Works for any kind of exchange with a member. */
-  async attempt<T>(kind: CallKind, ctx: OperationContext, send: Attempt<T>): Promise<TimedResponse<T>> {
+  attempt<T>(kind: CallKind, ctx: OperationContext, send: Attempt<T>): Promise<TimedResponse<T>> {
+    if (!kind.isRead || this.#options.members.size < 2) return this.#retry(kind, ctx, send, null);
+    return new Promise((resolve, reject) => {
+      this.#retry(kind, ctx, send, resolve).then(resolve, reject);
+    });
+  }
+
+  /** @param onLate takes the response of an attempt that the call has moved away from. Null if the call must not move. */
+  async #retry<T>(
+    kind: CallKind,
+    ctx: OperationContext,
+    send: Attempt<T>,
+    onLate: ((late: TimedResponse<T>) => void) | null,
+  ): Promise<TimedResponse<T>> {
     const { members, credentials, clock, random, limits, onRetry, stalls } = this.#options;
     const backoff = new Backoff(random, limits.firstBackOffMs, limits.longestBackOffMs);
     const tried = new Set<Member>();
     let tokenRejections = 0;
+    let late: TimedResponse<T> | null = null;
     for (;;) {
       const connected = await members.getConnection(ctx, tried).catch((error: unknown) => {
         throw explainTimeout(ctx, error);
       });
+      if (late !== null) return late;
       let token: string | null = null;
       let sentAt = 0;
       try {
-        token = await credentials.tokenFor(connected, ctx, this.#loginMs(ctx, tried.size));
+        const login = credentials.tokenFor(connected, ctx, this.#loginMs(ctx, tried.size));
+        token = await (credentials.token === null ? members.unlessMoved(connected, login) : login);
         sentAt = clock.now();
-        const response = await send(connected, token, this.#attemptMs(kind, ctx, tried.size), ctx);
+        const sending = send(connected, token, this.#attemptMs(kind, ctx, tried.size), ctx);
+        const response = await (onLate === null
+          ? sending
+          : members.unlessMoved(connected, sending, () => {
+              const accept = (response: T): void => {
+                late = { response, sentAt };
+                onLate(late);
+              };
+              sending.then(accept, () => undefined);
+            }));
         members.recordResponse(connected, kind.needsLeader);
         if (kind.needsLeader) stalls?.responded();
         return { response, sentAt };

@@ -1,7 +1,10 @@
 import type { Clock, Random, Scheduled } from "../../../environment.ts";
 import { isError } from "../../../errors.ts";
+import { Listeners } from "../../context/listeners.ts";
 import { Backoff } from "../backoff.ts";
 import type { Channel, Dialler } from "../channel.ts";
+import { deadlineExceeded } from "../no-response.ts";
+import { LivenessProbe } from "./liveness-probe.ts";
 import type { RemoteLimits } from "./options.ts";
 
 /** An open connection to a member. */
@@ -28,6 +31,8 @@ export interface MemberPorts {
   readonly random: Random;
   readonly limits: RemoteLimits;
   dial(dialler: Dialler, signal: AbortSignal): Promise<Channel>;
+  /** Whether the store knows another member. */
+  hasAlternative(): boolean;
   /** Called when the member's connection state changes, or when it becomes suspected or is cleared. */
   onChange(): void;
 }
@@ -38,7 +43,10 @@ export class Member {
   readonly #ports: MemberPorts;
   readonly #reconnectBackoff: Backoff;
   readonly #suspicionBackoff: Backoff;
+  /** The reads and watches that move when this member is unresponsive and another one is not. */
+  readonly movable: Listeners = new Listeners();
   #connectionState: ConnectionState = { type: "idle" };
+  #probe: LivenessProbe | null = null;
   #suspectReason: SuspectReason | null = null;
   #suspectedUntil = Number.NEGATIVE_INFINITY;
   /** The most recent error that made this member unusable, or null if there has been none. */
@@ -68,7 +76,22 @@ export class Member {
 
   /** True while calls should prefer other members. */
   get isSuspected(): boolean {
-    return this.#suspectedUntil > this.#ports.clock.now();
+    return this.isUnresponsive || this.#suspectedUntil > this.#ports.clock.now();
+  }
+
+  /** True while the connection is open, but the member responds to nothing on it. */
+  get isUnresponsive(): boolean {
+    return this.#probe?.isUnresponsive === true;
+  }
+
+  /** Starts probing the connection once the store knows another member. */
+  startProbing(): void {
+    this.#probe?.start();
+  }
+
+  /** Tells the listeners in `movable` to use another member. */
+  moveCalls(): void {
+    for (const move of this.movable.take()) move(deadlineExceeded(this.endpoint, true));
   }
 
   /** True if the member reported that it has no leader, and nothing has contradicted that since. */
@@ -102,7 +125,8 @@ export class Member {
     this.error = error;
     this.#suspectReason = reason;
     // Calls that fail together advance the backoff only once.
-    if (!this.isSuspected) this.#suspectedUntil = this.#ports.clock.now() + this.#suspicionBackoff.next();
+    const now = this.#ports.clock.now();
+    if (this.#suspectedUntil <= now) this.#suspectedUntil = now + this.#suspicionBackoff.next();
     this.#ports.onChange();
   }
 
@@ -119,6 +143,7 @@ export class Member {
   close(): void {
     const state = this.#connectionState;
     this.#connectionState = { type: "closed" };
+    this.#stopProbing();
     switch (state.type) {
       case "dialling":
         state.attempt.abort();
@@ -141,14 +166,22 @@ export class Member {
     this.#connectionState = { type: "up", connected };
     this.#suspectReason = null;
     this.#suspectedUntil = Number.NEGATIVE_INFINITY;
+    const { clock, hasAlternative, onChange } = this.#ports;
+    this.#probe = new LivenessProbe(channel, { clock, isNeeded: hasAlternative, onChange });
     channel.onLost((reason) => {
       if (this.connected !== connected) return;
+      this.#stopProbing();
       channel.close();
       this.error = reason;
       // Back off after a lost connection too, in case the member drops every connection immediately.
       this.#backOff();
     });
     this.#ports.onChange();
+  }
+
+  #stopProbing(): void {
+    this.#probe?.close();
+    this.#probe = null;
   }
 
   #onDialFailed(attempt: AbortController, error: unknown): void {
@@ -168,8 +201,10 @@ export class Member {
     this.#ports.onChange();
   }
 
-  /** Resets the reconnect backoff after a call has received a response on this connection. */
-  resetBackoff(connected: Connected): void {
-    if (this.connected === connected) this.#reconnectBackoff.reset();
+  /** Records that a call or a watch has received a response on this connection. */
+  recordResponse(connected: Connected): void {
+    if (this.connected !== connected) return;
+    this.#reconnectBackoff.reset();
+    this.#probe?.heard();
   }
 }

@@ -6,6 +6,9 @@
  * stopping or does not respond in time, the store fails over to the next member immediately and avoids the failed one
  * for a while. If no member is left, the endpoints are retried with exponential backoff until the store is closed.
  *
+ * A member that responds to nothing (`liveness-probe.ts`) gets no calls while another one is connected, and its reads and
+ * watches move there. Its writes keep waiting, because they may still succeed and cannot be repeated.
+ *
  * Each address of a host name counts as a member. Names are resolved again whenever no member is usable.
  */
 import type { Clock, Random, Scheduled } from "../../../environment.ts";
@@ -112,8 +115,24 @@ export class Members {
 
   /** Records a response from a member. `withLeader` is true if only a member with a leader could have sent it. */
   recordResponse(connected: Connected, withLeader: boolean): void {
-    connected.member.resetBackoff(connected);
+    connected.member.recordResponse(connected);
     if (withLeader) connected.member.clearSuspicion(connected);
+  }
+
+  /**
+   * Settles as `attempt` does, unless its member becomes unresponsive while another one is connected. It then calls
+   * `onMoved`, and rejects with a `CallFailure`. The attempt is not cancelled.
+   */
+  unlessMoved<T>({ member }: Connected, attempt: Promise<T>, onMoved?: () => void): Promise<T> {
+    if (this.size < 2) return attempt;
+    return new Promise((resolve, reject) => {
+      const remove = member.movable.add((error) => {
+        onMoved?.();
+        reject(error);
+      });
+      attempt.then(resolve, reject);
+      attempt.then(remove, remove);
+    });
   }
 
   close(reason: Error | null): void {
@@ -131,7 +150,8 @@ export class Members {
     // Prefer waiting for a new connection to reusing a member that has failed, but only if a connection attempt is in
     // progress.
     if (this.#dialNext(excluded)) return null;
-    const up = this.#order.filter(({ connected }) => connected !== null);
+    const responsive = this.#order.filter(isResponsive);
+    const up = responsive.length > 0 ? responsive : this.#order.filter(({ connected }) => connected !== null);
     const eligible = up.filter((member) => !excluded.has(member));
     const [best] = (eligible.length > 0 ? eligible : up).sort((a, b) => a.suspectedUntil - b.suspectedUntil);
     return best?.connected ?? null;
@@ -183,6 +203,11 @@ export class Members {
     const waiters = [...this.#waiters];
     this.#waiters.clear();
     for (const wake of waiters) wake();
+    const canMove = this.#order.some(isResponsive);
+    for (const member of this.#order) {
+      member.startProbing();
+      if (canMove && member.isUnresponsive) member.moveCalls();
+    }
   }
 
   #moveToPreferred(): void {
@@ -200,9 +225,17 @@ export class Members {
     const { current } = this.#addresses;
     const retained = this.#order.filter(({ dialler, connected }) => connected !== null || current.includes(dialler));
     for (const member of this.#order) if (!retained.includes(member)) member.close();
+    const ports = {
+      clock,
+      random,
+      limits,
+      dial,
+      hasAlternative: () => this.size > 1,
+      onChange: () => this.#onChange(),
+    };
     const added = current
       .filter((dialler) => !retained.some((member) => member.dialler === dialler))
-      .map((dialler) => new Member(dialler, { clock, random, limits, dial, onChange: () => this.#onChange() }));
+      .map((dialler) => new Member(dialler, ports));
     const first = added.length === 0 ? 0 : random.uint32() % added.length;
     this.#order = [...retained, ...added.slice(first), ...added.slice(0, first)];
   }
@@ -227,6 +260,10 @@ export class Members {
 }
 
 const NONE: ReadonlySet<Member> = new Set();
+
+function isResponsive({ connected, isUnresponsive }: Member): boolean {
+  return connected !== null && !isUnresponsive;
+}
 
 function isSameState(a: StoreState, b: StoreState): boolean {
   if (a.is === "connecting") return b.is === "connecting" && a.error?.message === b.error?.message;

@@ -66,6 +66,8 @@ export interface WatchStreamPorts {
    * others.
    */
   onResponse(stream: WatchStream, provesLiveness: boolean): void;
+  /** Whether the stream may end because its member is unresponsive. */
+  mayMove(): boolean;
   /** Called when the member rejects or cancels a watch. */
   onCanceled(stream: WatchStream, watch: RemoteWatch, reason: Cancellation): void;
   /** Called when a watch was removed from the stream because its buffer is full. */
@@ -89,6 +91,7 @@ export class WatchStream {
   readonly #byWatch = new Map<RemoteWatch, Entry>();
   readonly #unsent = new Set<Entry>();
   readonly #creating: Creation[] = [];
+  readonly #stopListening: () => void;
   #server: "unknown" | "member" | "proxy" = "unknown";
   /** The highest revision in a response header. */
   #revision = 0;
@@ -111,6 +114,11 @@ export class WatchStream {
       { reply: (response) => this.#onResponse(response), ended: (error) => this.#end(error) },
       metadataOf(token, true),
     );
+    this.#stopListening = connected.member.movable.add(() => {
+      if (this.#isClosed || !ports.mayMove()) return;
+      this.#outbound.cancel();
+      this.#end(silenceError(connected, Math.round(ports.clock.now() - this.#lastResponseAt)));
+    });
     this.#checkLiveness();
   }
 
@@ -142,6 +150,7 @@ export class WatchStream {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#timer?.cancel();
+    this.#stopListening();
     this.#outbound.cancel();
   }
 
@@ -354,6 +363,7 @@ export class WatchStream {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#timer?.cancel();
+    this.#stopListening();
     const watches = [...this.#byWatch.keys()];
     this.#entries.clear();
     this.#byWatch.clear();

@@ -193,7 +193,8 @@ export class Watches {
     this.#needsBackoff = false;
     try {
       const connected = await members.getConnection(ctx);
-      const token = await credentials.tokenFor(connected, ctx, Math.max(MIN_LOGIN_MS, limits.timeoutMs));
+      const login = credentials.tokenFor(connected, ctx, Math.max(MIN_LOGIN_MS, limits.timeoutMs));
+      const token = await members.unlessMoved(connected, login);
       // If the connection was lost during authentication, let the caller try again.
       if (connected.member.connected !== connected) return null;
       const stream = new WatchStream(connected, token, {
@@ -202,8 +203,11 @@ export class Watches {
         onEnd: (endedStream, watches, error) => this.#onStreamEnd(endedStream, watches, error),
         onResponse: (_, provesLiveness) => {
           this.#backOff.reset();
+          members.recordResponse(connected, false);
           if (provesLiveness) this.#consecutiveTimeouts = 0;
         },
+        // On a slow link, one large response can make each member in turn seem unresponsive.
+        mayMove: () => this.#consecutiveTimeouts < MAX_DOUBLINGS,
         onCanceled: (from, watch, reason) => this.#onCanceled(from, watch, reason),
         onBufferFull: (watch) => {
           watch.isPaused = true;
@@ -254,7 +258,8 @@ export class Watches {
     const wasSilent = failure.status === GrpcStatus.deadlineExceeded;
     if (wasSilent) this.#consecutiveTimeouts++;
     const { stalls, clock, limits } = this.#options;
-    if (remedy === "elsewhere") stalls?.failed(failure, clock.now() - (wasSilent ? limits.watchSilenceMs / 2 : 0));
+    const probedMs = wasSilent && !stream.connected.member.isUnresponsive ? limits.watchSilenceMs / 2 : 0;
+    if (remedy === "elsewhere") stalls?.failed(failure, clock.now() - probedMs);
     if (remedy === "token") this.#renewToken(stream, watches, failure);
     else if (FATAL_STATUSES.has(failure.status) || failure.code === "RESPONSE_TOO_LARGE") this.#fail(watches, failure);
     else this.#enqueue(watches);

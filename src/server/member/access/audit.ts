@@ -4,6 +4,7 @@
  */
 import { GrpcStatus, type QuorateError } from "../../../errors.ts";
 import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
+import { LIVENESS_PROBE_HEADER, livenessProbe } from "../../../shared/wire/methods.ts";
 import type { Call } from "../grpc-listener.ts";
 import type { Access } from "./access.ts";
 import { type AuditFields, requestFields, responseFields } from "./audit-fields.ts";
@@ -34,6 +35,8 @@ export class Audit {
    * call may invalidate its own token.
    */
   begin(call: Call, request: Uint8Array): RecordOutcome {
+    // Every idle client sends these about once a second. They need no permission and reveal no data.
+    if (call.path === livenessProbe.path && call.metadata(LIVENESS_PROBE_HEADER) !== null) return () => undefined;
     const user = this.#access.userOf(call);
     const bytes = new Uint8Array(request);
     const record: RecordOutcome = (error, response) => {
