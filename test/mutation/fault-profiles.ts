@@ -6,6 +6,7 @@
 import { SeededRandom } from "../../src/server/consensus/random.ts";
 import { drawPlan } from "../../src/simulator/cluster/plan/draw.ts";
 import { withRecipes } from "../../src/simulator/cluster/plan/draw-recipes.ts";
+import { withRepeatedPauses } from "../../src/simulator/cluster/plan/draw-repeated-pauses.ts";
 import { drawCutAtDecision, withTransactions } from "../../src/simulator/cluster/plan/draw-transactions.ts";
 import { withWork } from "../../src/simulator/cluster/plan/draw-work.ts";
 import type { ClusterPlan, Plan } from "../../src/simulator/cluster/plan/plan.ts";
@@ -43,6 +44,7 @@ export type ProfileName =
   | "migrated leaders"
   | "migrated leaders, five members"
   | "lease expiry"
+  | "repeated pauses"
   | "watches"
   | "quiet watches"
   | "paused watches"
@@ -263,6 +265,8 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       },
     }),
   },
+
+  "repeated pauses": { faults: [], shape: withRepeatedPauses },
 
   "migrated leaders": migratedLeaders(3),
   "migrated leaders, five members": migratedLeaders(5),

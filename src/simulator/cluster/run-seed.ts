@@ -2,6 +2,7 @@
 
 import { isError } from "../../errors.ts";
 import { historyCheckers } from "./checkers/index.ts";
+import { leaseExpiry } from "./checkers/lease-expiry.ts";
 import { Workload } from "./clients/workload.ts";
 import { damageMajority } from "./faults/majority-damage.ts";
 import { Nemesis } from "./faults/nemesis.ts";
@@ -88,7 +89,10 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
 /** Checks the clients' history against the reference history, and reports the first violation. */
 function checkHistory(world: World): void {
   const { recorder, reference } = world.observer;
-  for (const checker of historyCheckers) {
+  const { maxLeaseDelayMs, durationMs } = world.plan;
+  const checkers = [...historyCheckers];
+  if (maxLeaseDelayMs !== undefined) checkers.push(leaseExpiry(maxLeaseDelayMs, durationMs));
+  for (const checker of checkers) {
     const violation = checker.check(recorder, reference);
     if (violation !== null) return world.violated(violation.property, violation.message);
   }

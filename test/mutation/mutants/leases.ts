@@ -137,6 +137,31 @@ export const leases: readonly Mutant[] = [
     ],
   },
   {
+    name: "election-restarts-every-lease",
+    module: "replica",
+    description:
+      "A new leader ignores the remaining time that its predecessor reports, so an abandoned lease lasts as long as the leader keeps pausing.",
+    source: "Quorate 0.2; etcd-io/etcd#9395 (remaining TTL at an election)",
+    engine: "any",
+    profile: "repeated pauses",
+    patches: [{ file: lessor, text: ", now).isInherited = true;", replacement: ", now);" }],
+  },
+  {
+    name: "carry-over-shortens-renewed-lease",
+    module: "replica",
+    description: "The former leader's report shortens a lease that the new leader has already renewed.",
+    source: "docs/internals/requests.md: leases after an election",
+    engine: "any",
+    profile: "leases",
+    patches: [
+      {
+        file: lessor,
+        text: "now + lease.ttlMs;\n    lease.isInherited = false;",
+        replacement: "now + lease.ttlMs;",
+      },
+    ],
+  },
+  {
     name: "put-keeps-lease-with-value",
     module: "keyspace",
     description:

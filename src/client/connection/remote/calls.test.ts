@@ -63,18 +63,18 @@ describe("member selection", () => {
     assert.equal(first.callsOf(methods.put)[0]?.metadata["hasleader"], "true");
   });
 
-  test("a read waits half of its timeout for a frozen member, and then fails over", async () => {
+  test("a read waits half of its timeout for a member that is running but does not serve it", async () => {
     const world = new StoreFixture();
     const members = threeMembers(world);
     const store = world.store(members);
     await world.runUntil(store.range(rangeRequest("a")));
-    connectedMember(members).frozen = true;
+    connectedMember(members).on(methods.range, never);
     const startedAt = world.clock.now();
     await world.runUntil(store.range(rangeRequest("a"), { timeoutMs: 4_000 }));
     const tookMs = world.clock.now() - startedAt;
     assert.ok(tookMs >= 2_000 && tookMs < 2_100, `${tookMs} ms`);
     await world.runUntil(store.range(rangeRequest("a"), { timeoutMs: 4_000 }));
-    assert.ok(world.clock.now() - startedAt < 2_200, "the next read does not wait for the frozen member");
+    assert.ok(world.clock.now() - startedAt < 2_200, "the next read does not wait for that member");
   });
 
   test("endpoints that hang cause only a short delay, not a full connect timeout", async () => {

@@ -11,6 +11,7 @@ import { drawFaults } from "../faults/draw.ts";
 import type { FaultKind } from "../faults/fault.ts";
 import { type FastPaths, withFastPaths } from "./draw-fast-paths.ts";
 import { recipeDurationMs, withRecipes } from "./draw-recipes.ts";
+import { drawsRepeatedPauses, withRepeatedPauses } from "./draw-repeated-pauses.ts";
 import { stepsDefaults, withSteps } from "./draw-steps.ts";
 import { THREE_PHASE_DEFAULTS, withThreePhase } from "./draw-three-phase.ts";
 import { withTransactions } from "./draw-transactions.ts";
@@ -71,7 +72,11 @@ export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
   const { members, electionMs } = cluster;
   const faults = drawFaults(faultRandom, { members, durationMs, electionMs, only: options.faults ?? null });
   const plan = { seed, durationMs, cluster, workload: drawWorkload(workloadRandom), faults, recipes: null };
-  const whole = addClients === null ? plan : withWriteErrors(addClients(plan));
+  const isUnconstrained =
+    (options.faults ?? options.members ?? options.durationMs ?? options.phase2Quorum) === undefined;
+  let whole: Plan = plan;
+  if (addClients !== null) whole = withWriteErrors(addClients(plan));
+  else if (isUnconstrained && drawsRepeatedPauses(seed)) whole = withRepeatedPauses(plan);
   return options.keep === undefined ? whole : withFaults(whole, options.keep);
 }
 

@@ -56,6 +56,8 @@ export interface Plan {
   readonly workload: WorkloadPlan;
   /** Sorted by start time. */
   readonly faults: readonly Fault[];
+  /** How long after its TTL a lease must be gone. Default: no bound. */
+  readonly maxLeaseDelayMs?: number;
   /** The plan for client processes that run the library, or null if the run has only key-value clients. */
   readonly recipes: RecipePlan | null;
 }
