@@ -10,6 +10,7 @@ import { KV } from "../../../shared/wire/gen/etcdserverpb/kv_pb.ts";
 import { Lease } from "../../../shared/wire/gen/etcdserverpb/lease_pb.ts";
 import { WatchRequestSchema, WatchResponseSchema } from "../../../shared/wire/gen/etcdserverpb/watch_pb.ts";
 import { Lock } from "../../../shared/wire/gen/v3lockpb/lock_pb.ts";
+import { LIVENESS_PROBE_HEADER, livenessProbe, status } from "../../../shared/wire/methods.ts";
 import { SteppedClock } from "../testing/harness.ts";
 import { temporaryDirectory, withUsers } from "../testing/users.ts";
 import { AuditFile } from "./audit-file.ts";
@@ -95,6 +96,21 @@ test("calls are recorded with their user, operation, keys and authorization resu
     { ...allowed, user: "root", operation: "UserChangePassword", targetUser: "root" },
   ]);
   assert.equal(fs.statSync(auditLog).mode & 0o777, 0o600);
+});
+
+test("a client's liveness probe is not recorded, but any other call with its metadata is", async (t) => {
+  const auditLog = join(temporaryDirectory(t), "audit.log");
+  await withUsers({ auditLog }, async ({ client }) => {
+    const probe = { [LIVENESS_PROBE_HEADER]: "true" };
+    await client.raw(livenessProbe.path, new Uint8Array(0), probe);
+    await client.raw(livenessProbe.path, new Uint8Array(0));
+    await client.raw(status.path, new Uint8Array(0), probe);
+  });
+  const operations = recordsOf(auditLog).map(({ operation }) => operation);
+  assert.deepEqual(
+    operations.filter((name) => name === "HealthCheck" || name === "Status"),
+    ["HealthCheck", "Status"],
+  );
 });
 
 test("logging continues at the same path after the file is renamed or truncated", { timeout: 120_000 }, async (t) => {
