@@ -117,6 +117,21 @@ describe("sagas on a cluster", { skip, timeout: SUITE_MS }, () => {
     assert.deepEqual(seen, ["undo second"]);
     await second.close(LONG_TIMEOUT);
   });
+
+  test("an output above the request limit is read whole, and its chunks share the lease of the finished saga", async () => {
+    const output = "é".repeat(1_500_000);
+    const plan = saga().step("a", { run: () => output });
+    const exports = client(0).sagas.define("export", plan);
+    await startWithRetry(() => exports.start(null, { id: "1", ...LONG_TIMEOUT }));
+    await exports.handle("1").result(LONG_TIMEOUT);
+    await exports.close(LONG_TIMEOUT);
+    assert.deepEqual(await client(1).sagas.type("export").handle("1").result(LONG_TIMEOUT), { a: output });
+    const entries = await Array.fromAsync(
+      client(1).kv.namespace("saga/export//").range({ from: "l/" }, { pageSize: 2 }),
+    );
+    assert.equal(entries.length, 7);
+    assert.ok(entries.every(({ lease }) => lease && lease === entries[0].lease));
+  });
 });
 
 type Barrier = ReturnType<typeof storeBarrier>;

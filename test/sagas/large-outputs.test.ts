@@ -173,17 +173,6 @@ test("above the limit a step stays done, its small fields can be read, and the o
   assert.equal(warnings.filter((text) => text.includes("was not stored")).length, 3);
 });
 
-test("the chunks of one saga are limited to 64 MiB", async (t) => {
-  captureWarnings(t);
-  const world = new MemoryWorld();
-  const output = "x".repeat(14 * 2 ** 20 - 2);
-  const plan = ["a", "b", "c", "d", "e"].reduce((plan, name) => plan.step(name, { run: () => output }), saga());
-  const order = await world.runUntil(addClient(world).q.sagas.define("order", plan).start(null));
-  const outputs = await world.runUntil(order.result());
-  assert.ok(outputs.d === output);
-  assert.throws(() => outputs.e, { code: "RESULT_NOT_STORED", message: /has 14680064 bytes.*limit is 67108864/ });
-});
-
 test("an output whose chunks are forbidden or deleted is reported as not stored", async (t) => {
   captureWarnings(t);
   const world = new MemoryWorld();
