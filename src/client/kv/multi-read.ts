@@ -10,7 +10,11 @@ type Range = ReturnType<typeof rangeAt>;
 export type Reads = RequestOp | readonly Reads[] | { readonly [name: string]: Reads };
 
 /** The results of `Reads`, in the same shape. */
-export type Results<Shape> = Shape extends RequestOp ? Range : { readonly [Name in keyof Shape]: Results<Shape[Name]> };
+export type Results<Shape> = Shape extends { readonly type: string }
+  ? Range
+  : Shape extends readonly (infer Item)[]
+    ? readonly Results<Item>[]
+    : { readonly [Name in keyof Shape]: Results<Shape[Name]> };
 
 /** Returns the operations of `reads`, for a caller that sends them itself. */
 export function opsOf(reads: Reads): RequestOp[] {
@@ -19,13 +23,17 @@ export function opsOf(reads: Reads): RequestOp[] {
 
 /** Gives the responses to `opsOf(reads)` the shape of `reads`. */
 export function resultsOf<const Shape extends Reads>(reads: Shape, responses: readonly ResponseOp[]): Results<Shape> {
+  return shapeOf(reads, responses) as Results<Shape>;
+}
+
+function shapeOf(reads: Reads, responses: readonly ResponseOp[]): unknown {
   let at = 0;
   const shape = (part: Reads): unknown => {
     if (isOp(part)) return rangeAt(responses, at++);
     if (Array.isArray(part)) return part.map(shape);
     return Object.fromEntries(Object.entries(part).map(([name, each]) => [name, shape(each)]));
   };
-  return shape(reads) as Results<Shape>;
+  return shape(reads);
 }
 
 /** Executes `reads` in one transaction. */
@@ -35,7 +43,8 @@ export async function readNamed<const Shape extends Readonly<Record<string, Read
   call: ReadOptions | OperationContext | undefined,
 ): Promise<Results<Shape> & { readonly revision: number }> {
   const { responses, header } = await send(store, opsOf(reads), call);
-  return Object.assign(resultsOf(reads, responses), { revision: header.revision });
+  const results: unknown = shapeOf(reads, responses);
+  return { ...(results as object), revision: header.revision } as Results<Shape> & { readonly revision: number };
 }
 
 /** Reads single keys in one transaction, and returns those that exist. */
