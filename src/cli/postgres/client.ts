@@ -57,7 +57,7 @@ const HANDLERS = new Map([
   }),
   // The primary is the only member, and the revision takes the place of a log position.
   handler(methods.status, async (store) => {
-    const { version, revision, sizeBytes } = await store.databaseStatus();
+    const { version, revision, sizeBytes } = await store.databaseServer.status();
     const { id } = store.database.identity;
     return {
       header: { clusterId: id, memberId: id, revision, raftTerm: 1 },

@@ -1,9 +1,9 @@
 /**
- * The core client interface. Every feature is built on `Store`; the embedded and remote stores implement it.
+ * The core client interface, on which every feature is built. The embedded, remote and PostgreSQL stores implement it.
  *
  * A store is one etcd v3 keyspace, with ranges, transactions, leases and watches. A put or a delete is a transaction
- * with one operation. The keyspace is served by a thread of this process (`server/member/thread/`) or by a Quorate or
- * etcd cluster (`remote/`), and callers see no difference.
+ * with one operation. The keyspace is served by a thread of this process (`server/member/thread/`), by a Quorate or
+ * etcd cluster (`remote/`) or by PostgreSQL (`backends/postgres/store/`).
  *
  * Every implementation guarantees the following:
  * - A write that may or may not have taken effect is rejected with `OUTCOME_UNKNOWN`, and the store never retries it.
@@ -159,8 +159,6 @@ export interface Store extends AsyncDisposable {
   ): Promise<Reply<DeleteRangeResult>>;
   /** Runs a transaction. If neither branch writes, it is retried like a read and honours `consistency`. */
   txn(request: TxnRequest, options?: ReadOptions): Promise<Reply<TxnResult>>;
-  /** @internal Like `txn`, but throws `BlockedError` where `txn` would wait for a transaction outside the store. */
-  tryTxn?(request: TxnRequest, options?: CallOptions): Promise<Reply<TxnResult>>;
   /** Discards the history before `revision`. */
   compact(revision: number, options?: CallOptions): Promise<ResponseHeader>;
 
@@ -201,17 +199,13 @@ export interface Store extends AsyncDisposable {
   onClusterChange?(listener: (reason: QuorateError) => void): () => void;
   /** @internal Set if the store's sessions cannot outlive it. */
   readonly privateSessions?: PrivateSessions;
-  /** @internal Set if keys are limited by more than the size of a request. */
-  readonly keyLimit?: KeyLimit;
-  /** @internal Set if tasks can be committed outside the keyspace. */
-  readonly inbox?: TaskInbox | undefined;
   /**
    * @internal Tries to route later calls and watches to the leader. Call it again to follow leader changes.
    * @returns a number that changes when the store switches members; existing watches stay on their member
    */
   preferLeader?(): number;
   /** @internal Set if the store is kept in a database server instead of a cluster. */
-  databaseStatus?(options?: CallOptions): Promise<DatabaseStatus>;
+  readonly databaseServer?: DatabaseServer;
 
   readonly state: StoreState;
   /**
@@ -225,6 +219,16 @@ export interface Store extends AsyncDisposable {
    * Leases are left to expire, so revoke yours first.
    */
   close(): Promise<void>;
+}
+
+/** @internal The additional operations and limits of a store that is kept in a database server. */
+export interface DatabaseServer {
+  readonly keyLimit: KeyLimit;
+  /** Set by the client, whose task types it needs. */
+  inbox?: TaskInbox;
+  /** Like `Store.txn`, but throws `BlockedError` where that would wait for a transaction outside the store. */
+  readonly tryTxn: (request: TxnRequest, options?: CallOptions) => Promise<Reply<TxnResult>>;
+  status(options?: CallOptions): Promise<DatabaseStatus>;
 }
 
 /** @internal The limit on the length of a store's keys. */

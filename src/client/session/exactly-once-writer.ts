@@ -48,7 +48,7 @@ export interface Leaseholder extends EndSignal {
 export interface Mark {
   readonly key: ByteString;
   readonly value: ByteString;
-  /** @internal Whether the transaction is a batch of independent writes, and so uses `Store.tryTxn`. */
+  /** @internal Whether the transaction is a batch of independent writes, and so uses `DatabaseServer.tryTxn`. */
   readonly isBatch?: boolean;
 }
 
@@ -127,7 +127,7 @@ export class ExactlyOnceWriter {
     const backoff = new Backoff(store.random);
     const before = this.#lastRevision;
     this.#preferLeaderIfBusy();
-    const txn = (marker.isBatch === true ? store.tryTxn?.bind(store) : undefined) ?? store.txn.bind(store);
+    const txn = (marker.isBatch === true ? store.databaseServer?.tryTxn : undefined) ?? store.txn.bind(store);
     for (;;) {
       // No attempt is in flight here, so stop if the caller has given up. The write must not be applied long after the
       // caller received an error.

@@ -14,7 +14,7 @@
  * range.
  *
  * A write that the store rejects does not fail the others: the batch is split in half repeatedly until that write is
- * isolated. The same happens to a write that would have to wait (`Store.tryTxn`), which is then retried alone.
+ * isolated. The same happens to a write that would have to wait (`DatabaseServer.tryTxn`), which is then retried alone.
  *
  * Limits: etcd adds the operations of a transaction to those of its largest nested one (at most 128 by default), and
  * accepts requests of up to 1.5 MiB.

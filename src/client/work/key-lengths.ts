@@ -29,7 +29,7 @@ export function checkKeyLengths(
   keys: readonly KeyParts[],
   call: OperationContext | CallOptions,
 ): Promise<void> | undefined {
-  const limit = store.keyLimit;
+  const limit = store.databaseServer?.keyLimit;
   if (limit === undefined) return undefined;
   const long = [{}, ...keys].filter((parts) => prefix.length + RESERVED_BYTES + joined(parts).length > limit.bytes);
   return long.length === 0 ? undefined : checkLongKeys(store, limit, prefix, long, call);

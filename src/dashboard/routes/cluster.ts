@@ -16,8 +16,8 @@ const STATUS_TIMEOUT_MS = 5_000;
 
 export const getCluster: Query<NoInput, ClusterView> = query({}, async (_input, context) => {
   const store: Store & Partial<Pick<RemoteStore, "clusterStatus">> = context.q.store;
-  if (store.databaseStatus !== undefined) {
-    const database = await store.databaseStatus({ ...context.call, timeoutMs: STATUS_TIMEOUT_MS });
+  if (store.databaseServer !== undefined) {
+    const database = await store.databaseServer.status({ ...context.call, timeoutMs: STATUS_TIMEOUT_MS });
     return { leader: null, members: [], database, readMs: await timeRead(context) };
   }
   if (store.clusterStatus === undefined)

@@ -29,7 +29,7 @@ export class PostgresQuorate extends Quorate {
     this.#store = store;
     const table = new InboxTable(store.database);
     const mover = new Mover({ store, table, tasks: this.tasks, lifetime: store.lifetime, pollMs: store.pollMs });
-    store.inbox = mover;
+    store.databaseServer.inbox = mover;
     this.#mover = mover;
     this.#enqueuer = new Enqueuer(store, table, mover);
     this.capabilities = {

@@ -321,7 +321,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       rulesOf: this.#rulesOf,
       checkSettings,
     };
-    this.#sessions.store.inbox?.onConsumer();
+    this.#sessions.store.databaseServer?.inbox?.onConsumer();
     return new Consumer(parts, options);
   }
 

@@ -280,7 +280,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     try {
       return await run();
     } catch (error) {
-      const { inbox } = this.#typeContext.store;
+      const inbox = this.#typeContext.store.databaseServer?.inbox;
       if (inbox === undefined || !hasCode(error, "TASK_UNKNOWN")) throw error;
       await inbox.flush(this.type, [this.id], call instanceof OperationContext ? call.callOptions() : call);
       return await run();

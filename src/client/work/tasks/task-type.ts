@@ -103,7 +103,7 @@ export class TaskType<In, Out, Parsed = In> {
     this.#submitter = new Submitter(this.#typeContext, this.#queue, options);
     // Without options this may be only a reference to the type, such as the dashboard's.
     if (Object.keys(options).length > 0) {
-      store.inbox?.define(name, options.maxLength);
+      store.databaseServer?.inbox?.define(name, options.maxLength);
       typeContexts.set(name, this.#typeContext);
     }
     observeDepth(store, { system: "quorate", kind: "task", name }, this);
@@ -192,7 +192,7 @@ export class TaskType<In, Out, Parsed = In> {
             if (reason !== null) throw reason;
             return await handler(parsed, context);
           };
-    this.#typeContext.store.inbox?.define(this.name, this.#options.maxLength);
+    this.#typeContext.store.databaseServer?.inbox?.define(this.name, this.#options.maxLength);
     const consumer = this.#queue.consumerFor(concurrency, { prefetch: concurrency });
     const worker = new TaskWorker(
       { typeContext: this.#typeContext, consumer, limits: { runMs, startMs, heartbeatMs }, perKey, attempts, retry },

@@ -40,7 +40,7 @@ export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskT
   constructor(services: TaskServices, name: string, handler: DurableHandler<Parsed, Out, State>, options: TaskOptions) {
     super(services, name, options);
     this.#handler = handler;
-    services.sessions.store.inbox?.define(name, undefined);
+    services.sessions.store.databaseServer?.inbox?.define(name, undefined);
   }
 
   /** Starts a worker that runs the handler of this definition. */

@@ -33,15 +33,13 @@ import { InFlightCalls } from "../../../connection/remote/in-flight-calls.ts";
 import { formatKey } from "../../../connection/remote/remote-store.ts";
 import type {
   CallOptions,
-  DatabaseStatus,
-  KeyLimit,
+  DatabaseServer,
   LeaseGrant,
   LeaseRenewal,
   LeaseState,
   ReadOptions,
   Reply,
   StoreState,
-  TaskInbox,
   Watch,
   WatchCall,
   WatchRequest,
@@ -100,9 +98,11 @@ export class PostgresStore implements ObservedStore {
   readonly progress: ProgressMonitor;
   readonly database: Database;
   readonly guards: Guards;
-  readonly keyLimit: KeyLimit = keyLimitOf(this);
-  /** Set by the client, whose task types it needs. */
-  inbox: TaskInbox | undefined;
+  readonly databaseServer: DatabaseServer = {
+    keyLimit: keyLimitOf(this),
+    tryTxn: (request, options) => this.#txn("transaction", request, options, false),
+    status: (options) => readStatus(this, options),
+  };
   readonly #settings: PostgresStoreSettings;
   readonly #inFlight = new InFlightCalls(this.clock, holdProcess());
   readonly #lifetime = new Lifetime();
@@ -152,10 +152,6 @@ export class PostgresStore implements ObservedStore {
 
   txn(request: TxnRequest, options?: ReadOptions): Promise<Reply<TxnResult>> {
     return this.#txn("transaction", request, options);
-  }
-
-  tryTxn(request: TxnRequest, options?: CallOptions): Promise<Reply<TxnResult>> {
-    return this.#txn("transaction", request, options, false);
   }
 
   async compact(revision: number, options?: CallOptions): Promise<ResponseHeader> {
@@ -213,10 +209,6 @@ export class PostgresStore implements ObservedStore {
 
   get pollMs(): number {
     return this.#settings.pollMs;
-  }
-
-  databaseStatus(options?: CallOptions): Promise<DatabaseStatus> {
-    return readStatus(this, options);
   }
 
   get clusterGeneration(): number {

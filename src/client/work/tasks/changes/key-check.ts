@@ -6,7 +6,7 @@ import type { TaskTypeContext } from "../store/type-context.ts";
 
 /** A child writes its outcome under its parent's keys, and could never finish if that key did not fit. */
 export function checkStepKeys({ store, layout }: TaskTypeContext, id: string, step: Step): Promise<void> | undefined {
-  if (store.keyLimit === undefined) return undefined;
+  if (store.databaseServer === undefined) return undefined;
   const parts = step.kind === "call" ? { id, "child ID": idempotencyKey(step) } : { id, "step name": step.name };
   return checkKeyLengths(store, layout.prefix, [parts], {});
 }

@@ -191,10 +191,10 @@ export class CompletionWatcher {
     const store = this.#store;
     const request = { compare: [], success, failure: [] };
     const reply = await store.txn(request);
-    if (store.inbox === undefined) return reply;
+    if (store.databaseServer?.inbox === undefined) return reply;
     const missing = ids.filter((_, at) => rangeAt(reply.responses, at).kvs.length === 0);
     if (missing.length === 0) return reply;
-    await store.inbox.flush(this.type, missing);
+    await store.databaseServer.inbox.flush(this.type, missing);
     return await store.txn(request);
   }
 
