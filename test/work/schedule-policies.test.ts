@@ -4,6 +4,7 @@ import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { nextTime } from "../../src/client/work/schedules/calendar.ts";
 import { dueRun } from "../../src/client/work/schedules/due-run.ts";
+import { snooze } from "../../src/index.ts";
 import { captureWarnings } from "../arguments/support.ts";
 
 const MIDNIGHT = Date.UTC(2027, 0, 4);
@@ -222,4 +223,44 @@ test("an application's own fields with the names of options do not stop a schedu
   await f.world.advance(2_000);
   assert.equal((await f.ids()).length, 2);
   assert.equal((await f.world.runUntil(f.q.schedules.list()))[1].priority, "high");
+});
+
+for (const { cause, prepare, afterMs, message } of [
+  { cause: "has no worker", prepare: () => undefined, afterMs: 15_000, message: /has no worker: start one/ },
+  { cause: "is paused", prepare: (type) => type.pause(), afterMs: 15_000, message: /is paused: resume it/ },
+  {
+    cause: "never finishes it",
+    prepare: (type) => void type.work(() => snooze(3_600_000)),
+    afterMs: 610_000,
+    message: /after 10 minutes: check its status/,
+  },
+]) {
+  test(`overlap: "skip" warns once about a task whose type ${cause}, also after a rename`, async (t) => {
+    const warnings = captureWarnings(t);
+    const world = new MemoryWorld();
+    const q = new Quorate(world.client().store);
+    const options = { everyMs: 5_000, overlap: "skip" };
+    await world.runUntil(Promise.resolve(prepare(q.tasks.type("old"))));
+    await world.runUntil(q.schedules.put("s", { ...options, task: "old" }));
+    const { id } = await world.runUntil(q.schedules.trigger("s"));
+    await world.runUntil(q.schedules.put("s", { ...options, task: "new" }));
+    void q.schedules.run();
+    await world.advance(afterMs - 10_000);
+    assert.deepEqual(warnings, []);
+    await world.advance(60_000);
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0], message);
+    assert.ok(warnings[0].includes(`q.tasks.type("old").handle("${id}").cancel()`), warnings[0]);
+  });
+}
+
+test("a scheduler warns about a schedule that it cannot evaluate", async (t) => {
+  const warnings = captureWarnings(t);
+  using f = fixture();
+  const stored = { cron: "* * * * *", timeZone: "Mars/Olympus", task: "t", next: 0 };
+  await f.world.runUntil(f.q.kv.put("schedule//s/mars", JSON.stringify(stored)));
+  f.schedule();
+  await f.world.advance(1_000);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /ignores the schedule at "schedule\/\/s\/mars" until it is put again: .*Mars\/Olympus/);
 });

@@ -10,6 +10,7 @@ import type { KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { namePrefix, textOfPart } from "../../kv/names.ts";
+import { timeOfStamp } from "../../kv/ordered-ids.ts";
 import { prefixRange, rangeRequest } from "../../kv/requests.ts";
 import { TaskKeys } from "../tasks/state/keys.ts";
 import { decodeRecord } from "../tasks/state/record.ts";
@@ -17,10 +18,12 @@ import { positionOf, type RunPosition, type StoredSchedule } from "./stored-sche
 
 const PAGE_SIZE = 200;
 /** What follows `<name>@` in a task's ID. Other IDs with that prefix belong to other schedules or to the application. */
-const RUN = /^(?:(\d+(?:\.\d+)?)|now-[^@]+)$/;
+const RUN = /^(?:(\d+(?:\.\d+)?)|now-([^@]+))$/;
 
 export interface UnfinishedRun {
   readonly id: string;
+  /** When the task was due or triggered, in Unix milliseconds. */
+  readonly dueAt: number;
   /** Where the next search can start. */
   readonly position: RunPosition;
 }
@@ -51,9 +54,11 @@ async function search(
   for (let key = `${prefix}${from.at}`; ; ) {
     const { kvs, more } = await store.range(rangeRequest(key, { rangeEnd, limit: PAGE_SIZE }), call);
     for (const kv of kvs) {
-      const [suffix, at = from.at] = RUN.exec(textOfPart(kv.key.slice(prefix.length))) ?? [];
-      if (suffix !== undefined && isUnfinished(kv))
-        return { id: `${name}@${suffix}`, position: { ...from, at: Number(at) } };
+      const [suffix, at, trigger = ""] = RUN.exec(textOfPart(kv.key.slice(prefix.length))) ?? [];
+      if (suffix !== undefined && isUnfinished(kv)) {
+        const dueAt = at === undefined ? timeOfStamp(trigger) || 0 : Number(at);
+        return { id: `${name}@${suffix}`, dueAt, position: { ...from, at: Number(at ?? from.at) } };
+      }
       key = `${kv.key}\0`;
     }
     if (!more) return null;

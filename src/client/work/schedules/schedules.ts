@@ -46,6 +46,7 @@ import {
   storeTypedInput,
   type TypedScheduleOptions,
 } from "./schedule-input.ts";
+import { StalledRuns } from "./stalled-runs.ts";
 import {
   decodeSchedule,
   keyOf,
@@ -93,12 +94,14 @@ export class Schedules {
   readonly #sessions: SessionSource;
   readonly #taskType: (name: string) => TaskType<unknown, unknown>;
   readonly #orderedIds: OrderedIds;
+  readonly #stalledRuns: StalledRuns;
 
   /** @internal Use `q.schedules`. */
   constructor(sessions: SessionSource, taskType: (name: string) => TaskType<unknown, unknown>) {
     this.#sessions = sessions;
     this.#taskType = taskType;
     this.#orderedIds = new OrderedIds(sessions.store);
+    this.#stalledRuns = new StalledRuns(sessions.store.clock);
   }
 
   /**
@@ -268,6 +271,8 @@ export class Schedules {
       // Skip a schedule that is malformed or that only other processes can evaluate. The remaining schedules still
       // fire.
       if (!hasCode(error, "MALFORMED", "INVALID_ARGUMENT")) throw error;
+      const problem = `this scheduler ignores the schedule at ${JSON.stringify(key)} until it is put again`;
+      warnOnce(`${problem}: ${reasonOf(error)}`, "QUORATE_SCHEDULE_SUSPENDED");
     }
   }
 
@@ -327,6 +332,7 @@ export class Schedules {
     if (at === null || stored.overlap !== "skip") return { at, changes };
     const unfinished = await unfinishedRun(store, name, stored);
     if (unfinished === null) return { at, changes: { ...changes, unfinishedFrom: { task: stored.task, at } } };
+    void this.#stalledRuns.skipped(name, stored, unfinished, this.#taskType(unfinished.position.task));
     // All due runs overlap the unfinished one, including those that `missed: "all"` would catch up.
     return { at: null, changes: { next: nextTime(stored, now), madeUp: 0, unfinishedFrom: unfinished.position } };
   }
