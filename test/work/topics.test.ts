@@ -402,10 +402,11 @@ test("retention by age or size keeps messages that a group has not processed, un
   const bySize = q.topic("orders", { ...options, retainBytes: 100, retainUndone: false });
   const retained = await world.runUntil(q.kv.count({ prefix: "topic/orders//l/" }));
   assert.equal(retained, messages);
-  assert.equal(await world.runUntil(bySize.trim()), 0, "at least one block is always retained");
-  await world.runUntil(bySize.publishAll(Array.from({ length: 50 }, (_, n) => `new ${n}`)));
-  assert.equal(await world.runUntil(bySize.trim()), messages);
-  assert.equal(await world.runUntil(q.kv.count({ prefix: "topic/orders//l/" })), 50);
+  // These messages have 5 bytes each, and the new ones 10.
+  assert.equal(await world.runUntil(bySize.trim()), messages - 20);
+  await world.runUntil(bySize.publishAll(Array.from({ length: 50 }, (_, n) => `new ${100 + n}`)));
+  assert.equal(await world.runUntil(bySize.trim()), 60);
+  assert.equal(await world.runUntil(q.kv.count({ prefix: "topic/orders//l/" })), 10);
 });
 
 test("one trim deletes all expired messages, however many of them are large", async () => {
@@ -430,7 +431,8 @@ test("messages beyond retainBytes are trimmed once a slow group has processed th
   }
   const consumer = group.consumer();
   await world.runUntil(take(consumer, 100));
-  assert.equal(await world.runUntil(topic.trim()), 50);
+  // 12 messages of 9 bytes reach the limit.
+  assert.equal(await world.runUntil(topic.trim()), 88);
   await world.runUntil(consumer.close());
 });
 

@@ -17,7 +17,7 @@ import type { Session } from "../session/session.ts";
 import { MAX_OPS_PER_WRITE } from "../session/txn-batcher.ts";
 
 /** Payloads up to this many bytes are stored inline with the message. */
-const MAX_INLINE_BYTES = 64 * 1_024;
+export const MAX_INLINE_BYTES: number = 64 * 1_024;
 export const CHUNK_BYTES: number = 256 * 1_024;
 const MAX_CHUNKS = MAX_OPS_PER_WRITE - 8;
 /** The limit of a message, and of a task's input, result and checkpoint. */

@@ -39,6 +39,17 @@ export class TopicLayout {
   allLarge(partition: number): ByteString {
     return `${this.prefix}y/${hex(partition, 2)}/`;
   }
+  /** Replaces `large` when retention has deleted the message, but a dead letter needs its chunks. */
+  kept(partition: number, offset: ByteString): ByteString {
+    return `${this.allKept}${hex(partition, 2)}/${offset}`;
+  }
+  get allKept(): ByteString {
+    return `${this.prefix}k/`;
+  }
+  parseKept(key: ByteString): { readonly partition: number; readonly offset: ByteString } {
+    const [partition = "", offset = ""] = key.slice(this.allKept.length).split("/");
+    return { partition: Number.parseInt(partition, 16), offset };
+  }
   chunk(messageId: ByteString, at: number): ByteString {
     return `${this.chunks(messageId)}${hex(at, 4)}`;
   }
@@ -176,7 +187,7 @@ export function offsetOfMessage(layout: TopicLayout, partition: number, key: Byt
   return key.slice(from, from + STAMP_LENGTH);
 }
 
-/** Returns the size in a message's key, in bytes. */
+/** Returns the size in a message's key, in bytes. Publishers of 0.1 and 0.2 do not include the chunks in it. */
 export function bytesOfMessage(layout: TopicLayout, partition: number, key: ByteString): number {
   return Number.parseInt(key.slice(layout.log(partition).length + STAMP_LENGTH + 1), 16) || 0;
 }

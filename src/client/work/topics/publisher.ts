@@ -16,9 +16,10 @@ import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
+import { opsOf, resultsOf } from "../../kv/multi-read.ts";
 import { identifier, keyPart } from "../../kv/names.ts";
 import { OrderedIds, STAMP_LENGTH } from "../../kv/ordered-ids.ts";
-import { comparison, getOp, isAbsent, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
+import { comparison, getOp, isAbsent, prefixEnd, putOp } from "../../kv/requests.ts";
 import { outcomeUnknown } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { TxnBatcher, type WriteResult, withdraw } from "../../session/txn-batcher.ts";
@@ -56,6 +57,8 @@ export interface Published {
 
 interface Outgoing {
   readonly value: ByteString;
+  /** The size of the value and the chunks. */
+  readonly bytes: number;
   readonly messageId: ByteString;
   readonly chunks: Chunks;
   readonly session: Session;
@@ -110,7 +113,8 @@ export class Publisher {
     };
     const value = encodeRecord(envelope, chunks.count === 0 ? payload : "");
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
-    const outgoing: Outgoing = { value, messageId, chunks, session, resolve, reject };
+    const bytes = value.length + (chunks.count === 0 ? 0 : payload.length);
+    const outgoing: Outgoing = { value, bytes, messageId, chunks, session, resolve, reject };
     const { waiting } = this.#partitionStates[partition] as PartitionState;
     waiting.push(outgoing);
     ctx.onEnd((reason) => reject(withdraw(waiting, outgoing) ? reason : outcomeUnknown("a message", reason)));
@@ -183,10 +187,10 @@ export class Publisher {
       const last = getOp(from, { rangeEnd: end, limit: 1, sortOrder: 2, keysOnly: true });
       const floorUnchanged = comparison(floor, { modRevision: state.floorRevision });
       const compare = [isAbsent(from, end), floorUnchanged, ...batch.flatMap(({ chunks }) => chunks.compare)];
-      const conflictReads = [last, getOp(floor)];
+      const conflictReads = { last, floor: getOp(floor) };
       const success = batch.flatMap((message, at) => this.#ops(partition, offsets[at] ?? "", message));
       const result = await batcher.add({
-        request: { compare, success, failure: conflictReads },
+        request: { compare, success, failure: opsOf(conflictReads) },
         wakeKeys: [this.#layout.wake(partition)],
       });
       if (result.succeeded) {
@@ -198,8 +202,8 @@ export class Publisher {
     }
   }
 
-  #ops(partition: number, offset: ByteString, { value, chunks, messageId }: Outgoing): readonly RequestOp[] {
-    const put = putOp(this.#layout.message(partition, offset, value.length), value);
+  #ops(partition: number, offset: ByteString, { value, bytes, chunks, messageId }: Outgoing): readonly RequestOp[] {
+    const put = putOp(this.#layout.message(partition, offset, bytes), value);
     if (chunks.count === 0) return [put];
     return [put, putOp(this.#layout.large(partition, offset), messageId), ...chunks.detach];
   }
@@ -211,14 +215,15 @@ export class Publisher {
   async #resolveConflict(
     batcher: TxnBatcher,
     result: WriteResult,
-    conflictReads: readonly RequestOp[],
+    conflictReads: { readonly last: RequestOp; readonly floor: RequestOp },
     state: PartitionState,
     prefixLength: number,
   ): Promise<boolean> {
-    const responses = result.responses === null ? await batcher.readAll(conflictReads) : result.responses;
-    const [last] = rangeAt(responses, 0).kvs;
+    const responses = result.responses ?? (await batcher.readAll(opsOf(conflictReads)));
+    const found = resultsOf(conflictReads, responses);
+    const [last] = found.last.kvs;
     if (last !== undefined) this.#orderedIds.seen(last.key.slice(prefixLength, prefixLength + STAMP_LENGTH));
-    const [floor] = rangeAt(responses, 1).kvs;
+    const [floor] = found.floor.kvs;
     const hasFloorChanged = (floor?.modRevision ?? 0) !== state.floorRevision;
     if (hasFloorChanged) {
       // A floor key that existed earlier can be absent after a restore, or if the topic was deleted.

@@ -10,12 +10,17 @@
  * No leader is needed. The transaction checks the state on which it is based, so concurrent trims are safe.
  */
 
-import type { ByteString, Compare, KeyValue, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
+import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { type ByteString, type Compare, type KeyValue, type RequestOp, SortOrder } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
+import { getPrefixOp, readKeys, readNamed } from "../../kv/multi-read.ts";
+import { textOfPart } from "../../kv/names.ts";
 import { stampOfTime } from "../../kv/ordered-ids.ts";
-import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp } from "../../kv/requests.ts";
+import { CHUNK_BYTES, MAX_INLINE_BYTES } from "../chunks.ts";
 import { bytesOfMessage, offsetOfMessage, type TopicLayout } from "./layout.ts";
+import { deleteUnusedChunks, MAX_LARGE_PER_TXN, offsetsWithLetters } from "./letter-chunks.ts";
 import { BEGINNING, previousOffset } from "./offset.ts";
 import { decodeLoss, encodeLoss } from "./retention-loss.ts";
 
@@ -25,7 +30,7 @@ export interface Retention {
   readonly retainMs?: number;
   /**
    * Minimum number of message bytes to retain, divided among the partitions. `retainMs` can delete messages earlier.
-   * About 1,000 more messages per partition can remain.
+   * Each partition can exceed its share by 3% and one message.
    */
   readonly retainBytes?: number;
   /**
@@ -37,18 +42,21 @@ export interface Retention {
 
 /** Maximum number of keys per read, and of messages deleted per transaction. */
 const PAGE = 1_000;
-/** Maximum number of chunked messages deleted per transaction. */
-const MAX_LARGE_PER_TXN = 20;
+/** A partition's share of `retainBytes` is measured, and deleted, in about this many blocks. */
+const BLOCKS = 32;
+/** A partition is left to the next trim after this many transactions have conflicted with other writes. */
+const MAX_CONFLICTS = 5;
 
 interface Block {
-  readonly lastOffset: ByteString;
-  readonly bytes: number;
+  lastOffset: ByteString;
+  bytes: number;
 }
 
 export class Trimmer {
   readonly #store: Store;
   readonly #layout: TopicLayout;
   readonly #retention: Retention;
+  readonly #description: string;
   /**
    * For each partition, the sizes of the ranges already scanned. Messages are immutable, so they are scanned only once.
    */
@@ -59,7 +67,8 @@ export class Trimmer {
    */
   readonly #sizeCutoffs: (ByteString | null)[];
 
-  constructor(store: Store, layout: TopicLayout, retention: Retention) {
+  constructor(store: Store, layout: TopicLayout, retention: Retention, description: string) {
+    this.#description = description;
     this.#store = store;
     this.#layout = layout;
     this.#retention = retention;
@@ -81,12 +90,14 @@ export class Trimmer {
       if (cutoffs.length === 0) continue;
       // Use the cutoff that deletes more.
       const cutoff = cutoffs.reduce((a, b) => (a > b ? a : b));
-      for (;;) {
+      for (let conflicts = 0; conflicts < MAX_CONFLICTS; ) {
         const count = await this.#trimPage(partition, cutoff, ctx);
         if (count === 0) break;
-        deleted += count;
+        if (count === null) conflicts += 1;
+        else deleted += count;
       }
     }
+    await deleteUnusedChunks(this.#store, this.#layout, ctx);
     return deleted;
   }
 
@@ -100,41 +111,64 @@ export class Trimmer {
   async #cutoffBySize(partition: number, ctx: OperationContext): Promise<ByteString | null> {
     const { retainBytes } = this.#retention;
     if (retainBytes === undefined) return null;
-    const layout = this.#layout;
     const blocks = this.#blocks[partition] as Block[];
+    const share = retainBytes / this.#layout.partitions;
     for (;;) {
-      const { key, rangeEnd } = layout.after(partition, blocks.at(-1)?.lastOffset ?? BEGINNING);
-      const { kvs } = await ctx.race(
-        this.#store.range(rangeRequest(key, { rangeEnd, limit: PAGE, keysOnly: true }), ctx.callOptions()),
-      );
-      const last = kvs.at(-1);
-      if (last === undefined) break;
-      const bytes = kvs.reduce((sum, kv) => sum + bytesOfMessage(layout, partition, kv.key), 0);
-      blocks.push({ lastOffset: offsetOfMessage(layout, partition, last.key), bytes });
-      if (kvs.length < PAGE) break;
+      const sizes = await this.#sizesAfter(partition, blocks.at(-1)?.lastOffset ?? BEGINNING, ctx);
+      for (const [lastOffset, bytes] of sizes) {
+        const last = blocks.at(-1);
+        // A concurrent trim may have counted the message.
+        if (last !== undefined && lastOffset <= last.lastOffset) continue;
+        if (last === undefined || last.bytes >= share / BLOCKS) blocks.push({ lastOffset, bytes });
+        else Object.assign(last, { lastOffset, bytes: last.bytes + bytes });
+      }
+      let bytes = blocks.reduce((sum, block) => sum + block.bytes, 0);
+      while (blocks[0] !== undefined && bytes - blocks[0].bytes >= share) {
+        const block = blocks.shift() as Block;
+        bytes -= block.bytes;
+        this.#sizeCutoffs[partition] = `${block.lastOffset}/`;
+      }
+      if (sizes.size < PAGE) return this.#sizeCutoffs[partition] ?? null;
     }
-    let bytes = blocks.reduce((sum, block) => sum + block.bytes, 0);
-    const bytesToRetain = retainBytes / layout.partitions;
-    while (blocks[0] !== undefined && bytes - blocks[0].bytes >= bytesToRetain) {
-      const block = blocks.shift() as Block;
-      bytes -= block.bytes;
-      this.#sizeCutoffs[partition] = `${block.lastOffset}/`;
-    }
-    return this.#sizeCutoffs[partition] ?? null;
   }
 
-  /** Deletes up to one page of messages below the cutoff. Returns the number of deleted messages. */
-  async #trimPage(partition: number, cutoff: ByteString, ctx: OperationContext): Promise<number> {
+  /** Returns the sizes of one page of messages, with their chunks, by offset and in order. */
+  async #sizesAfter(partition: number, after: ByteString, ctx: OperationContext): Promise<Map<ByteString, number>> {
+    const layout = this.#layout;
+    const { key, rangeEnd } = layout.after(partition, after);
+    const prefix = layout.allLarge(partition);
+    const reads = {
+      messages: getOp(key, { rangeEnd, limit: PAGE, keysOnly: true }),
+      large: getOp(`${prefix}${after}/`, { rangeEnd: prefixEnd(prefix), limit: PAGE }),
+    };
+    const { messages, large } = await readNamed(this.#store, reads, ctx);
+    const sizes = new Map(
+      messages.kvs.map((kv) => [offsetOfMessage(layout, partition, kv.key), bytesOfMessage(layout, partition, kv.key)]),
+    );
+    for (const kv of large.kvs) {
+      const offset = kv.key.slice(prefix.length);
+      const bytes = sizes.get(offset);
+      if (bytes === undefined || bytes > MAX_INLINE_BYTES) continue;
+      // The message was published by an earlier release. All its chunks but the last are full.
+      const lastChunk = getPrefixOp(layout.chunks(kv.value), { limit: 1, sortOrder: SortOrder.descend });
+      const { count, kvs } = (await readNamed(this.#store, { lastChunk }, ctx)).lastChunk;
+      if (kvs[0] !== undefined) sizes.set(offset, bytes + (count - 1) * CHUNK_BYTES + kvs[0].value.length);
+    }
+    return sizes;
+  }
+
+  /** Deletes up to one page of messages below the cutoff. Returns their number, or null after a conflict. */
+  async #trimPage(partition: number, cutoff: ByteString, ctx: OperationContext): Promise<number | null> {
     const layout = this.#layout;
     const [log, large] = [layout.log(partition), layout.allLarge(partition)];
     const groups = layout.positions(partition);
-    const { responses: found, revision } = await this.#read(ctx, [
-      getOp(log, { rangeEnd: `${log}${cutoff}`, limit: PAGE, keysOnly: true }),
-      getOp(groups, { rangeEnd: prefixEnd(groups) }),
-      getOp(large, { rangeEnd: `${large}${cutoff}`, limit: MAX_LARGE_PER_TXN }),
-    ]);
-    const positions = rangeAt(found, 1).kvs;
-    const largeMessages = rangeAt(found, 2).kvs;
+    const reads = {
+      messages: getOp(log, { rangeEnd: `${log}${cutoff}`, limit: PAGE, keysOnly: true }),
+      positions: getPrefixOp(groups),
+      large: getOp(large, { rangeEnd: `${large}${cutoff}`, limit: MAX_LARGE_PER_TXN }),
+    };
+    const { revision, ...found } = await readNamed(this.#store, reads, ctx);
+    const [positions, largeMessages] = [found.positions.kvs, found.large.kvs];
     // Delete only what fits in one transaction. Unless `retainUndone` is false, also stop at the slowest group's
     // position.
     const ends = [
@@ -143,17 +177,26 @@ export class Trimmer {
         : []),
       ...(this.#retention.retainUndone === false ? [] : positions.map(({ value }) => value)),
     ];
-    const offsets = rangeAt(found, 0)
-      .kvs.map(({ key }) => offsetOfMessage(layout, partition, key))
-      .filter((offset) => ends.every((end) => offset <= end));
+    const expired = found.messages.kvs.map(({ key }) => offsetOfMessage(layout, partition, key));
+    const offsets = expired.filter((offset) => ends.every((end) => offset <= end));
     const last = offsets.at(-1);
-    if (last === undefined) return 0;
+    if (last === undefined) {
+      if (expired[0] !== undefined) await this.#warnIfUnused(partition, positions, expired[0], ctx);
+      return 0;
+    }
     const lagging = positions.filter(({ value }) => value < last);
     const losses = await this.#losses(partition, lagging, offsets, ctx);
     const deletedRange = layout.upTo(partition, last);
-    const chunks = largeMessages
-      .filter(({ key }) => key.slice(large.length) <= last)
-      .map(({ value }) => layout.chunks(value));
+    const messageIds = new Map(largeMessages.map(({ key, value }) => [key.slice(large.length), value]));
+    const chunked = offsets.filter((offset) => messageIds.has(offset));
+    const withLetters = await offsetsWithLetters(this.#store, layout, partition, chunked, ctx);
+    const chunkOps = chunked.map((offset) => {
+      const messageId = messageIds.get(offset) as ByteString;
+      const prefix = layout.chunks(messageId);
+      return withLetters.has(offset)
+        ? putOp(layout.kept(partition, offset), messageId)
+        : deleteOp(prefix, prefixEnd(prefix));
+    });
     const { succeeded } = await ctx.raceWrite("topic.trim", () =>
       this.#store.txn(
         {
@@ -166,7 +209,7 @@ export class Trimmer {
           success: [
             deleteOp(deletedRange.key, deletedRange.rangeEnd),
             deleteOp(large, `${large}${last}/`),
-            ...chunks.map((prefix) => deleteOp(prefix, prefixEnd(prefix))),
+            ...chunkOps,
             ...losses.map(({ put }) => put),
             this.#setFloorOp(partition, last),
           ],
@@ -175,7 +218,26 @@ export class Trimmer {
         ctx.callOptions(),
       ),
     );
-    return succeeded ? offsets.length : 0;
+    return succeeded ? offsets.length : null;
+  }
+
+  /** Warns if the slowest group has no members, and keeps the message at `offset` although it exceeds `retainBytes`. */
+  async #warnIfUnused(
+    partition: number,
+    positions: readonly KeyValue[],
+    offset: ByteString,
+    ctx: OperationContext,
+  ): Promise<void> {
+    if (offset >= (this.#sizeCutoffs[partition] ?? BEGINNING)) return;
+    const slowest = positions.reduce((a, b) => (b.value < a.value ? b : a));
+    const group = this.#layout.group(this.#layout.groupOfPosition(partition, slowest.key));
+    const { members } = await readNamed(this.#store, { members: getPrefixOp(group.members, { countOnly: true }) }, ctx);
+    if (members.count > 0) return;
+    warnOnce(
+      `${this.#description} exceeds retainBytes because group ${JSON.stringify(textOfPart(group.encodedName))} has ` +
+        "unprocessed messages and no members: start a member, drop() the group, or set retainUndone: false",
+      "QUORATE_RETENTION_BLOCKED",
+    );
   }
 
   /**
@@ -197,12 +259,9 @@ export class Trimmer {
     if (lagging.length === 0) return [];
     const layout = this.#layout;
     const keys = lagging.map(({ key }) => layout.group(layout.groupOfPosition(partition, key)).lost(partition));
-    const { responses: found } = await this.#read(
-      ctx,
-      keys.map((key) => getOp(key)),
-    );
+    const found = await readKeys(this.#store, keys, ctx);
     return keys.map((key, at) => {
-      const [before] = rangeAt(found, at).kvs;
+      const before = found.get(key);
       const position = lagging[at]?.value ?? BEGINNING;
       const count = offsets.filter((offset) => offset > position).length;
       const lost = {
@@ -214,16 +273,6 @@ export class Trimmer {
         put: putOp(key, encodeLoss(lost)),
       };
     });
-  }
-
-  async #read(
-    ctx: OperationContext,
-    success: readonly RequestOp[],
-  ): Promise<{ readonly responses: readonly ResponseOp[]; readonly revision: number }> {
-    const { responses, header } = await ctx.race(
-      this.#store.txn({ compare: [], success, failure: [] }, ctx.callOptions()),
-    );
-    return { responses, revision: header.revision };
   }
 }
 

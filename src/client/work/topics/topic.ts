@@ -111,7 +111,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     this.#publisher = publishers.get(writers, `${partitions} ${name}`, () => new Publisher(this.#layout, writers));
     const retention = [partitions, options.retainMs, options.retainBytes, options.retainUndone, name].join();
     this.#retentionState = retentionStates.get(writers, retention, () => ({
-      trimmer: new Trimmer(sessions.store, this.#layout, options),
+      trimmer: new Trimmer(sessions.store, this.#layout, options, this.#description),
       startedAt: Number.NEGATIVE_INFINITY,
     }));
     this.#trimMs = trimMs;
