@@ -13,7 +13,7 @@ export const BESIDE_QUICK = [
   "src/simulator/testkit/{idle-time,test-cluster}.test.ts",
   "test/{dashboard/work-routes,examples/snippets,interop/etcd3-npm,nestjs/handlers}.test.ts",
   "test/{embedded/cluster,embedded/fake-timers,storage/real-disk,telemetry/telemetry}.test.ts",
-  "test/work/{attempts,queue-options,task-management,task-model/task-model,topics}.test.ts",
+  "test/work/{attempts,queue-options,task-management,task-model/task-model,topic-fairness,topics}.test.ts",
   "test/work/steps/{recovery,step-attempts}.test.ts",
 ];
 

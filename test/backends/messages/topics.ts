@@ -93,7 +93,6 @@ export function topics(suite: MessageSuite): void {
   suite.test(
     "group members share the partitions, and take over the partitions of a member that leaves",
     async (name) => {
-      // Quorate's own topics assign partitions by hash, so with few partitions a group member could get none.
       const partitions = 24;
       const topic = suite.client.topic(name, { partitions });
       await using other = await suite.connect();

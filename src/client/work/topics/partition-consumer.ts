@@ -1,6 +1,6 @@
 /**
  * Consumes one claimed partition: reads the messages after the group's position, delivers them and advances the
- * position.
+ * position. `partition-reader.ts` decides what to read.
  *
  *     claim ─▶ load position, markers, attempts ─▶ read page ─▶ record as started ─▶ deliver ─▶ settle ─▶ commit … ─▶ release
  *
@@ -10,21 +10,16 @@
  */
 
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
-import type { Store } from "../../connection/store.ts";
-import { deleteOp, getOp, prefixEnd, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { getPrefixOp, opsOf, resultsOf } from "../../kv/multi-read.ts";
+import { deleteOp, getOp, putOp } from "../../kv/requests.ts";
 import type { Claim } from "../queue/claim.ts";
 import type { Starts } from "../starts.ts";
-import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
 import { BEGINNING } from "./offset.ts";
-import { decodeRecord, encodeRecord } from "./record.ts";
+import { PartitionReader, type ReaderParts } from "./partition-reader.ts";
+import { encodeRecord } from "./record.ts";
 import { type Entry, Window } from "./window.ts";
 
-export interface PartitionParts {
-  readonly store: Store;
-  readonly layout: TopicLayout;
-  readonly group: GroupLayout;
-  readonly partition: number;
-  readonly claim: Claim;
+export interface PartitionParts extends ReaderParts {
   readonly starts: Starts;
   readonly maxAttempts: number;
   /** Called when messages may have become deliverable. */
@@ -41,11 +36,6 @@ interface PendingAck {
   readonly reject: (error: unknown) => void;
 }
 
-const PAGE = 64;
-/** Limit on the messages that have been read but are not done. */
-const WINDOW = 256;
-/** Reading pauses when this many messages have been acknowledged out of order, until the position advances. */
-const MAX_OUT_OF_ORDER = 10_000;
 const MAX_MARKERS_PER_TXN = 40;
 
 export class PartitionConsumer {
@@ -53,20 +43,14 @@ export class PartitionConsumer {
   readonly claim: Claim;
   readonly #parts: PartitionParts;
   #window: Window | null = null;
-  /** The highest offset that is recorded in the store as started. */
-  #startedUpTo = BEGINNING;
+  #reader: PartitionReader | null = null;
   #hasMarkers = false;
   #hasAttempts = false;
-  #isDirty = true;
   #isFilling = false;
   #isCommitting = false;
   #isReleasing = false;
   #isReleaseSent = false;
   #pendingAcks: PendingAck[] = [];
-  /** The stored attempt counts, by offset, when the partition was claimed. */
-  #attemptCounts: ReadonlyMap<ByteString, number> = new Map();
-  /** The offsets that had an out-of-order marker when the partition was claimed. */
-  #markers: ReadonlySet<ByteString> = new Set();
 
   constructor(parts: PartitionParts) {
     this.#parts = parts;
@@ -107,7 +91,7 @@ export class PartitionConsumer {
 
   /** Signals that the partition may have new messages. */
   wake(): void {
-    this.#isDirty = true;
+    this.#reader?.wake();
     this.#fill();
   }
 
@@ -115,13 +99,13 @@ export class PartitionConsumer {
   next(max: number): readonly Entry[] {
     if (this.#window === null || this.#isReleasing || !this.claim.held) return [];
     const entries = this.#window.next(max, this.#parts.store.clock.now());
-    this.#fill();
+    this.#fill(entries.length < max);
     return entries;
   }
 
-  /** Returns when the next retry is due, by `store.clock.now()`, or null if no retry is waiting. */
-  nextDue(): number | null {
-    return this.#window?.nextDue() ?? null;
+  /** Returns when the next retry after `now` is due, by `store.clock.now()`, or infinity. */
+  nextDue(now: number): number {
+    return this.#window?.nextDue(now) ?? Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -225,106 +209,55 @@ export class PartitionConsumer {
   }
 
   async #load(): Promise<void> {
-    const { group, partition, layout } = this.#parts;
-    const responses = await this.claim.readAll([
-      getOp(group.position(partition)),
-      getOp(group.startedUpTo(partition)),
-      getOp(group.allDone(partition), { rangeEnd: prefixEnd(group.allDone(partition)), keysOnly: true }),
-      getOp(group.allAttempts(partition), { rangeEnd: prefixEnd(group.allAttempts(partition)) }),
-    ]);
-    const [position, started, done, attempts] = [0, 1, 2, 3].map((at) => rangeAt(responses, at).kvs);
-    const from = position?.[0]?.value ?? BEGINNING;
-    this.#startedUpTo = started?.[0]?.value ?? BEGINNING;
-    const markers = new Set(done?.map(({ key }) => key.slice(group.allDone(partition).length)));
+    const { group, partition } = this.#parts;
+    const reads = {
+      position: getOp(group.position(partition)),
+      started: getOp(group.startedUpTo(partition)),
+      done: getPrefixOp(group.allDone(partition), { keysOnly: true }),
+      attempts: getPrefixOp(group.allAttempts(partition)),
+    };
+    const { position, started, done, attempts } = resultsOf(reads, await this.claim.readAll(opsOf(reads)));
+    const markers = new Set(done.kvs.map(({ key }) => key.slice(group.allDone(partition).length)));
     const counts = new Map(
-      attempts?.map(({ key, value }) => [key.slice(group.allAttempts(partition).length), Number(value)]),
+      attempts.kvs.map(({ key, value }) => [key.slice(group.allAttempts(partition).length), Number(value)]),
     );
     this.#hasMarkers = markers.size > 0;
     this.#hasAttempts = counts.size > 0;
-    const window = new Window(from);
-    // First load the messages that the previous owner may have started. They are suspected of having crashed it.
-    while (this.claim.held && window.readUpTo < this.#startedUpTo) {
-      const { key } = layout.after(partition, window.readUpTo);
-      const { rangeEnd } = layout.upTo(partition, this.#startedUpTo);
-      const kvs = await this.claim.read(rangeRequest(key, { rangeEnd, limit: PAGE }));
-      window.add(kvs.map((kv) => this.#entry(kv.key, kv.value, { markers, counts, isSuspect: true })));
-      if (kvs.length < PAGE) break;
-    }
-    this.#attemptCounts = counts;
-    this.#markers = markers;
-    this.#window = window;
-    await this.#readReplays();
+    this.#window = new Window(position.kvs[0]?.value ?? BEGINNING);
+    this.#reader = new PartitionReader(this.#parts, this.#window, {
+      startedUpTo: started.kvs[0]?.value ?? BEGINNING,
+      markers,
+      counts,
+      recordStarted: (last, first) => this.#recordStarted(last, first),
+      onSkipped: () => this.#commit(),
+    });
     this.#fill();
     this.#finishRelease();
-    this.#parts.onChange();
   }
 
-  #entry(
-    key: ByteString,
-    value: ByteString,
-    known: {
-      readonly markers: ReadonlySet<ByteString>;
-      readonly counts: ReadonlyMap<ByteString, number>;
-      readonly isSuspect: boolean;
-      readonly isReplay?: boolean;
-    },
-  ): Entry {
-    const { layout, partition, group } = this.#parts;
-    const { isReplay = false, isSuspect } = known;
-    const offset = isReplay ? group.offsetOfReplay(partition, key) : offsetOfMessage(layout, partition, key);
-    const isDone = known.markers.has(offset) && !isReplay;
-    const attempts = known.counts.get(offset) ?? 0;
-    return {
-      offset,
-      record: decodeRecord(key, value),
-      isReplay,
-      isSuspect,
-      attempts,
-      storedAttempts: attempts,
-      countWrite: null,
-      state: isDone ? "done" : "waiting",
-      isMarked: isDone,
-      notBefore: 0,
-    };
-  }
-
-  /** Reads the next page if the window has capacity and there may be unread messages. */
-  #fill(): void {
-    const window = this.#window;
-    if (window === null || this.#isFilling || !this.#isDirty || this.#isReleasing || !this.claim.held) return;
-    if (window.size >= WINDOW - PAGE || window.markerCount >= MAX_OUT_OF_ORDER) return;
+  /**
+   * Reads more messages, if the window has capacity and there may be any.
+   * @param hasCapacity whether the consumer has just asked for more messages than could be delivered
+   */
+  #fill(hasCapacity = false): void {
+    if (this.#isFilling || this.#isReleasing || !this.claim.held) return;
+    const reading = this.#reader?.read(hasCapacity);
+    if (reading === undefined) return;
     this.#isFilling = true;
     this.#runInBackground(
-      this.#readPage(window).finally(() => {
+      reading.finally(() => {
         this.#isFilling = false;
         this.#fill();
         this.#finishRelease();
+        this.#parts.onChange();
       }),
     );
   }
 
-  async #readPage(window: Window): Promise<void> {
-    const { layout, partition } = this.#parts;
-    this.#isDirty = false;
-    await this.#readReplays();
-    const { key, rangeEnd } = layout.after(partition, window.readUpTo);
-    const kvs = await this.claim.read(rangeRequest(key, { rangeEnd, limit: PAGE }));
-    if (kvs.length === PAGE) this.#isDirty = true;
-    const known = { markers: this.#markers, counts: this.#attemptCounts, isSuspect: false };
-    const entries = kvs.map((kv) => this.#entry(kv.key, kv.value, known));
-    const last = entries.at(-1)?.offset;
-    if (last === undefined) return;
-    if (last > this.#startedUpTo) await this.#recordRead(window, entries[0] as Entry, last);
-    window.add(entries);
-    // The position may be able to advance past messages that a previous owner acknowledged.
-    if (entries.some(({ isMarked }) => isMarked)) this.#commit();
-    this.#parts.onChange();
-  }
-
-  /** Records that messages up to `last` may start, and counts the first one's attempt if it will start at once. */
-  async #recordRead(window: Window, first: Entry, last: ByteString): Promise<void> {
+  /** Records that messages up to `last` may start, and counts the attempt at `first` if it will start at once. */
+  async #recordStarted(last: ByteString, first: Entry): Promise<void> {
     const { group, partition, starts, maxAttempts } = this.#parts;
-    const isCandidate = maxAttempts > 1 && first.attempts === 0 && window.wouldBeNext(first);
+    const isCandidate = maxAttempts > 1 && first.attempts === 0 && !first.isSuspect && this.#window?.wouldBeNext(first);
     await starts.fetch(isCandidate ? 1 : 0, (atOnce) => {
       const operations = [putOp(group.startedUpTo(partition), last)];
       if (atOnce > 0) {
@@ -334,22 +267,6 @@ export class PartitionConsumer {
       }
       return this.#write(operations);
     });
-    this.#startedUpTo = last;
-  }
-
-  /** Adds the dead letters that are queued for replay to the window. */
-  async #readReplays(): Promise<void> {
-    const { group, partition } = this.#parts;
-    const { key, rangeEnd } = prefixRange(group.allReplays(partition));
-    const kvs = await this.claim.read(rangeRequest(key, { rangeEnd, limit: PAGE }));
-    const none: ReadonlySet<ByteString> = new Set();
-    const entries = kvs.map((kv) =>
-      this.#entry(kv.key, kv.value, { markers: none, counts: this.#attemptCounts, isSuspect: true, isReplay: true }),
-    );
-    const unknown = entries.filter(({ offset }) => this.#window?.hasReplay(offset) === false);
-    if (unknown.length === 0) return;
-    this.#window?.add(unknown);
-    this.#parts.onChange();
   }
 
   /** Commits the acknowledgements, one transaction at a time. */

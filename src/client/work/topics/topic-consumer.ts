@@ -5,9 +5,8 @@
  *     group membership ─▶ assign partitions ─▶ claim and consume (`partition-consumer.ts`) ─▶ buffer ─▶ receive / for await
  *     partition reassigned ─▶ wait until in-flight messages are settled ─▶ release
  *
- * Partitions are assigned by rendezvous hashing over the members. The assignment is only a hint, and the claims
- * determine ownership. If the session is lost, the consumer loses all its partitions and messages, and rejoins with the
- * next session.
+ * The assignment (`assignment.ts`) is only a hint, and the claims determine ownership. If the session is lost, the
+ * consumer loses all its partitions and messages, and rejoins with the next session.
  */
 
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
@@ -20,7 +19,6 @@ import { reasonOf } from "../../context/error-message.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { type KeyRange, listAndWatch, type RangeState } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, isAbsent, prefixEnd, prefixRange, putOp } from "../../kv/requests.ts";
-import { rendezvous } from "../../placement/rendezvous.ts";
 import { clientClosed } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
@@ -34,6 +32,7 @@ import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import { type ActiveConsumer, trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
+import { assignPartitions, BALANCED } from "./assignment.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
 import { PartitionConsumer } from "./partition-consumer.ts";
@@ -110,7 +109,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
   #claims: ReadonlyMap<ByteString, KeyValue> = new Map();
   /** The revision that `#claims` reflects. */
   #claimsRevision = 0;
-  #members: readonly string[] = [];
+  /** The values of the membership keys, by member ID. */
+  #members: ReadonlyMap<string, ByteString> = new Map();
   #lost: readonly KeyValue[] = [];
   #isStale = true;
   #wakeups = 0;
@@ -215,8 +215,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
       }),
       // The membership keys and loss records are adjacent, so one watch covers both.
       this.#follow({ key: group.members, rangeEnd: prefixEnd(group.allLost) }, ({ kvs }) => {
-        const members = [...kvs.keys()].filter((key) => key.startsWith(group.members));
-        this.#members = members.map((key) => key.slice(group.members.length)).sort();
+        const members = [...kvs.values()].filter(({ key }) => key.startsWith(group.members));
+        this.#members = new Map(members.map(({ key, value }) => [key.slice(group.members.length), value]));
         this.#lost = [...kvs.values()].filter(({ key }) => key.startsWith(group.allLost));
         this.#isStale = true;
       }),
@@ -251,7 +251,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     using ctx = new OperationContext(this.#clock, { signal: this.#buffer.signal }, session);
     const member = group.member(self);
     const joined = await batcher.add({
-      request: { compare: [], success: [putOp(member, "", session.id)], failure: [] },
+      request: { compare: [], success: [putOp(member, BALANCED, session.id)], failure: [] },
     });
     this.#isStale = true;
     try {
@@ -280,11 +280,15 @@ export class TopicConsumer<T> implements AsyncDisposable {
       // has not reported yet.
       if (fence !== run.claim.fence && this.#claimsRevision >= run.claim.fence) run.claim.markLost();
     }
-    if (!this.#members.includes(self)) return;
-    const assignment = rendezvous(this.#members.map((id) => ({ id })));
+    if (!this.#members.has(self)) return;
+    const owners = Array.from({ length: layout.partitions }, (_, partition) => {
+      const isUnreported = (this.#runs.get(partition)?.claim.fence ?? 0) > this.#claimsRevision;
+      return isUnreported ? self : this.#claims.get(group.claim(partition))?.value;
+    });
+    const assigned = assignPartitions(this.#members, owners);
     const wanted: number[] = [];
     for (let partition = 0; partition < layout.partitions; partition++) {
-      const isOwn = assignment.locate(`${partition}`)?.id === self;
+      const isOwn = assigned[partition] === self;
       const run = this.#runs.get(partition);
       if (!isOwn && run !== undefined && !run.releasing) this.#release(run);
       if (isOwn && run === undefined && !this.#claims.has(group.claim(partition))) wanted.push(partition);
@@ -446,8 +450,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const now = this.#clock.now();
     const { random } = this.#parts.sessions.store;
     const poll = this.#options.pollMs * (0.75 + random.uint32() / 2 ** 33);
-    const dues = [...this.#runs.values()].map((run) => run.nextDue()).filter((due) => due !== null);
-    const retryMs = Math.min(...dues.filter((due) => due > now).map((due) => due - now + 1));
+    const retryMs = Math.min(...[...this.#runs.values()].map((run) => run.nextDue(now) - now + 1));
     const ms = Math.max(1, Math.min(poll, retryMs));
     const timer = this.#clock.after(ms, () => {
       if (ms >= poll) {

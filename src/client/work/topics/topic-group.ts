@@ -6,12 +6,13 @@
 import { checkOptions, invalidArgument, nested, pick, type Rule, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { bytesOf } from "../../../shared/wire/byte-string.ts";
-import { type ByteString, type Compare, type RequestOp, type ResponseOp, SortOrder } from "../../../shared/wire/kv.ts";
+import { type ByteString, type Compare, type RequestOp, SortOrder } from "../../../shared/wire/kv.ts";
 import { clusterGeneration } from "../../connection/cluster-change.ts";
 import type { CallOptions, ReadOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { KeyRange } from "../../kv/list-and-watch.ts";
-import { comparison, deleteOp, getOp, prefixEnd, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
+import { getPrefixOp, readKeys, readNamed } from "../../kv/multi-read.ts";
+import { comparison, deleteOp, getOp, prefixEnd, prefixRange, putOp } from "../../kv/requests.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
@@ -143,18 +144,19 @@ export class TopicGroup<T> {
     const { sessions, layout, group } = this.#parts;
     const { store } = sessions;
     const offsets = await this.#positions(options);
-    const success = offsets.flatMap((offset, partition): readonly RequestOp[] => [
-      countOp(layout.after(partition, offset ?? BEGINNING)),
-      countOp(prefixRange(group.allDone(partition))),
-    ]);
-    success.push(countOp(prefixRange(group.allDead)));
-    const { responses } = await store.txn({ compare: [], success, failure: [] }, options);
-    const counts = responses.map((_, at) => rangeAt(responses, at).count);
-    const partitions = offsets.map((_, at) => Math.max(0, (counts[2 * at] ?? 0) - (counts[2 * at + 1] ?? 0)));
+    const reads = {
+      partitions: offsets.map((offset, partition) => ({
+        later: countOp(layout.after(partition, offset ?? BEGINNING)),
+        done: countOp(prefixRange(group.allDone(partition))),
+      })),
+      dead: countOp(prefixRange(group.allDead)),
+    };
+    const found = await readNamed(store, reads, options);
+    const partitions = found.partitions.map(({ later, done }) => Math.max(0, later.count - done.count));
     return {
       messages: partitions.reduce((sum, count) => sum + count, 0),
       partitions,
-      dead: counts.at(-1) ?? 0,
+      dead: found.dead.count,
     };
   }
 
@@ -207,11 +209,9 @@ export class TopicGroup<T> {
       isEmpty: async (call) => {
         // Count replayed dead letters and unreported losses separately, because the lag includes neither.
         const pending = [...this.#mapPartitions((partition) => group.allReplays(partition)), group.allLost];
-        const counts = await this.#read(
-          pending.map((prefix) => countOp(prefixRange(prefix))),
-          call,
-        );
-        return counts.every((_, at) => rangeAt(counts, at).count === 0) && (await this.lag(call)).messages === 0;
+        const reads = { counts: pending.map((prefix) => countOp(prefixRange(prefix))) };
+        const { counts } = await readNamed(sessions.store, reads, call);
+        return counts.every(({ count }) => count === 0) && (await this.lag(call)).messages === 0;
       },
     };
   }
@@ -240,10 +240,10 @@ export class TopicGroup<T> {
   }
 
   async #positions(options?: ReadOptions): Promise<readonly (ByteString | null)[]> {
-    const { layout, group } = this.#parts;
-    const success = this.#mapPartitions((partition) => getOp(group.position(partition)));
-    const responses = await this.#read(success, options);
-    return Array.from({ length: layout.partitions }, (_, at) => rangeAt(responses, at).kvs[0]?.value ?? null);
+    const { sessions, group } = this.#parts;
+    const keys = this.#mapPartitions((partition) => group.position(partition));
+    const found = await readKeys(sessions.store, keys, options);
+    return keys.map((key) => found.get(key)?.value ?? null);
   }
 
   /** Returns, for each partition that `from` affects, the offset just before the first message to deliver. */
@@ -255,15 +255,9 @@ export class TopicGroup<T> {
     if (from === "earliest") return this.#mapPartitions((partition) => [partition, BEGINNING] as const);
     if (from === "latest") {
       const last = { limit: 1, keysOnly: true, sortOrder: SortOrder.descend };
-      const responses = await this.#read(
-        this.#mapPartitions((partition) => {
-          const { key, rangeEnd } = prefixRange(layout.log(partition));
-          return getOp(key, { rangeEnd, ...last });
-        }),
-        ctx.callOptions(),
-      );
-      return this.#mapPartitions((partition) => {
-        const [kv] = rangeAt(responses, partition).kvs;
+      const reads = { ends: this.#mapPartitions((partition) => getPrefixOp(layout.log(partition), last)) };
+      const { ends } = await readNamed(this.#parts.sessions.store, reads, ctx.callOptions());
+      return ends.map(({ kvs: [kv] }, partition) => {
         return [partition, kv === undefined ? BEGINNING : offsetOfMessage(layout, partition, kv.key)] as const;
       });
     }
@@ -277,10 +271,6 @@ export class TopicGroup<T> {
 
   #mapPartitions<R>(callback: (partition: number) => R): R[] {
     return Array.from({ length: this.#parts.layout.partitions }, (_, partition) => callback(partition));
-  }
-
-  async #read(success: readonly RequestOp[], options?: ReadOptions): Promise<readonly ResponseOp[]> {
-    return (await this.#parts.sessions.store.txn({ compare: [], success, failure: [] }, options)).responses;
   }
 }
 

@@ -10,14 +10,23 @@
  * The window decides which messages can be delivered. For each key, only the first unfinished message is eligible.
  * Messages that may have crashed a previous consumer are delivered one at a time, so that another crash is counted only
  * against the message that caused it.
+ *
+ * When keys that cannot continue fill the window, their messages are parked (`parked-keys.ts`). A key's messages in the
+ * window always precede its parked ones.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { previousOffset } from "./offset.ts";
+import { type ParkedKey, ParkedKeys } from "./parked-keys.ts";
 import type { TopicRecord } from "./record.ts";
+
+/** A key is parked if its message has been in flight for this long while the consumer has free capacity. */
+const SLOW_MS = 1_000;
 
 export interface Entry {
   readonly offset: ByteString;
   readonly record: TopicRecord;
+  /** Messages with the same value are delivered one at a time. See `orderKeyOf`. */
+  readonly orderKey: string;
   /** True for a replayed dead letter, which does not affect the position. */
   readonly isReplay: boolean;
   /** True if the message may have crashed a previous consumer. */
@@ -34,6 +43,18 @@ export interface Entry {
   isMarked: boolean;
   /** The earliest time for redelivery, by `store.clock.now()`, or 0 for no delay. */
   notBefore: number;
+  /** When the message was last delivered, by `store.clock.now()`. */
+  deliveredAt: number;
+}
+
+/** Returns a value that messages with the same key share, and that is unique for a message without a key. */
+export function orderKeyOf(key: string | undefined, offset: ByteString): string {
+  return key === undefined ? `-${offset}` : `+${key}`;
+}
+
+/** The inverse of `orderKeyOf`. */
+export function parseOrderKey(orderKey: string): { readonly key?: string; readonly offset?: ByteString } {
+  return orderKey.startsWith("+") ? { key: orderKey.slice(1) } : { offset: orderKey.slice(1) };
 }
 
 /** Progress that has yet to be committed to the store. */
@@ -48,9 +69,10 @@ export interface Progress {
 }
 
 export class Window {
+  readonly parked: ParkedKeys = new ParkedKeys();
   #position: ByteString;
   #readUpTo: ByteString;
-  /** The messages that have been read. A message that is done stays here only until that is committed. */
+  /** The messages that have been read, in delivery order. One that is done stays here until that is committed. */
   #entries: Entry[] = [];
   /** The offsets after the position that have an out-of-order marker. */
   #marked: ByteString[] = [];
@@ -86,13 +108,78 @@ export class Window {
     return this.#inFlight;
   }
 
-  /** Adds entries, which must be in offset order. Replayed dead letters go to the front of the window. */
+  /** Returns true if `add` would park the entry behind the other parked messages of its key. */
+  wouldPark({ orderKey, state }: Entry): boolean {
+    return state !== "done" && this.parked.get(orderKey) !== undefined;
+  }
+
+  /** Adds the entries that follow `readUpTo`, which must be in offset order. */
   add(entries: readonly Entry[]): void {
-    const replays = entries.filter(({ isReplay }) => isReplay);
-    const others = entries.filter(({ isReplay }) => !isReplay);
-    this.#readUpTo = others.at(-1)?.offset ?? this.#readUpTo;
-    this.#entries = [...replays, ...this.#entries, ...others];
+    for (const entry of entries) {
+      if (this.wouldPark(entry)) (this.parked.get(entry.orderKey) as ParkedKey).last = entry.offset;
+      else this.#entries.push(entry);
+      this.#readUpTo = entry.offset;
+    }
     this.#prune();
+  }
+
+  /** Adds replayed dead letters at the front. */
+  addReplays(entries: readonly Entry[]): void {
+    this.#entries.unshift(...entries);
+  }
+
+  /** Adds the entries of parked keys that were read again, up to the offset `upTo`. */
+  restore(keys: readonly ParkedKey[], entries: readonly Entry[], upTo: ByteString): void {
+    this.#entries.push(...entries);
+    for (const key of keys) this.parked.advance(key, upTo);
+  }
+
+  /**
+   * Parks the waiting messages of the keys that cannot continue, if there are at least `atLeast`, and returns them.
+   * @param hasCapacity whether the consumer could deliver more messages
+   */
+  park(now: number, hasCapacity: boolean, atLeast: number): readonly Entry[] {
+    const stuck = new Map<string, Entry[]>();
+    for (const { state, notBefore, deliveredAt, orderKey } of this.#entries) {
+      const isSlow = state === "inFlight" && hasCapacity && now - deliveredAt >= SLOW_MS;
+      if (isSlow || (state === "waiting" && notBefore > now)) stuck.set(orderKey, []);
+    }
+    if (stuck.size === 0) return [];
+    const waiting = this.#entries.filter(
+      ({ state, isReplay, orderKey }) => state === "waiting" && !isReplay && stuck.has(orderKey),
+    );
+    if (waiting.length < atLeast) return [];
+    for (const entry of waiting) stuck.get(entry.orderKey)?.push(entry);
+    const removed = new Set<Entry>();
+    for (const [orderKey, entries] of stuck) {
+      // A message whose stored count must still be corrected stays in memory, and so do those before it.
+      const tail = entries.slice(entries.findLastIndex((entry) => entry.attempts !== entry.storedAttempts) + 1);
+      const [first, last] = [tail[0], tail.at(-1)];
+      if (first === undefined || last === undefined) continue;
+      if (!this.parked.park(orderKey, previousOffset(first.offset), last.offset, first.notBefore)) continue;
+      for (const entry of tail) removed.add(entry);
+    }
+    this.#entries = this.#entries.filter((entry) => !removed.has(entry));
+    return [...removed];
+  }
+
+  /** Returns the parked keys whose next message could be delivered now. */
+  resumable(now: number): readonly ParkedKey[] {
+    if (this.parked.size === 0) return [];
+    const busy = new Set(this.#entries.filter(({ state }) => state !== "done").map(({ orderKey }) => orderKey));
+    return [...this.parked.values()].filter(({ notBefore, orderKey }) => notBefore <= now && !busy.has(orderKey));
+  }
+
+  /** Returns the order key of the oldest unfinished message, and an offset before it that the position can reach. */
+  oldest(): Pick<ParkedKey, "orderKey" | "after"> | undefined {
+    let first: Entry | undefined;
+    for (const entry of this.#entries) {
+      if (!entry.isReplay && entry.state !== "done" && (first === undefined || entry.offset < first.offset))
+        first = entry;
+    }
+    const parked = this.parked.oldest();
+    if (first === undefined || (parked !== undefined && parked.after < first.offset)) return parked;
+    return { orderKey: first.orderKey, after: previousOffset(first.offset) };
   }
 
   /** Returns true if the window contains the replayed dead letter with this offset. */
@@ -113,6 +200,7 @@ export class Window {
       if (!isFirst || entry.state === "inFlight" || entry.notBefore > now) continue;
       if (this.#suspectsInFlight > 0 || (entry.isSuspect && this.#inFlight > 0)) break;
       entry.state = "inFlight";
+      entry.deliveredAt = now;
       this.#inFlight += 1;
       if (entry.isSuspect) this.#suspectsInFlight += 1;
       chosen.push(entry);
@@ -135,15 +223,22 @@ export class Window {
     );
   }
 
-  /** Returns when the next retry is due, or null if no retry is waiting. */
-  nextDue(): number | null {
-    const times = this.#entries.filter(({ state, notBefore }) => state === "waiting" && notBefore > 0);
-    return times.length === 0 ? null : Math.min(...times.map(({ notBefore }) => notBefore));
+  /** Returns when the next retry after `now` is due, or infinity. */
+  nextDue(now: number): number {
+    let due = Number.POSITIVE_INFINITY;
+    for (const { notBefore } of this.#entries) if (notBefore > now) due = Math.min(due, notBefore);
+    for (const { notBefore } of this.parked.values()) if (notBefore > now) due = Math.min(due, notBefore);
+    return due;
   }
 
   /** Moves an in-flight message to `done`, or back to `waiting` for redelivery. */
   settle(entry: Entry, state: "done" | "waiting", notBefore = 0): void {
     if (entry.state !== "inFlight") return;
+    // A key that is delayed repeatedly goes to the back. Otherwise a few such keys could occupy all handlers.
+    if (notBefore > 0 && entry.notBefore > 0) {
+      const isBehind = ({ orderKey }: Entry): number => Number(orderKey === entry.orderKey);
+      this.#entries.sort((a, b) => isBehind(a) - isBehind(b));
+    }
     entry.state = state;
     entry.notBefore = notBefore;
     this.#inFlight -= 1;
@@ -152,8 +247,7 @@ export class Window {
 
   /** Returns the progress to commit, with at most `maxMarkers` unmarked messages. */
   progress(maxMarkers: number): Progress {
-    const first = this.#entries.find(({ isReplay, state }) => !isReplay && state !== "done");
-    const position = first === undefined ? this.#readUpTo : previousOffset(first.offset);
+    const position = this.oldest()?.after ?? this.#readUpTo;
     const unmarked = this.#entries.filter(
       ({ isReplay, state, isMarked, offset }) => state === "done" && !isMarked && (isReplay || offset > position),
     );

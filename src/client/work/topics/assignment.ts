@@ -1,0 +1,42 @@
+/**
+ * Divides a topic's partitions among the members of a consumer group. Members that see the same membership keys and
+ * claims compute the same result, so every partition has exactly one member that will claim it.
+ *
+ * Members of 0.1 and 0.2 take what rendezvous hashing over all members gives them, so those partitions are left to them.
+ * The other members' shares of the rest differ by at most one, and each keeps as many of its claims as its share allows.
+ */
+import type { ByteString } from "../../../shared/wire/kv.ts";
+import { rendezvous } from "../../placement/rendezvous.ts";
+
+/** The value of the membership key of a member that uses this assignment. Earlier releases store an empty value. */
+export const BALANCED: ByteString = "balanced";
+
+/**
+ * Returns the member that should own each partition.
+ * @param members the value of each member's key, by member ID; not empty
+ * @param owners the member that has claimed each partition, if any
+ */
+export function assignPartitions(
+  members: ReadonlyMap<string, ByteString>,
+  owners: readonly (string | undefined)[],
+): readonly (string | undefined)[] {
+  const ids = [...members.keys()].sort();
+  const hashing = rendezvous(ids.map((id) => ({ id })));
+  const held = new Map(ids.filter((id) => members.get(id) === BALANCED).map((id) => [id, [] as number[]]));
+  const assigned = owners.map((_, partition) => hashing.locate(`${partition}`)?.id);
+  const shared = [...assigned.keys()].filter((partition) => held.has(assigned[partition] ?? ""));
+  const free: number[] = [];
+  for (const partition of shared) (held.get(owners[partition] ?? "") ?? free).push(partition);
+
+  const smallShare = Math.floor(shared.length / held.size);
+  // The larger shares go to members that already hold that many partitions.
+  const ranked = [...held].sort(([, a], [, b]) => Number(b.length > smallShare) - Number(a.length > smallShare));
+  const shareAt = (rank: number): number => smallShare + (rank < shared.length % held.size ? 1 : 0);
+  for (const [rank, [, partitions]] of ranked.entries()) free.push(...partitions.splice(shareAt(rank)));
+  free.sort((a, b) => a - b);
+  for (const [rank, [id, partitions]] of ranked.entries()) {
+    for (const partition of [...partitions, ...free.splice(0, shareAt(rank) - partitions.length)])
+      assigned[partition] = id;
+  }
+  return assigned;
+}
