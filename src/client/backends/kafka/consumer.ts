@@ -18,6 +18,7 @@ import type { TopicLoss } from "../../work/topics/topic-consumer.ts";
 import { isSameTopic, type TopicInfo } from "./admin.ts";
 import { Assignment, type Member } from "./assignment.ts";
 import { BlockedHandlers } from "./blocked-handlers.ts";
+import { BlockedWindows } from "./blocked-windows.ts";
 import { ConsumerProgress } from "./consumer-progress.ts";
 import type { GroupContext } from "./context.ts";
 import { Coordinator } from "./coordinator.ts";
@@ -59,6 +60,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
   readonly #settings: ConsumerSettings;
   readonly #progress: ConsumerProgress;
   readonly #blocked: BlockedHandlers;
+  readonly #blockedWindows: BlockedWindows;
   readonly #leaving = new AbortController();
   #running: Promise<void> = Promise.resolve();
   /** The current assignment, or null while the member has none, such as during a rebalance. */
@@ -80,6 +82,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     this.#settings = settings;
     this.#progress = new ConsumerProgress(group);
     this.#blocked = new BlockedHandlers(group, this.#progress);
+    this.#blockedWindows = new BlockedWindows(group.description);
   }
 
   get partitions(): readonly number[] {
@@ -195,6 +198,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
         const window = windows[this.#nextWindow];
         const entry = window?.take(deep);
         if (window?.isAtLookahead) this.#searchLater();
+        if (entry === undefined && window?.blocker) void this.#blockedWindows.check(window, assignment.lifetimeCtx);
         if (window === undefined || entry === undefined) continue;
         misses = -1;
         this.#startTimeSlice();

@@ -51,6 +51,11 @@ export class Window {
     return this.#passed >= LOOKAHEAD;
   }
 
+  /** The oldest unfinished record, if the memory budget keeps the window from reading further. */
+  get blocker(): StoredRecord | undefined {
+    return this.#bytes < this.#budget.freeBytes ? undefined : this.#oldest?.record;
+  }
+
   /**
    * Returns the next record that can be delivered, or undefined if there is none.
    * @param deep if true, skips any number of records with busy keys, within the memory budget
