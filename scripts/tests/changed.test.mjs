@@ -71,6 +71,9 @@ test("changes include staged, renamed and untracked files, and an unknown commit
   git("commit", "-m", "first");
   git("mv", "old", "new");
   for (const name of ["edited", "año 1"]) writeFileSync(join(cwd, name), "");
-  assert.deepEqual(changedFiles(cwd, "HEAD").sort(), ["año 1", "edited", "new", "old"]);
+  assert.deepEqual(
+    changedFiles(cwd, "HEAD").sort((a, b) => a.localeCompare(b)),
+    ["año 1", "edited", "new", "old"],
+  );
   assert.throws(() => changedFiles(cwd, "mian"), /changes since "mian": .*give --since a commit/s);
 });

@@ -125,9 +125,9 @@ export class Wal {
   }
 
   /** Writes the tail hint. Never rejects. */
-  hintNow(): Promise<void> {
+  async hintNow(): Promise<void> {
     if (this.#state.type === "open") this.#hintWrite = this.#hintWrite.then(() => this.#writeHint());
-    return this.#hintWrite;
+    await this.#hintWrite;
   }
 
   /** Fails the log permanently. No further write becomes durable. */
