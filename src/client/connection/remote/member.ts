@@ -32,9 +32,9 @@ export interface MemberPorts {
   readonly limits: RemoteLimits;
   dial(dialler: Dialler, signal: AbortSignal): Promise<Channel>;
   /** Whether the store knows another member. */
-  hasAlternative(): boolean;
+  readonly hasAlternative: () => boolean;
   /** Called when the member's connection state changes, or when it becomes suspected or is cleared. */
-  onChange(): void;
+  readonly onChange: () => void;
 }
 
 /** One member address: its connection, and its health as observed by calls. */
