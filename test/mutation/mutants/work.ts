@@ -64,8 +64,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: messageGroup,
-        text: '      if (settlement === "removed") return true;',
-        replacement: "      if (settlement !== null) return true;",
+        text: '      if (settlement === "removed") return "continue";',
+        replacement: '      if (settlement !== null) return "continue";',
       },
     ],
   },

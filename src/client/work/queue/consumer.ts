@@ -34,6 +34,7 @@ import { Fetcher } from "./fetcher.ts";
 import { Partitions } from "./partitions.ts";
 import { PauseState } from "./pause.ts";
 import { PrefetchWindow } from "./prefetch-window.ts";
+import { Rotation } from "./rotation.ts";
 
 export type { ConsumerOptions, ReceiveOptions };
 
@@ -86,8 +87,9 @@ export class Consumer<T> implements AsyncDisposable {
       wakeFetcher();
       if (this.held === 0) this.#onIdle?.();
     };
+    const rotation = new Rotation();
     const starts = new Starts(clock, buffer);
-    const window = new PrefetchWindow({ clock, buffer, capacity: prefetch, visibilityMs, onCapacity });
+    const window = new PrefetchWindow({ clock, buffer, rotation, capacity: prefetch, visibilityMs, onCapacity });
     const deliverer = new Deliverer({
       failures: this.failures,
       queue,
@@ -97,8 +99,8 @@ export class Consumer<T> implements AsyncDisposable {
       visibilityMs,
       onFatalError,
     });
-    const dispatcher = new Dispatcher({ queue, window, deliverer, pause, starts, signal: buffer.signal });
-    this.#fetcher = new Fetcher({ queue, buffer, window, dispatcher, partitions, pause, starts, pollMs });
+    const dispatcher = new Dispatcher({ queue, window, deliverer, pause, starts, rotation, signal: buffer.signal });
+    this.#fetcher = new Fetcher({ queue, buffer, window, dispatcher, partitions, pause, starts, rotation, pollMs });
     this.#queue = queue;
     this.#partitions = partitions;
     this.#buffer = buffer;

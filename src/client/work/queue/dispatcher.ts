@@ -7,6 +7,7 @@
  * The last attempt at a message that may have crashed a consumer is delayed, as `last-attempts.ts` describes.
  */
 
+import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { comparison } from "../../kv/requests.ts";
 import { warnIfLasting } from "../retried-errors.ts";
@@ -20,7 +21,9 @@ import type { StoredMessage } from "./delivery-parts.ts";
 import { acquireLastAttemptSlot } from "./last-attempts.ts";
 import { type GroupReceiver, runGroup } from "./message-group.ts";
 import type { PauseState } from "./pause.ts";
-import type { PrefetchWindow } from "./prefetch-window.ts";
+import { MAX_PARKED_GROUPS, type PrefetchWindow } from "./prefetch-window.ts";
+import type { Rotation } from "./rotation.ts";
+import { DEFAULT_PRIORITY } from "./sender.ts";
 
 export interface DispatcherOptions {
   readonly queue: Pick<ConsumerParts<unknown>, "description" | "sessions" | "layout" | "lastAttempt">;
@@ -28,6 +31,7 @@ export interface DispatcherOptions {
   readonly deliverer: Pick<Deliverer<unknown>, "deliver">;
   readonly pause: Pick<PauseState, "isPaused">;
   readonly starts: Starts;
+  readonly rotation: Pick<Rotation, "recordGroupRepeats">;
   /** Aborted when the consumer closes. */
   readonly signal: AbortSignal;
 }
@@ -74,7 +78,7 @@ export class Dispatcher {
   }
 
   #startGroup(group: ClaimedGroup): void {
-    const { queue, window, deliverer, pause, signal, starts } = this.#options;
+    const { queue, window, deliverer, pause, signal, starts, rotation } = this.#options;
     const { claim } = group;
     let isParked = false;
     const consumer: GroupReceiver = {
@@ -86,11 +90,20 @@ export class Dispatcher {
       isClosing: () => signal.aborted || window.isStalled || pause.isPaused,
       park: () => {
         isParked = window.tryPark();
+        if (isParked) return;
+        warnOnce(
+          `${queue.description}: more than ${MAX_PARKED_GROUPS} keys wait for a retry or snooze in one consumer, so ` +
+            "each further one delays other messages; add consumers, or shorten the delays",
+          "QUORATE_WORKER_STALLED",
+        );
       },
       tryUnpark: () => {
-        if (isParked) isParked = !window.tryUnpark();
+        // A group that could not be parked has blocked a slot for its whole delay.
+        if (!isParked) return false;
+        isParked = !window.tryUnpark();
         return !isParked;
       },
+      recordRepeats: () => rotation.recordGroupRepeats(DEFAULT_PRIORITY),
       isolate: async (message, count) => (this.#needsIsolation(message, count) ? await this.#isolate(claim) : null),
       fetch: (write) => starts.fetch(1, (atOnce) => write(atOnce > 0)),
     };

@@ -23,6 +23,7 @@ import type { PauseState } from "./pause.ts";
 import { Polling } from "./polling.ts";
 import type { PrefetchWindow } from "./prefetch-window.ts";
 import { promote } from "./promotion.ts";
+import type { Rotation } from "./rotation.ts";
 import { Scanner } from "./scanner.ts";
 
 export interface FetcherOptions {
@@ -33,6 +34,7 @@ export interface FetcherOptions {
   readonly partitions: Partitions;
   readonly pause: PauseState;
   readonly starts: Starts;
+  readonly rotation: Rotation;
   readonly pollMs: number;
 }
 
@@ -73,12 +75,12 @@ export class Fetcher {
 
   /** Registers the consumer under `session`, and claims messages until the session ends or the consumer closes. */
   async run(session: Session): Promise<void> {
-    const { queue, buffer, window, dispatcher, partitions, pause, starts } = this.#options;
+    const { queue, buffer, window, dispatcher, partitions, pause, starts, rotation } = this.#options;
     const { layout } = queue;
     const { store } = queue.sessions;
     const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
     const batcher = sharedBatcher(store, session, layout.writers);
-    const scanner = new Scanner(batcher, layout, partitions, consumerId, pause, starts);
+    const scanner = new Scanner({ batcher, layout, partitions, consumerId, pause, starts, rotation });
     using ctx = new OperationContext(this.#clock, { signal: buffer.signal }, session);
     const inbox = new Inbox(batcher, layout, consumerId, (message) => {
       const dispatched = dispatcher.dispatch([message]);
@@ -109,6 +111,8 @@ export class Fetcher {
         const isDue = nextDue !== null && nextDue <= this.#clock.wallClock();
         if (isDue && (await promote(store, layout, batcher, ctx)) > 0) continue;
         if (claimed.length > 0) {
+          // A consumer that is never idle must also find the messages whose claims have expired.
+          this.#polling.pollIfDue();
           // Lets handlers start before the next scan is prepared.
           await new Promise<void>((resolve) => this.#clock.soon(resolve));
         } else if (notifications === this.#notifications && !pause.isPaused) {
@@ -128,6 +132,7 @@ export class Fetcher {
     await this.#scanDispatched;
     await this.#handoffsDispatched;
     const prefetched = this.#options.buffer.remove().filter(({ held }) => held);
+    for (const { messageId } of prefetched) this.#options.rotation.recordReleased(messageId);
     await Promise.all(prefetched.map((delivery) => delivery.unused().catch(() => undefined)));
   }
 

@@ -1,6 +1,7 @@
 /**
  * Delivers the messages of a claimed message group one at a time, in order, until the group is empty,
- * `MAX_MESSAGES_PER_CLAIM` have been processed, the claim is lost, or the consumer stops receiving.
+ * `MAX_MESSAGES_PER_CLAIM` have been processed, `MIN_REPEATS` have been redelivered, the claim is lost, or the consumer
+ * stops receiving.
  *
  *     claimed ─▶ read ─▶ claim message ─▶ deliver ─▶ removed ─▶ next message …
  *                              ▲             │
@@ -12,16 +13,20 @@
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
-import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, rangeRequest } from "../../kv/requests.ts";
+import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { type ClaimedCount, claimCountOp, readPriorCount } from "./attempt-count.ts";
 import type { ClaimedGroup } from "./claimer.ts";
 import type { Settlement, StoredMessage } from "./delivery-parts.ts";
 import { decodeLenient } from "./envelope.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
+import { MIN_REPEATS } from "./rotation.ts";
 
 const PAGE_SIZE = 16;
 /** The claim is released after this many messages, so that other groups are not starved. */
 const MAX_MESSAGES_PER_CLAIM = 64;
+
+/** What to do next with a group: deliver more messages, release it, or wait for a retry. */
+type Next = "continue" | "release" | { readonly retryInMs: number };
 
 /** An attempt to deliver the first message of a group. */
 export interface GroupAttempt {
@@ -41,6 +46,8 @@ export interface GroupReceiver {
   park(): void;
   /** Called after the retry delay. Returns false if no prefetch slot is free, in which case the group is released. */
   tryUnpark(): boolean;
+  /** Called when the group is released because its messages keep returning. */
+  recordRepeats(): void;
   /**
    * Delays a last attempt as `last-attempts.ts` describes, and returns a function that ends its slot. Returns null for
    * other attempts.
@@ -61,22 +68,39 @@ export async function runGroup(
   const { key, rangeEnd } = prefixRange(layout.group(partition, groupKey));
   using ctx = new OperationContext(store.clock, {}, claim);
   let count = 0;
+  let repeats = 0;
   let endIsolation = null as (() => void) | null;
   try {
     while (claim.held) {
-      const kvs = await ctx.race(claim.read(rangeRequest(key, { rangeEnd, limit: PAGE_SIZE, maxCount: 0 })));
-      for (const kv of kvs) {
-        // Stop at the first message that remains in the group, so that later messages do not overtake it.
-        if (receiver.isClosing() || count >= MAX_MESSAGES_PER_CLAIM || !(await deliverUntilRemoved(kv))) return;
-        count += 1;
-      }
-      if (receiver.isClosing() || count >= MAX_MESSAGES_PER_CLAIM) return;
-      if (kvs.length < PAGE_SIZE && (await releaseIfEmpty())) return;
+      const next = await deliverPage();
+      if (next === "release") return;
+      if (next === "continue") continue;
+      // The page is read again afterwards, so that a waiting group keeps no messages in memory.
+      receiver.park();
+      await ctx.sleep(next.retryInMs);
+      if (!receiver.tryUnpark()) return;
     }
   } finally {
     endIsolation?.();
+    if (repeats >= MIN_REPEATS) receiver.recordRepeats();
     // Always release the claim. Otherwise it would block the group until the session ends.
     await claim.drop([layout.wake(partition)]);
+  }
+
+  function mustRelease(): boolean {
+    return receiver.isClosing() || count >= MAX_MESSAGES_PER_CLAIM || repeats >= MIN_REPEATS;
+  }
+
+  async function deliverPage(): Promise<Next> {
+    if (mustRelease()) return "release";
+    const kvs = await ctx.race(claim.read(rangeRequest(key, { rangeEnd, limit: PAGE_SIZE, maxCount: 0 })));
+    for (const kv of kvs) {
+      const next = await deliverMessage(kv);
+      // Stop at the first message that remains in the group, so that later messages do not overtake it.
+      if (next !== "continue") return next;
+      count += 1;
+    }
+    return mustRelease() || (kvs.length < PAGE_SIZE && (await releaseIfEmpty())) ? "release" : "continue";
   }
 
   async function releaseIfEmpty(): Promise<boolean> {
@@ -86,24 +110,23 @@ export async function runGroup(
       success: [claim.releaseOp, deleteOp(markerKey)],
       failure: [getOp(claim.key, { keysOnly: true })],
     };
-    const { succeeded } = await claim.write({ request });
-    if (succeeded) claim.end();
-    return succeeded;
+    const { succeeded, responses } = await claim.write({ request });
+    // `purge()` deletes the claim of a group that it has emptied.
+    const isLost = !succeeded && responses !== null && rangeAt(responses, 0).kvs[0]?.createRevision !== claim.fence;
+    if (succeeded || isLost) claim.end();
+    return succeeded || isLost;
   }
 
-  /**
-   * Returns true once the message is removed, or false if this consumer stops delivering it and the group must be
-   * released.
-   */
-  async function deliverUntilRemoved(kv: KeyValue): Promise<boolean> {
+  /** Returns "continue" once the message is removed. */
+  async function deliverMessage(kv: KeyValue): Promise<Next> {
     const messageId = messageIdOf(kv.key);
     const stored = decodeLenient(kv.key, kv.value, partition);
     const message = { key: kv.key, createRevision: kv.createRevision, messageId, stored };
     const countKey = layout.attempts(messageId);
     // Only the first message can have been held by a consumer that crashed.
-    for (let isInherited = count === 0; claim.held && !receiver.isClosing(); isInherited = false) {
+    for (let isInherited = count + repeats === 0; claim.held && !mustRelease(); isInherited = false) {
       // Releasing the group waits for the transaction that guarded the previous attempt.
-      if (claim.isGuarded) return false;
+      if (claim.isGuarded) return "release";
       const attempt = await receiver.fetch(async (startsAtOnce) => {
         const compare = [isCreatedAt(kv.key, kv.createRevision), isAbsent(layout.paused)];
         const success = [claimCountOp(countKey, startsAtOnce)];
@@ -113,18 +136,16 @@ export async function runGroup(
         return { message, count: { prior, startsAtOnce }, fence: result.revision };
       });
       // The queue is paused, or the message or the claim is gone. The next holder reads the group again.
-      if (attempt === null) return false;
+      if (attempt === null) return "release";
       if (isInherited) endIsolation = await receiver.isolate(message, attempt.count);
       const { promise, resolve } = Promise.withResolvers<Settlement>();
       await receiver.deliver(attempt, resolve);
       const settlement = await ctx.race(promise);
       endIsolation?.();
-      if (settlement === "removed") return true;
-      if (settlement === "requeued" || settlement.retryInMs === 0) continue;
-      receiver.park();
-      await ctx.sleep(settlement.retryInMs);
-      if (!receiver.tryUnpark()) return false;
+      if (settlement === "removed") return "continue";
+      repeats += 1;
+      if (settlement !== "requeued" && settlement.retryInMs > 0) return settlement;
     }
-    return false;
+    return "release";
   }
 }

@@ -186,14 +186,17 @@ export class Partitions {
   /**
    * Returns this consumer's dirty partitions. If there are none, returns other consumers' dirty partitions whose grace
    * period has passed, or only the assisted partition if it is among them. Discards the announced messages.
+   * @param onlyOthers whether to return all of those other partitions, and none of this consumer's
    */
-  selectForScan(now: number): readonly number[] {
+  selectForScan(now: number, onlyOthers = false): readonly number[] {
     this.#arrivals = [];
-    const dirty = [...this.#partitions.entries()].filter(([, partition]) => partition.dirtySince !== null);
+    const dirty = [...this.#partitions.entries()].filter(
+      ([, { dirtySince, own }]) => dirtySince !== null && !(own && onlyOthers),
+    );
     const own = dirty.filter(([, partition]) => partition.own);
     const eligible =
       own.length > 0 ? own : dirty.filter(([, partition]) => now - (partition.dirtySince ?? now) >= GRACE_MS);
-    const assisted = eligible.filter(([, partition]) => partition.assisted);
+    const assisted = eligible.filter(([, partition]) => partition.assisted && !onlyOthers);
     return (assisted.length > 0 ? assisted : eligible).map(([index]) => index);
   }
 

@@ -1,4 +1,4 @@
-/** Decides when an idle consumer scans without a wake-up: for delayed messages, expired claims and work to steal. */
+/** Decides when a consumer scans without a wake-up: for delayed messages, expired claims and work to steal. */
 import type { Deferral } from "../../../environment.ts";
 import type { Store } from "../../connection/store.ts";
 import type { Partitions } from "./partitions.ts";
@@ -11,7 +11,7 @@ export class Polling {
   readonly intervalMs: number;
   readonly #store: Store;
   readonly #partitions: Partitions;
-  #jitteredMs = 0;
+  #jitteredMs: number;
   #polledAt = 0;
   #polls = 0;
 
@@ -19,6 +19,7 @@ export class Polling {
     this.#store = store;
     this.#partitions = partitions;
     this.intervalMs = intervalMs;
+    this.#jitteredMs = intervalMs;
   }
 
   /** @param nextDue when the next delayed message is due, in Unix milliseconds */

@@ -7,18 +7,20 @@
 import type { Clock } from "../../../environment.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import type { Delivery } from "./delivery.ts";
+import type { Rotation } from "./rotation.ts";
 
 /**
  * Delay before surplus messages are released, because a garbage collection pause can make fast handlers look slow
  * briefly.
  */
 const TRIM_DELAY_MS = 10;
-/** Limits memory use, because each parked group keeps a page of messages in memory. */
-const MAX_PARKED_GROUPS = 256;
+/** Limits the size of a scan, which reads the claim and the marker of each parked group. */
+export const MAX_PARKED_GROUPS = 10_000;
 
 export interface PrefetchWindowOptions {
   readonly clock: Clock;
   readonly buffer: Pick<ReceiveBuffer<Delivery>, "size" | "hasWaitingReceivers" | "removeNewest">;
+  readonly rotation: Pick<Rotation, "recordReleased">;
   /** The initial number of slots. */
   readonly capacity: number;
   readonly visibilityMs: number;
@@ -132,6 +134,9 @@ export class PrefetchWindow {
   #trim(): void {
     // Releasing a message of a group frees no slot: this consumer keeps the group and would deliver the message again.
     const surplus = this.#options.buffer.removeNewest(this.#inFlight - this.#capacity, ({ key }) => key === null);
-    for (const delivery of surplus) void delivery.unused().catch(() => undefined);
+    for (const delivery of surplus) {
+      this.#options.rotation.recordReleased(delivery.messageId);
+      void delivery.unused().catch(() => undefined);
+    }
   }
 }

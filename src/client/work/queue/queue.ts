@@ -21,12 +21,13 @@ import type { QuorateError } from "../../../errors.ts";
 import { badValue, checkOptions, olderNameOf, pick, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
-import type { ByteString } from "../../../shared/wire/kv.ts";
+import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions, Store } from "../../connection/store.ts";
 import { type OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { bytes, type Codec, codecFor, decodeWith, encodeWith } from "../../kv/codec.ts";
+import { getPrefixOp, readNamed } from "../../kv/multi-read.ts";
 import { describeNamed, namePrefix } from "../../kv/names.ts";
-import { getOp, prefixRange, putRequest, rangeRequest } from "../../kv/requests.ts";
+import { putRequest, rangeRequest } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
@@ -416,14 +417,17 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
 
   /** @internal Like `length`, but the store may stop counting ready, grouped and delayed messages at `maxCount` each. */
   async boundedLength(maxCount: number, options: ReadOptions): Promise<Required<QueueLength>> {
-    const success = ["m/", "k/", "d/", "c/", "x/"].map((kind) => {
-      const { key, rangeEnd } = prefixRange(`${this.layout.prefix}${kind}`);
-      return getOp(key, { rangeEnd, countOnly: true, ...(kind !== "c/" && kind !== "x/" && { maxCount }) });
-    });
-    const { responses } = await this.#sessions.store.txn({ compare: [], success, failure: [] }, options);
-    const [ready = 0, grouped = 0, delayed = 0, held = 0, dead = 0] = responses.map((response) =>
-      response.type === "range" ? response.result.count : 0,
-    );
-    return withAlias({ ready, inLines: grouped, delayed, held, dead }, "grouped", grouped);
+    const count = (kind: string, bound = {}): RequestOp =>
+      getPrefixOp(`${this.layout.prefix}${kind}`, { countOnly: true, ...bound });
+    const reads = {
+      ready: count("m/", { maxCount }),
+      grouped: count("k/", { maxCount }),
+      delayed: count("d/", { maxCount }),
+      held: count("c/"),
+      dead: count("x/"),
+    };
+    const { ready, grouped, delayed, held, dead } = await readNamed(this.#sessions.store, reads, options);
+    const length = { ready: ready.count, inLines: grouped.count, delayed: delayed.count };
+    return withAlias({ ...length, held: held.count, dead: dead.count }, "grouped", grouped.count);
   }
 }

@@ -2,25 +2,28 @@
  * Finds ready messages and claims them, in two round trips for any number of messages.
  *
  * 1. One transaction lists the message keys, claim keys and group markers of every dirty partition.
- * 2. `claimer.ts` claims and reads the unclaimed messages.
+ * 2. `listing.ts` chooses among them, and `claimer.ts` claims and reads the chosen messages.
  *
  * A message that arrives while the consumer is idle is named in its wake-up, and is claimed without the first step.
  */
 
-import type { ByteString, KeyValue, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
+import { getPrefixOp, type Reads, type Results, readNamed, resultsOf } from "../../kv/multi-read.ts";
 import { decodeKeyTime } from "../../kv/ordered-ids.ts";
-import { getOp, prefixRange, putOp, rangeAt } from "../../kv/requests.ts";
+import { getOp, prefixEnd, putOp } from "../../kv/requests.ts";
 import { MAX_WEIGHT } from "../../placement/placement.ts";
 import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import type { Starts } from "../starts.ts";
 import { encodeRegistration } from "../workers.ts";
-import { type Candidate, type Claimed, Claimer, type MessageCandidate } from "./claimer.ts";
-import { type Layout, LOWEST_PRIORITY, messageIdOf, visiblePartition } from "./layout.ts";
+import { type Candidate, type Claimed, Claimer } from "./claimer.ts";
+import { type Layout, LOWEST_PRIORITY } from "./layout.ts";
+import { type Found, findUnclaimed, Listing, type PartitionKeys } from "./listing.ts";
 import type { Partitions } from "./partitions.ts";
 import type { PauseState } from "./pause.ts";
 import { promoteAll } from "./promotion.ts";
+import type { Rotation, Sweep } from "./rotation.ts";
 import { type Backlog, WorkStealing } from "./stealing.ts";
 import { UrgentMessages } from "./urgent-messages.ts";
 
@@ -30,15 +33,25 @@ export interface ScanResult {
   readonly nextDue: number | null;
 }
 
-/** The candidates from the last scan that the consumer has not yet tried to claim. */
-interface Listing {
+/** A listing, and the read that it came from. */
+interface Scan {
+  readonly listing: Listing;
   readonly scannedAt: number;
   readonly revision: number;
-  /** In reverse delivery order, so that `pop` returns the next message. */
-  readonly messages: Candidate[];
-  readonly groups: Candidate[];
-  /** For each partition, how many candidates remain and whether the scan listed the whole partition. */
-  readonly partitions: ReadonlyMap<number, { remaining: number; readonly isComplete: boolean }>;
+  /** The sweep as it was at the time of the read, or null if the partitions were listed from their start. */
+  readonly sweep: Sweep | null;
+  /** How many messages of the sweep have not been taken. Infinite if the read did not reach its end. */
+  unswept: number;
+}
+
+export interface ScannerOptions {
+  readonly batcher: TxnBatcher;
+  readonly layout: Layout;
+  readonly partitions: Partitions;
+  readonly consumerId: ByteString;
+  readonly pause: PauseState;
+  readonly starts: Starts;
+  readonly rotation: Rotation;
 }
 
 /** How many extra keys to list per partition, because other consumers may claim some of the messages. */
@@ -64,6 +77,7 @@ export class Scanner {
   readonly #claimer: Claimer;
   readonly #stealing: WorkStealing;
   readonly #urgent: UrgentMessages;
+  readonly #rotation: Rotation;
   /**
    * The number of claims in each partition when it was last read. A scan lists that many extra keys, to get past the
    * claimed messages.
@@ -74,27 +88,21 @@ export class Scanner {
   #nextDue: number | null = null;
   #promotedAt = Number.NEGATIVE_INFINITY;
   #extraKeys = EXTRA_KEYS;
-  #listing: Listing | null = null;
+  #latest: Scan | null = null;
   /**
-   * For each partition with more groups than one scan lists, the key at which the next scan resumes, so that no group
+   * For each partition with more groups than one scan lists, the key after which the next scan resumes, so that no group
    * starves.
    */
   readonly #groupCursors = new Map<number, ByteString>();
 
-  constructor(
-    batcher: TxnBatcher,
-    layout: Layout,
-    partitions: Partitions,
-    consumerId: ByteString,
-    pause: PauseState,
-    starts: Starts,
-  ) {
+  constructor({ batcher, layout, partitions, consumerId, pause, starts, rotation }: ScannerOptions) {
     this.#store = batcher.session.store;
     this.#batcher = batcher;
     this.#layout = layout;
     this.#partitions = partitions;
     this.#consumerId = consumerId;
     this.#pause = pause;
+    this.#rotation = rotation;
     this.#claimer = new Claimer(batcher, layout, consumerId, starts);
     this.#urgent = new UrgentMessages(layout);
     this.#stealing = new WorkStealing(this.#store.random);
@@ -103,29 +111,46 @@ export class Scanner {
   /** Registers the consumer and finds its partitions. Returns the revision of the registration. */
   async register(capacity: number, concurrency: number): Promise<number> {
     const registration = encodeRegistration(this.#store, concurrency);
+    const consumers = getPrefixOp(this.#layout.consumers);
     const success = [
       putOp(this.#layout.consumer(this.#consumerId), `${capacity}`, this.#batcher.session.id),
-      getPrefixOp(this.#layout.consumers, { keysOnly: false }),
       putOp(this.#layout.registration(this.#consumerId), registration, this.#batcher.session.id),
+      consumers,
     ];
     const { responses, revision } = await this.#batcher.add({ request: { compare: [], success, failure: [] } });
-    if (responses !== null) this.#assignPartitions(rangeAt(responses, 1).kvs);
+    if (responses !== null) this.#assignPartitions(resultsOf(consumers, responses.slice(-1)).kvs);
     return revision;
   }
 
   /** Claims up to `want` messages and message groups. */
   async claim(want: number, ctx: OperationContext): Promise<ScanResult> {
-    let listing = this.#reusableListing(want) ?? this.#announcedListing() ?? (await this.#scan(want, ctx));
-    if (this.#hasDueMessages && (await this.#promoteFirst(ctx))) listing = await this.#scan(want, ctx);
+    let scan = this.#reusableScan(want) ?? this.#announced() ?? (await this.#scan(want, ctx));
+    if (this.#hasDueMessages && (await this.#promoteFirst(ctx))) scan = await this.#scan(want, ctx);
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
-    const chosen = this.#choose(listing, this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want);
+    const chosen = this.#take(scan, this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want);
+    // A sweep that has ended says nothing about the messages before its cursors.
+    if (chosen.length === 0 && scan.sweep !== null && scan.unswept === 0) return await this.claim(want, ctx);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
     this.#claimedSinceScan += claimed.length;
     const lost = chosen.length - claimed.length;
     if (this.#isStealing) this.#stealing.record(claimed.length, lost);
     // Most claims were lost to another consumer that is working through the same messages, so discard the listing.
-    if (lost > claimed.length) this.#listing = null;
+    if (lost > claimed.length) this.#latest = null;
     return { claimed, nextDue: this.#nextDue };
+  }
+
+  #take(scan: Scan, want: number): readonly Candidate[] {
+    const { listing, revision, sweep } = scan;
+    const chosen = listing.take(want, this.#store.random);
+    for (const partition of listing.takeFinished()) this.#partitions.markScanned(partition, revision);
+    this.#rotation.recordTaken(chosen, this.#store.clock.now());
+    if (sweep === null) return chosen;
+    scan.unswept -= chosen.filter((each) => each.type === "message" && each.order[0] === sweep.priority).length;
+    if (scan.unswept === 0) {
+      this.#rotation.recordEnd(sweep);
+      this.#latest = null;
+    }
+    return chosen;
   }
 
   /**
@@ -145,50 +170,47 @@ export class Scanner {
     return this.#nextDue !== null && this.#nextDue <= this.#store.clock.wallClock();
   }
 
-  #reusableListing(want: number): Listing | null {
-    const listing = this.#listing;
-    if (listing === null || listing.messages.length + listing.groups.length < want / 2) return null;
-    return this.#store.clock.now() - listing.scannedAt < LISTING_TTL_MS ? listing : null;
+  #reusableScan(want: number): Scan | null {
+    const scan = this.#latest;
+    if (scan === null || scan.listing.size < want / 2) return null;
+    if (scan.sweep?.priority !== this.#rotation.sweep?.priority) return null;
+    return this.#store.clock.now() - scan.scannedAt < LISTING_TTL_MS ? scan : null;
   }
 
   /**
    * Returns the messages that wake-ups have announced, or null if there are none. Their partitions stay dirty until a
    * scan.
    */
-  #announcedListing(): Listing | null {
+  #announced(): Scan | null {
     const arrivals = this.#partitions.takeArrivals(this.#store.clock.now());
     if (arrivals.length === 0) return null;
     this.#isStealing = false;
-    const messages = arrivals.map(({ partition, name, revision }): MessageCandidate => {
-      const kv = { key: `${this.#layout.ready(partition)}${name}`, createRevision: revision };
-      return { type: "message", partition, kv, order: name, position: Number.NaN };
-    });
-    return { scannedAt: 0, revision: 0, messages: messages.sort(byDescendingOrder), groups: [], partitions: new Map() };
+    return withoutRead(Listing.ofArrivals(this.#layout, arrivals), null);
   }
 
-  /** Reads `ranges` together with the consumer registrations, the first delayed message and the pause key. */
-  async #read(
-    ranges: readonly RequestOp[],
+  /** Executes `reads`, and also reads the consumer registrations, the first delayed message and the pause key. */
+  async #read<const Shape extends Reads>(
+    reads: Shape,
     ctx: OperationContext,
-  ): Promise<{ responses: readonly ResponseOp[]; revision: number }> {
+  ): Promise<{ results: Results<Shape>; revision: number }> {
     const layout = this.#layout;
-    const success = [
-      ...ranges,
-      getPrefixOp(layout.consumers, { keysOnly: false }),
-      getPrefixOp(layout.allDelayed, { keysOnly: true, limit: 1, maxCount: 0 }),
-      getOp(layout.paused),
-    ];
+    const all = {
+      results: reads,
+      consumers: getPrefixOp(layout.consumers),
+      delayed: getPrefixOp(layout.allDelayed, { keysOnly: true, limit: 1, maxCount: 0 }),
+      paused: getOp(layout.paused),
+    };
     // A stale read is safe because claims are transactional. Read linearizably only if there may be messages that no
     // wake-up announced.
     const { needsLinearizableScan } = this.#partitions;
     const call = { ...ctx.callOptions(), consistency: needsLinearizableScan ? "linearizable" : "session" } as const;
-    const { responses, header } = await ctx.race(this.#store.txn({ compare: [], success, failure: [] }, call));
+    const { results, consumers, delayed, paused, revision } = await ctx.race(readNamed(this.#store, all, call));
     if (needsLinearizableScan) this.#partitions.recordLinearizableScan();
-    this.#assignPartitions(rangeAt(responses, -3).kvs);
-    const due = rangeAt(responses, -2).kvs[0]?.key;
+    this.#assignPartitions(consumers.kvs);
+    const due = delayed.kvs[0]?.key;
     this.#nextDue = due === undefined ? null : decodeKeyTime(due.slice(layout.allDelayed.length).split("/")[0] ?? "");
-    if (rangeAt(responses, -1).count > 0) this.#pause.observe(true);
-    return { responses, revision: header.revision };
+    if (paused.count > 0) this.#pause.observe(true);
+    return { results, revision };
   }
 
   #assignPartitions(registrations: readonly KeyValue[]): void {
@@ -201,22 +223,22 @@ export class Scanner {
   async #backlogs(partitions: readonly number[], want: number, ctx: OperationContext): Promise<readonly Backlog[]> {
     const layout = this.#layout;
     const maxCount = want + COUNT_MARGIN + Math.max(0, ...this.#claimCounts.values());
-    const ranges = partitions.flatMap((partition) => [
-      getPrefixOp(layout.claims(partition), { countOnly: true }),
-      getPrefixOp(layout.groupMarkers(partition), { countOnly: true, maxCount }),
-      ...this.#listReadyOps(partition, { limit: 1, maxCount }),
-    ]);
-    const { responses, revision } = await this.#read(ranges, ctx);
+    const reads = partitions.map((partition) => ({
+      claims: getPrefixOp(layout.claims(partition), { countOnly: true }),
+      markers: getPrefixOp(layout.groupMarkers(partition), { countOnly: true, maxCount }),
+      ready: layout
+        .withHidden(partition)
+        .map((each) => getPrefixOp(layout.ready(each), { keysOnly: true, limit: 1, maxCount })),
+    }));
+    const { results, revision } = await this.#read(reads, ctx);
     const backlogs: Backlog[] = [];
-    for (const [index, partition] of partitions.entries()) {
-      const at = (index * ranges.length) / partitions.length;
-      const claims = rangeAt(responses, at).count;
-      const groups = rangeAt(responses, at + 1).count;
-      const lists = layout.withHidden(partition).map((_, offset) => rangeAt(responses, at + 2 + offset));
-      const ready = lists.reduce((sum, { count }) => sum + count, 0);
+    for (const [at, counts] of results.entries()) {
+      const partition = partitions[at] as number;
+      const [claims, groups] = [counts.claims.count, counts.markers.count];
+      const ready = counts.ready.reduce((sum, { count }) => sum + count, 0);
       // A count that stopped at its bound cannot show that everything is claimed.
       const unclaimed = Math.max(ready + groups - claims, Number(ready >= maxCount || groups === maxCount));
-      const firsts = lists.map(({ kvs }) => Number(kvs[0]?.key[layout.ready(partition).length]));
+      const firsts = counts.ready.map(({ kvs }) => Number(kvs[0]?.key[layout.ready(partition).length]));
       const priority = Math.min(LOWEST_PRIORITY, ...firsts.filter((first) => !Number.isNaN(first)));
       this.#claimCounts.set(partition, claims);
       if (unclaimed > 0) backlogs.push({ partition, unclaimed, priority });
@@ -225,169 +247,106 @@ export class Scanner {
     return backlogs;
   }
 
-  async #scan(want: number, ctx: OperationContext): Promise<Listing> {
-    const layout = this.#layout;
+  /** Chooses the partitions to list, and lists them. */
+  async #scan(want: number, ctx: OperationContext): Promise<Scan> {
     const scannedAt = this.#store.clock.now();
-    this.#listing = null;
-    let partitions = this.#partitions.selectForScan(scannedAt);
-    if (partitions.length === 0 && !this.#hasDueMessages) return emptyListing();
+    const sweep = this.#rotation.sweep === null ? null : { ...this.#rotation.sweep };
+    this.#latest = null;
+    let partitions = this.#partitions.selectForScan(scannedAt, sweep?.isStealing);
+    if (partitions.length === 0 && !this.#hasDueMessages) return withoutRead(new Listing(), sweep);
     const isStealing = partitions.some((partition) => !this.#partitions.isOwn(partition));
     this.#isStealing = isStealing;
     if (isStealing) want = Math.min(want, this.#stealing.batchLimit);
-    if (isStealing && partitions.length > 1) {
+    if (isStealing && sweep === null && partitions.length > 1) {
       partitions = this.#stealing.choose(await this.#backlogs(partitions, want, ctx), want);
-      if (partitions.length === 0) return emptyListing();
+      if (partitions.length === 0) return withoutRead(new Listing(), sweep);
     }
-    const skip = isStealing ? this.#stealing.nextSkip() : 0;
+    const skip = isStealing && sweep === null ? this.#stealing.nextSkip() : 0;
     const expected = Math.min(MAX_KEYS, Math.max(want, 1.25 * this.#claimedSinceScan));
     const perPartition = Math.ceil(expected / partitions.length);
-    const limit = Math.max(MIN_KEYS, perPartition) + this.#extraKeys + skip;
+    const limit = Math.max(MIN_KEYS, perPartition) + skip;
     this.#claimedSinceScan = 0;
-    const ranges = partitions.flatMap((partition) => [
-      getPrefixOp(layout.claims(partition), { keysOnly: true }),
-      this.#listGroupsOp(partition),
-      ...this.#listReadyOps(partition, { limit: limit + (this.#claimCounts.get(partition) ?? 0), maxCount: 0 }),
-    ]);
-    const others = this.#partitions.dirtyExcept(partitions);
-    const { responses, revision } = await this.#read([...ranges, ...this.#urgent.countOps(others)], ctx);
+    // A sweep lists one priority, so more urgent messages may be in any partition.
+    const others = this.#partitions.dirtyExcept(sweep === null ? partitions : []);
+    const reads = {
+      listed: partitions.map((partition) => this.#listOps(partition, limit, sweep)),
+      urgentCounts: sweep === null ? this.#urgent.countOps(others) : [],
+    };
+    const { results, revision } = await this.#read(reads, ctx);
     // The read may have shown that some of the partitions now belong to a new consumer.
     if (!isStealing && partitions.some((partition) => !this.#partitions.isOwn(partition))) {
       return await this.#scan(want, ctx);
     }
+    const found = this.#recordKeys(partitions, results.listed, Math.min(want, perPartition), sweep);
+    const listing = new Listing(found);
+    listing.skipHead(skip, want);
+    const priority = listing.priorityWithin(want);
+    if (others.length > 0 && !Number.isNaN(priority)) {
+      const read = async <const Shape extends Reads>(urgent: Shape): Promise<Results<Shape>> =>
+        (await this.#read(urgent, ctx)).results;
+      listing.addUrgent(await this.#urgent.list(others, results.urgentCounts, priority, read), priority);
+    }
+    const unswept = found.reduce(
+      (sum, { messages, cutoff }) => sum + (cutoff === null ? messages.length : Infinity),
+      0,
+    );
+    this.#latest = { listing, scannedAt, revision, sweep, unswept };
+    return this.#latest;
+  }
 
-    const messages: MessageCandidate[] = [];
-    const groups: Candidate[] = [];
+  /** Returns the reads of a partition's `PartitionKeys`, with about `limit` unclaimed messages. */
+  #listOps(
+    partition: number,
+    limit: number,
+    sweep: Sweep | null,
+  ): { claims: RequestOp; markers: RequestOp; ready: RequestOp[] } {
+    const layout = this.#layout;
+    const extra = this.#extraKeys + (this.#claimCounts.get(partition) ?? 0);
+    const page = (prefix: ByteString, after: ByteString | undefined, keys: number): RequestOp => {
+      const options = { rangeEnd: prefixEnd(prefix), keysOnly: true, limit: keys + extra, maxCount: 0 };
+      return getOp(after === undefined ? prefix : `${after}\0`, options);
+    };
+    return {
+      claims: getPrefixOp(layout.claims(partition), { keysOnly: true }),
+      markers: page(layout.groupMarkers(partition), this.#groupCursors.get(partition), MAX_GROUPS),
+      ready: layout.withHidden(partition).map((each) => {
+        const [prefix, cursor] = [layout.ready(each), sweep?.cursors.get(each)];
+        return page(`${prefix}${sweep?.priority ?? ""}`, cursor && `${prefix}${cursor}`, limit);
+      }),
+    };
+  }
+
+  /** Returns the unclaimed work in each partition, and adjusts the next scan to what this one has read. */
+  #recordKeys(
+    partitions: readonly number[],
+    listed: readonly PartitionKeys[],
+    wantEach: number,
+    sweep: Sweep | null,
+  ): readonly Found[] {
     let needsDeeperScan = false;
-    // The priority at which a partition's listing was cut off. Unlisted messages may have this priority, so lower
-    // priorities have to wait for the next scan.
-    let priorityCutoff = "\xff";
-    const progress = partitions.map((partition, index) => {
-      const at = (index * ranges.length) / partitions.length;
-      const claims = new Set(namesAt(responses, at, layout.claims(partition)));
-      const markers = rangeAt(responses, at + 1);
-      this.#claimCounts.set(partition, claims.size);
-      const from = layout.ready(partition).length;
-      let unclaimed = 0;
-      let hasMore = false;
-      for (const [offset, listed] of layout.withHidden(partition).entries()) {
-        const { kvs, more } = rangeAt(responses, at + 2 + offset);
-        for (const [position, kv] of kvs.entries()) {
-          if (claims.size > 0 && claims.has(messageIdOf(kv.key))) continue;
-          messages.push({ type: "message", partition: listed, kv, order: kv.key.slice(from), position });
-          unclaimed += 1;
-        }
-        const lastPriority = more ? kvs.at(-1)?.key[from] : undefined;
-        if (lastPriority !== undefined && lastPriority < priorityCutoff) priorityCutoff = lastPriority;
-        hasMore ||= more;
-      }
-      const markerPrefixLength = layout.groupMarkers(partition).length;
-      const groupKeys = markers.kvs
-        .map(({ key }) => key.slice(markerPrefixLength))
-        .filter((groupKey) => !claims.has(`@${groupKey}`));
-      for (const groupKey of groupKeys) groups.push({ type: "group", partition, groupKey });
+    const allFound = listed.map((keys, at) => {
+      const partition = partitions[at] as number;
+      const found = findUnclaimed(this.#layout, partition, keys, sweep === null && !this.#groupCursors.has(partition));
+      const lastMarker = keys.markers.more ? keys.markers.kvs.at(-1)?.key : undefined;
+      if (lastMarker === undefined) this.#groupCursors.delete(partition);
+      else this.#groupCursors.set(partition, lastMarker);
+      this.#claimCounts.set(partition, keys.claims.kvs.length);
       needsDeeperScan ||=
-        (hasMore && unclaimed < Math.min(want, perPartition)) || (markers.more && groupKeys.length === 0);
-      const isComplete = !hasMore && !markers.more && !this.#groupCursors.has(partition);
-      const lastMarker = markers.kvs.at(-1)?.key;
-      if (markers.more && lastMarker !== undefined) this.#groupCursors.set(partition, `${lastMarker}\0`);
-      else this.#groupCursors.delete(partition);
-      return [partition, { remaining: unclaimed + groupKeys.length, isComplete }] as const;
+        (found.cutoff !== null && found.messages.length < wantEach) || (keys.markers.more && found.groups.length === 0);
+      return found;
     });
     // If other consumers hold most of what was listed, list more keys in the next scan.
     this.#extraKeys = needsDeeperScan ? Math.min(MAX_KEYS, 2 * this.#extraKeys) : EXTRA_KEYS;
-    messages.sort(byDescendingOrder);
-    dropLessUrgent(messages, priorityCutoff);
-    skipHead(messages, skip, want);
-    const priority = Number((messages.at(-want) ?? messages[0])?.order[0]);
-    if (others.length > 0 && !Number.isNaN(priority)) {
-      const read = async (ops: readonly RequestOp[]): Promise<readonly ResponseOp[]> =>
-        (await this.#read(ops, ctx)).responses;
-      const urgent = await this.#urgent.list(others, responses.slice(ranges.length), priority, read);
-      // The other partitions were not searched for messages that rank between this priority and less urgent ones.
-      dropLessUrgent(messages, `${priority}`);
-      messages.push(...urgent);
-      if (urgent.length > 0) messages.sort(byDescendingOrder);
-    }
-    for (const [partition, { remaining, isComplete }] of progress) {
-      if (isComplete && remaining === 0) this.#partitions.markScanned(partition, revision);
-    }
-    this.#listing = { scannedAt, revision, messages, groups, partitions: new Map(progress) };
-    return this.#listing;
-  }
-
-  #listReadyOps(partition: number, limits: { readonly limit: number; readonly maxCount: number }): RequestOp[] {
-    const layout = this.#layout;
-    return layout.withHidden(partition).map((each) => getPrefixOp(layout.ready(each), { keysOnly: true, ...limits }));
-  }
-
-  #listGroupsOp(partition: number): RequestOp {
-    const { key, rangeEnd } = prefixRange(this.#layout.groupMarkers(partition));
-    const limit = MAX_GROUPS + this.#extraKeys;
-    return getOp(this.#groupCursors.get(partition) ?? key, { rangeEnd, keysOnly: true, limit, maxCount: 0 });
-  }
-
-  /**
-   * Chooses up to `want` candidates, half messages and half groups if there are enough of both. Messages are taken by
-   * priority, then by age. Groups are taken at random, so that none starves.
-   */
-  #choose({ messages, groups, partitions, revision }: Listing, want: number): readonly Candidate[] {
-    // Round at random, so that a consumer that claims one candidate at a time does not always choose the same type.
-    const half = Math.floor((want + (this.#store.random.uint32() & 1)) / 2);
-    const groupCount = Math.min(groups.length, Math.max(half, want - messages.length));
-    const chosen: Candidate[] = [];
-    while (chosen.length < groupCount) {
-      chosen.push(...groups.splice(this.#store.random.uint32() % groups.length, 1));
-    }
-    while (chosen.length < want) {
-      const next = messages.pop();
-      if (next === undefined) break;
-      chosen.push(next);
-    }
-    for (const candidate of chosen) {
-      const partition = visiblePartition(candidate.partition);
-      const state = partitions.get(partition);
-      if (state === undefined) continue;
-      state.remaining -= 1;
-      if (state.remaining === 0 && state.isComplete) this.#partitions.markScanned(partition, revision);
-    }
-    return chosen;
+    return allFound;
   }
 }
 
-function emptyListing(): Listing {
-  return { scannedAt: 0, revision: 0, messages: [], groups: [], partitions: new Map() };
-}
-
-/**
- * Drops up to `skip` of the messages that are next in delivery order, but leaves at least `want` messages of the
- * highest listed priority.
- */
-function skipHead(messages: MessageCandidate[], skip: number, want: number): void {
-  const priority = messages.at(-1)?.order[0];
-  const spare = messages.length - messages.findIndex(({ order }) => order[0] === priority) - want;
-  if (spare > 0) messages.length -= skip % (spare + 1);
-}
-
-/** Drops the messages with a lower priority from a list in reverse delivery order. */
-function dropLessUrgent(messages: MessageCandidate[], priority: string): void {
-  messages.splice(0, messages.findLastIndex(({ order }) => order.charAt(0) > priority) + 1);
-}
-
-function byDescendingOrder(a: MessageCandidate, b: MessageCandidate): number {
-  return a.order < b.order ? 1 : -1;
+function withoutRead(listing: Listing, sweep: Sweep | null): Scan {
+  return { listing, scannedAt: 0, revision: 0, sweep, unswept: 0 };
 }
 
 /** Parses the prefetch count in a consumer's registration. A missing or invalid value counts as 1. */
 function parseCapacity(value: ByteString): number {
   const capacity = Number(value);
   return Number.isSafeInteger(capacity) && capacity >= 1 && capacity <= MAX_WEIGHT ? capacity : 1;
-}
-
-function getPrefixOp(prefix: ByteString, options: Parameters<typeof getOp>[1]): RequestOp {
-  const { key, rangeEnd } = prefixRange(prefix);
-  return getOp(key, { rangeEnd, ...options });
-}
-
-function namesAt(responses: readonly ResponseOp[], index: number, prefix: ByteString): readonly ByteString[] {
-  return rangeAt(responses, index).kvs.map(({ key }) => key.slice(prefix.length));
 }

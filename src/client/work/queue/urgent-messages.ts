@@ -3,10 +3,12 @@
  * their partition's owner is busy. Each scan counts the keys above the priority of the previous scan. Those ranges are
  * usually empty, and are listed only if they are not.
  */
-import type { RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
-import { getOp, prefixEnd, rangeAt } from "../../kv/requests.ts";
+import type { RequestOp } from "../../../shared/wire/kv.ts";
+import { getPrefixOp, type Reads, type Results } from "../../kv/multi-read.ts";
+import { getOp } from "../../kv/requests.ts";
 import type { MessageCandidate } from "./claimer.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
+import { unclaimedMessages } from "./listing.ts";
 import { DEFAULT_PRIORITY } from "./sender.ts";
 
 /** How many unclaimed messages to list per partition, at least. */
@@ -29,38 +31,32 @@ export class UrgentMessages {
 
   /**
    * Returns the unclaimed messages of `partitions` that are more urgent than `priority`.
-   * @param counts the responses to `countOps`
+   * @param counts the results of `countOps`; a partition without one is listed
    */
   async list(
     partitions: readonly number[],
-    counts: readonly ResponseOp[],
+    counts: readonly { readonly count: number }[],
     priority: number,
-    read: (ranges: readonly RequestOp[]) => Promise<readonly ResponseOp[]>,
+    read: <const Shape extends Reads>(reads: Shape) => Promise<Results<Shape>>,
   ): Promise<readonly MessageCandidate[]> {
     const layout = this.#layout;
     // The counts do not cover the priorities between the previous one and a less urgent one.
-    const found = this.#withHidden(partitions).filter(
-      (_, at) => priority > this.#priority || rangeAt(counts, at).count > 0,
-    );
+    const found = this.#withHidden(partitions).filter((_, at) => priority > this.#priority || counts[at]?.count !== 0);
     this.#priority = priority;
     if (found.length === 0 || priority === 0) return [];
-    const responses = await read(
-      found.flatMap((partition) => [
-        this.#readOp(partition, {
-          keysOnly: true,
-          limit: MIN_KEYS + (this.#claimCounts.get(partition) ?? 0),
-          maxCount: 0,
-        }),
-        getOp(layout.claims(partition), { rangeEnd: prefixEnd(layout.claims(partition)), keysOnly: true }),
-      ]),
+    const results = await read(
+      found.map((partition) => {
+        const limit = MIN_KEYS + (this.#claimCounts.get(partition) ?? 0);
+        return {
+          ready: this.#readOp(partition, { keysOnly: true, limit, maxCount: 0 }),
+          claims: getPrefixOp(layout.claims(partition), { keysOnly: true }),
+        };
+      }),
     );
-    return found.flatMap((partition, at) => {
-      const claims = new Set(rangeAt(responses, 2 * at + 1).kvs.map(({ key }) => messageIdOf(key)));
-      this.#claimCounts.set(partition, claims.size);
-      const from = layout.ready(partition).length;
-      return rangeAt(responses, 2 * at)
-        .kvs.map((kv, position) => ({ type: "message", partition, kv, order: kv.key.slice(from), position }) as const)
-        .filter(({ kv }) => !claims.has(messageIdOf(kv.key)));
+    return results.flatMap(({ ready, claims }, at) => {
+      const partition = found[at] as number;
+      this.#claimCounts.set(partition, claims.kvs.length);
+      return unclaimedMessages(layout, partition, ready.kvs, new Set(claims.kvs.map(({ key }) => messageIdOf(key))));
     });
   }
 
