@@ -54,6 +54,40 @@ scenario(
   },
 );
 
+for (const settle of ["retry", "snooze"]) {
+  for (const attempt of [1, 2]) {
+    scenario(
+      `purge() deletes a keyed message after a ${settle} of attempt ${attempt}, and frees its key`,
+      async (client) => {
+        const queue = client.q.queue("q");
+        await queue.sendAll(["waits", "behind"], { key: "k" });
+        await queue.send("runs again", { key: "other" });
+        await using consumer = queue.consumer();
+        let running;
+        for (let isWaiting = false; !isWaiting || running === undefined; ) {
+          const [message] = await consumer.receive({ max: 1 });
+          if (message.value === "runs again") {
+            if (message.attempt === 1) await message.retry({ delayMs: 10 });
+            else running = message;
+          } else if (message.attempt < attempt) await message.retry();
+          else {
+            await (settle === "retry" ? message.retry({ delayMs: 60_000 }) : message.snooze(60_000));
+            isWaiting = true;
+          }
+        }
+        assert.equal(await queue.purge(), 2);
+        await running.ack();
+        await queue.send("new", { key: "k" });
+        const [next] = await consumer.receive({ timeoutMs: 5_000 });
+        assert.equal(next.value, "new");
+        await next.ack();
+        await assert.rejects(consumer.receive({ timeoutMs: 70_000 }), { code: "TIMEOUT" });
+        assert.deepEqual([await messageKeys(client), consumer.held], [[], 0]);
+      },
+    );
+  }
+}
+
 for (const kind of ["queue", "topic"]) {
   const open = async ({ q }: TestClient, values: string[]) => {
     const source = kind === "queue" ? q.queue("q") : q.topic("q").group("g");

@@ -7,7 +7,7 @@ import type { QuorateError } from "../../../errors.ts";
 import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
 import { Listeners } from "../../context/listeners.ts";
 import type { EndSignal } from "../../context/operation-context.ts";
-import { deleteOp, isCreatedAt } from "../../kv/requests.ts";
+import { deleteOp, isCreatedAt, putOp } from "../../kv/requests.ts";
 import type { Session } from "../../session/session.ts";
 import type { BatchedWrite, TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
 import { fenced } from "../errors.ts";
@@ -20,12 +20,15 @@ export class Claim implements EndSignal {
   /** Whether a transaction outside the store may depend on the key, so that only its deletion ends the attempt safely. */
   isGuarded = false;
   readonly #batcher: TxnBatcher;
+  readonly #holder: ByteString;
   readonly #unsubscribe: () => void;
   readonly #listeners = new Listeners();
   #reason: (() => QuorateError) | null = null;
   #error: QuorateError | null = null;
 
-  constructor(batcher: TxnBatcher, key: ByteString, fence: number, description: string) {
+  /** @param holder the key's value, if `backoffOp` is used */
+  constructor(batcher: TxnBatcher, key: ByteString, fence: number, description: string, holder: ByteString = "") {
+    this.#holder = holder;
     this.#batcher = batcher;
     this.key = key;
     this.fence = fence;
@@ -68,6 +71,14 @@ export class Claim implements EndSignal {
   /** An operation that deletes the claim key, for use in a larger write. */
   get releaseOp(): RequestOp {
     return deleteOp(this.key);
+  }
+
+  /**
+   * An operation that rewrites a group's claim key unchanged when a retry delay starts. An attempt is running only if
+   * its count was written after the claim key, which is how `purge()` tells the two apart.
+   */
+  get backoffOp(): RequestOp {
+    return putOp(this.key, this.#holder, this.session.id);
   }
 
   /**

@@ -170,7 +170,7 @@ export class Claimer {
       },
     });
     if (!result.succeeded) return;
-    const claim = new Claim(batcher, key, result.revision, `the message group ${groupKey}`);
+    const claim = new Claim(batcher, key, result.revision, `the message group ${groupKey}`, this.#consumerId);
     results.set(candidate, { type: "group", claim, partition, groupKey });
   }
 }

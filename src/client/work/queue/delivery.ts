@@ -368,7 +368,8 @@ export class Delivery<T = unknown> {
     const { stored, messageId } = message;
     if (inGroup) {
       // To preserve order, the whole group waits until this consumer or the group's next holder retries the message.
-      if (countOps.length > 0) return await this.#commitSettlement({ retryInMs: delayMs }, countOps);
+      const ops = delayMs > 0 ? [...countOps, this.#parts.claim.backoffOp] : countOps;
+      if (ops.length > 0) return await this.#commitSettlement({ retryInMs: delayMs }, ops);
       this.#state.end();
       return onEnd({ retryInMs: delayMs });
     }

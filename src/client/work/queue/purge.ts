@@ -3,7 +3,8 @@ import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import type { ByteString, Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
-import { deleteOp, isAbsent, isCreatedAt, prefixEnd } from "../../kv/requests.ts";
+import { getPrefixOp, readKeys } from "../../kv/multi-read.ts";
+import { comparison, deleteOp, isAbsent, isCreatedAt, prefixEnd } from "../../kv/requests.ts";
 import {
   BULK,
   type BulkOptions,
@@ -63,7 +64,7 @@ export function deletion(
   return { request: { compare: [isCreatedAt(key, createRevision), ...conditions], success, failure: [] } };
 }
 
-/** A grouped message is held only if its group is claimed and an attempt at it has been counted. */
+/** A grouped message is held only if its group is claimed and its count was written after the claim key. */
 async function purgeGrouped(
   store: Store,
   layout: Layout,
@@ -74,20 +75,46 @@ async function purgeGrouped(
     kv,
     ...deletion(layout, kv, isAbsent(layout.attempts(messageIdOf(kv.key)))),
   }));
-  const unclaimed: ConditionalWrite[] = [];
-  const markers = new Map<ByteString, ConditionalWrite>();
+  const attempted: KeyValue[] = [];
+  const cleanups = new Map<ByteString, ConditionalWrite>();
   let deleted = 0;
   for await (const [{ kv }, succeeded] of commitEach(store, unattempted, ctx)) {
     const { partition, groupKey } = locate(layout, kv);
     if (succeeded) deleted++;
-    else unclaimed.push(deletion(layout, kv, isAbsent(layout.groupClaim(partition, groupKey))));
+    else attempted.push(kv);
     const group = layout.group(partition, groupKey);
-    const success = [deleteOp(layout.groupMarker(partition, groupKey))];
-    markers.set(group, { request: { compare: [isAbsent(group, prefixEnd(group))], success, failure: [] } });
+    const deleteIfEmpty = (key: ByteString, ...conditions: Compare[]): void => {
+      const compare = [isAbsent(group, prefixEnd(group)), ...conditions];
+      cleanups.set(key, { request: { compare, success: [deleteOp(key)], failure: [] } });
+    };
+    deleteIfEmpty(layout.groupMarker(partition, groupKey));
+    // New messages must not wait for the retry delay of a purged one. See `Claim.backoffOp`.
+    const claimKey = layout.groupClaim(partition, groupKey);
+    deleteIfEmpty(claimKey, comparison(claimKey, { version: 1 }, ">"));
   }
-  deleted += await commitAll(store, unclaimed, ctx);
-  await commitAll(store, [...markers.values()], ctx);
+  deleted += await commitAll(store, await deletionsIfNotRunning(store, layout, attempted, ctx), ctx);
+  await commitAll(store, [...cleanups.values()], ctx);
   return deleted;
+}
+
+async function deletionsIfNotRunning(
+  store: Store,
+  layout: Layout,
+  kvs: readonly KeyValue[],
+  ctx: OperationContext,
+): Promise<readonly ConditionalWrite[]> {
+  if (kvs.length === 0) return [];
+  const partitions = [...new Set(kvs.map((kv) => locate(layout, kv).partition))];
+  const reads = partitions.map((partition) => getPrefixOp(layout.groupClaim(partition, ""), { keysOnly: true }));
+  const claims = await readKeys(store, reads, ctx);
+  return kvs.map((kv) => {
+    const { partition, groupKey } = locate(layout, kv);
+    const claimKey = layout.groupClaim(partition, groupKey);
+    const claim = claims.get(claimKey);
+    if (claim === undefined) return deletion(layout, kv, isAbsent(claimKey));
+    const countKey = layout.attempts(messageIdOf(kv.key));
+    return deletion(layout, kv, comparison(countKey, { modRevision: claim.modRevision + 1 }, "<"));
+  });
 }
 
 /** Parses `<kind>/<partition>/<group key or priority>/…`. */
