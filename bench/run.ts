@@ -21,6 +21,7 @@ const programs = [
   "placement",
   "transactions",
   "work-million",
+  "queue-optimizations",
 ];
 
 /** Former benchmarks, and the rows of `compare` that replace them. */

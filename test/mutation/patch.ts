@@ -2,7 +2,7 @@
 import type { Mutant } from "./mutant.ts";
 
 /** Returns the files that a mutant patches, without duplicates. */
-export function filesOf(mutant: Mutant): string[] {
+export function filesOf(mutant: Pick<Mutant, "patches">): string[] {
   return [...new Set(mutant.patches.map(({ file }) => file))];
 }
 
@@ -11,7 +11,7 @@ export function filesOf(mutant: Mutant): string[] {
  * @throws Error if a patch's text does not occur exactly once, which means that the file has changed, or if the patches
  * change nothing.
  */
-export function applyPatches(mutant: Mutant, file: string, source: string): string {
+export function applyPatches(mutant: Pick<Mutant, "name" | "patches">, file: string, source: string): string {
   let patched = source;
   for (const patch of mutant.patches) {
     if (patch.file !== file) continue;

@@ -1,0 +1,78 @@
+/** The workloads of `queue-optimizations`. Each worker is a client with its own connection. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Quorate } from "../../src/index.ts";
+import { median } from "../median.ts";
+import { TEXT } from "../work/subject.ts";
+
+interface Drain {
+  readonly type: "drain";
+  readonly workers: number;
+  readonly concurrency: number;
+  readonly prefetch?: number;
+  /** The longest time that a handler sleeps. Default: it returns at once. */
+  readonly handlerMs?: number;
+  /** Whether all messages are in one partition. */
+  readonly isSkewed?: boolean;
+}
+
+export type Workload = Drain | { readonly type: "latency"; readonly workers?: never };
+
+export interface Run {
+  readonly queue: string;
+  /** The size of the backlog to drain. */
+  readonly messages: number;
+  readonly seconds: number;
+}
+
+const BATCH = 1_000;
+/** A backlog is sized to drain in `seconds`. A slower side is stopped after this many times as long. */
+const MAX_OVERRUN = 2;
+const STALL_MS = 30_000;
+const SEND_GAP_MS = 2;
+
+export function describe(workload: Workload): string {
+  if (workload.type === "latency") return "single sends, p50 µs";
+  const { workers, concurrency, prefetch, handlerMs, isSkewed } = workload;
+  const details = [prefetch && `prefetch ${prefetch}`, handlerMs && `≤ ${handlerMs} ms`, isSkewed && "one partition"];
+  return [`${workers} × ${concurrency} handlers`, ...details.filter(Boolean), "messages/s"].join(", ");
+}
+
+/** Returns the messages handled per second. */
+export async function drain(sender: Quorate, workers: readonly Quorate[], workload: Drain, run: Run): Promise<number> {
+  const { concurrency, prefetch, handlerMs, isSkewed } = workload;
+  for (let sent = 0; sent < run.messages; sent += BATCH) {
+    const values = Array.from({ length: Math.min(BATCH, run.messages - sent) }, () => TEXT);
+    await sender.queue(run.queue).sendAll(values, isSkewed ? { affinity: "one" } : {});
+  }
+  const { promise: drained, resolve, reject } = Promise.withResolvers<void>();
+  const startedAt = performance.now();
+  const deadline = startedAt + MAX_OVERRUN * run.seconds * 1_000;
+  let handled = 0;
+  const handle = async (): Promise<void> => {
+    if (handlerMs !== undefined) await sleep(1 + (handled % handlerMs));
+    if (++handled === run.messages || performance.now() > deadline) resolve();
+  };
+  const options = { concurrency, ...(prefetch !== undefined && { prefetch }) };
+  const processors = workers.map((q) => q.queue(run.queue).process(handle, options));
+  const stall = (): void => reject(new Error(`the workers stalled after ${handled} of ${run.messages} messages`));
+  const timer = setTimeout(stall, deadline - startedAt + STALL_MS);
+  await drained;
+  const perSecond = (1_000 * handled) / (performance.now() - startedAt);
+  clearTimeout(timer);
+  await Promise.all(processors.map((processor) => processor.drain()));
+  return perSecond;
+}
+
+/** Returns the median time from `send()` until the handler starts, in µs. */
+export async function latency(sender: Quorate, worker: Quorate, run: Run): Promise<number> {
+  let onStart = (_at: number): void => undefined;
+  await using _processor = worker.queue(run.queue).process(async () => onStart(performance.now()));
+  const times: number[] = [];
+  for (const end = performance.now() + run.seconds * 1_000; performance.now() < end; await sleep(SEND_GAP_MS)) {
+    const started = new Promise<number>((resolve) => (onStart = resolve));
+    const sentAt = performance.now();
+    await sender.queue(run.queue).send(TEXT);
+    times.push(1_000 * ((await started) - sentAt));
+  }
+  return median(times);
+}
