@@ -261,18 +261,21 @@ export {
   type ScheduleOptions,
   Schedules,
 } from "./client/work/schedules/schedules.ts";
-export type { CancelAllOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
+export type { CancelAllOptions, FailedTasksOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
 export type { TaskMessageOptions, TaskMessageSent } from "./client/work/tasks/changes/mailbox.ts";
 export type { TaskRemoveOptions } from "./client/work/tasks/changes/remove.ts";
 export type { RescheduleOptions } from "./client/work/tasks/changes/reschedule.ts";
 export type { StepSelector } from "./client/work/tasks/changes/restore.ts";
-export type { FailedTasksOptions, TaskRetryOptions } from "./client/work/tasks/changes/retry.ts";
-export { type TaskDetails, TaskHandle, type TaskStatus } from "./client/work/tasks/handle.ts";
-export type { TaskListOptions, TaskState, TaskSummary } from "./client/work/tasks/listing/list.ts";
+export type { TaskRetryOptions } from "./client/work/tasks/changes/retry.ts";
+export { TaskHandle } from "./client/work/tasks/handle.ts";
+export type { TaskStages, TaskStagesOptions } from "./client/work/tasks/listing/counts.ts";
+export type { TaskListOptions, TaskSummary } from "./client/work/tasks/listing/list.ts";
 export type { TaskPage, TaskPageOptions } from "./client/work/tasks/listing/page.ts";
 export type { TaskPageEntry } from "./client/work/tasks/listing/page-details.ts";
+export type { TaskDetails, TaskHolder, TaskStatus } from "./client/work/tasks/listing/status.ts";
 export type { PendingMessage, TaskStep, TaskTimeline } from "./client/work/tasks/listing/timeline.ts";
-export type { StepKind, TaskWait } from "./client/work/tasks/state/record.ts";
+export type { Join, StepKind, TaskReference, TaskWait } from "./client/work/tasks/state/record.ts";
+export type { TaskStage, TaskState } from "./client/work/tasks/state/stage.ts";
 export type { AttemptFailure, TaskError } from "./client/work/tasks/state/task-error.ts";
 export type { TaskContext, TaskGuard } from "./client/work/tasks/steps/attempt-context.ts";
 export type {
@@ -282,7 +285,7 @@ export type {
   TaskReceiveOptions,
   TaskStepContext,
 } from "./client/work/tasks/steps/context.ts";
-export type { Join, TaskOutcome, TaskReference } from "./client/work/tasks/store/dependencies.ts";
+export type { TaskOutcome } from "./client/work/tasks/store/dependencies.ts";
 export type {
   KeyLimits,
   SubmitOptions,
@@ -300,8 +303,8 @@ export {
   Tasks,
   TaskType,
 } from "./client/work/tasks/tasks.ts";
-export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/worker/events.ts";
 export { TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
+export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/worker/worker-events.ts";
 export type { TopicFrom } from "./client/work/topics/offset.ts";
 export type { Published, PublishOptions } from "./client/work/topics/publisher.ts";
 export type { Retention } from "./client/work/topics/retention.ts";

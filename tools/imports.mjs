@@ -4,7 +4,7 @@
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { cruise } from "dependency-cruiser";
-import { ENTRY_POINTS, MODULES, moduleOf, TEST_PACKAGES, THROUGH_PORTS } from "./layers.mjs";
+import { ENTRY_POINTS, MODULES, moduleOf, TASK_FOLDERS, TEST_PACKAGES, THROUGH_PORTS } from "./layers.mjs";
 
 const TEST_CODE = "(\\.test\\.ts$|/testing/)";
 const NEST = "node_modules/@nestjs/";
@@ -65,6 +65,7 @@ const RULE_DESCRIPTIONS = {
   unresolved: "the import cannot be resolved",
   "to-test": "shipped code must not import test code",
   "client-to-server": "of the shipped client code, only client/api may import the server",
+  "task-folders": "a folder of tasks/ may import only from earlier ones; see TASK_FOLDERS in tools/layers.mjs",
   "queue-to-tasks": "queues, topics and their shared files must not import tasks or schedules",
 };
 
@@ -98,6 +99,13 @@ function rules() {
       "queue-to-tasks",
       { path: "^src/client/work/(?!tasks/|schedules/)" },
       { path: "^src/client/work/(tasks|schedules)/" },
+    ),
+    ...TASK_FOLDERS.map((folder, at) =>
+      forbidden(
+        "task-folders",
+        { path: `^src/client/work/tasks/${folder}/`, pathNot: TEST_CODE },
+        { path: `^src/client/work/tasks/(?!(${TASK_FOLDERS.slice(0, at + 1).join("|")})/)` },
+      ),
     ),
     forbidden("layer 0", { path: layerZero }, { path: "^src/", pathNot: layerZero }),
     forbidden("pure-node", { path: pureFiles, pathNot: TEST_CODE }, { dependencyTypes: ["core"] }),

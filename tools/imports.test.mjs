@@ -134,6 +134,7 @@ const VIOLATIONS = [
     "layer 7",
   ]),
   ["sessions importing a feature", "src/client/session/a.ts", 'import "../work/tasks/tasks.ts";', "layer 6"],
+  ["steps importing the task API", "src/client/work/tasks/steps/a.ts", 'import "../tasks.ts";', "task-folders"],
   ["the queue importing tasks", "src/client/work/queue/a.ts", 'import "../tasks/tasks.ts";', "queue-to-tasks"],
   ["a shared work file importing tasks", "src/client/work/a.ts", 'import "./tasks/tasks.ts";', "queue-to-tasks"],
   [

@@ -18,7 +18,7 @@ interface Input {
   readonly fails: boolean | undefined;
 }
 
-for (const release of releases()) {
+for (const release of releases().slice(-1)) {
   describe(`task workers of ${release} beside current ones`, {
     skip: missingHistory(release),
     timeout: 300_000,

@@ -126,7 +126,10 @@ for (const [name, kind] of Object.entries(KINDS)) {
       assert.ok(runs.length < 4, "close() waits for no further start write");
       subject.work(async (value) => void runs.push(value));
       await world.advance(5_000);
-      assert.deepEqual([runs.toSorted(), await world.runUntil(subject.failures())], [values.toSorted(), []]);
+      assert.deepEqual(
+        [new Set(runs), runs.length, await world.runUntil(subject.failures())],
+        [new Set(values), 40, []],
+      );
     });
 
     test("a drain that times out lets a single attempt finish if it cannot be aborted", async () => {

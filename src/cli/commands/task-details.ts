@@ -1,5 +1,6 @@
 /** Formats a task's details, steps and errors for a terminal. */
-import type { TaskDetails } from "../../client/work/tasks/handle.ts";
+
+import type { TaskDetails } from "../../client/work/tasks/listing/status.ts";
 import type { TaskStep } from "../../client/work/tasks/listing/timeline.ts";
 import type { TaskWait } from "../../client/work/tasks/state/record.ts";
 import type { TaskError } from "../../client/work/tasks/state/task-error.ts";

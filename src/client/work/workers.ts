@@ -13,8 +13,9 @@ import { processIdentity } from "../connection/process-identity.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { listNames } from "../kv/list-names.ts";
+import { getPrefixOp, readNamed } from "../kv/multi-read.ts";
 import { namePrefix } from "../kv/names.ts";
-import { getOp, prefixEnd, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { prefixEnd, rangeRequest } from "../kv/requests.ts";
 import { Layout } from "./queue/layout.ts";
 
 /** A running worker of a task type, or a consumer of a queue. */
@@ -91,14 +92,15 @@ export async function workersOf(
     const queues = names
       .slice(from, from + QUEUES_PER_READ)
       .map((name) => ({ name, layout: new Layout(namePrefix(kind, name), 1) }));
-    const success = queues
-      .flatMap(({ layout }) => [layout.consumers, layout.registrations])
-      .map((prefix) => getOp(prefix, { rangeEnd: prefixEnd(prefix) }));
-    const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
+    const reads = queues.map(({ layout }) => ({
+      consumers: getPrefixOp(layout.consumers),
+      registrations: getPrefixOp(layout.registrations),
+    }));
+    const { registries } = await readNamed(store, { registries: reads }, ctx);
     const found = queues.map(async ({ name, layout }, at) => {
-      const consumers = rangeAt(responses, 2 * at).kvs;
+      const consumers = registries[at]?.consumers.kvs ?? [];
       if (consumers.length === 0) return [];
-      const registrations = new Map(rangeAt(responses, 2 * at + 1).kvs.map((kv) => [kv.key, kv]));
+      const registrations = new Map(registries[at]?.registrations.kvs.map((kv) => [kv.key, kv]));
       const [held, seen] = await Promise.all([
         countClaims(store, layout, ctx),
         Promise.all(consumers.map(({ lease }) => lastSeen(lease))),
@@ -121,6 +123,18 @@ export async function workersOf(
 export async function countWorkers(store: Store, { consumers }: Layout, options: CallOptions): Promise<number> {
   return (await store.range(rangeRequest(consumers, { rangeEnd: prefixEnd(consumers), countOnly: true }), options))
     .count;
+}
+
+/** Returns the process of the consumer that holds a claim. Its host and process ID are null once it has begun to drain. */
+export async function holderOf(
+  store: Store,
+  layout: Layout,
+  claim: KeyValue,
+  options: CallOptions,
+): Promise<Pick<WorkerInfo, "session" | "host" | "pid">> {
+  const [kv] = (await store.range(rangeRequest(layout.registration(claim.value)), options)).kvs;
+  const { host = null, pid = null } = decodeRegistration(kv);
+  return { session: claim.lease.toString(16), host, pid };
 }
 
 /** Keeps the fields that have the expected type, so that one damaged key does not hide the other workers. */

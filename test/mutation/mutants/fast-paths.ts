@@ -234,7 +234,7 @@ export const fastPaths: readonly Mutant[] = [
     patches: [
       {
         file: handoff,
-        text: '      putOp(layout.attempts(messageId), countsItself ? PREFETCHED : ""),\n',
+        text: "      putOp(layout.attempts(messageId), PREFETCHED),\n",
         replacement: "",
       },
     ],

@@ -13,9 +13,10 @@ export const steps: readonly Mutant[] = [
     profile: "paused workflows",
     patches: [
       {
-        file: `${tasks}/steps/step-log.ts`,
-        text: "      await delivery.write(ops);",
-        replacement: "      await delivery.claim.session.store.txn({ compare: [], success: ops, failure: [] });",
+        file: `${tasks}/worker/claimed-task.ts`,
+        text: "operations.length === 0 ? undefined : await delivery.write(operations);",
+        replacement:
+          "void (await delivery.claim.session.store.txn({ compare: [], success: operations, failure: [] }));",
       },
     ],
   },
@@ -39,7 +40,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, retry",
     patches: [
       {
-        file: `${tasks}/steps/restore.ts`,
+        file: `${tasks}/changes/restore.ts`,
         text: "  return orphans;",
         replacement:
           '  for (const step of steps) if (step.kind === "step") data.delete(PATHS.step(step));\n  return orphans;',
@@ -53,7 +54,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, no lost wake-up",
     patches: [
       {
-        file: `${tasks}/steps/suspend.ts`,
+        file: `${tasks}/state/transitions.ts`,
         text: '    compare.push(comparison(notices, { modRevision: seenRevision + 1 }, "<", prefixEnd(notices)));\n',
         replacement: "",
       },
@@ -67,8 +68,8 @@ export const steps: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/work/queue/delivery.ts",
-        text: "    const uncount = this.#parts.count.uncountOps();",
-        replacement: "    const uncount = this.#parts.count.countOps();",
+        text: 'attempt === "uncounted" ? count.uncountOps()',
+        replacement: 'attempt === "uncounted" ? count.countOps()',
       },
     ],
   },
@@ -85,7 +86,7 @@ export const steps: readonly Mutant[] = [
     description: "A send does not look for the marker of its message's ID, so a repeated send delivers it twice.",
     source: "docs/internals/steps.md, the send transaction",
     patches: [
-      { file: `${tasks}/steps/mailbox.ts`, text: '  if (idKv !== undefined) return "duplicate";\n', replacement: "" },
+      { file: `${tasks}/changes/mailbox.ts`, text: '  if (found.has(idKey)) return "duplicate";\n', replacement: "" },
     ],
   },
   {
@@ -111,9 +112,9 @@ export const steps: readonly Mutant[] = [
     profile: "cancelled workflows",
     patches: [
       {
-        file: `${tasks}/cancel.ts`,
-        text: "    ...reportWrites(parent, id, () => childOutcome(id, cancelled, finishedAt)).commit,\n",
-        replacement: "",
+        file: `${tasks}/changes/finish-unclaimed.ts`,
+        text: "archive, parent }",
+        replacement: "archive, parent: undefined }",
       },
     ],
   },
@@ -125,8 +126,8 @@ export const steps: readonly Mutant[] = [
     profile: "cancelled workflows",
     patches: [
       {
-        file: `${tasks}/cancel.ts`,
-        text: "    await cancelChildren(typeContext, unfinishedChildren(steps, archive.data), ctx);\n",
+        file: `${tasks}/changes/finish-unclaimed.ts`,
+        text: "  if (archive !== null) await withSteps?.(archive.data);\n",
         replacement: "",
       },
     ],

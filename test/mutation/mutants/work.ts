@@ -176,8 +176,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: settler,
-        text: "      return this.finish(task, record, { effects, isClean });",
-        replacement: "      return task.delivery.write(effects).then(() => this.finish(task, record));",
+        text: "      return this.finish(task, record, { effects });",
+        replacement: "      return task.delivery.write(effects.operations).then(() => this.finish(task, record));",
       },
     ],
   },
@@ -191,8 +191,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: attemptCount,
-        text: "if (this.#prior === null && !this.hasWritten && !hasStartDeadline)",
-        replacement: "if (!hasStartDeadline)",
+        text: "this.#prior === null && !this.hasWritten && !this.#rules.hasStartDeadline",
+        replacement: "!this.#rules.hasStartDeadline",
       },
     ],
   },
@@ -206,8 +206,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/work/tasks/submitter.ts",
-        text: "      compare: [...(options.id === undefined ? [] : [isAbsent(record)]), ...(extraOps.compare ?? [])],",
-        replacement: "      compare: [...(extraOps.compare ?? [])],",
+        text: "id, options.id !== undefined);",
+        replacement: "id, false);",
       },
     ],
   },
@@ -222,7 +222,7 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/work/tasks/limits/key-limiter.ts",
-        text: "concurrency - rangeAt(responses, 2).count",
+        text: "concurrency - slots.count",
         replacement: "concurrency",
       },
     ],

@@ -44,7 +44,9 @@ test("a step is one write of little more than its result, however many steps pre
   type.start();
   await run((await run(type.submit(null))).result());
   // The first steps overlap the requests of `result()`.
-  for (const cost of costs.slice(10)) {
+  const [startTime, ...others] = costs.slice(10).sort((a, b) => b.writes - a.writes);
+  assert.partialDeepStrictEqual(startTime, { reads: 0, writes: 2 }, "the attempt's start time is stored once");
+  for (const cost of others) {
     assert.partialDeepStrictEqual(cost, { reads: 0, writes: 1 });
     assert.ok(cost.bytes < 4_096 + 768, `a step wrote ${cost.bytes} bytes`);
   }

@@ -7,11 +7,8 @@
  *     "N"      N attempts have started
  *     "N."     like "N", after a takeover of "0": one more run may have crashed without being counted
  *     "N.0"    N attempts count; a later run was handed back or snoozed
- *     "+1"     like "0.0"
- *     ""       the key's version is the count; only earlier releases write this
  *
- * Earlier releases read these values with `Number`. They load a checkpoint and ignore `queueMs` only after attempt 1,
- * so "+1" makes them count the run.
+ * Earlier releases also wrote "+1" for "0.0", and an empty value if the key's version is the count.
  */
 import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { deleteOp, getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
@@ -86,7 +83,7 @@ function mayHideRun(prior: StoredCount | null): boolean {
   return prior !== null && (prior.value === PREFETCHED || prior.value.endsWith("."));
 }
 
-function wasHandedBack({ value }: StoredCount): boolean {
+export function wasHandedBack({ value }: Pick<KeyValue, "value">): boolean {
   return value === UNCOUNTED_FIRST_RUN || value.endsWith(".0");
 }
 
@@ -137,8 +134,7 @@ export class AttemptCount {
   uncountOps(): readonly RequestOp[] {
     if (!this.hasStarted) return this.#prior === null ? [deleteOp(this.#key)] : [];
     if (this.attempt > 1) return [putOp(this.#key, `${this.attempt - 1}.0`)];
-    const { lastAttempt, hasStartDeadline } = this.#rules;
-    if (this.#prior === null && !this.hasWritten && !hasStartDeadline) return [deleteOp(this.#key)];
-    return [putOp(this.#key, lastAttempt === 1 ? "0.0" : UNCOUNTED_FIRST_RUN)];
+    const isForgettable = this.#prior === null && !this.hasWritten && !this.#rules.hasStartDeadline;
+    return [isForgettable ? deleteOp(this.#key) : putOp(this.#key, "0.0")];
   }
 }

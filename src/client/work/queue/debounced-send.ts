@@ -28,9 +28,9 @@ export async function sendDebounced(
       ? (await ctx.race(store.range(rangeRequest(key, { keysOnly: true }), ctx.callOptions()))).kvs
       : [];
     const { compare = [], success = [] } = pending === undefined ? {} : deletion(layout, pending).request;
-    const extraOps = ({ token, dueMs = 0 }: MessageLocation): ExtraOps => ({
+    const extraOps = ({ messageId, dueMs = 0 }: MessageLocation): ExtraOps => ({
       compare: [isMarkerUnchanged, ...compare],
-      success: [putMarker(layout.delayed(dueMs, token).slice(layout.allDelayed.length)), ...success],
+      success: [putMarker(layout.delayed(dueMs, messageId).slice(layout.allDelayed.length)), ...success],
     });
     const isCollapsed = pending !== undefined;
     const { messageId, duplicate } = await sender.send(payload, { ...options, delayMs }, ctx, extraOps, isCollapsed);

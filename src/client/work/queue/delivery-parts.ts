@@ -1,5 +1,5 @@
 /** What a consumer provides to a `Delivery`. */
-import type { ByteString, Compare } from "../../../shared/wire/kv.ts";
+import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import type { Starts } from "../starts.ts";
 import type { AttemptCount } from "./attempt-count.ts";
@@ -17,6 +17,15 @@ export interface StoredMessage {
 
 /** How an attempt ended: the message was removed from the queue, was requeued, or is to be retried after a delay. */
 export type Settlement = "removed" | "requeued" | { readonly retryInMs: number };
+
+/** The writes with which the owner of a queue ends an attempt. */
+export interface OwnerSettlement {
+  readonly compare: readonly Compare[];
+  readonly success: readonly RequestOp[];
+  readonly wakeKeys: readonly ByteString[];
+  /** What becomes of the attempt's count. The owner itself deletes it with the message. */
+  readonly attempt?: "counted" | "uncounted" | "deleted" | undefined;
+}
 
 export interface DeliveryParts {
   readonly store: Store;

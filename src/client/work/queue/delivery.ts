@@ -26,7 +26,7 @@ import { REDELIVER } from "../option-rules.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import { CLOSED_IN_LAST_ATTEMPT } from "../shutdown.ts";
 import type { Claim } from "./claim.ts";
-import type { DeliveryParts, Settlement } from "./delivery-parts.ts";
+import type { DeliveryParts, OwnerSettlement, Settlement, StoredMessage } from "./delivery-parts.ts";
 import { DeliveryState } from "./delivery-state.ts";
 import { cleanupOps } from "./entry.ts";
 import { encodeStored } from "./envelope.ts";
@@ -154,9 +154,15 @@ export class Delivery<T = unknown> {
 
   /** @internal Stores the count of an attempt that started without a write, if it is still running. */
   countLate(): void {
-    if (this.#state.isSettling || this.#parts.count.isCounted || !this.held) return;
+    if (!this.#parts.count.isCounted) this.writeLate([]);
+  }
+
+  /** @internal Counts the attempt and writes in the background, if the attempt is still running. */
+  writeLate(operations: readonly RequestOp[]): void {
+    if (this.#state.isSettling || !this.held) return;
+    this.#parts.count.hasWritten ||= operations.length > 0;
     // The comparison keeps a write that a settlement overtakes from being reported as a lost claim.
-    this.#writeCounted([this.#condition], []).catch(() => undefined);
+    this.#writeCounted([this.#condition], operations).catch(() => undefined);
   }
 
   /**
@@ -190,24 +196,29 @@ export class Delivery<T = unknown> {
    * held
    */
   async ack(operations: readonly MessageOperation[] = []): Promise<void> {
-    await this.ackWith(toRequests(operations, "message.ack", "operations"));
+    const requests = toRequests(operations, "message.ack", "operations");
+    const { layout, message } = this.#parts;
+    await this.#settle([...cleanupOps(layout, message.stored.envelope, message.messageId), ...requests]);
   }
 
   /**
-   * @internal Like `ack`, for operations that need no validation.
-   * @throws QuorateError `CONFLICT` if one of `conditions` fails; the message may still be held
+   * @internal Ends the attempt with writes of the queue's owner, which delete or move the message. Not for a message in a
+   * message group.
+   * @throws QuorateError `CONFLICT` if a comparison fails; the message may still be held
    */
-  ackWith(requests: readonly RequestOp[], conditions?: readonly Compare[]): Promise<void> {
-    const { layout, message } = this.#parts;
-    return this.#settle([...cleanupOps(layout, message.stored.envelope, message.messageId), ...requests], conditions);
+  async settleWith({ compare, success, wakeKeys, attempt }: OwnerSettlement): Promise<void> {
+    this.#state.beginSettlement();
+    const { count } = this.#parts;
+    const countOps = attempt === "counted" ? count.countOps() : attempt === "uncounted" ? count.uncountOps() : [];
+    await this.#commitSettlement("removed", [...countOps, ...success], compare, wakeKeys);
   }
 
-  /** @internal Like `write`, and also moves the message to a partition that shares the claim. Settle it only afterwards. */
-  async moveTo(partition: number, operations: readonly RequestOp[]): Promise<void> {
+  /** @internal Like `write`, for operations that move the message to a partition that shares the claim. Settle it only afterwards. */
+  async writeMove(partition: number, operations: readonly RequestOp[]): Promise<void> {
     const { layout, message } = this.#parts;
     const stored = { ...message.stored, envelope: { ...message.stored.envelope, l: partition } };
     const key = layout.message(partition, stored.envelope.p, message.messageId);
-    await this.write([deleteOp(message.key), putOp(key, encodeStored(stored)), ...operations]);
+    await this.write(operations);
     this.#parts = { ...this.#parts, message: { ...message, key, stored } };
   }
 
@@ -229,13 +240,9 @@ export class Delivery<T = unknown> {
 
   /** Releases the message for redelivery after `delayMs`, like `retry`, but without using an attempt. */
   async snooze(delayMs: number): Promise<void> {
-    await this.snoozeWith(delay(delayMs, "message.snooze", "delayMs"), () => []);
-  }
-
-  /** @internal Like `snooze`, with additional operations as in `retryWith`. */
-  async snoozeWith(delayMs: number, extraOps: (location: MessageLocation) => readonly RequestOp[]): Promise<void> {
+    delayMs = delay(delayMs, "message.snooze", "delayMs");
     this.#state.beginSettlement();
-    await this.#requeue(delayMs, this.#parts.count.uncountOps(), extraOps);
+    await this.#requeue(delayMs, this.#parts.count.uncountOps(), () => []);
   }
 
   /**
@@ -288,30 +295,9 @@ export class Delivery<T = unknown> {
     );
   }
 
-  /**
-   * @internal Takes the message out of the queue without counting an attempt. `storeOps` receives the stored message,
-   * and returns the operations that put it elsewhere. Not for a message in a message group.
-   */
-  async moveOut(
-    storeOps: (value: ByteString) => readonly RequestOp[],
-    wakeKeys?: readonly ByteString[],
-  ): Promise<void> {
-    this.#state.beginSettlement();
-    const { key, stored } = this.#parts.message;
-    const uncount = this.#parts.count.uncountOps();
-    const success = [deleteOp(key), ...uncount, ...storeOps(encodeStored(stored))];
-    await this.#commitSettlement("removed", success, [], wakeKeys);
-  }
-
-  /** @internal Where the message is in the queue. */
-  get location(): MessageLocation {
-    const { stored, messageId } = this.#parts.message;
-    return { lane: stored.envelope.l, priority: stored.envelope.p, token: messageId };
-  }
-
-  /** @internal The revision at which the message last entered the queue. */
-  get enqueuedAt(): number {
-    return this.#parts.message.createRevision;
+  /** @internal The message as it was claimed. */
+  get stored(): StoredMessage {
+    return this.#parts.message;
   }
 
   async #writeCounted(compare: readonly Compare[], operations: readonly RequestOp[]): Promise<WriteResult> {
@@ -350,12 +336,12 @@ export class Delivery<T = unknown> {
     await this.#commitSettlement("requeued", this.#parts.count.uncountOps());
   }
 
-  #settle(success: readonly RequestOp[], conditions: readonly Compare[] = []): Promise<void> {
+  #settle(success: readonly RequestOp[]): Promise<void> {
     this.#state.beginSettlement();
     const { message, inGroup } = this.#parts;
     // A message's own claim proves that the message exists, because both are deleted together. A group's claim does
     // not.
-    const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : conditions;
+    const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : [];
     return this.#commitSettlement("removed", [deleteOp(message.key), ...success], compare);
   }
 
@@ -374,7 +360,7 @@ export class Delivery<T = unknown> {
       return onEnd({ retryInMs: delayMs });
     }
     const { l: partition, p: priority } = stored.envelope;
-    const ready = { lane: partition, priority, token: messageId };
+    const ready = { partition, priority, messageId };
     if (delayMs === 0) return await this.#commitSettlement("requeued", [...countOps, ...extraOps(ready)]);
     const dueMs = store.clock.wallClock() + delayMs;
     const putDelayed = putOp(layout.delayed(dueMs, messageId), encodeStored(stored));

@@ -23,7 +23,7 @@ export interface IdlePartitions {
   readonly partitions: readonly number[];
 }
 
-/** The leading zero tells senders that this consumer counts the attempt itself. Earlier releases ignore it. */
+/** Senders ignore an offer without the leading zero, because its consumer would not count the attempt. */
 export function encodeOffer({ revision, partitions }: IdlePartitions): ByteString {
   return `0${revision} ${partitions.join(" ")}`;
 }
@@ -97,10 +97,9 @@ export class Handoff {
     const { consumer, compare, kv } = offer;
     const messageId = messageIdOf(key);
     const name = key.slice(layout.ready(partition).length);
-    const countsItself = /^0\d/.test(kv.value);
     const success = [
       putOp(layout.claim(partition, messageId), consumer, kv.lease),
-      putOp(layout.attempts(messageId), countsItself ? PREFETCHED : ""),
+      putOp(layout.attempts(messageId), PREFETCHED),
       putOp(layout.inbox(consumer), `${partition} ${name} ${value}`, kv.lease),
     ];
     return { type: "txn", request: { compare, success, failure: [putOp(layout.wake(partition), name)] } };
@@ -138,7 +137,7 @@ export class Handoff {
   }
 
   #add(kv: KeyValue): void {
-    if (kv.lease === 0n || !/^\d{1,15}( \d\d?){1,32}$/.test(kv.value)) return;
+    if (kv.lease === 0n || !/^0\d{1,15}( \d\d?){1,32}$/.test(kv.value)) return;
     const layout = this.#layout;
     const [revision = 0, ...partitions] = kv.value.split(" ").map(Number);
     const consumer = kv.key.slice(layout.offers.length);

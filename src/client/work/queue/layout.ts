@@ -7,9 +7,8 @@ import { murmur3 } from "../../placement/murmur3.ts";
 export const LOWEST_PRIORITY = 9;
 
 /**
- * Each partition of a task type has a hidden one, which holds the messages that workers of earlier releases must not
- * run. They never list it, but leave a message in it when they move one, because they copy its partition number. Both
- * partitions share their claims and their wake-up key.
+ * Each partition of a task type has a hidden one, which holds the messages of tasks with steps. Both partitions share
+ * their claims and their wake-up key.
  */
 const HIDDEN = 0x80;
 

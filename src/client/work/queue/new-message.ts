@@ -20,15 +20,11 @@ export interface ExtraOps {
   readonly deferred?: { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] };
 }
 
-/**
- * Where a message is stored once it is ready. Task records store these fields as JSON, so their names must not change.
- */
+/** Where a message is stored once it is ready. */
 export interface MessageLocation {
-  /** The partition. */
-  readonly lane: number;
+  readonly partition: number;
   readonly priority: number;
-  /** The message ID. */
-  readonly token: ByteString;
+  readonly messageId: ByteString;
   /** When a delayed message is due, in Unix milliseconds. */
   readonly dueMs?: number;
 }
@@ -57,7 +53,7 @@ export function newMessage(
   at: number,
 ): NewMessage {
   const envelope: Envelope = {
-    l: location.lane,
+    l: location.partition,
     p: location.priority,
     at,
     ...(key === undefined ? {} : { k: key }),
@@ -88,10 +84,12 @@ export function stagedWriteOf(
   extras: StagedExtras,
 ): StagedWrite {
   assert(compare.length === 0, "a submission in a transaction has a comparison");
-  const { lane, token: messageId, dueMs = 0 } = location;
+  const { partition, messageId, dueMs = 0 } = location;
   const { key, wakeKeys } = deferred ?? entryOf(layout, envelope, groupKey, messageId, messageId, dueMs);
   const append =
-    groupKey !== null && dueMs === 0 ? { prefix: layout.group(lane, groupKey), suffix: `.${messageId}`, value } : null;
+    groupKey !== null && dueMs === 0
+      ? { prefix: layout.group(partition, groupKey), suffix: `.${messageId}`, value }
+      : null;
   const puts = [
     ...(append === null ? [{ key, value }] : []),
     ...chunks.map((chunk, index) => ({ key: layout.chunk(messageId, index), value: chunk })),

@@ -249,14 +249,14 @@ export class Sender {
   ): Promise<Required<Sent>> {
     rejectDebounceInTransaction(options);
     const { priority, dedupeKey, groupKey } = this.#check(options);
-    const token = this.#orderedIds.next();
-    const lane = this.#choosePartition(groupKey ?? options.affinity ?? null);
+    const messageId = this.#orderedIds.next();
+    const partition = this.#choosePartition(groupKey ?? options.affinity ?? null);
     const chunks = splitPayload(payload);
     const at = this.#sessions.store.clock.wallClock();
-    const message = newMessage({ lane, priority, token }, payload, chunks.length, options, at);
+    const message = newMessage({ partition, priority, messageId }, payload, chunks.length, options, at);
     extras ??= {
       uniqueKey: dedupeKey,
-      puts: dedupeKey === null ? [] : [{ key: dedupeKey, value: token, keepMs: this.#dedupeMs }],
+      puts: dedupeKey === null ? [] : [{ key: dedupeKey, value: messageId, keepMs: this.#dedupeMs }],
     };
     const write = stagedWriteOf(this.#layout, message, groupKey, chunks, extraOps(message.location), extras);
     const existing = await staging.add(write, this.#layout.prefix, options, async (staged, ctx) => {
@@ -264,7 +264,10 @@ export class Sender {
       if (this.#capacity.isLimited) await staging.flush?.(ctx);
       await this.#capacity.check(staged, ctx, waitsForCapacity(options));
     });
-    return withMessageId({ token: dedupeKey === null ? token : (existing ?? token), duplicate: existing !== null });
+    return withMessageId({
+      token: dedupeKey === null ? messageId : (existing ?? messageId),
+      duplicate: existing !== null,
+    });
   }
 
   #check(options: SendOptions): Pick<PendingSend, "priority" | "dedupeKey" | "groupKey"> {
@@ -298,7 +301,7 @@ export class Sender {
     const partition = options.isHidden === true ? hiddenPartition(chosen) : chosen;
     const at = this.#sessions.store.clock.wallClock();
     const { location, envelope, value } = newMessage(
-      { lane: partition, priority, token: messageId },
+      { partition, priority, messageId },
       payload,
       chunks.count,
       options,

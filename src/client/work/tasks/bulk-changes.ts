@@ -1,14 +1,19 @@
-/** Cancels or deletes the tasks that match a filter, a page at a time. Tasks submitted after the call began are kept. */
+/** Cancels, retries or deletes the tasks that match a filter, a page at a time. Tasks submitted after the call began are kept. */
+
 import { checkOptions, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { BULK, type BulkOptions, oneOrMore } from "../bulk.ts";
 import { cancelTasks } from "./changes/cancel.ts";
-import { removeOps } from "./changes/remove.ts";
-import { listTasks, type TaskState } from "./listing/list.ts";
-import { countTasks, pageOfTasks, type TaskPage } from "./listing/page.ts";
-import { changeTasks, type StoredTask, TASKS_PER_CHANGE } from "./store/stored-task.ts";
+import { removal } from "./changes/remove.ts";
+import { type FailedTask, readFailed, resubmit } from "./changes/retry.ts";
+import { countTasks } from "./listing/counts.ts";
+import { listTasks } from "./listing/list.ts";
+import { pageOfTasks, type TaskPage } from "./listing/page.ts";
+import type { StoredTask, TaskState } from "./state/stage.ts";
+import { changeTasks, TASKS_PER_CHANGE } from "./store/stored-task.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
 
 /** Options of `TaskType.cancelAll`. */
@@ -61,7 +66,7 @@ export async function cancelAll(typeContext: TaskTypeContext, options?: CancelAl
 
 export async function purgeTasks(typeContext: TaskTypeContext, options: TaskPurgeOptions): Promise<number> {
   return await changeSelected(typeContext, checkOptions("tasks.purge", options, PURGE), (ids, isSelected, ctx) =>
-    changeTasks(typeContext, ids, (task) => (isSelected(task) ? removeOps(typeContext, task, ctx) : null), ctx),
+    changeTasks(typeContext, ids, (task) => (isSelected(task) ? removal(typeContext, task, ctx) : null), ctx),
   );
 }
 
@@ -121,4 +126,64 @@ async function* idsIn(
     if (ids.push(id) === size) yield ids.splice(0);
   }
   yield ids;
+}
+
+/** Options that select the tasks for `retryFailed` and `removeFailed`. */
+export interface FailedTasksOptions extends CallOptions {
+  /** Only tasks whose ID starts with this; default: all. */
+  readonly prefix?: string;
+  /** Maximum number of tasks; default: all. */
+  readonly limit?: number;
+}
+
+const FAILED: Spec<FailedTasksOptions> = { ...BULK, prefix: is.text };
+const BATCH = 64;
+const SMALL_BYTES = 256 << 10;
+
+/**
+ * Retries the selected failed tasks and returns their number. Makes one pass in ID order, so a task that fails again is
+ * not retried twice.
+ */
+export async function retryFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
+  const { prefix = "", limit = Number.POSITIVE_INFINITY, ...call } = checkOptions("tasks.retryFailed", options, FAILED);
+  using ctx = new OperationContext(typeContext.store.clock, call);
+  const dependents = new Set<string>();
+  let retried = 0;
+  let cursor: string | null = null;
+  while (retried < limit) {
+    const size = Math.min(BATCH, limit - retried);
+    const page = await pageOfTasks(typeContext, { ...ctx.callOptions(), state: "failed", prefix, cursor, limit: size });
+    const small: FailedTask[] = [];
+    for (const task of await Promise.all(page.tasks.map(({ id }) => readFailed(typeContext, id, ctx)))) {
+      if (typeof task === "string") continue;
+      if (task.history.after?.some(({ type }) => type === typeContext.type)) dependents.add(task.id);
+      else if ((task.history.chunks?.count ?? 0) <= 1 && (task.history.stepBytes ?? 0) <= SMALL_BYTES) small.push(task);
+      // Tasks with large inputs or steps are resubmitted one at a time, to bound memory use.
+      else if (await resubmit(typeContext, task, call, ctx)) retried++;
+    }
+    retried += await countTrue(small.map((task) => resubmit(typeContext, task, call, ctx)));
+    cursor = page.cursor;
+    if (cursor === null) break;
+  }
+  // Retry dependencies first. A task that is retried before its failed dependency would fail again at once.
+  const retryInOrder = async (id: string): Promise<void> => {
+    if (retried === limit || !dependents.delete(id)) return;
+    const task = await readFailed(typeContext, id, ctx);
+    if (typeof task === "string") return;
+    for (const dependency of task.history.after ?? []) {
+      if (dependency.type === typeContext.type) await retryInOrder(dependency.id);
+    }
+    if (retried < limit && (await resubmit(typeContext, task, call, ctx))) retried++;
+  };
+  for (const id of dependents) await retryInOrder(id);
+  return retried;
+}
+
+/** Deletes the selected failed tasks and returns their number. */
+export async function removeFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
+  return await purgeTasks(typeContext, { ...checkOptions("tasks.removeFailed", options, FAILED), state: "failed" });
+}
+
+async function countTrue(calls: readonly Promise<boolean>[]): Promise<number> {
+  return (await Promise.all(calls)).filter(Boolean).length;
 }

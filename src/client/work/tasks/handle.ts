@@ -8,63 +8,20 @@ import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
-import { comparison, getOp, rangeAt } from "../../kv/requests.ts";
+import { readKeys } from "../../kv/multi-read.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
-import { attemptCountOf } from "../queue/attempt-count.ts";
-import { cancelTask } from "./changes/cancel.ts";
+import { cancelTask, completeCancellations } from "./changes/cancel.ts";
 import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "./changes/mailbox.ts";
 import { REMOVE, removeTask, type TaskRemoveOptions } from "./changes/remove.ts";
 import { type RescheduleOptions, rescheduleTask } from "./changes/reschedule.ts";
 import { RETRY, retryTask, type TaskRetryOptions } from "./changes/retry.ts";
-import { readTimeline, type TaskTimeline } from "./listing/timeline.ts";
+import { addDetails, readStatus, type TaskDetails, type TaskStatus } from "./listing/status.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "./state/errors.ts";
-import { blockingKeys } from "./state/location.ts";
-import { decodeRecord, type History, type TaskRecord, type TaskWait } from "./state/record.ts";
-import type { AttemptFailure } from "./state/task-error.ts";
-import { currentDueAt, currentWaits } from "./store/current-waits.ts";
-import type { TaskReference } from "./store/dependencies.ts";
-import { readFinishedHistory, readInput, readOpenHistory } from "./store/history.ts";
-import { readResult, withResult } from "./store/outcome.ts";
+import { decodeRecord } from "./state/format.ts";
+import type { TaskRecord, TaskReference } from "./state/record.ts";
+import { readHistory } from "./store/history.ts";
+import { readResult } from "./store/outcome.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
-
-/**
- * A task's state. A `blocked` task is waiting for dependencies or per-key limits. A `waiting` task is waiting for a
- * worker, for a delay or retry backoff to end, or for what `waitingFor` lists (at most 16 waits). `reason` describes why the last attempt failed.
- */
-export type TaskStatus<Out> =
-  | { readonly state: "blocked"; readonly by: "dependencies" | "limits" }
-  | {
-      readonly state: "waiting";
-      readonly attempts: number;
-      readonly progress: unknown;
-      readonly reason?: string;
-      readonly waitingFor?: readonly TaskWait[];
-    }
-  | { readonly state: "running"; readonly attempts: number; readonly progress: unknown; readonly reason?: string }
-  /** If the result could not be stored, reading `result` throws `RESULT_NOT_STORED`, and `resultError` says why. */
-  | { readonly state: "done"; readonly attempts: number; readonly result: Out; readonly resultError?: string }
-  | { readonly state: "failed"; readonly attempts: number; readonly reason: string }
-  | { readonly state: "cancelled" };
-
-/** A task's status with its history. Times are Unix milliseconds by the clock of the client that recorded them. */
-export type TaskDetails<Out, In = unknown> = TaskStatus<Out> &
-  TaskTimeline & {
-    /** Absent if the task is done or cancelled and its input exceeded 4 KiB of JSON. */
-    readonly input?: In;
-    readonly submittedAt?: number;
-    /** When a waiting task's delay, backoff or first wait ends. */
-    readonly dueAt?: number;
-    /** When the last finished attempt started. */
-    readonly startedAt?: number;
-    readonly finishedAt?: number;
-    /**
-     * Failed attempts, oldest first. An attempt whose worker crashed has no entry. Each error has its stack and causes,
-     * truncated to 8 KiB. Beyond 48 KiB in total, the first and the latest remain.
-     */
-    readonly errors: readonly AttemptFailure[];
-    /** The task's dependencies. A done or cancelled task retains the first 128 KiB of the list. */
-    readonly after: readonly TaskReference[];
-  };
 
 const STATUS = { ...is.READ, details: is.boolean };
 
@@ -98,7 +55,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     const record = await completionWatcherFor(this.type).waitFor(this.id, ctx);
     if (record.state === "failed") {
       // Report the failure even if its cause cannot be read.
-      const history = await this.#history(record, ctx).catch(() => null);
+      const history = await readHistory(this.#typeContext, this.id, record, ctx).catch(() => null);
       const last = history?.errors?.find(({ attempt }) => attempt === record.attempts);
       throw taskFailed(this.id, record.reason, last?.error);
     }
@@ -126,10 +83,11 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     const { details = false, ...call } = checkOptions("task.status", options, STATUS);
     for (;;) {
       const { record, kv } = await this.#read(call);
-      const status = await this.#status(record, kv, call);
+      const status = await readStatus(this.#typeContext, this.id, kv, call, () => this.#completeCancellation(call));
       if (status === null) continue;
-      if (!details) return status;
-      const detailed = await this.#withDetails(status, record, call);
+      if (!details) return status as TaskStatus<Out>;
+      using ctx = new OperationContext(this.#typeContext.store.clock, call);
+      const detailed = await addDetails(this.#typeContext, this.id, status as TaskStatus<Out>, record, ctx);
       if ((await this.#read(call)).kv.modRevision === kv.modRevision) return detailed;
     }
   }
@@ -169,63 +127,13 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     return await removeTask(this.#typeContext, this.id, state, ctx);
   }
 
-  async #withDetails(status: TaskStatus<Out>, record: TaskRecord, options: CallOptions): Promise<TaskDetails<Out>> {
-    using ctx = new OperationContext(this.#typeContext.store.clock, options);
-    const history = await this.#history(record, ctx);
-    const { submittedAt, startedAt, finishedAt, errors = [], after = [] } = history;
-    const dueAt = record.state === "open" && status.state === "waiting" ? currentDueAt(record, status) : undefined;
-    const times = Object.entries({ submittedAt, dueAt, startedAt, finishedAt }).filter(([, at]) => at !== undefined);
-    const retained = await readInput(this.#typeContext, history, ctx);
-    // A copy would read a result that was not stored.
-    return Object.assign(status, {
-      ...(retained && { input: await this.#typeContext.codec.inspect(retained.input) }),
-      ...Object.fromEntries(times),
-      errors,
-      after,
-      ...(await readTimeline(this.#typeContext, this.id, record, history, ctx)),
-    });
-  }
-
-  async #history(record: TaskRecord, ctx: OperationContext): Promise<History> {
-    if (record.state === "open") return await readOpenHistory(this.#typeContext, this.id, record, ctx);
-    return await readFinishedHistory(this.#typeContext, this.id, record, ctx);
-  }
-
-  /** Returns null if the record has changed since it was read. */
-  async #status(record: TaskRecord, kv: KeyValue, options: CallOptions): Promise<TaskStatus<Out> | null> {
-    const { store, keys, layout, codec } = this.#typeContext;
-    switch (record.state) {
-      case "open":
-        break;
-      case "done": {
-        const stored = await readResult(store, keys, this.id, record, options);
-        const fields = { state: "done", attempts: record.attempts } as const;
-        return (await withResult(fields, this.id, stored, (result) => codec.inspect(result))) as TaskStatus<Out>;
-      }
-      default:
-        return record;
-    }
-    const blocking = blockingKeys(this.#typeContext, this.id, record);
-    const success = [
-      getOp(layout.claim(record.lane, record.token), { keysOnly: true }),
-      getOp(layout.attempts(record.token)),
-      getOp(keys.progress(this.id)),
-      ...blocking.map(({ key }) => getOp(key, { keysOnly: true })),
-    ];
-    const compare = [comparison(kv.key, { modRevision: kv.modRevision })];
-    const { succeeded, responses } = await store.txn({ compare, success, failure: [] }, options);
-    if (!succeeded) return null;
-    const [claim, attemptCount, progress, ...found] = success.map((_, at) => rangeAt(responses, at).kvs[0]);
-    const blocked = blocking.find((_, at) => found[at] !== undefined);
-    if (blocked !== undefined) return { state: "blocked", by: blocked.waitsFor };
-    return {
-      state: claim === undefined ? "waiting" : "running",
-      // A first attempt can be running before it is counted.
-      attempts: Math.max(attemptCountOf(attemptCount), claim === undefined ? 0 : 1),
-      progress: progress === undefined ? null : await codec.inspect(decodeJson(progress.key, progress.value)),
-      ...(record.reason === undefined ? {} : { reason: record.reason }),
-      ...(claim === undefined && (await currentWaits(this.#typeContext, this.id, record, options))),
-    };
+  /** Returns false if this client cannot write, because it may only read or the store is full. */
+  async #completeCancellation(call: CallOptions): Promise<boolean> {
+    using ctx = clusterContext(this.#typeContext.store, call);
+    return await completeCancellations(this.#typeContext, [this.id], ctx).then(
+      (count) => count > 0,
+      () => false,
+    );
   }
 
   /** Yields the latest progress value, then updates until the task finishes. Intermediate values may be skipped. */
@@ -291,8 +199,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     const { store, keys } = this.#typeContext;
     const key = keys.record(this.id);
     return this.#orFromInbox(options, async () => {
-      const { responses } = await store.txn({ compare: [], success: [getOp(key)], failure: [] }, options);
-      const kv = rangeAt(responses, 0).kvs[0];
+      const kv = (await readKeys(store, [key], options)).get(key);
       if (kv === undefined) throw taskUnknown(this.id);
       return { record: decodeRecord(key, kv.value), kv };
     });

@@ -1,11 +1,11 @@
 /** Validates submissions, and writes each task's message and record in one transaction. */
 
+import { assert } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
-import { isAbsent, putOp } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { SharedState } from "../../session/shared-state.ts";
@@ -14,19 +14,18 @@ import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import { type DebouncedOptions, rejectDebounceInTransaction, withUsableDebounce } from "../debounce.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
 import type { Queue } from "../queue/queue.ts";
-import { type ExtraOps, type MessageLocation, type OwnerSendOptions } from "../queue/sender.ts";
-import { type Enqueue, submitDebounced } from "./changes/debounced-submit.ts";
+import type { ExtraOps, MessageLocation, OwnerSendOptions } from "../queue/sender.ts";
+import { submitDebounced } from "./changes/debounced-submit.ts";
 import { namesItself, requireDuplicate, warnAboutCycle } from "./changes/dependency-cycles.ts";
 import { type QueueTimeouts, queueTimeoutsOf } from "./changes/queue-timeouts.ts";
 import { TaskHandle } from "./handle.ts";
-import { TASK_HEADER } from "./limits/key-limiter.ts";
-import { releaseTarget } from "./state/location.ts";
-import { encodeOpen, type Job, type TaskReference } from "./state/record.ts";
-import { encodeBlocked } from "./store/dependencies.ts";
+import { locationOf, TASK_HEADER } from "./state/format.ts";
+import type { Job, TaskReference } from "./state/record.ts";
+import { absentTask } from "./state/stage.ts";
 import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./store/options.ts";
 import { parseInput } from "./store/schema.ts";
-import { attemptsOf } from "./store/task-codec.ts";
-import type { TaskTypeContext } from "./store/type-context.ts";
+import { changeOf } from "./store/stored-task.ts";
+import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
 
 /** Maximum number of submissions that `submitAll` has in flight. */
 const SUBMIT_BATCH = 1_024;
@@ -166,20 +165,18 @@ export class Submitter<In, Out> {
       !(await this.#queueTimeouts.start(id, delayMs + queueMs, tryOnceIfZeroTimeout(options)))
     )
       return new TaskHandle(this.#typeContext, id, true);
-    const record = this.#typeContext.keys.record(id);
-    const isNew = await this.enqueue(job, options, {
-      // A generated ID is unique, so it needs no check.
-      compare: [...(options.id === undefined ? [] : [isAbsent(record)]), ...(extraOps.compare ?? [])],
-      success: extraOps.success,
-    });
+    const task = absentTask(this.#typeContext, id, options.id !== undefined);
+    const isNew = await this.enqueue(job, options, { task, extraOps });
     return new TaskHandle(this.#typeContext, id, !isNew);
   }
 
   async #debounce(submitted: Job, given: SubmitOptions & DebouncedOptions): Promise<TaskHandle<Out, In>> {
     const typeContext = this.#typeContext;
     using ctx = clusterContext(typeContext.store, tryOnceIfZeroTimeout(given));
-    const enqueue: Enqueue = async (job, options, extraOps, isReplacement) => {
-      const writes = (location: MessageLocation): ExtraOps => taskWrites(typeContext, job, options, location, extraOps);
+    const enqueue: TaskTypeContext["enqueue"] = async (job, options, submitting) => {
+      const writes = (location: MessageLocation): ExtraOps =>
+        taskWrites(typeContext, job, options, location, submitting);
+      const isReplacement = submitting.task.record !== null;
       return !(await this.#queue.sendWithin(ctx, job, sendOptions(job, options), writes, isReplacement)).duplicate;
     };
     const { id, isCollapsed } = await submitDebounced(typeContext, submitted, given, enqueue, ctx);
@@ -190,11 +187,13 @@ export class Submitter<In, Out> {
   async #stage(job: Job, options: SubmitOptions, staging: Staging): Promise<boolean> {
     rejectDebounceInTransaction(options);
     const { queueMs, delayMs = 0 } = options;
+    // The transaction itself checks `uniqueKey`.
+    const submitting = { task: absentTask(this.#typeContext, job.id, false), extraOps: { success: [] } };
     const { duplicate } = await this.#queue.stage(
       staging,
       job,
       sendOptions(job, options),
-      (location) => taskWrites(this.#typeContext, job, options, location, { success: [] }),
+      (location) => taskWrites(this.#typeContext, job, options, location, submitting),
       {
         // A generated ID is unique, so it needs no check and no lock.
         uniqueKey: options.id === undefined ? null : this.#typeContext.keys.record(job.id),
@@ -204,10 +203,10 @@ export class Submitter<In, Out> {
     return duplicate;
   }
 
-  /** Writes the message and the open record. Returns false if a comparison in `extraOps` failed. */
-  async enqueue(job: Job, options: SubmitOptions, extraOps: ExtraOps): Promise<boolean> {
+  /** Writes the message and the open record. Returns false if a comparison failed. */
+  async enqueue(job: Job, options: SubmitOptions, submitting: Submitting): Promise<boolean> {
     const { duplicate } = await this.#queue.sendWith(job, sendOptions(job, options), (location) =>
-      taskWrites(this.#typeContext, job, options, location, extraOps),
+      taskWrites(this.#typeContext, job, options, location, submitting),
     );
     return !duplicate;
   }
@@ -216,25 +215,20 @@ export class Submitter<In, Out> {
 /** Returns the writes that accompany a task's message, and where that message waits if it cannot be enqueued yet. */
 function taskWrites(
   typeContext: TaskTypeContext,
-  { id, key, attempts, parent }: Job,
+  { key, attempts, parent }: Job,
   { after = [], join = "all" }: SubmitOptions,
-  location: MessageLocation,
-  extraOps: ExtraOps,
+  message: MessageLocation,
+  { task, deadline, extraOps }: Submitting,
 ): ExtraOps {
-  const { keys } = typeContext;
+  const location = locationOf(message, key);
+  const change = changeOf(typeContext, task, { type: "submit", location, parent, after, join, deadline });
+  assert(change !== null, "a submission replaces a task that is neither failed nor pending");
+  const { compare, success, messageKey, wakeKeys } = change;
   return {
-    compare: extraOps.compare ?? [],
-    hasOneAttempt: attemptsOf({ attempts }) === 1,
-    success: [
-      putOp(keys.record(id), encodeOpen({ ...location, parent }, key)),
-      ...(after.length === 0 ? [] : [putOp(keys.blocked(id), encodeBlocked({ ...location, after, join, key }))]),
-      ...extraOps.success,
-    ],
-    ...(after.length > 0
-      ? { deferred: { key: keys.blockedMessage(id), wakeKeys: [] } }
-      : key !== undefined
-        ? { deferred: releaseTarget(typeContext, { ...location, key }) }
-        : {}),
+    compare: [...compare, ...(extraOps.compare ?? [])],
+    hasOneAttempt: attempts === 1,
+    success: [...success, ...extraOps.success],
+    ...(messageKey !== undefined && { deferred: { key: messageKey, wakeKeys } }),
   };
 }
 

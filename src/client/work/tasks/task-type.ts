@@ -9,16 +9,26 @@ import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
 import { observeDepth } from "../../telemetry/queue-depth.ts";
 import { Queue } from "../queue/queue.ts";
-import { type ExtraOps } from "../queue/sender.ts";
+import type { ExtraOps } from "../queue/sender.ts";
 import { trackWorker } from "../running-workers.ts";
 import { type WorkerInfo, workersOf } from "../workers.ts";
-import { type CancelAllOptions, cancelAll, purgeTasks, type TaskPurgeOptions } from "./bulk-changes.ts";
-import { type FailedTasksOptions, removeFailed, retryFailed } from "./changes/retry.ts";
+import {
+  type CancelAllOptions,
+  cancelAll,
+  type FailedTasksOptions,
+  purgeTasks,
+  removeFailed,
+  retryFailed,
+  type TaskPurgeOptions,
+} from "./bulk-changes.ts";
 import { TaskHandle } from "./handle.ts";
-import { listTasks, type TaskListOptions, type TaskState, type TaskSummary } from "./listing/list.ts";
-import { type BoundedCounts, countTasks, pageOfTasks, type TaskPage, type TaskPageOptions } from "./listing/page.ts";
+import type { TaskStages } from "./listing/counts.ts";
+import { type BoundedCounts, countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
+import { listTasks, type TaskListOptions, type TaskSummary } from "./listing/list.ts";
+import { pageOfTasks, type TaskPage, type TaskPageOptions } from "./listing/page.ts";
 import { TaskKeys } from "./state/keys.ts";
-import { type Job } from "./state/record.ts";
+import type { Job } from "./state/record.ts";
+import type { TaskState } from "./state/stage.ts";
 import type { TaskContext } from "./steps/attempt-context.ts";
 import type { ChildType } from "./steps/children.ts";
 import type { DurableContext } from "./steps/context.ts";
@@ -98,7 +108,7 @@ export class TaskType<In, Out, Parsed = In> {
       resultLeases,
       completionWatcherFor,
       otherType: (type) => typeContexts.get(type) ?? new TaskType(services, type, {}).#typeContext,
-      enqueue: (job, submitOptions, extraOps) => this.#submitter.enqueue(job, submitOptions, extraOps),
+      enqueue: (job, submitOptions, submitting) => this.#submitter.enqueue(job, submitOptions, submitting),
     };
     this.#submitter = new Submitter(this.#typeContext, this.#queue, options);
     // Without options this may be only a reference to the type, such as the dashboard's.
@@ -237,8 +247,8 @@ export class TaskType<In, Out, Parsed = In> {
   }
 
   /**
-   * Yields unfinished tasks and retained finished tasks, in ID order. With `state`, it skips the backlog of other
-   * states.
+   * Yields unfinished tasks and retained finished tasks, in ID order. With `state` or `stage`, it skips the
+   * backlog of the others.
    */
   list(options?: TaskListOptions): AsyncGenerator<TaskSummary, void, undefined> {
     return listTasks(this.#typeContext, options);
@@ -247,6 +257,23 @@ export class TaskType<In, Out, Parsed = In> {
   /** Counts unfinished and retained tasks by state, in one request. */
   async counts(options?: CallOptions): Promise<Record<TaskState, number>> {
     return (await countTasks(this.#typeContext, checkOptions("tasks.counts", options, is.READ))).counts;
+  }
+
+  /**
+   * Counts the tasks by stage, and finds how long the oldest ready task has waited. Scale workers by `counts.ready`:
+   * `waiting` also includes the tasks that sleep or are delayed. Takes several requests, so it is not a snapshot.
+   */
+  async stages(options?: TaskStagesOptions): Promise<TaskStages> {
+    const { lowerBounds: _, ...stages } = await countStages(
+      this.#typeContext,
+      checkOptions("tasks.stages", options, STAGES),
+    );
+    return stages;
+  }
+
+  /** @internal Like `stages`, but the store may stop counting a stage at `maxCount`. */
+  boundedStages(maxCount: number, options: TaskStagesOptions): ReturnType<typeof countStages> {
+    return countStages(this.#typeContext, options, maxCount);
   }
 
   /** @internal Like `counts`, but the store may stop counting a state at `maxCount`. */

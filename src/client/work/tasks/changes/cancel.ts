@@ -4,38 +4,61 @@
  * with the same task ID.
  *
  * A task with steps always gets a request first, because its children are cancelled in other transactions. If the client
- * stops in between, a worker does the rest (`steps/resumer.ts`).
+ * stops in between, a worker does the rest (`../worker/resumer.ts`), as it does if the holder of a task has died.
  */
-import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
-import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
-import { putOp } from "../../../kv/requests.ts";
+import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import { describeNamed } from "../../../kv/names.ts";
+import { clusterContext } from "../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../session/errors.ts";
 import { batchesOf } from "../../bulk.ts";
-import { isHidden } from "../../queue/layout.ts";
-import { childOutcome, reportWrites } from "../state/child-outcome.ts";
+import { warnIfLasting } from "../../retried-errors.ts";
 import { taskUnknown } from "../state/errors.ts";
-import type { OpenRecord, TaskReference } from "../state/record.ts";
-import { stepsIn, unfinishedChildren } from "../state/step-format.ts";
-import { archiveUnclaimed, discardOps } from "../store/archive.ts";
-import { finishWrites, readOpenHistory } from "../store/history.ts";
+import type { Change } from "../state/events.ts";
+import type { TaskReference } from "../state/record.ts";
+import type { StoredTask, Task } from "../state/stage.ts";
+import { type StepData, stepsIn, unfinishedChildren } from "../state/step-format.ts";
 import {
   type ChangeOptions,
+  changeOf,
   changeTasks,
-  type StoredTask,
+  readTasks,
   TASKS_PER_CHANGE,
   type TaskChange,
 } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import { clearOps } from "./remove.ts";
+import { finishUnclaimed } from "./finish-unclaimed.ts";
+
+/** The shortest and the longest pause before a client looks again at a task whose cancellation it has requested. */
+const FIRST_CHECK_MS = 2_000;
+const LAST_CHECK_MS = 600_000;
 
 /**
  * Returns false if the task has already finished.
  * @throws QuorateError `TASK_UNKNOWN`
  */
 export async function cancelTask(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<boolean> {
-  const { changed, missing } = await cancelTasks(typeContext, [id], () => true, ctx);
+  let isClaimed = false;
+  const isSelected = ({ position }: StoredTask): boolean => ((isClaimed = position === "claimed"), true);
+  const { changed, missing } = await cancelTasks(typeContext, [id], isSelected, ctx);
   if (missing > 0) throw taskUnknown(id);
+  if (isClaimed && changed > 0) {
+    completeWhenReleased(typeContext, id).catch((error: unknown) =>
+      warnIfLasting(describeNamed("task type", typeContext.type), "complete a cancellation", error),
+    );
+  }
   return changed > 0;
+}
+
+/** The holder may be dead, and the type may have no other worker. */
+async function completeWhenReleased(typeContext: TaskTypeContext, id: string): Promise<void> {
+  using idle = new OperationContext(typeContext.store.clock);
+  for (let delayMs = FIRST_CHECK_MS; delayMs <= LAST_CHECK_MS; delayMs *= 1.25) {
+    await idle.sleep(delayMs, { background: true });
+    using ctx = clusterContext(typeContext.store);
+    const [task] = await readTasks(typeContext, [id], false, ctx);
+    if (task?.cancellation === undefined) return;
+    if (task.position !== "claimed") return void (await completeCancellations(typeContext, [id], ctx));
+  }
 }
 
 /** Cancels those of the unfinished tasks that `isSelected` accepts. */
@@ -47,14 +70,14 @@ export async function cancelTasks(
 ): ReturnType<typeof changeTasks> {
   const withSteps = new Set<string>();
   const begin: TaskChange = (task) => {
-    const { id, record, state, cancellation } = task;
+    const { id, record, position, cancellation } = task;
     if (record.state !== "open" || !isSelected(task)) return null;
-    if (state !== "running") {
-      if (!isHidden(record.lane)) return finishOps(typeContext, task, record, ctx);
+    if (position !== "claimed") {
+      if (!record.hasSteps) return finishCancelled(typeContext, task, ctx);
       withSteps.add(id);
-      if (cancellation !== undefined) return [];
+      if (cancellation !== undefined) return { compare: task.unchanged, success: [], wakeKeys: [] };
     }
-    return [putOp(typeContext.keys.cancellation(id), record.token)];
+    return changeOf(typeContext, task, { type: "requestCancellation" });
   };
   const counts = await changeTasks(typeContext, ids, begin, ctx, changeOptions(typeContext));
   try {
@@ -67,17 +90,19 @@ export async function cancelTasks(
   return counts;
 }
 
-/** Finishes those of the tasks that have a cancellation request and no holder. */
+/** Finishes those of the tasks that have a cancellation request and no holder, and returns their number. */
 export async function completeCancellations(
   typeContext: TaskTypeContext,
   ids: readonly string[],
   ctx: OperationContext,
-): Promise<void> {
-  const finish: TaskChange = (task) =>
-    task.record.state === "open" && task.state !== "running" && task.cancellation !== undefined
-      ? finishOps(typeContext, task, task.record, ctx)
-      : null;
-  await changeTasks(typeContext, ids, finish, ctx, changeOptions(typeContext));
+): Promise<number> {
+  const finish: TaskChange = (task) => (isCancelling(task) ? finishCancelled(typeContext, task, ctx) : null);
+  return (await changeTasks(typeContext, ids, finish, ctx, changeOptions(typeContext))).changed;
+}
+
+/** Whether a task has a cancellation request and no holder. */
+function isCancelling({ position, cancellation }: Task): boolean {
+  return cancellation !== undefined && position !== "claimed";
 }
 
 function changeOptions({ resultLeases }: TaskTypeContext): ChangeOptions {
@@ -98,37 +123,13 @@ export async function cancelChildren(
   }
 }
 
-/** Whether the value of a cancellation request refers to this message. Clients of earlier releases leave it empty. */
-export function cancels(request: ByteString | undefined, messageId: ByteString): boolean {
-  return request === messageId || request === "";
+/** Cancels the children that have not reported an outcome to these steps. */
+export function cancelChildrenIn(typeContext: TaskTypeContext, data: StepData, ctx: OperationContext): Promise<void> {
+  return cancelChildren(typeContext, unfinishedChildren(stepsIn(data, { skipsDamaged: true }), data), ctx);
 }
 
-async function finishOps(
-  typeContext: TaskTypeContext,
-  task: StoredTask,
-  record: OpenRecord,
-  ctx: OperationContext,
-): Promise<readonly RequestOp[]> {
-  const { store, keys, resultLeases } = typeContext;
-  const { id, unchanged } = task;
-  const { token, parent } = record;
-  const lease = await resultLeases.lease(ctx);
-  const open = await readOpenHistory(typeContext, id, record, ctx, { skipLargeInput: true });
-  const archive = isHidden(record.lane) ? await archiveUnclaimed(typeContext, id, false, lease, ctx) : null;
-  if (archive !== null) {
-    const steps = stepsIn(archive.data, { skipsDamaged: true });
-    await cancelChildren(typeContext, unfinishedChildren(steps, archive.data), ctx);
-    for (const chunk of archive.chunks) {
-      await ctx.race(store.txn({ compare: unchanged, success: [chunk], failure: [] }, ctx.callOptions()));
-    }
-  }
-  const finishedAt = store.clock.wallClock();
-  const history = { ...open, parent, finishedAt, stepBytes: archive?.stepBytes };
-  const cancelled = { state: "cancelled" } as const;
-  return [
-    ...clearOps(typeContext, task),
-    ...finishWrites(keys, { id, token }, cancelled, history, lease).commit,
-    ...(archive?.commit ?? discardOps(keys, id)),
-    ...reportWrites(parent, id, () => childOutcome(id, cancelled, finishedAt)).commit,
-  ];
+function finishCancelled(typeContext: TaskTypeContext, task: Task, ctx: OperationContext): Promise<Change | null> {
+  return finishUnclaimed(typeContext, task, { state: "cancelled" }, ctx, (data) =>
+    cancelChildrenIn(typeContext, data, ctx),
+  );
 }

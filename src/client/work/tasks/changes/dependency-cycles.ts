@@ -1,12 +1,14 @@
 /** Finds tasks that would wait for themselves, which can happen when an ID is reused or a debounced task is replaced. */
+
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
-import { namePrefix } from "../../../kv/names.ts";
-import { getOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
-import { TaskKeys } from "../state/keys.ts";
-import { decodeBlocked, type TaskReference } from "../store/dependencies.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
+import { clusterContext } from "../../../session/cluster-context.ts";
+import { keysOf } from "../state/child-outcome.ts";
+import { decodeBlocked } from "../state/format.ts";
+import type { TaskReference } from "../state/record.ts";
 import type { SubmitOptions } from "../store/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
@@ -22,13 +24,11 @@ export async function dependsOn(
   ctx: OperationContext,
   maxReads: number = Number.POSITIVE_INFINITY,
 ): Promise<boolean> {
-  const blockedKeyOf = (task: TaskReference): string => new TaskKeys(namePrefix("task", task.type)).blocked(task.id);
+  const blockedKeyOf = (task: TaskReference): string => keysOf(task).blocked(task.id);
   const seen = new Set(after.map(blockedKeyOf));
   const unread = [...seen];
   for (let reads = 0; reads < maxReads && unread.length > 0 && !seen.has(keys.blocked(id)); reads++) {
-    const success = unread.splice(0, DEPENDENCIES_PER_READ).map((key) => getOp(key));
-    const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-    const blocked = success.flatMap((_, at) => rangeAt(responses, at).kvs);
+    const blocked = [...(await readKeys(store, unread.splice(0, DEPENDENCIES_PER_READ), ctx)).values()];
     for (const key of blocked.flatMap((kv) => decodeBlocked(kv.key, kv.value).after.map(blockedKeyOf))) {
       if (!seen.has(key)) unread.push(key);
       seen.add(key);
@@ -50,7 +50,8 @@ export async function requireDuplicate(
   id: string,
   options: CallOptions,
 ): Promise<void> {
-  if ((await store.range(rangeRequest(keys.record(id), { countOnly: true }), options)).count > 0) return;
+  using ctx = clusterContext(store, options);
+  if ((await readKeys(store, [keys.record(id)], ctx)).size > 0) return;
   throw invalidArgument(
     `tasks.submit: task ${JSON.stringify(id)} is in its own after list, so it would never start; remove it from after, or use another id`,
   );

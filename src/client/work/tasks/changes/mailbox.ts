@@ -2,21 +2,24 @@
  * Sends messages to a task. A message is stored together with its ID and a notice for the workers (`resumer.ts`), on
  * condition that the task is unfinished and the mailbox's totals are unchanged. Those totals number the messages.
  */
+
 import type { QuorateError } from "../../../../errors.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
-import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { hasCode, type OperationContext, tryOnceIfZeroTimeout } from "../../../context/operation-context.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
 import { identifier } from "../../../kv/names.ts";
-import { comparison, deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { comparison, deleteOp, isCreatedAt, putOp, rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../session/errors.ts";
 import { SharedState } from "../../../session/shared-state.ts";
 import { taskFinished, taskUnknown } from "../state/errors.ts";
-import { decodeRecord, encodeJson, isOpenAt } from "../state/record.ts";
+import { decodeRecord, isOpenAt } from "../state/format.ts";
+import { encodeJson } from "../state/record.ts";
 import {
   encodeItem,
   MAX_MAILBOX_BYTES,
@@ -27,8 +30,8 @@ import {
   type Totals,
   totalsOf,
 } from "../state/step-format.ts";
-import { readArchive } from "../store/archive.ts";
 import { readFinishedHistory } from "../store/history.ts";
+import { readArchive } from "../store/read-steps.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { checkMessageKeys } from "./key-check.ts";
 
@@ -131,13 +134,10 @@ async function trySend(
   const { store, keys } = typeContext;
   const root = keys.steps(taskId);
   const [totalsKey, idKey, failingKey] = [root + PATHS.totals, root + PATHS.messageId(id), root + PATHS.failing];
-  const reads = [keys.record(taskId), totalsKey, idKey, failingKey].map((key) => getOp(key));
-  const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
-  const [recordKv, totalsKv, idKv, failingKv] = reads.map(
-    (_, at): KeyValue | undefined => rangeAt(responses, at).kvs[0],
-  );
+  const found = await readKeys(store, [keys.record(taskId), totalsKey, idKey, failingKey], ctx);
+  const [recordKv, totalsKv] = [found.get(keys.record(taskId)), found.get(totalsKey)];
   if (recordKv === undefined) throw taskUnknown(taskId);
-  if (idKv !== undefined) return "duplicate";
+  if (found.has(idKey)) return "duplicate";
   const record = decodeRecord(recordKv.key, recordKv.value);
   if (record.state !== "open") {
     const history = await readFinishedHistory(typeContext, taskId, record, ctx);
@@ -148,7 +148,7 @@ async function trySend(
     throw taskFinished(taskId, record.state);
   }
   if (noSpace !== null) throw noSpace;
-  if (failingKv !== undefined && waitsIfFailing) return "conflict";
+  if (found.has(failingKey) && waitsIfFailing) return "conflict";
   const { messages, bytes } = totalsOf(totalsKv?.value);
   const totals = checkTotals(taskId, { messages: messages + 1, bytes: bytes + value.length });
   const compare = [
@@ -161,7 +161,7 @@ async function trySend(
     putOp(idKey, ""),
     putOp(totalsKey, encodeJson(totals)),
     putOp(keys.messageNotice(taskId, name), ""),
-    ...(failingKv === undefined ? [] : [deleteOp(failingKey)]),
+    ...(found.has(failingKey) ? [deleteOp(failingKey)] : []),
   ];
   const request = { compare, success, failure: [] };
   return (await ctx.raceWrite("the message", () => store.txn(request, ctx.callOptions()))).succeeded

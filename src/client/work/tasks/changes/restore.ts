@@ -107,12 +107,12 @@ function select(id: string, steps: readonly Step[], from: StepSelector): Step {
  */
 export async function restoreSteps(
   { store, keys }: TaskTypeContext,
-  { id, unchanged, plan }: { readonly id: string; readonly unchanged: Compare; readonly plan: ByteString },
+  { id, unchanged, plan }: { readonly id: string; readonly unchanged: readonly Compare[]; readonly plan: ByteString },
   data: StepData,
   ctx: OperationContext,
 ): Promise<{ readonly compare: readonly Compare[]; readonly success: readonly RequestOp[] } | null> {
   const [root, notice] = [keys.steps(id), keys.restoring(id)];
-  const compare = [unchanged];
+  const compare = [...unchanged];
   const write = async (success: readonly RequestOp[]): ReturnType<typeof store.txn> => {
     for (;;) {
       try {
@@ -139,5 +139,5 @@ export async function restoreSteps(
     const batch = pending.splice(0, tooMany < 0 ? pending.length : tooMany);
     if (!(await write(batch.map(([path, value]) => putOp(root + path, value)))).succeeded) return null;
   }
-  return { compare, success: [deleteOp(notice), deletePrefixOp(keys.archive(id))] };
+  return { compare, success: [deleteOp(notice)] };
 }

@@ -1,43 +1,28 @@
-/** Retries and removes failed tasks. Each write compares the record, so only one of several concurrent callers succeeds. */
-import { checkOptions, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
+/** Retries a failed task. Each write compares the record, so only one of several concurrent callers succeeds. */
+
+import { invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
-import type { Compare, RequestOp } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
-import { comparison, deleteOp, getOp, prefixEnd, rangeAt } from "../../../kv/requests.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
-import { BULK } from "../../bulk.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { ExtraOps } from "../../queue/sender.ts";
-import { purgeTasks } from "../bulk-changes.ts";
-import { pageOfTasks } from "../listing/page.ts";
 import { taskUnknown } from "../state/errors.ts";
-import { decodeRecord, encodeJson, type History, type Job } from "../state/record.ts";
-import { readArchive } from "../store/archive.ts";
-import { decodeHistory, readInput } from "../store/history.ts";
+import { decodeHistory } from "../state/format.ts";
+import { encodeJson, type History, type Job } from "../state/record.ts";
+import { type StoredTask, storedTask } from "../state/stage.ts";
+import { readInput } from "../store/history.ts";
+import { readArchive } from "../store/read-steps.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { cancelChildren } from "./cancel.ts";
 import { prepareRetry, restoreSteps, type StepSelector, stepSelector } from "./restore.ts";
 
-/** Options that select the tasks for `retryFailed` and `removeFailed`. */
-export interface FailedTasksOptions extends CallOptions {
-  /** Only tasks whose ID starts with this; default: all. */
-  readonly prefix?: string;
-  /** Maximum number of tasks; default: all. */
-  readonly limit?: number;
-}
-
-const FAILED: Spec<FailedTasksOptions> = { ...BULK, prefix: is.text };
-const BATCH = 64;
-const SMALL_BYTES = 256 << 10;
-
-interface FailedTask {
+export interface FailedTask {
   readonly id: string;
   readonly history: History;
-  readonly modRevision: number;
-  readonly unchanged: Compare;
-  readonly deleteHistory: readonly RequestOp[];
+  readonly stored: StoredTask;
 }
 
 /** Options of `TaskHandle.retry`. */
@@ -70,76 +55,20 @@ export async function retryTask(
   return await resubmit(typeContext, task, call, ctx, from, parentClaim);
 }
 
-/**
- * Retries the selected failed tasks and returns their number. Makes one pass in ID order, so a task that fails again is
- * not retried twice.
- */
-export async function retryFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
-  const { prefix = "", limit = Number.POSITIVE_INFINITY, ...call } = checkOptions("tasks.retryFailed", options, FAILED);
-  using ctx = new OperationContext(typeContext.store.clock, call);
-  const dependents = new Set<string>();
-  let retried = 0;
-  let cursor: string | null = null;
-  while (retried < limit) {
-    const size = Math.min(BATCH, limit - retried);
-    const page = await pageOfTasks(typeContext, { ...ctx.callOptions(), state: "failed", prefix, cursor, limit: size });
-    const small: FailedTask[] = [];
-    for (const task of await Promise.all(page.tasks.map(({ id }) => readFailed(typeContext, id, ctx)))) {
-      if (typeof task === "string") continue;
-      if (task.history.after?.some(({ type }) => type === typeContext.type)) dependents.add(task.id);
-      else if ((task.history.chunks?.count ?? 0) <= 1 && (task.history.stepBytes ?? 0) <= SMALL_BYTES) small.push(task);
-      // Tasks with large inputs or steps are resubmitted one at a time, to bound memory use.
-      else if (await resubmit(typeContext, task, call, ctx)) retried++;
-    }
-    retried += await countTrue(small.map((task) => resubmit(typeContext, task, call, ctx)));
-    cursor = page.cursor;
-    if (cursor === null) break;
-  }
-  // Retry dependencies first. A task that is retried before its failed dependency would fail again at once.
-  const retryInOrder = async (id: string): Promise<void> => {
-    if (retried === limit || !dependents.delete(id)) return;
-    const task = await readFailed(typeContext, id, ctx);
-    if (typeof task === "string") return;
-    for (const dependency of task.history.after ?? []) {
-      if (dependency.type === typeContext.type) await retryInOrder(dependency.id);
-    }
-    if (retried < limit && (await resubmit(typeContext, task, call, ctx))) retried++;
-  };
-  for (const id of dependents) await retryInOrder(id);
-  return retried;
-}
-
-/** Deletes the selected failed tasks and returns their number. */
-export async function removeFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
-  return await purgeTasks(typeContext, { ...checkOptions("tasks.removeFailed", options, FAILED), state: "failed" });
-}
-
-async function countTrue(calls: readonly Promise<boolean>[]): Promise<number> {
-  return (await Promise.all(calls)).filter(Boolean).length;
-}
-
-async function readFailed(
-  { store, keys }: TaskTypeContext,
+export async function readFailed(
+  typeContext: TaskTypeContext,
   id: string,
   ctx: OperationContext,
 ): Promise<FailedTask | "absent" | "not failed"> {
-  const historyKey = keys.history("failed", id);
-  const success = [getOp(keys.record(id)), getOp(historyKey)];
-  const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-  const kv = rangeAt(responses, 0).kvs[0];
+  const { store, keys } = typeContext;
+  const found = await readKeys(store, [keys.record(id), keys.history("failed", id)], ctx);
+  const kv = found.get(keys.record(id));
   if (kv === undefined) return "absent";
-  if (decodeRecord(kv.key, kv.value).state !== "failed") return "not failed";
-  const history = decodeHistory(rangeAt(responses, 1).kvs[0]);
-  const deleteHistory = [deleteOp(historyKey)];
-  if (history.chunks !== undefined) {
-    const chunks = keys.inputChunks(history.chunks.token);
-    deleteHistory.push(deleteOp(chunks, prefixEnd(chunks)));
-  }
-  const { modRevision } = kv;
-  return { id, history, modRevision, unchanged: comparison(kv.key, { modRevision }), deleteHistory };
+  const stored = storedTask(typeContext, id, kv, found, store.clock.wallClock());
+  return stored.state === "failed" ? { id, history: decodeHistory(stored.history), stored } : "not failed";
 }
 
-async function resubmit(
+export async function resubmit(
   typeContext: TaskTypeContext,
   task: FailedTask,
   call: CallOptions,
@@ -147,7 +76,8 @@ async function resubmit(
   from?: StepSelector,
   parentClaim?: ParentClaim,
 ): Promise<boolean> {
-  const { id, history, modRevision, unchanged, deleteHistory } = task;
+  const { id, history, stored } = task;
+  const { modRevision } = stored.recordKv;
   const retained = await readInput(typeContext, history, ctx);
   const data = await readArchive(typeContext, id, history, ctx);
   if (retained === null || data === null) return false;
@@ -164,15 +94,12 @@ async function resubmit(
     const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
     const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
     const fence = parentClaim === undefined ? [] : [parentClaim.condition];
-    return typeContext.enqueue(job, options, {
-      compare: [...compare, ...fence],
-      success: [...deleteHistory, ...success],
-    });
+    return typeContext.enqueue(job, options, { task: stored, extraOps: { compare: [...compare, ...fence], success } });
   };
-  if (data.size === 0) return await enqueue({ compare: [unchanged], success: [] });
+  if (data.size === 0) return await enqueue({ compare: [], success: [] });
   const plan = encodeJson([modRevision, from]);
   for (const backoff = new Backoff(typeContext.store.random, 10, 2_000); ; await ctx.sleep(backoff.next())) {
-    const restored = await restoreSteps(typeContext, { id, unchanged, plan }, data, ctx);
+    const restored = await restoreSteps(typeContext, { id, unchanged: stored.unchanged, plan }, data, ctx);
     if (restored !== null) {
       await cancelChildren(typeContext, orphans, ctx);
       if (await enqueue(restored)) return true;
@@ -181,6 +108,6 @@ async function resubmit(
     await parentClaim?.write([]);
     // The retry that has interfered may never finish.
     const current = await readFailed(typeContext, id, ctx);
-    if (typeof current === "string" || current.modRevision !== modRevision) return false;
+    if (typeof current === "string" || current.stored.recordKv.modRevision !== modRevision) return false;
   }
 }

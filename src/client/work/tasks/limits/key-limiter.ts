@@ -12,6 +12,9 @@
  * handler starts. A task that has not started when its window ends takes its capacity from the next window, so admitted
  * tasks do not pile up while the workers are busy or paused.
  *
+ * The backlog is in submission order, so tasks that keep snoozing would always return to its front. While one is there,
+ * half of the admissions go to the tasks that have been in the backlog longest.
+ *
  * Concurrent limiters cannot admit too many tasks, because the transaction checks that no slot was written and that the
  * window count has not changed since the read.
  */
@@ -19,34 +22,32 @@
 import {
   type ByteString,
   type KeyValue,
+  type RangeRequest,
   type RequestOp,
   SortOrder,
   SortTarget,
   type TxnRequest,
 } from "../../../../shared/wire/kv.ts";
+import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { malformed } from "../../../kv/errors.ts";
-import {
-  comparison,
-  deleteOp,
-  getOp,
-  isAbsent,
-  prefixEnd,
-  putOp,
-  rangeAt,
-  rangeRequest,
-} from "../../../kv/requests.ts";
+import { getPrefixOp, readKeys, readNamed } from "../../../kv/multi-read.ts";
+import { textOfPart } from "../../../kv/names.ts";
+import { ORDERED_ID_LENGTH } from "../../../kv/ordered-ids.ts";
+import { comparison, deleteOp, getOp, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
+import { readValues } from "../../bulk.ts";
 import { decodeStored } from "../../queue/envelope.ts";
 import { messageIdOf } from "../../queue/layout.ts";
 import type { MessageLocation } from "../../queue/sender.ts";
+import { decodeSlot, fieldsOf, locationOf, TASK_HEADER } from "../state/format.ts";
 import { fittingPrefix } from "../state/record.ts";
+import { taskAt } from "../state/stage.ts";
+import { requestOf } from "../state/transitions.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import type { KeyLimits } from "../store/options.ts";
+import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import { commitCounted, countOf, isReservedIn, type RateWindow, withRateMark } from "./rate-window.ts";
-
-/** The message header that holds the task ID of a task with a limit key. */
-export const TASK_HEADER = "task";
+import { commitCounted, countOf, isReservedIn, type RateWindow } from "./rate-window.ts";
 
 const ADMIT_BATCH_SIZE = 12;
 const JITTER_MS = 15;
@@ -54,6 +55,9 @@ const JITTER_MS = 15;
 const MAX_SLOTS_READ = 256;
 /** Each candidate takes two reads, and etcd allows 128 operations in a transaction. */
 const MAX_PREEMPTION_CANDIDATES = 60;
+
+/** The first keys of a backlog among which the client looks for those that have waited longest. */
+const MAX_COMPARED = 1_024;
 
 /** A slot that locates its task's message. A rate-limited start clears the location. */
 interface LocatedSlot extends MessageLocation {
@@ -100,7 +104,7 @@ export class KeyLimiter {
 
   /** Called when a slot is written. */
   onSlot(kv: KeyValue): void {
-    const [slot] = decodeSlot(kv);
+    const [slot] = locate(kv);
     if (slot === undefined || !(slot.priority > this.#lowestPriority)) return;
     this.#lowestPriority = slot.priority;
     // A check may have seen this slot before its event arrived, and so have skipped the preemption.
@@ -128,8 +132,15 @@ export class KeyLimiter {
       if (state.markerRevision > 0) await ctx.race(store.txn(this.#deleteMarkerTxn(state), ctx.callOptions()));
       return false;
     }
-    if (state.free <= 0) return await this.#preempt(state, decodeStored(next.key, next.value).envelope.p, ctx);
-    const chosen = fittingPrefix(state.waiting.slice(0, state.free));
+    const { priority, hasYielded } = fieldsOf(decodeStored(next.key, next.value).envelope);
+    if (state.free <= 0) return await this.#preempt(state, priority, ctx);
+    const isFairTurn =
+      hasYielded &&
+      state.waiting.length >= Math.min(state.free + 1, ADMIT_BATCH_SIZE) &&
+      store.random.uint32() % 2 === 0;
+    const chosen = fittingPrefix(
+      isFairTurn ? await this.#longestWaiting(state, next, ctx) : state.waiting.slice(0, state.free),
+    );
     const isLast = chosen.length === state.waiting.length && chosen.length < ADMIT_BATCH_SIZE;
     const deleteMarker: RequestOp[] = isLast ? [{ type: "txn", request: this.#deleteMarkerTxn(state) }] : [];
     if (!(await this.#admit(state, chosen, deleteMarker, ctx))) return true;
@@ -141,30 +152,35 @@ export class KeyLimiter {
     const { store, keys } = this.#typeContext;
     const [backlog, slotPrefix, windowKey] = [keys.keyed(limitKey), keys.slots(limitKey), keys.window(limitKey)];
     const { rate, concurrency = rate === undefined ? Number.POSITIVE_INFINITY : MAX_SLOTS_READ } = this.#limits;
-    const success = [
-      getOp(keys.backlogMarker(limitKey)),
-      getOp(backlog, { rangeEnd: prefixEnd(backlog), limit: ADMIT_BATCH_SIZE, maxCount: 0 }),
-      getOp(slotPrefix, {
-        rangeEnd: prefixEnd(slotPrefix),
-        limit: MAX_SLOTS_READ,
-        countOnly: rate === undefined,
-        maxCount: concurrency,
-      }),
-      getOp(windowKey),
-    ];
-    const { responses, header } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-    const window = { key: windowKey, kv: rangeAt(responses, 3).kvs[0] };
-    const slots = rangeAt(responses, 2).kvs.flatMap(decodeSlot);
-    const carriedOver = slots.filter(({ kv }) => !isReservedIn(window, kv)).length;
-    const freeInWindow = rate === undefined ? Number.POSITIVE_INFINITY : rate.limit - countOf(window) - carriedOver;
-    return {
-      limitKey,
-      revision: header.revision,
-      markerRevision: rangeAt(responses, 0).kvs[0]?.modRevision ?? 0,
-      waiting: rangeAt(responses, 1).kvs,
-      free: Math.min(concurrency - rangeAt(responses, 2).count, freeInWindow),
-      window,
+    const reads = {
+      marker: getOp(keys.backlogMarker(limitKey)),
+      waiting: getPrefixOp(backlog, { limit: ADMIT_BATCH_SIZE, maxCount: 0 }),
+      slots: getPrefixOp(slotPrefix, { limit: MAX_SLOTS_READ, countOnly: rate === undefined, maxCount: concurrency }),
+      counter: getOp(windowKey),
     };
+    const { marker, waiting, slots, counter, revision } = await readNamed(store, reads, ctx);
+    const window = { key: windowKey, kv: counter.kvs[0] };
+    const carriedOver = slots.kvs.flatMap(locate).filter(({ kv }) => !isReservedIn(window, kv)).length;
+    const freeInWindow = rate === undefined ? Number.POSITIVE_INFINITY : rate.limit - countOf(window) - carriedOver;
+    const free = Math.min(concurrency - slots.count, freeInWindow);
+    return { limitKey, revision, markerRevision: marker.kvs[0]?.modRevision ?? 0, waiting: waiting.kvs, free, window };
+  }
+
+  /** Returns the messages with the priority of `first` that entered the backlog earliest. */
+  async #longestWaiting({ free }: KeyState, first: KeyValue, ctx: OperationContext): Promise<readonly KeyValue[]> {
+    const { store } = this.#typeContext;
+    const count = Math.min(free, ADMIT_BATCH_SIZE);
+    // Message IDs start with a hexadecimal digit.
+    const rangeEnd = `${first.key.slice(0, -ORDERED_ID_LENGTH)}g`;
+    const read = (options: Partial<RangeRequest>): ReturnType<Store["range"]> =>
+      ctx.race(store.range(rangeRequest(first.key, { rangeEnd, maxCount: 0, ...options }), ctx.callOptions()));
+    const { kvs, more } = await read({ keysOnly: true, limit: MAX_COMPARED });
+    const [last] = more ? await readValues(store, kvs.slice(-1), ctx) : [];
+    if (last !== undefined && fieldsOf(decodeStored(last.key, last.value).envelope).hasYielded) {
+      // All of those may be returning tasks, so the store sorts the whole backlog.
+      return (await read({ sortOrder: SortOrder.ascend, sortTarget: SortTarget.create, limit: count })).kvs;
+    }
+    return await readValues(store, kvs.toSorted((a, b) => a.createRevision - b.createRevision).slice(0, count), ctx);
   }
 
   /** Deletes the backlog marker unless a task has arrived since the read, because each arrival writes the marker. */
@@ -179,31 +195,25 @@ export class KeyLimiter {
     extraOps: readonly RequestOp[],
     ctx: OperationContext,
   ): Promise<boolean> {
-    const { store, keys, layout } = this.#typeContext;
+    const { store, keys } = this.#typeContext;
     const { concurrency, rate } = this.#limits;
-    const needsSlots = concurrency !== undefined || rate !== undefined;
-    const compare = chosen.map(({ key, modRevision }) => comparison(key, { modRevision }));
-    const success = [...extraOps];
-    // A hidden partition shares the key of its visible one, and a transaction may put a key only once.
-    const wakeKeys = new Set<ByteString>();
-    for (const { key, value } of chosen) {
-      const { l: lane, p: priority, h: headers } = decodeStored(key, value).envelope;
-      const message = rate === undefined ? value : withRateMark(key, value, true);
-      const token = messageIdOf(key);
-      wakeKeys.add(layout.wake(lane));
-      success.push(deleteOp(key), putOp(layout.message(lane, priority, token), message));
-      if (!needsSlots) continue;
-      // The task ID is read from a header, because the payload may be stored in chunks.
-      const id = headers?.[TASK_HEADER];
-      if (id === undefined) throw malformed(`the message at ${key}`);
-      success.push(putOp(keys.slot(limitKey, id), `${lane}/${priority}/${token}`));
-    }
-    for (const wakeKey of wakeKeys) success.push(putOp(wakeKey, ""));
-    if (needsSlots) {
-      const slots = keys.slots(limitKey);
-      compare.push(comparison(slots, { modRevision: revision + 1 }, "<", prefixEnd(slots)));
-    }
-    return await commitCounted(store, { rate, window, change: chosen.length }, { compare, success }, ctx);
+    const event = {
+      type: "admit",
+      takesSlot: (concurrency ?? rate) !== undefined,
+      isRated: rate !== undefined,
+    } as const;
+    const admissions = chosen.flatMap((message) => {
+      const { envelope } = decodeStored(message.key, message.value);
+      const { partition, priority } = fieldsOf(envelope);
+      const id = envelope.h?.[TASK_HEADER] ?? "";
+      if (id === "" && event.takesSlot) throw malformed(`the message at ${message.key}`);
+      const location = locationOf({ partition, priority, messageId: messageIdOf(message.key) }, textOfPart(limitKey));
+      return changeOf(this.#typeContext, taskAt(id, "limits", location, { message }), event) ?? [];
+    });
+    const slots = keys.slots(limitKey);
+    const noNewSlot = event.takesSlot ? [comparison(slots, { modRevision: revision + 1 }, "<", prefixEnd(slots))] : [];
+    const request = requestOf(...admissions, { compare: noNewSlot, success: extraOps, wakeKeys: [] });
+    return await commitCounted(store, { rate, window, change: chosen.length }, request, ctx);
   }
 
   /**
@@ -218,38 +228,37 @@ export class KeyLimiter {
     const newest = { sortOrder: SortOrder.descend, sortTarget: SortTarget.create, limit: MAX_SLOTS_READ };
     const request = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), ...newest });
     const candidates = (await ctx.race(store.range(request, ctx.callOptions()))).kvs
-      .flatMap(decodeSlot)
+      .flatMap(locate)
       .filter((slot) => slot.priority > priority)
-      .sort((a, b) => b.priority - a.priority || (a.token < b.token ? 1 : -1))
+      .sort((a, b) => b.priority - a.priority || (a.messageId < b.messageId ? 1 : -1))
       .slice(0, MAX_PREEMPTION_CANDIDATES)
       .map((slot) => ({
         ...slot,
-        messageKey: layout.message(slot.lane, slot.priority, slot.token),
-        claimKey: layout.claim(slot.lane, slot.token),
+        messageKey: layout.message(slot.partition, slot.priority, slot.messageId),
+        claimKey: layout.claim(slot.partition, slot.messageId),
       }));
     if (candidates.length === 0) return false;
-    const reads = candidates.flatMap(({ messageKey, claimKey }) =>
-      [messageKey, claimKey].map((key) => getOp(key, { countOnly: true })),
+    const reads = candidates.flatMap(({ messageKey, claimKey }) => [messageKey, claimKey]);
+    const found = await readKeys(
+      store,
+      reads.map((key) => getOp(key, { keysOnly: true })),
+      ctx,
     );
-    const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
-    const slot = candidates.find((_, at) => rangeAt(responses, 2 * at).count > rangeAt(responses, 2 * at + 1).count);
+    const slot = candidates.find(({ messageKey, claimKey }) => found.has(messageKey) && !found.has(claimKey));
     if (slot === undefined) return false;
     const [message] = (await ctx.race(store.range(rangeRequest(slot.messageKey), ctx.callOptions()))).kvs;
     if (message === undefined) return true;
-    const unchanged = [message, slot.kv].map(({ key, modRevision }) => comparison(key, { modRevision }));
-    const success = [
-      deleteOp(message.key),
-      deleteOp(slot.kv.key),
-      putOp(keys.keyedMessage(limitKey, slot.priority, slot.token), message.value),
-      putOp(keys.backlogMarker(limitKey), ""),
-    ];
+    const { partition, messageId } = slot;
+    const location = locationOf({ partition, priority: slot.priority, messageId }, textOfPart(limitKey));
+    const task = taskAt(textOfPart(slot.kv.key.slice(prefix.length)), "queue", location, { message, slot: slot.kv });
+    const change = changeOf(this.#typeContext, task, { type: "preempt" });
     const refund = { rate: this.#limits.rate, window, change: isReservedIn(window, slot.kv) ? -1 : 0 };
-    await commitCounted(store, refund, { compare: [...unchanged, isAbsent(slot.claimKey)], success }, ctx);
+    if (change !== null) await commitCounted(store, refund, requestOf(change), ctx);
     return true;
   }
 }
 
-function decodeSlot(kv: KeyValue): readonly LocatedSlot[] {
-  const [lane, priority, token] = kv.value.split("/");
-  return token === undefined ? [] : [{ kv, lane: Number(lane), priority: Number(priority), token }];
+function locate(kv: KeyValue): readonly LocatedSlot[] {
+  const location = decodeSlot(kv);
+  return location === null ? [] : [{ ...location, kv }];
 }

@@ -2,15 +2,22 @@
  * Moves delayed tasks that have a limit key into their key's backlog when they are due. Each worker has one promoter,
  * and the transaction lets only one succeed. It makes no requests while no such task exists.
  */
+
 import type { Scheduled } from "../../../../environment.ts";
-import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
+import { readNamed } from "../../../kv/multi-read.ts";
+import { textOfPart } from "../../../kv/names.ts";
 import { decodeKeyTime, encodeKeyTime } from "../../../kv/ordered-ids.ts";
-import { deleteOp, getOp, isCreatedAt, prefixEnd, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { getOp, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { decodeLenient } from "../../queue/envelope.ts";
 import { messageIdOf } from "../../queue/layout.ts";
+import type { Change } from "../state/events.ts";
+import { fieldsOf, locationOf } from "../state/format.ts";
 import { fittingPrefix } from "../state/record.ts";
+import { taskAt } from "../state/stage.ts";
 import { CheckLoop } from "../store/check-loop.ts";
+import { changeOf, commit } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 const BATCH_SIZE = 32;
@@ -47,20 +54,22 @@ export class KeyedPromoter {
     const notDue = this.#keyAt(store.clock.wallClock() + 1);
     // A range read takes time for every key in the range, whatever its limit, so later tasks are left out.
     const horizon = this.#keyAt(Math.max(this.#timer?.dueMs ?? 0, store.clock.wallClock() + HORIZON_MS));
-    const success = [
-      getOp(keys.allDelayedKeyed, { rangeEnd: notDue, limit: BATCH_SIZE, maxCount: 0 }),
-      getOp(notDue, { rangeEnd: horizon, limit: 1, keysOnly: true, maxCount: 0 }),
-    ];
-    const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-    const { kvs, more } = rangeAt(responses, 0);
+    const reads = {
+      dueNow: getOp(keys.allDelayedKeyed, { rangeEnd: notDue, limit: BATCH_SIZE, maxCount: 0 }),
+      dueSoon: getOp(notDue, { rangeEnd: horizon, limit: 1, keysOnly: true, maxCount: 0 }),
+    };
+    const { dueNow, dueSoon } = await readNamed(store, reads, ctx);
+    const { kvs, more } = dueNow;
     const due = fittingPrefix(kvs);
     if (due.length > 0) {
-      const compare = due.map(({ key, createRevision }) => isCreatedAt(key, createRevision));
-      await ctx.race(store.txn({ compare, success: this.#moveOps(due), failure: [] }, ctx.callOptions()));
+      await commit(
+        this.#typeContext,
+        due.flatMap((message) => this.#promotion(message) ?? []),
+        ctx,
+      );
       if (more || due.length < kvs.length) return true;
     } else {
-      const next =
-        rangeAt(responses, 1).kvs[0] ?? (this.#timer === null ? await this.#firstFrom(horizon, ctx) : undefined);
+      const next = dueSoon.kvs[0] ?? (this.#timer === null ? await this.#firstFrom(horizon, ctx) : undefined);
       if (next !== undefined) this.#setTimer(decodeKeyTime(next.key.slice(keys.allDelayedKeyed.length)));
     }
     await ctx.sleep(CHECK_INTERVAL_MS);
@@ -91,15 +100,12 @@ export class KeyedPromoter {
     this.#timer = timer;
   }
 
-  #moveOps(messages: readonly KeyValue[]): RequestOp[] {
-    const { keys } = this.#typeContext;
-    const markers = new Set<ByteString>();
-    const moves = messages.flatMap(({ key, value }) => {
-      const [, limitKey = ""] = key.slice(keys.allDelayedKeyed.length).split("/");
-      const { envelope } = decodeLenient(key, value, 0);
-      markers.add(keys.backlogMarker(limitKey));
-      return [deleteOp(key), putOp(keys.keyedMessage(limitKey, envelope.p, messageIdOf(key)), value)];
-    });
-    return [...moves, ...[...markers].map((marker) => putOp(marker, ""))];
+  #promotion(message: KeyValue): Change | null {
+    const { key, value } = message;
+    const [, limitKey = ""] = key.slice(this.#typeContext.keys.allDelayedKeyed.length).split("/");
+    const { partition, priority } = fieldsOf(decodeLenient(key, value, 0).envelope);
+    const location = locationOf({ partition, priority, messageId: messageIdOf(key) }, textOfPart(limitKey));
+    // The move does not involve the task's ID.
+    return changeOf(this.#typeContext, taskAt("", "delay", location, { message }), { type: "promote" });
   }
 }

@@ -2,15 +2,12 @@
  * The rate window of a limit key: a counter on a lease, so the window follows the store's clock. It counts the starts
  * in the window, including those that admission has reserved.
  */
-import type { ByteString, Compare, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+
+import type { ByteString, KeyValue, TxnRequest } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { comparison, putOp } from "../../../kv/requests.ts";
-import { decodeStored, encodeStored } from "../../queue/envelope.ts";
 import type { KeyLimits } from "../store/options.ts";
-
-/** The message header that marks a task whose admission wrote a slot as its reservation. */
-export const RATE_HEADER = "rate";
 
 export type Rate = NonNullable<KeyLimits["rate"]>;
 
@@ -29,16 +26,6 @@ export function isReservedIn({ kv }: RateWindow, slot: Pick<KeyValue, "modRevisi
   return kv !== undefined && slot.modRevision >= kv.createRevision;
 }
 
-/** Returns the stored message with or without `RATE_HEADER`. */
-export function withRateMark(key: ByteString, value: ByteString, isMarked: boolean): ByteString {
-  const { envelope, payload } = decodeStored(key, value);
-  const { [RATE_HEADER]: _, ...headers } = envelope.h ?? {};
-  return encodeStored({
-    envelope: { ...envelope, h: isMarked ? { ...headers, [RATE_HEADER]: "" } : headers },
-    payload,
-  });
-}
-
 /**
  * Commits `success` and adds `change` to the window's count, opening a window if necessary. Returns false if a
  * comparison failed or the window has changed since it was read.
@@ -47,7 +34,7 @@ export function withRateMark(key: ByteString, value: ByteString, isMarked: boole
 export async function commitCounted(
   store: Store,
   { rate, window, change }: { readonly rate: Rate | undefined; readonly window: RateWindow; readonly change: number },
-  writes: { readonly compare: readonly Compare[]; readonly success: readonly RequestOp[] },
+  writes: Pick<TxnRequest, "compare" | "success">,
   ctx: OperationContext,
 ): Promise<boolean> {
   const [compare, success] = [[...writes.compare], [...writes.success]];

@@ -8,25 +8,32 @@
  *
  * A worker's concurrent starts for one key share a transaction, so they do not contend for the counter.
  */
-import type { ByteString, Compare, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+
+import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
-import { comparison, deleteOp, getOp, prefixEnd, putOp, rangeAt } from "../../../kv/requests.ts";
+import { getPrefixOp, readNamed } from "../../../kv/multi-read.ts";
+import { getOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { decodeLenient } from "../../queue/envelope.ts";
 import { LOWEST_PRIORITY } from "../../queue/layout.ts";
 import { isPermanentError } from "../state/errors.ts";
+import type { Change } from "../state/events.ts";
+import { fieldsOf, isOnlyAdmitted } from "../state/format.ts";
 import { encodeLimitKey } from "../state/keys.ts";
-import { releaseOps } from "../state/location.ts";
-import { type Job } from "../state/record.ts";
+import type { Job } from "../state/record.ts";
+import type { Task } from "../state/stage.ts";
+import { requestOf } from "../state/transitions.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import type { KeyLimits } from "../store/options.ts";
+import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import { commitCounted, countOf, isReservedIn, RATE_HEADER, type RateWindow, withRateMark } from "./rate-window.ts";
+import { commitCounted, countOf, isReservedIn, type RateWindow } from "./rate-window.ts";
 
 const BATCH_SIZE = 48;
 
 interface StartRequest extends Pick<PromiseWithResolvers<boolean>, "resolve" | "reject"> {
   readonly delivery: Delivery<Job>;
+  readonly task: Task;
 }
 
 export class StartLimiter {
@@ -49,29 +56,24 @@ export class StartLimiter {
     return key !== undefined && this.#limits.rate !== undefined;
   }
 
-  /** Returns true if the handler may start now. Otherwise returns the task to its key's backlog. */
-  async acquire(delivery: Delivery<Job>): Promise<boolean> {
-    const { store, keys } = this.#typeContext;
-    const { id, key = "" } = delivery.value;
+  /** Returns true if the handler may start now. Otherwise the caller must return the task to its key's backlog. */
+  async acquire(delivery: Delivery<Job>, task: Task): Promise<boolean> {
+    const { store } = this.#typeContext;
+    const { key = "" } = delivery.value;
     const limitKey = encodeLimitKey(key);
     const { promise, resolve, reject } = Promise.withResolvers<boolean>();
-    const request = { delivery, resolve, reject };
+    const request = { delivery, task, resolve, reject };
     const requests = this.#requests.get(limitKey) ?? new Set();
     this.#requests.set(limitKey, requests.add(request));
     this.#loop.notify(limitKey);
     try {
       using ctx = new OperationContext(store.clock, { signal: delivery.signal });
-      if (await ctx.race(promise)) return true;
+      return await ctx.race(promise);
     } finally {
       requests.delete(request);
       // The set may have been emptied and replaced since this request was decided.
       if (requests.size === 0 && this.#requests.get(limitKey) === requests) this.#requests.delete(limitKey);
     }
-    await delivery.moveOut((message) => [
-      deleteOp(keys.slot(limitKey, id)),
-      ...releaseOps(this.#typeContext, { ...delivery.location, key }, withRateMark(delivery.messageId, message, false)),
-    ]);
-    return false;
   }
 
   close(): void {
@@ -107,21 +109,20 @@ export class StartLimiter {
     const { concurrency, rate } = this.#limits;
     const windowKey = keys.window(limitKey);
     const backlog = keys.keyed(limitKey);
-    const reads = [
-      ...batch.map(({ delivery }) => getOp(keys.slot(limitKey, delivery.value.id))),
-      getOp(backlog, { rangeEnd: prefixEnd(backlog), limit: 1, maxCount: 0 }),
-      getOp(windowKey),
-    ];
-    const { responses } = await ctx.race(store.txn({ compare: [], success: reads, failure: [] }, ctx.callOptions()));
-    const window = { key: windowKey, kv: rangeAt(responses, -1).kvs[0] };
-    const [next] = rangeAt(responses, -2).kvs;
+    const reads = {
+      slots: batch.map(({ task }) => getOp(keys.slot(limitKey, task.id))),
+      waiting: getPrefixOp(backlog, { limit: 1, maxCount: 0 }),
+      counter: getOp(windowKey),
+    };
+    const { slots, waiting, counter } = await readNamed(store, reads, ctx);
+    const window = { key: windowKey, kv: counter.kvs[0] };
+    const [next] = waiting.kvs;
     let nextPriority = next === undefined ? LOWEST_PRIORITY : decodeLenient(next.key, next.value, 0).envelope.p;
     const granted = new Set<StartRequest>();
-    const compare: Compare[] = [];
-    const success: RequestOp[] = [];
+    const changes: Change[] = [];
     let change = 0;
     for (const [at, request] of batch.entries()) {
-      const [slot] = rangeAt(responses, at).kvs;
+      const slot = slots[at]?.kvs[0];
       const isReserved = hasReservation(request.delivery, slot, window);
       const isFull = countOf(window) + change >= (rate?.limit ?? 0);
       if (isFull && !isReserved) {
@@ -136,21 +137,27 @@ export class StartLimiter {
         granted.add(request);
         if (!isReserved) change += 1;
       }
-      if (slot === undefined) continue;
-      compare.push(comparison(slot.key, { modRevision: slot.modRevision }));
-      success.push(concurrency === undefined ? deleteOp(slot.key) : putOp(slot.key, ""));
+      const used = changeOf(
+        this.#typeContext,
+        { ...request.task, slot },
+        { type: "useSlot", keepsSlot: concurrency !== undefined },
+      );
+      if (used !== null) changes.push(used);
     }
     if (granted.size === 0 && change === 0) return granted;
-    return (await commitCounted(store, { rate, window, change }, { compare, success }, ctx)) ? granted : null;
+    return (await commitCounted(store, { rate, window, change }, requestOf(...changes), ctx)) ? granted : null;
   }
 }
 
 /** Whether the task was admitted in this window, and has not started since. */
-function hasReservation(delivery: Delivery<Job>, slot: KeyValue | undefined, window: RateWindow): boolean {
-  // Admission writes the slot and the message together, and a start rewrites or deletes the slot.
-  if (slot !== undefined) return slot.modRevision === delivery.enqueuedAt && isReservedIn(window, slot);
-  // Workers of earlier releases, and workers without a rate limit, admit without a slot or a mark. If their task were
-  // returned to the backlog, they would admit it again, over and over.
-  const isUnmarked = !delivery.hasRunBefore && delivery.headers[RATE_HEADER] === undefined;
-  return isUnmarked && isReservedIn(window, { modRevision: delivery.enqueuedAt });
+function hasReservation(
+  { stored, hasRunBefore }: Delivery<Job>,
+  slot: KeyValue | undefined,
+  window: RateWindow,
+): boolean {
+  if (slot !== undefined) return isOnlyAdmitted(slot, stored) && isReservedIn(window, slot);
+  // A worker without a rate limit admits without a slot or a mark. If its task were returned to the backlog, it would
+  // admit it again, over and over.
+  const isUnmarked = !hasRunBefore && !fieldsOf(stored.stored.envelope).isRated;
+  return isUnmarked && isReservedIn(window, { modRevision: stored.createRevision });
 }

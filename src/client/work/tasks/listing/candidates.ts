@@ -6,13 +6,14 @@
  * when the caller stops. So the records are read first, and only until that has cost as much as reading the messages
  * would. The total is at most about twice the cheaper of the two.
  */
+
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { textOfPart } from "../../../kv/names.ts";
-import { getOp, prefixEnd, prefixRange, rangeAt } from "../../../kv/requests.ts";
-import { decodeRecord } from "../state/record.ts";
+import { prefixEnd, prefixRange } from "../../../kv/requests.ts";
+import { decodeRecord } from "../state/format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { type NextRead, scanRange } from "./record-scan.ts";
-import { type ListedTask, type Source, sourcesOf, type TaskState } from "./sources.ts";
+import { countSources, type ListedTask, type Selection, type Source, sourcesOf, stateOf } from "./sources.ts";
 
 type Batches = AsyncGenerator<readonly ListedTask[], void, undefined>;
 
@@ -22,15 +23,18 @@ const LOOKUPS = 50;
 /** Yields batches of tasks. Tasks that are submitted meanwhile are left out, so that the iteration ends. */
 export async function* candidates(
   typeContext: TaskTypeContext,
-  state: TaskState | undefined,
+  selection: Selection,
   idPrefix: ByteString,
   nextRead: NextRead,
 ): Batches {
   const { store, keys } = typeContext;
+  const state = stateOf(selection);
   const isOpen = state === "blocked" || state === "waiting" || state === "running";
-  const sources = isOpen ? sourcesOf(typeContext, state, "", nextRead) : [];
+  const sources = isOpen ? sourcesOf(typeContext, selection, "", nextRead) : [];
   const unsorted = sources.filter(({ keyedBy }) => keyedBy === "message");
-  let budget = isOpen ? await countKeys(typeContext, unsorted, nextRead) : Number.POSITIVE_INFINITY;
+  let budget = isOpen
+    ? await countSources(typeContext, unsorted, Number.POSITIVE_INFINITY, nextRead())
+    : Number.POSITIVE_INFINITY;
   /** The encoded ID of the last record that was read. */
   let last = "";
   let startRevision: number | undefined;
@@ -72,17 +76,11 @@ function inOrder(encodedIds: readonly ByteString[]): readonly ListedTask[] {
   return [...new Set(encodedIds)].sort().map((id) => ({ id: textOfPart(id) }));
 }
 
-async function countKeys({ store }: TaskTypeContext, sources: readonly Source[], nextRead: NextRead): Promise<number> {
-  const success = sources.map(({ prefix }) => getOp(prefix, { rangeEnd: prefixEnd(prefix), countOnly: true }));
-  const { responses } = await store.txn({ compare: [], success, failure: [] }, nextRead());
-  return success.reduce((sum, _, at) => sum + rangeAt(responses, at).count, 0);
-}
-
 /** Returns the encoded IDs of all tasks in the sources, sorted. */
 async function idsIn({ store }: TaskTypeContext, sources: readonly Source[], nextRead: NextRead): Promise<string[]> {
   const ids: ByteString[] = [];
-  for (const { prefix, keysOnly, taskOf } of sources) {
-    for await (const { kvs } of scanRange(store, prefixRange(prefix), { keysOnly }, nextRead)) {
+  for (const { range, keysOnly, taskOf } of sources) {
+    for await (const { kvs } of scanRange(store, range, { keysOnly }, nextRead)) {
       for (let at = 0; at < kvs.length; at += LOOKUPS) {
         const tasks = await Promise.all(kvs.slice(at, at + LOOKUPS).map(async (kv) => await taskOf(kv)));
         for (const task of tasks) if (task !== null) ids.push(encodeURIComponent(task.id));

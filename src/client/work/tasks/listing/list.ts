@@ -1,18 +1,28 @@
-import { checkOptions, type Rule, type Spec } from "../../../../shared/arguments/check.ts";
+import { addedLater, checkOptions, invalidArgument, type Rule, type Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { ReadOptions } from "../../../connection/store.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
-import { getOp, rangeAt } from "../../../kv/requests.ts";
-import { blockingKeys } from "../state/location.ts";
-import { decodeRecord, type OpenRecord, type TaskRecord, type TaskWait } from "../state/record.ts";
-import { currentWaits } from "../store/current-waits.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
+import { getOp } from "../../../kv/requests.ts";
+import { withAlias } from "../../result-aliases.ts";
+import { decodeRecord } from "../state/format.ts";
+import type { OpenRecord, TaskRecord, TaskWait } from "../state/record.ts";
+import { STATE_OF, stageKeys, stageOf, type TaskStage, type TaskState } from "../state/stage.ts";
+import { currentStage } from "../store/current-waits.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { candidates } from "./candidates.ts";
-import type { ListedTask, TaskState } from "./sources.ts";
-
-export type { ListedTask, TaskState };
+import { type ListedTask, type Selection, stateOf } from "./sources.ts";
 
 export const taskState: Rule = is.oneOf("blocked", "waiting", "running", "done", "failed", "cancelled");
+
+export const taskStage: Rule = addedLater(is.oneOf(...Object.keys(STATE_OF)));
+
+/** @throws QuorateError `INVALID_ARGUMENT` if no task can have both */
+export function selectionOf(call: string, state: TaskState | undefined, stage: TaskStage | undefined): Selection {
+  if (stage === undefined || STATE_OF[stage] === (state ?? STATE_OF[stage])) return stage ?? state;
+  throw invalidArgument(`${call}: a task in the stage ${stage} is ${STATE_OF[stage]}, not ${state}; remove state`);
+}
 
 /** Options of `TaskType.list`. */
 export interface TaskListOptions extends ReadOptions {
@@ -20,6 +30,8 @@ export interface TaskListOptions extends ReadOptions {
   readonly limit?: number;
   /** Lists only tasks in this state. */
   readonly state?: TaskState;
+  /** Lists only tasks in this stage. */
+  readonly stage?: TaskStage;
   /** Lists only tasks whose ID starts with this. */
   readonly prefix?: string;
 }
@@ -28,6 +40,7 @@ const LIST: Spec<TaskListOptions> = {
   ...is.READ,
   limit: is.orInfinity(is.number(0)),
   state: taskState,
+  stage: taskStage,
   prefix: is.text,
 };
 
@@ -36,6 +49,8 @@ export interface TaskSummary {
   readonly type: string;
   readonly id: string;
   readonly state: TaskState;
+  /** Always set, but not enumerable, so spreading and JSON omit it. */
+  readonly stage?: TaskStage;
   /** Why the task or its last attempt failed. */
   readonly reason?: string;
   /** Number of attempts made, if the task has finished. */
@@ -45,16 +60,23 @@ export interface TaskSummary {
 }
 
 /**
- * Number of tasks per transaction. Each task takes up to five reads, and etcd allows 128 operations in a transaction.
+ * Number of tasks per transaction. Each task takes up to six reads, and etcd allows 128 operations in a transaction.
  */
-const PAGE = 25;
+const PAGE = 21;
 
 /** Yields the tasks of a type in ID order. */
 export async function* listTasks(
   typeContext: TaskTypeContext,
   options: TaskListOptions = {},
 ): AsyncGenerator<TaskSummary, void, undefined> {
-  const { limit = Number.POSITIVE_INFINITY, state, prefix = "", ...read } = checkOptions("tasks.list", options, LIST);
+  const {
+    limit = Number.POSITIVE_INFINITY,
+    state,
+    stage,
+    prefix = "",
+    ...read
+  } = checkOptions("tasks.list", options, LIST);
+  const selection = selectionOf("tasks.list", state, stage);
   using ctx = new OperationContext(typeContext.store.clock, read);
   const nextRead = (): ReadOptions => {
     ctx.throwIfDone();
@@ -62,9 +84,9 @@ export async function* listTasks(
   };
   let remaining = limit;
   if (remaining <= 0) return;
-  for await (const tasks of candidates(typeContext, state, encodeURIComponent(prefix), nextRead)) {
+  for await (const tasks of candidates(typeContext, selection, encodeURIComponent(prefix), nextRead)) {
     for (let at = 0; at < tasks.length; at += PAGE) {
-      for (const summary of await summarize(typeContext, tasks.slice(at, at + PAGE), state, read)) {
+      for (const summary of await summarize(typeContext, tasks.slice(at, at + PAGE), selection, read)) {
         yield summary;
         if (--remaining <= 0) return;
       }
@@ -72,63 +94,52 @@ export async function* listTasks(
   }
 }
 
-/** Summarizes the tasks that still exist and are in `state`, in the given order. */
+/** Summarizes those of the tasks that still exist and are selected, in the given order. */
 export async function summarize(
   typeContext: TaskTypeContext,
   tasks: readonly ListedTask[],
-  state: TaskState | undefined,
+  selection: Selection,
   options: ReadOptions,
 ): Promise<TaskSummary[]> {
   const { store, layout, keys, type } = typeContext;
-  const summaries = new Map<string, TaskSummary>();
-  const suspended = new Map<TaskSummary, OpenRecord>();
-  const add = (id: string, record: TaskRecord, found: TaskState): void => {
-    if (state !== undefined && found !== state) return;
-    const { attempts, reason } = record as { readonly attempts?: number; readonly reason?: string };
-    const summary = {
-      type,
-      id,
-      state: found,
-      ...(attempts === undefined ? {} : { attempts }),
-      ...(reason === undefined ? {} : { reason }),
-    };
-    summaries.set(id, summary);
-    if (found === "waiting" && record.state === "open" && record.waits !== undefined) suspended.set(summary, record);
-  };
+  const state = stateOf(selection);
+  const found = new Map<string, { readonly record: TaskRecord; readonly stage: TaskStage }>();
   const wantsFinished = state === "done" || state === "failed" || state === "cancelled";
   const pending: { readonly id: string; readonly open?: OpenRecord }[] = [];
   for (const { id, record } of tasks) {
     if (record === undefined) pending.push({ id });
-    else if (record.state !== "open") add(id, record, record.state);
+    else if (record.state !== "open") found.set(id, { record, stage: record.state });
     else if (!wantsFinished) pending.push({ id, open: record });
   }
+  const markersOf = (id: string, open: OpenRecord | undefined): readonly ByteString[] =>
+    open ? stageKeys(typeContext, id, open) : [];
   while (pending.length > 0) {
     const batch = pending.splice(0, PAGE);
     // Read the record again together with the claim. Otherwise a task that has just finished would look like a waiting
     // task, because neither has a claim.
-    const reads = batch.map(({ id, open }) => {
-      const markers = open
-        ? [layout.claim(open.lane, open.token), ...blockingKeys(typeContext, id, open).map(({ key }) => key)]
-        : [];
-      return [getOp(keys.record(id)), ...markers.map((key) => getOp(key, { keysOnly: true }))];
-    });
-    const success = reads.flat();
-    const { responses } = await store.txn({ compare: [], success, failure: [] }, options);
-    const kvs = success.map((_, at) => rangeAt(responses, at).kvs[0]);
-    for (const [at, { id, open }] of batch.entries()) {
-      const [kv, claim, ...blocking] = kvs.splice(0, reads[at]?.length);
+    const reads = batch.flatMap(({ id, open }) => [
+      keys.record(id),
+      ...markersOf(id, open).map((key) => getOp(key, { keysOnly: key !== layout.attempts(open?.messageId ?? "") })),
+    ]);
+    const kvs = await readKeys(store, reads, options);
+    for (const { id, open } of batch) {
+      const kv = kvs.get(keys.record(id));
       if (kv === undefined) continue;
       const record = decodeRecord(kv.key, kv.value);
-      if (record.state !== "open") add(id, record, record.state);
-      else if (record.token !== open?.token) pending.push({ id, open: record });
-      else if (claim !== undefined) add(id, record, "running");
-      else add(id, record, blocking.some((found) => found !== undefined) ? "blocked" : "waiting");
+      if (record.state === "open" && markersOf(id, record).join() !== markersOf(id, open).join())
+        pending.push({ id, open: record });
+      else found.set(id, { record, stage: stageOf(typeContext, id, record, kvs, store.clock.wallClock()) });
     }
   }
-  await Promise.all(
-    [...suspended].map(async ([summary, record]) =>
-      Object.assign(summary, await currentWaits(typeContext, summary.id, record, options)),
-    ),
-  );
-  return tasks.flatMap(({ id }) => summaries.get(id) ?? []);
+  const summaryOf = async ({ id }: ListedTask): Promise<TaskSummary[]> => {
+    const { record, stage: stored } = found.get(id) ?? {};
+    if (record === undefined || stored === undefined || STATE_OF[stored] !== (state ?? STATE_OF[stored])) return [];
+    const { stage, ...waits } =
+      record.state === "open" ? await currentStage(typeContext, id, record, stored, options) : { stage: stored };
+    if (selection !== state && stage !== selection) return [];
+    const { attempts, reason } = record as { readonly attempts?: number; readonly reason?: string };
+    const optional = { ...(attempts !== undefined && { attempts }), ...(reason !== undefined && { reason }), ...waits };
+    return [withAlias({ type, id, state: STATE_OF[stage], ...optional }, "stage", stage)];
+  };
+  return (await Promise.all(tasks.map(summaryOf))).flat();
 }

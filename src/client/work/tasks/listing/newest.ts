@@ -6,15 +6,24 @@
  *
  * The cursor is `r<revision>.<tie>` or `i<ID>`. It keeps the order of the first page, even if the range grows or shrinks.
  */
+
 import { badValue } from "../../../../shared/arguments/check.ts";
 import { type ByteString, type KeyValue, SortOrder, SortTarget } from "../../../../shared/wire/kv.ts";
 import { textOfPart } from "../../../kv/names.ts";
-import { getOp, prefixEnd, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { messageIdOf } from "../../queue/layout.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import { type ListedTask, summarize, type TaskState, type TaskSummary } from "./list.ts";
+import { summarize, type TaskSummary } from "./list.ts";
 import { type NextRead, scanRange } from "./record-scan.ts";
-import { recordSource, type Source, sourcesOf } from "./sources.ts";
+import {
+  countSources,
+  type ListedTask,
+  recordSource,
+  type Selection,
+  type Source,
+  sourcesOf,
+  stateOf,
+} from "./sources.ts";
 
 const MAX_SORTED = 25_000;
 /** Done tasks are found among all records. With more other records than this, too many of them can be newer. */
@@ -22,7 +31,7 @@ const MAX_OTHER_RECORDS = 4_000;
 export const MAX_EXAMINED = 1_000;
 
 export interface PageQuery {
-  readonly state: TaskState | undefined;
+  readonly selection: Selection;
   /** Encoded. */
   readonly idPrefix: ByteString;
   readonly limit: number;
@@ -53,35 +62,33 @@ export async function newestTasks(
   countOthers: (maxCount: number) => Promise<number>,
   nextRead: NextRead,
 ): Promise<SortedPage> {
-  const { state, idPrefix, cursor } = query;
+  const { selection, idPrefix, cursor } = query;
   const [match, revision, tie = "", lastId] = /^(?:r(\d{1,15})\.(.*)|i(.+))$/.exec(cursor ?? "") ?? [];
   if (cursor !== null && match === undefined) {
     throw badValue(cursor, "tasks.page", "cursor", "use a cursor with the order of its page");
   }
   if (lastId !== undefined) return await byId(typeContext, query, lastId, nextRead);
-  const sources = sourcesOf(typeContext, state, idPrefix, nextRead);
-  const count = { countOnly: true, maxCount: MAX_SORTED + 1 };
-  const success = sources.map(({ prefix }) => getOp(prefix, { rangeEnd: prefixEnd(prefix), ...count }));
-  const { responses } = await typeContext.store.txn({ compare: [], success, failure: [] }, nextRead());
-  const size = success.reduce((sum, _, at) => sum + rangeAt(responses, at).count, 0);
-  const others = state === "done" ? Math.min(size, await countOthers(MAX_OTHER_RECORDS + 1)) : 0;
+  const sources = sourcesOf(typeContext, selection, idPrefix, nextRead);
+  const size = await countSources(typeContext, sources, MAX_SORTED + 1, nextRead());
+  const others = selection === "done" ? Math.min(size, await countOthers(MAX_OTHER_RECORDS + 1)) : 0;
   if (cursor === null && (size > MAX_SORTED || others > MAX_OTHER_RECORDS)) {
     return await byId(typeContext, query, null, nextRead);
   }
   const after = revision === undefined ? null : { revision: Number(revision), tie };
-  const isExact = state === undefined || sources.every(({ prefix }) => !prefix.startsWith(typeContext.keys.records));
+  const isExact =
+    selection === undefined || sources.every(({ prefix }) => !prefix.startsWith(typeContext.keys.records));
   const window = (isExact ? 2 * query.limit : MAX_EXAMINED) + Math.min(others, MAX_OTHER_RECORDS);
   return await byTime(typeContext, query, { sources, after, window }, nextRead);
 }
 
 async function byTime(
   typeContext: TaskTypeContext,
-  { state, limit }: PageQuery,
+  { selection, limit }: PageQuery,
   { sources, after, window }: { sources: readonly Source[]; after: Position | null; window: number },
   nextRead: NextRead,
 ): Promise<SortedPage> {
   const reads = await Promise.all(
-    sources.map((source) => newestKeys(typeContext, source, state === "done", after, window, nextRead)),
+    sources.map((source) => newestKeys(typeContext, source, selection === "done", after, window, nextRead)),
   );
   // Below this revision, one of the sources has keys that were not read.
   const floor = Math.max(...reads.map((read) => read.floor));
@@ -89,7 +96,7 @@ async function byTime(
     .flatMap((read) => read.candidates)
     .filter((candidate) => candidate.revision >= floor && (after === null || compare(candidate, after) > 0))
     // A record that was never overwritten and has no lease is still open.
-    .filter(({ kv }) => state !== "done" || kv.version > 1 || kv.lease !== 0n)
+    .filter(({ kv }) => selection !== "done" || kv.version > 1 || kv.lease !== 0n)
     .sort(compare);
   const tasks = new Map<string, TaskSummary>();
   let examined = 0;
@@ -97,7 +104,7 @@ async function byTime(
     const batch = candidates.slice(examined, examined + Math.min(50, Math.max(limit - tasks.size, 10)));
     const listed = await Promise.all(batch.map((candidate) => taskOf(typeContext, candidate, nextRead)));
     const found = listed.filter((task) => task !== null);
-    const summaries = await summarize(typeContext, found, state, nextRead());
+    const summaries = await summarize(typeContext, found, selection, nextRead());
     for (const task of listed) {
       if (tasks.size === limit) break;
       examined++;
@@ -124,22 +131,23 @@ async function newestKeys(
   window: number,
   nextRead: NextRead,
 ): Promise<{ readonly candidates: readonly Candidate[]; readonly floor: number }> {
-  const { prefix, keyedBy } = source;
+  const { keyedBy } = source;
+  const { key: first, rangeEnd } = source.range;
   const revisionOf = (kv: KeyValue): number => (byLastWrite ? kv.modRevision : kv.createRevision);
   const between = (min: number, max: number): object =>
     byLastWrite ? { minModRevision: min, maxModRevision: max } : { minCreateRevision: min, maxCreateRevision: max };
-  const range = { rangeEnd: prefixEnd(prefix), keysOnly: true };
+  const range = { rangeEnd, keysOnly: true };
   const order = { sortOrder: SortOrder.descend, sortTarget: byLastWrite ? SortTarget.mod : SortTarget.create };
   // An empty tie means that the previous page ended with the last key of its revision.
   const max = after === null ? 0 : Math.max(1, after.revision - (after.tie === "" ? 1 : 0));
-  const request = rangeRequest(prefix, { ...range, ...order, ...between(0, max), limit: window });
+  const request = rangeRequest(first, { ...range, ...order, ...between(0, max), limit: window });
   const newest = await store.range(request, nextRead());
   let { kvs } = newest;
   const oldest = kvs.at(-1);
   const floor = newest.more && oldest !== undefined ? revisionOf(oldest) : 0;
   if (floor > 0) {
     // The limit can fall among the keys of one transaction, which the store returns in no useful order.
-    const rest = await store.range(rangeRequest(prefix, { ...range, ...between(floor, floor) }), nextRead());
+    const rest = await store.range(rangeRequest(first, { ...range, ...between(floor, floor) }), nextRead());
     kvs = [...kvs.filter((kv) => revisionOf(kv) > floor), ...rest.kvs];
   }
   const tieOf = (key: ByteString): ByteString =>
@@ -161,10 +169,11 @@ async function taskOf(
 
 async function byId(
   typeContext: TaskTypeContext,
-  { state, idPrefix, limit }: PageQuery,
+  { selection, idPrefix, limit }: PageQuery,
   lastId: ByteString | null,
   nextRead: NextRead,
 ): Promise<SortedPage> {
+  const state = stateOf(selection);
   const isIndexed = state === "failed" || state === "cancelled";
   const [index] = isIndexed ? sourcesOf(typeContext, state, idPrefix, nextRead) : [];
   const { prefix, keysOnly, taskOf: listedOf } = index ?? recordSource(typeContext, idPrefix);
@@ -181,7 +190,9 @@ async function byId(
   for await (const { kvs } of scan) {
     const listed = await Promise.all(kvs.map(async (kv) => await listedOf(kv)));
     const found = listed.filter((task) => task !== null);
-    const summaries = new Map((await summarize(typeContext, found, state, nextRead())).map((task) => [task.id, task]));
+    const summaries = new Map(
+      (await summarize(typeContext, found, selection, nextRead())).map((task) => [task.id, task]),
+    );
     for (const [at, { key }] of kvs.entries()) {
       if (tasks.length === limit || examined++ === MAX_EXAMINED) return { tasks, cursor: `i${last}`, sortedBy: "id" };
       last = key.slice(base.length);

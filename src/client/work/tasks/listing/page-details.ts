@@ -1,11 +1,13 @@
 /** Adds times and inputs to the tasks of a page. */
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { getOp, rangeAt } from "../../../kv/requests.ts";
-import { decodeRecord, type History } from "../state/record.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
+import { decodeHistory, decodeRecord } from "../state/format.ts";
+import type { History } from "../state/record.ts";
 import { currentDueAt } from "../store/current-waits.ts";
-import { decodeHistory, readInput, readOpenHistory } from "../store/history.ts";
+import { readInput, readOpenHistory } from "../store/history.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { TaskSummary } from "./list.ts";
+import { readHolder, type TaskHolder } from "./status.ts";
 
 /** A task of a page. The additional fields need `details: true`, and are those of `TaskHandle.status`. */
 export interface TaskPageEntry extends TaskSummary {
@@ -17,6 +19,7 @@ export interface TaskPageEntry extends TaskSummary {
   /** When a finished task's last attempt started. */
   readonly startedAt?: number;
   readonly finishedAt?: number;
+  readonly worker?: TaskHolder;
 }
 
 /** Limits the size of the responses in flight. */
@@ -40,9 +43,9 @@ async function entryOf(typeContext: TaskTypeContext, task: TaskSummary, ctx: Ope
   const { store, keys, codec } = typeContext;
   const { id, state } = task;
   const isFinished = state === "done" || state === "failed" || state === "cancelled";
-  const success = [keys.record(id), ...(isFinished ? [keys.history(state, id)] : [])].map((key) => getOp(key));
-  const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-  const [kv, separate] = success.map((_, at) => rangeAt(responses, at).kvs[0]);
+  const historyKeys = isFinished ? [keys.history(state, id)] : [];
+  const found = await readKeys(store, [keys.record(id), ...historyKeys], ctx);
+  const [kv, separate] = [found.get(keys.record(id)), found.get(historyKeys[0] ?? "")];
   if (kv === undefined) return task;
   const record = decodeRecord(kv.key, kv.value);
   const history: History =
@@ -51,11 +54,12 @@ async function entryOf(typeContext: TaskTypeContext, task: TaskSummary, ctx: Ope
       : ((record.state === "done" ? record.history : undefined) ?? decodeHistory(separate));
   const { submittedAt, startedAt, finishedAt, chunks } = history;
   const dueAt = record.state === "open" && state === "waiting" ? currentDueAt(record, task) : undefined;
-  const times = Object.entries({ submittedAt, dueAt, ...(isFinished && { startedAt, finishedAt }) });
+  const worker = state === "running" ? await readHolder(typeContext, id, record, ctx) : undefined;
+  const times = Object.entries({ submittedAt, dueAt, worker, ...(isFinished && { startedAt, finishedAt }) });
   const retained = (chunks?.count ?? 0) > 1 ? null : await readInput(typeContext, history, ctx);
-  return {
-    ...task,
+  // A copy would lack `stage`.
+  return Object.assign(task, {
     ...(retained && { input: await codec.inspect(retained.input) }),
     ...Object.fromEntries(times.filter(([, at]) => at !== undefined)),
-  };
+  });
 }

@@ -1,16 +1,38 @@
 /** The key ranges in which the tasks of each state are found. */
+
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
+import type { ReadOptions } from "../../../connection/store.ts";
 import { decodeJson } from "../../../kv/codec.ts";
+import type { KeyRange } from "../../../kv/list-and-watch.ts";
+import { readKeys, readNamed } from "../../../kv/multi-read.ts";
 import { textOfPart } from "../../../kv/names.ts";
-import { getOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { encodeKeyTime } from "../../../kv/ordered-ids.ts";
+import { getOp, prefixEnd, prefixRange, rangeRequest } from "../../../kv/requests.ts";
 import { decodeLenient } from "../../queue/envelope.ts";
 import { LOWEST_PRIORITY, messageIdOf } from "../../queue/layout.ts";
-import { decodeRecord, type TaskRecord } from "../state/record.ts";
+import { decodeRecord } from "../state/format.ts";
+import type { TaskKeys } from "../state/keys.ts";
+import type { TaskRecord } from "../state/record.ts";
+import { type KeySpace, STATE_OF, type TaskStage, type TaskState } from "../state/stage.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { NextRead } from "./record-scan.ts";
 
-/** The state of a task. */
-export type TaskState = "blocked" | "waiting" | "running" | "done" | "failed" | "cancelled";
+/** The tasks to list: those in a state or a stage, or all. */
+export type Selection = TaskState | TaskStage | undefined;
+
+export function stateOf(selection: Selection): TaskState | undefined {
+  return selection === "blocked" || selection === "waiting" ? selection : selection && STATE_OF[selection];
+}
+
+/** Returns the ranges of the delayed messages that are due at `now`, and of the others. */
+export function delayRanges({ keys, layout }: KeySpace, now: number): Record<"due" | "notDue", readonly KeyRange[]> {
+  const prefixes = [layout.allDelayed, keys.allDelayedKeyed];
+  const split = (prefix: ByteString): ByteString => prefix + encodeKeyTime(now + 1);
+  return {
+    due: prefixes.map((prefix) => ({ key: prefix, rangeEnd: split(prefix) })),
+    notDue: prefixes.map((prefix) => ({ key: split(prefix), rangeEnd: prefixEnd(prefix) })),
+  };
+}
 
 /** A task to summarize, with its record if that was already read. */
 export interface ListedTask {
@@ -21,6 +43,8 @@ export interface ListedTask {
 /** A key range that has a key for each candidate task. */
 export interface Source {
   readonly prefix: ByteString;
+  /** Within `prefix`. */
+  readonly range: KeyRange;
   /** What the keys end in. Only keys that end in the task's ID are in ID order. */
   readonly keyedBy: "task" | "message";
   /** True if `taskOf` does not need the value. */
@@ -29,18 +53,20 @@ export interface Source {
 }
 
 /**
- * Returns the smallest ranges that cover the tasks in `state` whose encoded ID starts with `idPrefix`. They are in the
+ * Returns the smallest ranges that cover the selected tasks whose encoded ID starts with `idPrefix`. They are in the
  * order in which a message moves, so that reading them one after another does not miss a message that moves meanwhile.
  */
 export function sourcesOf(
   typeContext: TaskTypeContext,
-  state: TaskState | undefined,
+  selection: Selection,
   idPrefix: ByteString,
   nextRead: NextRead,
 ): readonly Source[] {
-  const { keys, layout } = typeContext;
-  const messages = (prefix: ByteString): Source => ({
+  const { store, keys, layout } = typeContext;
+  const state = stateOf(selection);
+  const messages = (prefix: ByteString, range = prefixRange(prefix)): Source => ({
     prefix,
+    range,
     keyedBy: "message",
     keysOnly: false,
     taskOf: (kv) => taskOfMessage(typeContext, kv, nextRead),
@@ -48,11 +74,20 @@ export function sourcesOf(
   if (state === "failed" || state === "cancelled") return [indexSource(keys.histories(state), idPrefix)];
   // Messages are not sorted by ID, so a prefix search reads the records.
   if (idPrefix === "") {
-    if (state === "blocked") return [indexSource(keys.blockedMessages, ""), messages(keys.allKeyed)];
-    if (state === "waiting") return [layout.allDelayed, keys.allDelayedKeyed, keys.readyMessages].map(messages);
+    if (state === "blocked") {
+      const [dependencies, limits] = [indexSource(keys.blockedMessages, ""), messages(keys.allKeyed)];
+      return selection === "blocked" ? [dependencies, limits] : [selection === "blockedByKey" ? limits : dependencies];
+    }
+    if (state === "waiting") {
+      const delays = [layout.allDelayed, keys.allDelayedKeyed];
+      if (selection === "waiting") return [...delays, keys.readyMessages].map((prefix) => messages(prefix));
+      const ranges = delayRanges(typeContext, store.clock.wallClock())[selection === "ready" ? "due" : "notDue"];
+      const delayed = delays.map((prefix, at) => messages(prefix, ranges[at]));
+      return selection === "ready" ? [...delayed, noticeSource(keys), messages(keys.readyMessages)] : delayed;
+    }
     if (state === "running") {
       const taskOf = (kv: KeyValue): Promise<ListedTask | null> => taskOfClaim(typeContext, kv, nextRead);
-      return [{ prefix: keys.claims, keyedBy: "message", keysOnly: true, taskOf }];
+      return [{ prefix: keys.claims, range: prefixRange(keys.claims), keyedBy: "message", keysOnly: true, taskOf }];
     }
   }
   return [recordSource(typeContext, idPrefix)];
@@ -63,13 +98,20 @@ export function recordSource({ keys }: TaskTypeContext, idPrefix: ByteString): S
     id: textOfPart(key.slice(keys.records.length)),
     record: decodeRecord(key, value),
   });
-  return { prefix: `${keys.records}${idPrefix}`, keyedBy: "task", keysOnly: false, taskOf };
+  const prefix = `${keys.records}${idPrefix}`;
+  return { prefix, range: prefixRange(prefix), keyedBy: "task", keysOnly: false, taskOf };
 }
 
 /** A range whose keys consist of `prefix` and a task's ID. */
 export function indexSource(prefix: ByteString, idPrefix: ByteString): Source {
   const taskOf = ({ key }: KeyValue): ListedTask => ({ id: textOfPart(key.slice(prefix.length)) });
-  return { prefix: `${prefix}${idPrefix}`, keyedBy: "task", keysOnly: true, taskOf };
+  return { prefix: prefix + idPrefix, range: prefixRange(prefix + idPrefix), keyedBy: "task", keysOnly: true, taskOf };
+}
+
+/** Finds the suspended tasks that are ready because something has arrived. */
+function noticeSource({ allNotices: prefix }: TaskKeys): Source {
+  const taskOf = ({ key }: KeyValue): ListedTask => ({ id: textOfPart(key.slice(prefix.length).split("/")[0] ?? "") });
+  return { prefix, range: prefixRange(prefix), keyedBy: "message", keysOnly: true, taskOf };
 }
 
 /**
@@ -83,15 +125,11 @@ async function taskOfClaim(
 ): Promise<ListedTask | null> {
   const { store, keys, layout } = typeContext;
   const partition = Number.parseInt(key.slice(keys.claims.length), 16);
-  const success = layout
+  const priorities = Array.from({ length: LOWEST_PRIORITY + 1 }, (_, priority) => priority);
+  const candidates = layout
     .withHidden(partition)
-    .flatMap((each) =>
-      Array.from({ length: LOWEST_PRIORITY + 1 }, (_, priority) =>
-        getOp(layout.message(each, priority, messageIdOf(key))),
-      ),
-    );
-  const { responses } = await store.txn({ compare: [], success, failure: [] }, nextRead());
-  const [message] = success.flatMap((_, at) => rangeAt(responses, at).kvs);
+    .flatMap((each) => priorities.map((priority) => layout.message(each, priority, messageIdOf(key))));
+  const [message] = (await readKeys(store, candidates, nextRead())).values();
   return message === undefined ? null : await taskOfMessage(typeContext, message, nextRead);
 }
 
@@ -99,7 +137,7 @@ async function taskOfClaim(
  * Finds the task of a message. The task ID is the first field of a job's JSON, so only the first chunk of a large job
  * is read.
  */
-async function taskOfMessage(
+export async function taskOfMessage(
   { store, layout }: TaskTypeContext,
   { key, value }: KeyValue,
   nextRead: NextRead,
@@ -111,4 +149,15 @@ async function taskOfMessage(
       : (await store.range(rangeRequest(layout.chunk(messageIdOf(key), 0)), nextRead())).kvs[0]?.value;
   const quoted = /^\{"id":("(?:[^"\\]|\\.)+")/.exec(start ?? "")?.[1];
   return quoted === undefined ? null : { id: decodeJson(key, quoted) as string };
+}
+
+/** Counts the keys of the sources. */
+export async function countSources(
+  { store }: TaskTypeContext,
+  sources: readonly Source[],
+  maxCount: number,
+  options: ReadOptions,
+): Promise<number> {
+  const reads = sources.map(({ range: { key, rangeEnd } }) => getOp(key, { rangeEnd, countOnly: true, maxCount }));
+  return (await readNamed(store, { counts: reads }, options)).counts.reduce((sum, { count }) => sum + count, 0);
 }

@@ -1,6 +1,7 @@
 /** Reads the steps and the unreceived messages of a task for its status. */
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { History, StepKind, TaskRecord, TaskReference } from "../state/record.ts";
+import { MAX_SHOWN_BYTES } from "../state/step-archive.ts";
 import {
   decodeItem,
   type Message,
@@ -12,8 +13,7 @@ import {
   valueOf,
 } from "../state/step-format.ts";
 import type { TaskError } from "../state/task-error.ts";
-import { MAX_SHOWN_BYTES, readArchive } from "../store/archive.ts";
-import { readerFor, readSteps } from "../store/read-steps.ts";
+import { readArchive, readerFor, readSteps } from "../store/read-steps.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 /** A step in the timeline of a task. Times are Unix milliseconds by the worker's clock. */

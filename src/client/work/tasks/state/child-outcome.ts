@@ -1,12 +1,15 @@
 /** Reports the outcome of a child to its parent's inbox, in the transaction that ends the child. */
+
 import { type NotStored, resultNotStored } from "../../../../shared/arguments/result.ts";
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { namePrefix } from "../../../kv/names.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { taskCancelled, taskFailed } from "./errors.ts";
+import { isOpenAt } from "./format.ts";
 import { TaskKeys } from "./keys.ts";
 import { generationOf, notStoredOf, type SplitValue, splitValue } from "./large-value.ts";
-import { encodeJson, type FinishedRecord, isOpenAt, type TaskReference } from "./record.ts";
+import { encodeJson, type FinishedRecord, type TaskReference } from "./record.ts";
+import type { Holder } from "./stage.ts";
 import { type ChildOutcome, encodeItem, PATHS } from "./step-format.ts";
 import type { TaskError } from "./task-error.ts";
 
@@ -21,7 +24,7 @@ export function childOutcome(
   id: string,
   record: FinishedRecord | null,
   at: number,
-  { result, cause }: { readonly result?: ByteString | null; readonly cause?: TaskError | undefined } = {},
+  { result, cause }: { readonly result?: ByteString | undefined; readonly cause?: TaskError | undefined } = {},
 ): ChildOutcome {
   if (record?.state === "done") {
     const notStored = notStoredOf(result ?? "");
@@ -58,7 +61,7 @@ export function reportWrites(
   parent: TaskReference | undefined,
   id: string,
   outcome: () => ChildOutcome,
-  holder: { readonly fence: bigint; readonly hasRunBefore: boolean } = { fence: 0n, hasRunBefore: true },
+  holder: Pick<Holder, "fence" | "hasRunBefore"> = { fence: 0n, hasRunBefore: true },
 ): Report {
   if (parent === undefined) return { largeResult: [], commit: [] };
   const keys = keysOf(parent);

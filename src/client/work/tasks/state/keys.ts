@@ -10,7 +10,7 @@ export type Signal =
   | { readonly type: "cancellation"; readonly id: string }
   /** The task is waiting for its dependencies. */
   | { readonly type: "blocked"; readonly id: string }
-  /** Something has arrived for the task; see `steps/resumer.ts`. */
+  /** Something has arrived for the task; see `../worker/resumer.ts`. */
   | { readonly type: "notice"; readonly id: string }
   /** A task with a limit key was delayed. */
   | { readonly type: "delay" }
@@ -61,6 +61,10 @@ export class TaskKeys {
   checkpointChunks(id: string): ByteString {
     return `${this.checkpoint(id)}/`;
   }
+  /** When the running attempt started. It is attached to the holder's lease, and written only for a long attempt. */
+  startTime(id: string): ByteString {
+    return `${this.#prefix}started/${encodeId(id)}`;
+  }
   /** A key on a lease that exists until the task's queue timeout expires. */
   queueTimeout(id: string): ByteString {
     return `${this.#prefix}q/${encodeId(id)}`;
@@ -98,7 +102,7 @@ export class TaskKeys {
   get allDelayedKeyed(): ByteString {
     return `${this.#prefix}l/`;
   }
-  /** Prefix of an unfinished task's steps and mailbox; see `steps/format.ts`. */
+  /** Prefix of an unfinished task's steps and mailbox; see `step-format.ts`. */
   steps(id: string): ByteString {
     return `${this.#prefix}steps/${encodeId(id)}/`;
   }
@@ -117,8 +121,11 @@ export class TaskKeys {
   blocked(id: string): ByteString {
     return `${this.signals}j/${encodeId(id)}`;
   }
+  get allNotices(): ByteString {
+    return `${this.signals}w/`;
+  }
   notices(id: string): ByteString {
-    return `${this.signals}w/${encodeId(id)}/`;
+    return `${this.allNotices}${encodeId(id)}/`;
   }
   messageNotice(id: string, name: string): ByteString {
     return `${this.notices(id)}m/${encodeURIComponent(name)}`;

@@ -6,11 +6,12 @@
  *
  * Each writer has its own generation, so a reader never mixes the chunks of two values.
  */
+
 import type { NotStored } from "../../../../shared/arguments/result.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
-import { CHUNK_BYTES, type ReadRange, readChunks, splitPayload } from "../../chunks.ts";
+import { CHUNK_BYTES, splitPayload } from "../../chunks.ts";
 import { encodeJson, MAX_VALUE_BYTES } from "./record.ts";
 
 export interface SplitValue {
@@ -58,10 +59,4 @@ export function chunkRangeOf(key: ByteString, head: ByteString): ChunkRange | nu
   if (size === undefined) return null;
   const bytes = Number(size);
   return { prefix: `${key}/${generation}/`, count: Math.ceil(bytes / CHUNK_BYTES), bytes };
-}
-
-/** @throws QuorateError `MALFORMED` if a chunk is missing */
-export async function joinValue(read: ReadRange, key: ByteString, head: ByteString): Promise<ByteString> {
-  const range = chunkRangeOf(key, head);
-  return range === null ? head : await readChunks(read, range.prefix, range.count);
 }

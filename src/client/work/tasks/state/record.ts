@@ -1,14 +1,9 @@
-/** The stored state of a task. `keys.ts` has the key layout. */
+/** The stored state of a task, as plain fields. `format.ts` encodes them, and `keys.ts` has the key layout. */
 
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
-import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.ts";
-import { decodeJson } from "../../../kv/codec.ts";
-import { malformed } from "../../../kv/errors.ts";
-import { comparison } from "../../../kv/requests.ts";
+import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import type { Carrier } from "../../../telemetry/carrier.ts";
-import { hiddenPartition, isHidden, visiblePartition } from "../../queue/layout.ts";
-import type { MessageLocation } from "../../queue/sender.ts";
 import type { AttemptFailure } from "./task-error.ts";
 
 /** Identifies a submitted task. A `TaskHandle` can be used as a reference. */
@@ -67,13 +62,13 @@ export interface Job {
 }
 
 /**
- * The data retained for inspecting and retrying a task; see `history.ts`. Records written by older clients have none.
+ * The data retained for inspecting and retrying a task; see `endings.ts`. Records written by older clients have none.
  */
 export interface History {
   /** JSON text; empty for `undefined`. */
   readonly input?: string | undefined;
-  /** Replaces a large `input`. `token` is the stored field name of the message ID. */
-  readonly chunks?: { readonly token: ByteString; readonly count: number } | undefined;
+  /** Replaces a large `input`. */
+  readonly chunks?: { readonly messageId: ByteString; readonly count: number } | undefined;
   readonly submittedAt?: number;
   readonly startedAt?: number | undefined;
   readonly finishedAt?: number;
@@ -89,27 +84,28 @@ export interface History {
   readonly parent?: TaskReference | undefined;
   /** Retained for failed tasks; see `Job`. */
   readonly run?: string | undefined;
-  /** The size of the archive of its steps and messages; see `steps/archive.ts`. */
+  /** The size of the archive of its steps and messages; see `step-archive.ts`. */
   readonly stepBytes?: number | undefined;
 }
 
-/**
- * The record of an unfinished task. It locates the task's message in the queue, or where the message will be once
- * released.
- */
-export interface OpenRecord {
-  readonly state: "open";
-  /** The queue partition. `lane` is the stored field name. */
-  readonly lane: number;
+/** The fields that determine the keys of an unfinished task's message. */
+export interface TaskLocation {
+  readonly partition: number;
+  /** Whether it has stored a step, begun a wait, or is a child. */
+  readonly hasSteps: boolean;
   readonly priority: number;
-  /** The message ID. `token` is the stored field name. */
-  readonly token: string;
+  readonly messageId: ByteString;
   /** When the task's delay or backoff ends, in Unix milliseconds. May be in the past. */
-  readonly dueMs?: number;
+  readonly dueMs?: number | undefined;
   /** The key to which the per-key limits apply. */
-  readonly key?: string;
+  readonly key?: string | undefined;
+}
+
+/** The record of an unfinished task. */
+export interface OpenRecord extends TaskLocation {
+  readonly state: "open";
   /** Why the last attempt failed. */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
   readonly errors?: readonly AttemptFailure[] | undefined;
   readonly parent?: TaskReference | undefined;
   /** Set when the task is suspended. It remains if the task is resumed by its due time. */
@@ -117,15 +113,15 @@ export interface OpenRecord {
 }
 
 /**
- * The stored form of a record whose message is in a hidden partition. Clients of earlier releases find its claim but not
- * its message, so they leave a cancellation to the workers.
+ * When a task with dependencies starts. With `all`, it starts after all dependencies have succeeded, and fails as soon
+ * as one of them does not succeed. With `settled`, it starts after all of them have finished, with any outcome.
  */
-type HiddenRecord = OpenRecord & { readonly hidden: Pick<OpenRecord, "dueMs" | "key"> };
+export type Join = "all" | "settled";
 
-/** The fields of an open record that determine the keys of its message. */
-export interface TaskLocation extends MessageLocation {
-  /** The key to which the per-key limits apply. */
-  readonly key?: string | undefined;
+/** The stored state of a task that is waiting for its dependencies. */
+export interface Blocked extends TaskLocation {
+  readonly after: readonly TaskReference[];
+  readonly join: Join;
 }
 
 /**
@@ -159,20 +155,6 @@ export const MAX_INLINE_BYTES = 1_024;
  */
 export const MAX_VALUE_BYTES = 1_300_000;
 
-/** Encodes the record of an unfinished task. */
-export function encodeOpen(fields: Omit<OpenRecord, "state" | "key">, key: string | undefined): ByteString {
-  const record: OpenRecord = { state: "open", ...fields, ...(key === undefined ? {} : { key }) };
-  if (!isHidden(record.lane)) return encodeJson(record);
-  const { dueMs, key: _, ...others } = record;
-  const hidden = { ...(dueMs === undefined ? {} : { dueMs }), ...(key === undefined ? {} : { key }) };
-  return encodeJson({ ...others, lane: visiblePartition(record.lane), hidden } satisfies HiddenRecord);
-}
-
-/** Holds if the record at `key` exists and is open. Records start with their state, and "open" sorts after the others. */
-export function isOpenAt(key: ByteString): Compare {
-  return comparison(key, { value: '{"state":"o' }, ">");
-}
-
 /** Returns when a waiting task's delay, backoff or first wait ends, if it has such a time. */
 export function dueAtOf({ dueMs }: OpenRecord): number | undefined {
   return dueMs === undefined || dueMs >= NEVER ? undefined : dueMs;
@@ -205,20 +187,9 @@ export function fittingPrefix(messages: readonly KeyValue[]): readonly KeyValue[
   });
 }
 
-/** @throws QuorateError `MALFORMED` */
-export function decodeRecord(key: ByteString, value: ByteString): TaskRecord {
-  const record = decodeJson(key, value) as Partial<TaskRecord> | null;
-  switch (record?.state) {
-    case "open": {
-      if (!("hidden" in record)) return record as OpenRecord;
-      const { hidden, ...others } = record as HiddenRecord;
-      return { ...others, ...hidden, lane: hiddenPartition(others.lane) };
-    }
-    case "done":
-    case "failed":
-    case "cancelled":
-      return record as TaskRecord;
-    default:
-      throw malformed(`the task at ${key}`);
-  }
+/** The part of a history that comes from the task's message. */
+export function historyOfJob(job: Job, submittedAt: number, priority: number): History {
+  const { key, attempts, trace, parent, run } = job;
+  const input = job.input === undefined ? "" : JSON.stringify(job.input);
+  return { input, submittedAt, priority, key, attempts, trace, parent, run };
 }

@@ -1,18 +1,17 @@
 /**
  * The holder's copy of a task's steps and inbox, and its fenced writes to them. Writes are applied in order, and
- * concurrent ones share a request. The first also moves the task's message out of the reach of earlier releases.
+ * concurrent ones share a request. The first also marks the task as having steps.
  */
+
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { deleteOp, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import { hiddenPartition, isHidden } from "../../queue/layout.ts";
-import type { MessageLocation } from "../../queue/sender.ts";
-import { type TaskKeys } from "../state/keys.ts";
+import type { TaskKeys } from "../state/keys.ts";
 import { generationOf, splitValue } from "../state/large-value.ts";
 import { type Job, MAX_VALUE_BYTES } from "../state/record.ts";
+import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "../state/step-archive.ts";
 import { chunkPathsOf, encodeItem, PATHS, type Step, type StepData, stepsIn } from "../state/step-format.ts";
-import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "../store/archive.ts";
 import { guardMailbox, readSteps } from "../store/read-steps.ts";
 import { readLargeResults } from "./large-results.ts";
 
@@ -41,7 +40,7 @@ export class StepLog {
   readonly #keys: TaskKeys;
   readonly #delivery: Delivery<Job>;
   readonly #root: ByteString;
-  readonly #putRecord: (location: MessageLocation) => RequestOp;
+  readonly #write: (operations: readonly RequestOp[]) => Promise<void>;
   /** Paths whose deletion has begun. A read that overlaps it must not bring them back. */
   readonly #consumed = new Set<ByteString>();
   #loaded: readonly Step[] | null = null;
@@ -49,11 +48,12 @@ export class StepLog {
   #writing: Promise<void> | null = null;
   #failure: { readonly error: unknown } | null = null;
 
-  constructor(keys: TaskKeys, delivery: Delivery<Job>, putRecord: (location: MessageLocation) => RequestOp) {
+  /** @param write commits under the claim */
+  constructor(keys: TaskKeys, delivery: Delivery<Job>, write: (operations: readonly RequestOp[]) => Promise<void>) {
     this.#keys = keys;
     this.#delivery = delivery;
     this.#root = keys.steps(delivery.value.id);
-    this.#putRecord = putRecord;
+    this.#write = write;
     this.run = delivery.value.run ?? delivery.messageId;
   }
 
@@ -180,16 +180,10 @@ export class StepLog {
   }
 
   async #commit(values: ReadonlyMap<ByteString, ByteString | null>): Promise<void> {
-    const delivery = this.#delivery;
     const ops = [...values].map(([path, value]) =>
       value === null ? deleteOp(this.#root + path) : putOp(this.#root + path, value),
     );
-    if (!isHidden(delivery.location.lane)) {
-      const lane = hiddenPartition(delivery.location.lane);
-      await delivery.moveTo(lane, [this.#putRecord({ ...delivery.location, lane }), ...ops]);
-    } else if (ops.length > 0) {
-      await delivery.write(ops);
-    }
+    await this.#write(ops);
     for (const [path, value] of values) {
       if (value === null) this.data.delete(path);
       else this.data.set(path, value);

@@ -8,17 +8,20 @@
  *
  * The watch receives the records of all tasks of the type. Records are small, because large results have separate keys.
  */
+
 import type { Scheduled } from "../../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
-import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { Store } from "../../../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../../../context/operation-context.ts";
+import { readNamed } from "../../../kv/multi-read.ts";
 import { namePrefix } from "../../../kv/names.ts";
-import { getOp, prefixRange, rangeAt } from "../../../kv/requests.ts";
+import { getOp, prefixRange } from "../../../kv/requests.ts";
 import { taskUnknown } from "../state/errors.ts";
+import { decodeRecord } from "../state/format.ts";
 import { TaskKeys } from "../state/keys.ts";
-import { decodeRecord, type FinishedRecord } from "../state/record.ts";
+import type { FinishedRecord } from "../state/record.ts";
 
 /** Receives the outcome of one task. It stays registered until it is removed. */
 export interface Waiter {
@@ -187,15 +190,18 @@ export class CompletionWatcher {
   }
 
   /** Reads again if a task is missing, because it may have been in the store's inbox. */
-  async #readRecords(ids: readonly string[], success: readonly RequestOp[]): ReturnType<Store["txn"]> {
+  async #readRecords(
+    ids: readonly string[],
+  ): Promise<{ readonly found: readonly (KeyValue | undefined)[]; readonly revision: number }> {
     const store = this.#store;
-    const request = { compare: [], success, failure: [] };
-    const reply = await store.txn(request);
-    if (store.databaseServer?.inbox === undefined) return reply;
-    const missing = ids.filter((_, at) => rangeAt(reply.responses, at).kvs.length === 0);
-    if (missing.length === 0) return reply;
-    await store.databaseServer.inbox.flush(this.type, missing);
-    return await store.txn(request);
+    const reads = { records: ids.map((id) => getOp(this.#keys.record(id))) };
+    let { records, revision } = await readNamed(store, reads, undefined);
+    const missing = ids.filter((_, at) => records[at]?.kvs.length === 0);
+    if (store.databaseServer?.inbox !== undefined && missing.length > 0) {
+      await store.databaseServer.inbox.flush(this.type, missing);
+      ({ records, revision } = await readNamed(store, reads, undefined));
+    }
+    return { found: records.map(({ kvs }) => kvs[0]), revision };
   }
 
   async #readAll(): Promise<void> {
@@ -204,10 +210,9 @@ export class CompletionWatcher {
       const { ids, readers } = this.#takeUnread();
       const keys = [...ids].map((id) => this.#keys.record(id));
       try {
-        const success = keys.map((key) => getOp(key));
-        const { responses, header } = await this.#readRecords([...ids], success);
-        for (const waiter of readers) if (!this.#unread.has(waiter)) waiter.readAt ??= header.revision;
-        for (const [at, key] of keys.entries()) this.#onRecord(key, rangeAt(responses, at).kvs[0], header.revision);
+        const { found, revision } = await this.#readRecords([...ids]);
+        for (const waiter of readers) if (!this.#unread.has(waiter)) waiter.readAt ??= revision;
+        for (const [at, key] of keys.entries()) this.#onRecord(key, found[at], revision);
         backoff.reset();
       } catch (error) {
         const waiters = keys.flatMap((key) => [...(this.#waiters.get(key) ?? [])]);

@@ -1,9 +1,11 @@
 /** Tells a suspended task from one whose wait has ended. The record lists the waits until a worker changes it. */
-import type { ByteString } from "../../../../shared/wire/kv.ts";
+
+import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import type { ReadOptions } from "../../../connection/store.ts";
 import { prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import type { TaskKeys } from "../state/keys.ts";
-import { dueAtOf, MAX_LISTED_WAITS, NEVER, type OpenRecord, type TaskWait } from "../state/record.ts";
+import { dueAtOf, MAX_LISTED_WAITS, type OpenRecord, type TaskWait } from "../state/record.ts";
+import type { TaskStage } from "../state/stage.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 interface CurrentWaits {
@@ -22,21 +24,30 @@ export function awaitedNotices(keys: TaskKeys, id: string, waits: readonly TaskW
   return waits.length === 0 ? notices : [...notices, keys.resumeNotice(id)];
 }
 
-/** Returns what an unclaimed task waits for. The field is absent if it waits only for a worker or a delay. */
-export async function currentWaits(
+/** Whether one of these notices resumes a suspended task. Any does if its record may not list all its waits. */
+export function endsWait(
+  keys: TaskKeys,
+  id: string,
+  waits: readonly TaskWait[],
+  notices: readonly KeyValue[],
+): boolean {
+  const awaited = awaitedNotices(keys, id, waits);
+  return notices.some(({ key }) => waits.length === MAX_LISTED_WAITS || awaited.includes(key));
+}
+
+/** Adds what a suspended task waits for, or finds that it is ready. */
+export async function currentStage(
   { store, keys }: TaskTypeContext,
   id: string,
-  { waits, dueMs = NEVER }: OpenRecord,
+  { waits = [] }: OpenRecord,
+  stage: TaskStage,
   options: ReadOptions,
-): Promise<CurrentWaits> {
-  if (waits === undefined || dueMs <= store.clock.wallClock()) return {};
+): Promise<CurrentWaits & { readonly stage: TaskStage }> {
+  if (stage !== "suspended") return { stage };
   const prefix = keys.notices(id);
   const range = { rangeEnd: prefixEnd(prefix), keysOnly: true, limit: MAX_NOTICES, maxCount: 0 };
   const { kvs } = await store.range(rangeRequest(prefix, range), options);
-  const awaited = awaitedNotices(keys, id, waits);
-  // Any notice resumes a task whose record may not list all its waits.
-  const hasEnded = kvs.some(({ key }) => waits.length === MAX_LISTED_WAITS || awaited.includes(key));
-  return hasEnded ? {} : { waitingFor: waits };
+  return endsWait(keys, id, waits, kvs) ? { stage: "ready" } : { stage, waitingFor: waits };
 }
 
 /** Like `dueAtOf`, but a task whose wait has ended is no longer due at the timeout in its record. */

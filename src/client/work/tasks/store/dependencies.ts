@@ -6,7 +6,7 @@
  *                  │ all finished                                 │ one failed, was cancelled or expired (join "all")
  *                  ▼                                              ▼
  *     write e/<id>, and move the message                     the task fails
- *     to its next stage (`location.ts`)
+ *     to its next stage (`transitions.ts`)
  *
  * All workers of the task's type monitor a blocked task. The releasing transaction compares g/j/<id>, so only one of them
  * succeeds. The graph therefore makes progress as long as any worker of the type is alive.
@@ -14,31 +14,14 @@
 
 import { ignoringFalsy, invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
-import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { decodeJson } from "../../../kv/codec.ts";
-import { malformed } from "../../../kv/errors.ts";
-import { identifier, namePrefix } from "../../../kv/names.ts";
-import { getOp, rangeAt } from "../../../kv/requests.ts";
-import { TaskKeys } from "../state/keys.ts";
-import {
-  decodeRecord,
-  encodeJson,
-  type FinishedRecord,
-  type TaskLocation,
-  type TaskRecord,
-  type TaskReference,
-} from "../state/record.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
+import { identifier } from "../../../kv/names.ts";
+import { keysOf } from "../state/child-outcome.ts";
+import { decodeRecord } from "../state/format.ts";
+import type { FinishedRecord, TaskRecord, TaskReference } from "../state/record.ts";
 import { readResult, withResult } from "./outcome.ts";
-
-export type { TaskReference };
-
-/**
- * When a task with dependencies starts. With `all`, it starts after all dependencies have succeeded, and fails as soon
- * as one of them does not succeed. With `settled`, it starts after all of them have finished, with any outcome.
- */
-export type Join = "all" | "settled";
 
 /** The outcome of a finished task. */
 export type TaskOutcome = TaskReference &
@@ -50,12 +33,6 @@ export type TaskOutcome = TaskReference &
     /** The outcome is no longer stored: it expired, or the task was removed or is being retried. */
     | { readonly state: "unknown" }
   );
-
-/** The stored state of a task that is waiting for its dependencies. */
-export interface Blocked extends TaskLocation {
-  readonly after: readonly TaskReference[];
-  readonly join: Join;
-}
 
 interface OutcomeReader {
   readonly store: Store;
@@ -84,24 +61,6 @@ export const dependencyList: Rule = ignoringFalsy((value, call, name) => {
   return value;
 });
 
-/**
- * A delayed task stores its message ID as `messageId` instead of `token`. Workers of earlier releases, which would ignore
- * the delay, then leave the task to newer ones.
- */
-export function encodeBlocked({ lane, priority, token, dueMs, key, after, join }: Blocked): ByteString {
-  const references = after.map(({ type, id }) => ({ type, id }));
-  const id = dueMs === undefined ? { token } : { messageId: token, dueMs };
-  return encodeJson({ lane, priority, ...id, after: references, join, key });
-}
-
-/** @throws QuorateError `MALFORMED` */
-export function decodeBlocked(key: ByteString, value: ByteString): Blocked {
-  const blocked = decodeJson(key, value) as Partial<Blocked & { readonly messageId: string }> | null;
-  const token = blocked?.token ?? blocked?.messageId;
-  if (!Array.isArray(blocked?.after) || typeof token !== "string") throw malformed(`the task at ${key}`);
-  return { ...blocked, token } as Blocked;
-}
-
 /** Explains why a task fails because of this dependency. `record` is null if the dependency no longer exists. */
 export function failureReason({ type, id }: TaskReference, record: FinishedRecord | null): string {
   const description = `its dependency ${id} of type ${JSON.stringify(type)}`;
@@ -116,14 +75,9 @@ export async function readRecords(
 ): Promise<(TaskRecord | undefined)[]> {
   const records: (TaskRecord | undefined)[] = [];
   for (let from = 0; from < tasks.length; from += READ_BATCH_SIZE) {
-    const success = tasks
-      .slice(from, from + READ_BATCH_SIZE)
-      .map(({ type, id }) => getOp(new TaskKeys(namePrefix("task", type)).record(id)));
-    const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-    for (const at of success.keys()) {
-      const [kv] = rangeAt(responses, at).kvs;
-      records.push(kv && decodeRecord(kv.key, kv.value));
-    }
+    const keys = tasks.slice(from, from + READ_BATCH_SIZE).map((task) => keysOf(task).record(task.id));
+    const found = await readKeys(store, keys, ctx);
+    records.push(...keys.map((key) => found.get(key)).map((kv) => kv && decodeRecord(kv.key, kv.value)));
   }
   return records;
 }
@@ -154,7 +108,7 @@ async function outcomeOf(
 ): Promise<TaskOutcome> {
   switch (record?.state) {
     case "done": {
-      const keys = new TaskKeys(namePrefix("task", type));
+      const keys = keysOf({ type, id });
       const stored = await readResult(store, keys, id, record, ctx.callOptions());
       const decode = (result: unknown): unknown => codec.read(result, `the result of task ${id}`, type);
       return await withResult({ type, id, state: "done" } as const, id, stored, decode);

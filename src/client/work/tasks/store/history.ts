@@ -1,108 +1,35 @@
-/**
- * The history of a finished task: its input, timestamps, errors and dependencies. It shares the record's lease.
- *
- *     t/<id>            the record; holds a successful task's history if that is small, which saves a write
- *     n/<state>/<id>    any other history; these keys also index the failed and cancelled tasks
- *     y/<msg>/<n>       chunks of a failed task's large input, written before the record
- */
-import { byteStringOfText, textOf } from "../../../../shared/wire/byte-string.ts";
-import type { ByteString, KeyValue, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
+/** Reads the history of a task: its input, timestamps, errors and dependencies. */
+
+import { textOf } from "../../../../shared/wire/byte-string.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
-import { hex } from "../../../kv/ordered-ids.ts";
-import { getOp, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
+import { rangeRequest } from "../../../kv/requests.ts";
 import { readChunks } from "../../chunks.ts";
 import { decodeStored } from "../../queue/envelope.ts";
-import { type TaskKeys } from "../state/keys.ts";
-import { possibleKeys } from "../state/location.ts";
-import type { FinishedRecord } from "../state/record.ts";
+import { decodeBlocked, decodeHistory } from "../state/format.ts";
 import {
-  encodeJson,
+  type FinishedRecord,
   type History,
+  historyOfJob,
   type Job,
-  MAX_INLINE_BYTES,
   type OpenRecord,
   type TaskLocation,
+  type TaskRecord,
+  type TaskReference,
 } from "../state/record.ts";
-import { decodeBlocked, type TaskReference } from "./dependencies.ts";
+import { messageKeys } from "../state/stage.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
-/**
- * Maximum size of the input that is retained for a done or cancelled task. A failed task retains its whole input and
- * dependency list, because a retry needs them.
- */
-const MAX_INPUT_BYTES = 4_096;
-const MAX_DEPENDENCY_BYTES = 131_072;
-const CHUNK_BYTES = 262_144;
-
-/** The writes that finish a task. */
-export interface FinishWrites {
-  /** Input chunks, which must be written before `commit`, each in its own request. */
-  readonly chunks: readonly RequestOp[];
-  readonly commit: readonly RequestOp[];
-}
-
-export function finishWrites(
-  keys: TaskKeys,
-  { id, token }: { readonly id: string; readonly token: ByteString },
-  record: FinishedRecord,
-  history: History,
-  lease: LeaseId,
-): FinishWrites {
-  const isFailed = record.state === "failed";
-  const chunks: RequestOp[] = [];
-  const { input = "", after } = history;
-  if (input.length > MAX_INPUT_BYTES || byteStringOfText(input).length > MAX_INPUT_BYTES) {
-    const bytes = isFailed ? byteStringOfText(input) : "";
-    for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
-      chunks.push(
-        putOp(`${keys.inputChunks(token)}${hex(chunks.length, 4)}`, bytes.slice(at, at + CHUNK_BYTES), lease),
-      );
-    }
-    history = { ...history, input: undefined, chunks: isFailed ? { token, count: chunks.length } : undefined };
-  }
-  if (isFailed) history = { ...history, run: history.run ?? token };
-  else if (history.trace !== undefined || history.run !== undefined) {
-    history = { ...history, trace: undefined, run: undefined };
-  }
-  if (!isFailed && after !== undefined) {
-    let bytes = 0;
-    const fits = (reference: TaskReference): boolean => {
-      bytes += encodeJson(reference).length;
-      return bytes <= MAX_DEPENDENCY_BYTES;
-    };
-    history = { ...history, after: after.filter(fits) };
-  }
-  if (record.state === "done") {
-    const { state, result, attempts, apart } = record;
-    const whole = encodeJson({ state, result, attempts, apart, history });
-    if (whole.length <= MAX_INLINE_BYTES) return { chunks, commit: [putOp(keys.record(id), whole, lease)] };
-  }
-  const commit = [
-    putOp(keys.record(id), encodeJson(record), lease),
-    putOp(keys.history(record.state, id), encodeHistory(history, isFailed), lease),
-  ];
-  return { chunks, commit };
-}
-
-/** The part of a history that comes from the task's message. */
-export function historyOfJob(job: Job, submittedAt: number, priority: number): History {
-  const { key, attempts, trace, parent, run } = job;
-  const input = job.input === undefined ? "" : JSON.stringify(job.input);
-  return { input, submittedAt, priority, key, attempts, trace, parent, run };
-}
-
-/** A client of an earlier release would retry a task without its steps or its parent, so it must not find the input. */
-function encodeHistory(history: History, isFailed: boolean): ByteString {
-  if (!isFailed || (history.stepBytes === undefined && history.parent === undefined)) return encodeJson(history);
-  const { input, chunks, ...others } = history;
-  return encodeJson({ ...others, hidden: { input, chunks } });
-}
-
-export function decodeHistory(kv: KeyValue | undefined): History {
-  const stored = kv && (decodeJson(kv.key, kv.value) as (History & { readonly hidden?: History }) | null);
-  const { hidden, ...history } = stored ?? {};
-  return { ...history, ...hidden };
+export function readHistory(
+  typeContext: TaskTypeContext,
+  id: string,
+  record: TaskRecord,
+  ctx: OperationContext,
+): Promise<History> {
+  if (record.state === "open") return readOpenHistory(typeContext, id, record, ctx);
+  return readFinishedHistory(typeContext, id, record, ctx);
 }
 
 export async function readFinishedHistory(
@@ -125,12 +52,11 @@ export async function readOpenHistory(
   { skipLargeInput = false }: { readonly skipLargeInput?: boolean } = {},
 ): Promise<History> {
   const { store, keys, layout } = typeContext;
-  const { priority, token, errors } = record;
-  const messageKeys = possibleKeys(typeContext, id, record).map(({ key }) => key);
-  const success = [keys.blocked(id), keys.after(id), ...messageKeys].map((key) => getOp(key));
-  const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-  const [blocked, released, ...messages] = success.map((_, at) => rangeAt(responses, at).kvs[0]);
-  const message = messages.find((kv) => kv !== undefined);
+  const { priority, messageId, errors } = record;
+  const candidates = [...messageKeys(typeContext, id, record).keys()];
+  const found = await readKeys(store, [keys.blocked(id), keys.after(id), ...candidates], ctx);
+  const [blocked, released] = [found.get(keys.blocked(id)), found.get(keys.after(id))];
+  const message = found.get(candidates.find((key) => found.has(key)) ?? "");
   const known = { errors, startedAt: errors?.at(-1)?.startedAt };
   if (message === undefined) return known;
   try {
@@ -143,7 +69,7 @@ export async function readOpenHistory(
     if (count > 0 && skipLargeInput) return { ...known, after, submittedAt: at };
     const job = decodeJson(
       message.key,
-      count === 0 ? payload : await chunksAt(typeContext, layout.chunks(token), count, ctx),
+      count === 0 ? payload : await chunksAt(typeContext, layout.chunks(messageId), count, ctx),
     );
     return { ...known, after, ...historyOfJob(Object(job) as Job, at, priority) };
   } catch (error) {
@@ -163,7 +89,7 @@ export async function readInput(
   try {
     return {
       input: JSON.parse(
-        textOf(await chunksAt(typeContext, typeContext.keys.inputChunks(chunks.token), chunks.count, ctx)),
+        textOf(await chunksAt(typeContext, typeContext.keys.inputChunks(chunks.messageId), chunks.count, ctx)),
       ),
     };
   } catch (error) {

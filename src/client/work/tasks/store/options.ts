@@ -1,4 +1,5 @@
 /** Options of task types and submissions. */
+
 import {
   addedLater,
   ignoringFalsy,
@@ -15,7 +16,8 @@ import { identifier } from "../../../kv/names.ts";
 import type { DebounceOptions } from "../../debounce.ts";
 import { type HandlerRetry, handlerRetry } from "../../handler-retry.ts";
 import { SEND } from "../../queue/sender.ts";
-import { dependencyList, type Join, type TaskReference } from "./dependencies.ts";
+import type { Join, TaskReference } from "../state/record.ts";
+import { dependencyList } from "./dependencies.ts";
 import { type StandardSchema, standardSchema } from "./schema.ts";
 
 /** Concurrency and rate limits for tasks that share a key, across all workers. Use the same values in every client. */

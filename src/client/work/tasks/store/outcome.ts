@@ -1,14 +1,15 @@
 /** Reads the result of a done task. */
+
 import { type NotStored, resultNotStored, withUnreadable } from "../../../../shared/arguments/result.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../../connection/store.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
-import type { ReadRange } from "../../chunks.ts";
+import { type ReadRange, readChunks } from "../../chunks.ts";
 import { taskUnknown } from "../state/errors.ts";
-import { type TaskKeys } from "../state/keys.ts";
-import { joinValue, notStoredOf } from "../state/large-value.ts";
+import type { TaskKeys } from "../state/keys.ts";
+import { chunkRangeOf, notStoredOf } from "../state/large-value.ts";
 import type { FinishedRecord } from "../state/record.ts";
 
 /** A result in its stored form, or why it was not stored. */
@@ -48,4 +49,13 @@ export async function withResult<Fields extends object>(
   if ("result" in stored) return { ...fields, result: await decode(stored.result) };
   const error = resultNotStored(`the result of task ${id}`, stored);
   return withUnreadable({ ...fields, result: null, resultError: error.message }, "result", error);
+}
+
+/**
+ * Returns the value for which `head` stands (`../state/large-value.ts`).
+ * @throws QuorateError `MALFORMED` if a chunk is missing
+ */
+export async function joinValue(read: ReadRange, key: ByteString, head: ByteString): Promise<ByteString> {
+  const range = chunkRangeOf(key, head);
+  return range === null ? head : await readChunks(read, range.prefix, range.count);
 }

@@ -1,8 +1,12 @@
-/** Reads the steps and the mailbox of an unfinished task. */
-import type { ByteString, Compare } from "../../../../shared/wire/kv.ts";
-import type { OperationContext } from "../../../context/operation-context.ts";
+/** Reads the steps and the mailbox of a task, and their archive once it has finished. */
+
+import type { ByteString, Compare, LeaseId } from "../../../../shared/wire/kv.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { malformed } from "../../../kv/errors.ts";
 import { comparison, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
-import type { ReadRange } from "../../chunks.ts";
+import { CHUNK_BYTES, type ReadRange, readChunks } from "../../chunks.ts";
+import type { History } from "../state/record.ts";
+import { type ArchiveWrites, archiveChunks, archiveWrites } from "../state/step-archive.ts";
 import { PATHS, type StepData } from "../state/step-format.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -47,4 +51,44 @@ export async function guardMailbox(
   const key = root + PATHS.totals;
   const [kv] = await read(rangeRequest(key, { keysOnly: true }));
   return { unchanged: comparison(key, { modRevision: kv?.modRevision ?? 0 }), isEmpty: kv === undefined };
+}
+
+/** Like `archiveWrites`, for a task that no worker holds. Also deletes the task's notices. */
+export async function archiveUnclaimed(
+  typeContext: TaskTypeContext,
+  id: string,
+  isFailed: boolean,
+  lease: LeaseId,
+  ctx: OperationContext,
+): Promise<ArchiveWrites & { readonly data: StepData }> {
+  const { keys } = typeContext;
+  const [read, root] = [readerFor(typeContext, ctx), keys.steps(id)];
+  const unchanged = isFailed ? [(await guardMailbox(read, root)).unchanged] : [];
+  const { data } = await readSteps(read, root);
+  return { ...archiveWrites(keys, id, data, { isFailed, lease, mayHaveNotices: true }), unchanged, data };
+}
+
+/** Returns null if the archive was deleted meanwhile. */
+export async function readArchive(
+  typeContext: TaskTypeContext,
+  id: string,
+  { stepBytes = 0 }: Pick<History, "stepBytes">,
+  ctx: OperationContext,
+): Promise<StepData | null> {
+  const prefix = archiveChunks(typeContext.keys, id, stepBytes);
+  let packed: ByteString;
+  try {
+    packed = await readChunks(readerFor(typeContext, ctx), prefix, Math.ceil(stepBytes / CHUNK_BYTES));
+  } catch (error) {
+    if (!hasCode(error, "MALFORMED")) throw error;
+    return null;
+  }
+  const data: StepData = new Map();
+  const header = /(\S+) (\d+) /y;
+  while (header.lastIndex < stepBytes) {
+    const [, path, length] = header.exec(packed) ?? [];
+    if (path === undefined) throw malformed(`the steps at ${prefix}`);
+    data.set(path, packed.slice(header.lastIndex, (header.lastIndex += Number(length))));
+  }
+  return data;
 }

@@ -1,38 +1,37 @@
 /** Reads where tasks are, and changes them on condition that they have not moved since. */
-import type { ByteString, Compare, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+
+import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
-import { comparison, getOp, rangeAt } from "../../../kv/requests.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
+import { getOp } from "../../../kv/requests.ts";
 import { batchesOf, commitEach } from "../../bulk.ts";
-import type { TaskState } from "../listing/list.ts";
-import { encodeLimitKey } from "../state/keys.ts";
-import { type MessageKey, possibleKeys } from "../state/location.ts";
-import { decodeRecord, type TaskRecord } from "../state/record.ts";
+import type { Change, TaskEvent } from "../state/events.ts";
+import { decodeRecord } from "../state/format.ts";
+import { type StoredTask, storedKeys, storedTask, type Task } from "../state/stage.ts";
+import { requestOf, transition } from "../state/transitions.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** The most tasks that `changeTasks` accepts. Their records fit in one response. */
 export const TASKS_PER_CHANGE = 64;
-/** A task takes up to 11 reads, and etcd allows 128 operations in a transaction. */
-const TASKS_PER_READ = 11;
+/** A task takes up to 12 reads, and etcd allows 128 operations in a transaction. */
+const TASKS_PER_READ = 10;
 
-/** The keys of a task, read at one revision. */
-export interface StoredTask {
-  readonly id: string;
-  readonly record: TaskRecord;
-  readonly recordKv: KeyValue;
-  readonly state: TaskState;
-  /** Undefined if the task has finished, or its message was deleted by hand. */
-  readonly message?: (KeyValue & Pick<MessageKey, "waitsFor">) | undefined;
-  readonly blocked?: KeyValue | undefined;
-  readonly slot?: KeyValue | undefined;
-  readonly cancellation?: KeyValue | undefined;
-  /** Read only for a failed task. */
-  readonly history?: KeyValue | undefined;
-  /** Comparisons that hold until the task moves, or is claimed, released or cancelled. */
-  readonly unchanged: readonly Compare[];
+/** Returns how to change a task, or null to leave it as it is. */
+export type TaskChange = (task: StoredTask) => Promise<Change | null> | Change | null;
+
+/** Applies an event to a task now. */
+export function changeOf(typeContext: TaskTypeContext, task: Task, event: TaskEvent): Change | null {
+  return transition(typeContext, task, event, typeContext.store.clock.wallClock());
 }
 
-/** Returns the operations that change a task, or null to leave it as it is. */
-export type TaskChange = (task: StoredTask) => Promise<readonly RequestOp[] | null> | readonly RequestOp[] | null;
+/** Commits changes of different tasks atomically, and returns whether their conditions held. */
+export async function commit(
+  { store }: TaskTypeContext,
+  changes: readonly Change[],
+  ctx: OperationContext,
+): Promise<boolean> {
+  return (await ctx.race(store.txn(requestOf(...changes), ctx.callOptions()))).succeeded;
+}
 
 export interface ChangeOptions {
   /** Reads the values of an unfinished task's keys too. They can be large, so use it only for a few tasks. */
@@ -56,8 +55,8 @@ export async function changeTasks(
     missing += pending.size - tasks.length;
     const planned = await Promise.all(
       tasks.map(async (task) => {
-        const success = await change(task);
-        return success === null ? [] : [{ id: task.id, request: { compare: task.unchanged, success, failure: [] } }];
+        const planned = await change(task);
+        return planned === null ? [] : [{ id: task.id, request: requestOf(planned) }];
       }),
     );
     const writes = planned.flat();
@@ -82,83 +81,34 @@ export async function readTasks(
   withValues: boolean,
   ctx: OperationContext,
 ): Promise<StoredTask[]> {
-  const { store, keys } = typeContext;
-  const read = async (success: readonly RequestOp[]): Promise<Map<ByteString, KeyValue>> => {
-    const { responses } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-    return new Map(success.flatMap((_, at) => rangeAt(responses, at).kvs).map((kv) => [kv.key, kv]));
-  };
-  const records = await read(ids.map((id) => getOp(keys.record(id))));
+  const { store, keys, layout } = typeContext;
+  const records = await readKeys(
+    store,
+    ids.map((id) => keys.record(id)),
+    ctx,
+  );
   const plans = ids.flatMap((id) => {
     const kv = records.get(keys.record(id));
-    return kv === undefined ? [] : [planRead(typeContext, id, kv)];
+    if (kv === undefined) return [];
+    const record = decodeRecord(kv.key, kv.value);
+    const needsValue = (key: ByteString): boolean =>
+      withValues || record.state !== "open" || key === layout.attempts(record.messageId);
+    return [
+      { id, kv, reads: storedKeys(typeContext, id, record).map((key) => getOp(key, { keysOnly: !needsValue(key) })) },
+    ];
   });
   const tasks: StoredTask[] = [];
   const moved: string[] = [];
-  const readBatch = async (batch: readonly ReadPlan[]): Promise<void> => {
-    const reads = batch.flatMap(({ recordKv, otherKeys, isOpen }) => [
-      ...(otherKeys.length === 0 ? [] : [getOp(recordKv.key, { keysOnly: true })]),
-      ...otherKeys.map((key) => getOp(key, { keysOnly: isOpen && !withValues })),
-    ]);
-    const found = reads.length === 0 ? records : await read(reads);
-    for (const { id, recordKv, otherKeys, assemble } of batch) {
-      if (otherKeys.length > 0 && found.get(recordKv.key)?.modRevision !== recordKv.modRevision) moved.push(id);
-      else tasks.push(assemble(found));
+  const readBatch = async (batch: readonly (typeof plans)[number][]): Promise<void> => {
+    const all = batch.flatMap(({ kv, reads }) =>
+      reads.length === 0 ? [] : [getOp(kv.key, { keysOnly: true }), ...reads],
+    );
+    const found = all.length === 0 ? records : await readKeys(store, all, ctx);
+    for (const { id, kv, reads } of batch) {
+      if (reads.length > 0 && found.get(kv.key)?.modRevision !== kv.modRevision) moved.push(id);
+      else tasks.push(storedTask(typeContext, id, kv, found, store.clock.wallClock()));
     }
   };
   await Promise.all(batchesOf(plans, TASKS_PER_READ).map(readBatch));
   return moved.length === 0 ? tasks : [...tasks, ...(await readTasks(typeContext, moved, withValues, ctx))];
-}
-
-/** The keys to read besides a task's record, and how to interpret them. */
-interface ReadPlan {
-  readonly id: string;
-  readonly recordKv: KeyValue;
-  readonly isOpen: boolean;
-  readonly otherKeys: readonly ByteString[];
-  readonly assemble: (found: ReadonlyMap<ByteString, KeyValue>) => StoredTask;
-}
-
-function planRead(typeContext: TaskTypeContext, id: string, recordKv: KeyValue): ReadPlan {
-  const { keys, layout } = typeContext;
-  const record = decodeRecord(recordKv.key, recordKv.value);
-  const sameRecord = comparison(recordKv.key, { modRevision: recordKv.modRevision });
-  if (record.state !== "open") {
-    const historyKey = keys.history(record.state, id);
-    const task = { id, record, recordKv, state: record.state, unchanged: [sameRecord] };
-    const otherKeys = record.state === "failed" ? [historyKey] : [];
-    return {
-      id,
-      recordKv,
-      isOpen: false,
-      otherKeys,
-      assemble: (found) => ({ ...task, history: found.get(historyKey) }),
-    };
-  }
-  const candidates = possibleKeys(typeContext, id, record);
-  const [claimKey, cancellationKey] = [layout.claim(record.lane, record.token), keys.cancellation(id)];
-  const slotKeys = record.key === undefined ? [] : [keys.slot(encodeLimitKey(record.key), id)];
-  const otherKeys = [claimKey, cancellationKey, keys.blocked(id), ...slotKeys, ...candidates.map(({ key }) => key)];
-  const assemble = (found: ReadonlyMap<ByteString, KeyValue>): StoredTask => {
-    const [message] = candidates.flatMap(({ key, waitsFor }) => {
-      const kv = found.get(key);
-      return kv === undefined ? [] : [{ ...kv, waitsFor }];
-    });
-    const isBlocked = message?.waitsFor === "dependencies" || message?.waitsFor === "limits";
-    const watched = [claimKey, cancellationKey, ...(message === undefined ? [] : [message.key])];
-    return {
-      id,
-      record,
-      recordKv,
-      state: found.has(claimKey) ? "running" : isBlocked ? "blocked" : "waiting",
-      message,
-      blocked: found.get(keys.blocked(id)),
-      slot: slotKeys.map((key) => found.get(key))[0],
-      cancellation: found.get(cancellationKey),
-      unchanged: [
-        sameRecord,
-        ...watched.map((key) => comparison(key, { modRevision: found.get(key)?.modRevision ?? 0 })),
-      ],
-    };
-  };
-  return { id, recordKv, isOpen: true, otherKeys, assemble };
 }

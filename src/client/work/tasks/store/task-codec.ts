@@ -7,6 +7,7 @@
  * Any other value is plain JSON, whatever the type's codec. Clients without the codec can therefore submit tasks, and can
  * retry, schedule and list encoded ones, because they copy the stored form.
  */
+
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { checkJson, type DateWarning } from "../../../../shared/arguments/json.ts";
@@ -25,7 +26,6 @@ import {
   byteStringOf,
   type Codec,
   DATE_REMEDY,
-  decodeJson,
   EXTENDS_JSON,
   json,
   partsOf,
@@ -48,32 +48,8 @@ export function isEncoded(stored: unknown): stored is Wrapped {
   return typeof (text ?? bytes) === "string" && Object.keys(stored).length === 1;
 }
 
-/**
- * The codec of a type's queue. It does not validate, because `storeInput` has already checked the input.
- *
- * A job with an encoded input stores `attempts` negated, with 0 for the default. A worker of a release without codecs
- * then fails the task and retains its input, instead of passing the wrapper to the handler.
- */
-export const JOB: Codec<Job> = {
-  ...json<Job>(),
-  encode: (job) => JSON.stringify(isEncoded(job.input) ? { ...job, attempts: -Math.abs(job.attempts ?? 0) } : job),
-};
-
-/** Returns a job's own attempt limit, or undefined if the type's limit applies. See `JOB`. */
-export function attemptsOf({ attempts = 0 }: Pick<Job, "attempts">): number | undefined {
-  return Math.abs(attempts) || undefined;
-}
-
-/** Precedes an encoded checkpoint, so that a worker of a release without codecs cannot parse it and resume from it. */
-const ENCODED_CHECKPOINT = "!";
-
-/**
- * Returns the stored form of a checkpoint.
- * @throws QuorateError `MALFORMED`
- */
-export function parseCheckpoint(key: ByteString, value: ByteString): unknown {
-  return decodeJson(key, value.startsWith(ENCODED_CHECKPOINT) ? value.slice(ENCODED_CHECKPOINT.length) : value);
-}
+/** The codec of a type's queue. It does not validate, because `storeInput` has already checked the input. */
+export const JOB: Codec<Job> = { ...json<Job>(), encode: (job) => JSON.stringify(job) };
 
 /** The codecs that a client's task types were given, by type. */
 export type CodecsByType = Map<string, Codec<unknown>>;
@@ -131,15 +107,9 @@ export class TaskCodec {
     }
   }
 
-  /** Encodes a handler's return value, or why it cannot be stored (`large-value.ts`). */
-  encodeResult(value: unknown): ByteString {
-    const encoded = this.#encodeOrWarn(value, "the result", MAX_PAYLOAD_BYTES);
-    return typeof encoded === "string" ? encoded : notStoredHead(encoded);
-  }
-
-  /** Like `encodeResult`, for a checkpoint. */
-  encodeCheckpoint(state: unknown): ByteString {
-    const encoded = this.#encodeOrWarn(state, "a checkpoint", MAX_PAYLOAD_BYTES, ENCODED_CHECKPOINT);
+  /** Encodes a result or checkpoint, or why it cannot be stored (`../state/large-value.ts`). */
+  encodeOutput(value: unknown, name: string): ByteString {
+    const encoded = this.#encodeOrWarn(value, name, MAX_PAYLOAD_BYTES);
     return typeof encoded === "string" ? encoded : notStoredHead(encoded);
   }
 
@@ -155,7 +125,7 @@ export class TaskCodec {
    */
   encodeStep(value: unknown, name: string): ByteString {
     if (value === undefined) return "";
-    const encoded = this.#encode(value, name, "");
+    const encoded = this.#encode(value, name);
     if (typeof encoded !== "string")
       throw invalidArgument(`${name} ${encoded.problem}: return a value that can be stored`);
     checkSize(encoded.length, name);
@@ -189,24 +159,21 @@ export class TaskCodec {
     return this.read(stored, "a value", type).catch(() => stored);
   }
 
-  #encodeOrWarn(value: unknown, name: string, maxBytes: number, codecPrefix = ""): ByteString | NotStored {
-    const encoded = this.#encode(value, name, codecPrefix);
+  #encodeOrWarn(value: unknown, name: string, maxBytes: number): ByteString | NotStored {
+    const encoded = this.#encode(value, name);
     if (typeof encoded === "string" && encoded.length <= maxBytes) return encoded;
     const notStored = typeof encoded === "string" ? tooLarge(encoded.length, maxBytes) : encoded;
     warnNotStored(`${this.#description}: ${name}`, notStored);
     return notStored;
   }
 
-  /**
-   * Never throws, because the handler has already done its work.
-   * @param codecPrefix precedes the output of a codec
-   */
-  #encode(value: unknown, name: string, codecPrefix: string): ByteString | NotStored {
+  /** Never throws, because the handler has already done its work. */
+  #encode(value: unknown, name: string): ByteString | NotStored {
     const [codec, description] = [this.#codec, `${this.#description}: ${name}`];
     if (codec !== undefined && value !== undefined && value !== null) {
       try {
         value = wrap(codec, value);
-        if (isEncoded(value)) return codecPrefix + encodeJson(value);
+        if (isEncoded(value)) return encodeJson(value);
       } catch (error) {
         // Another codec may encrypt, so its values must not fall back to JSON.
         if (!(EXTENDS_JSON in codec)) return { problem: `cannot be encoded (${reasonOf(error)})` };

@@ -2,8 +2,10 @@ import type { Store } from "../../../connection/store.ts";
 import type { TtlLeases } from "../../../session/ttl-leases.ts";
 import type { Layout } from "../../queue/layout.ts";
 import type { ExtraOps } from "../../queue/sender.ts";
+import type { Deadline } from "../state/events.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import type { Job } from "../state/record.ts";
+import type { Task } from "../state/stage.ts";
 import type { CompletionWatcher } from "./completion-watcher.ts";
 import type { SubmitOptions } from "./options.ts";
 import type { TaskCodec } from "./task-codec.ts";
@@ -21,6 +23,14 @@ export interface TaskTypeContext {
   readonly completionWatcherFor: (type: string) => CompletionWatcher;
   /** Returns the context of any task type, with the options that this client has given it. */
   readonly otherType: (type: string) => TaskTypeContext;
-  /** Writes a task's message and open record. Returns false if a comparison in `extraOps` failed. */
-  readonly enqueue: (job: Job, options: SubmitOptions, extraOps: ExtraOps) => Promise<boolean>;
+  /** Writes a task's message and open record. Returns false if a comparison failed. */
+  readonly enqueue: (job: Job, options: SubmitOptions, submitting: Submitting) => Promise<boolean>;
+}
+
+/** What a submission replaces, and what it commits with. */
+export interface Submitting {
+  /** An absent task, a failed one that is retried, or a pending one that is debounced. */
+  readonly task: Task;
+  readonly deadline?: Deadline | undefined;
+  readonly extraOps: ExtraOps;
 }

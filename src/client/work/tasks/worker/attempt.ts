@@ -5,10 +5,11 @@
  *        ├──────throws, times out─▶ retried later, or failed
  *        ├──────snoozes───────────▶ runs again later, not counted
  *        ├──────waits─────────────▶ suspended until a wait ends, not counted
- *        ├──────is interrupted────▶ handed back, not counted; `../shutdown.ts` has the exception
+ *        ├──────is interrupted────▶ handed back, not counted; `../../shutdown.ts` has the exception
  *        ├──────is cancelled──────▶ cancelled
  *        └──────(session lost)────▶ another worker resumes from the last checkpoint
  */
+
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
 import { resultNotStored } from "../../../../shared/arguments/result.ts";
@@ -16,18 +17,18 @@ import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { byteStringOf, type Encoded } from "../../../kv/codec.ts";
 import { deleteOp, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import { cancels } from "../changes/cancel.ts";
 import { Effects } from "../state/effects.ts";
 import { stepAbandoned, taskCancelled, taskSuspended, taskTimeout } from "../state/errors.ts";
+import { cancels, parseCheckpoint } from "../state/format.ts";
 import type { TaskKeys } from "../state/keys.ts";
-import { generationOf, notStoredOf, splitValue } from "../state/large-value.ts";
+import { notStoredOf } from "../state/large-value.ts";
 import { checkSize, type Job, type Suspension } from "../state/record.ts";
 import type { TaskGuard } from "../steps/attempt-context.ts";
 import type { DurableContext } from "../steps/context.ts";
 import type { StepHost, StepRunnerParts } from "../steps/run-parts.ts";
 import { StepRunner } from "../steps/step-runner.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
-import { parseCheckpoint, type TaskCodec } from "../store/task-codec.ts";
+import type { TaskCodec } from "../store/task-codec.ts";
 
 /** The timeouts of an attempt, in ms on the worker's clock. */
 export interface AttemptLimits {
@@ -50,6 +51,7 @@ export interface AttemptParts {
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
   readonly task: {
     readonly isLastAttempt: boolean;
+    savingOps(type: "checkpoint" | "progress", value: ByteString): readonly (readonly RequestOp[])[];
     /** Called when the handler first uses a step. */
     stepParts(): StepRunnerParts;
   };
@@ -73,8 +75,7 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   #state: State | null = null;
   /** The checkpoint of an earlier attempt, until it is decoded. It remains if it was not stored. */
   #loaded: ByteString | null;
-  #checkpoints = 0;
-  #mayHaveChunks: boolean;
+  #hasCheckpoints = false;
   #hasSavedState = false;
   #isInterrupted = false;
   /** Whether the handler has returned or thrown. */
@@ -97,7 +98,6 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     this.#clock = clock;
     this.#limits = limits;
     this.#loaded = checkpoint;
-    this.#mayHaveChunks = delivery.hasRunBefore;
     this.#task = task;
     this.dependencies = () => this.#tracked(dependencies());
     this.id = delivery.value.id;
@@ -247,26 +247,12 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   /** @throws QuorateError `INVALID_ARGUMENT` if the effects are too large */
   encodeResult(value: unknown): ByteString {
     checkSize(this.effectList.bytes, "the set of a task's effects");
-    return this.#codec.encodeResult(value);
-  }
-
-  /** Whether this attempt may have written a checkpoint or a progress value. */
-  get hasSavedState(): boolean {
-    return this.#hasSavedState;
-  }
-
-  /** Whether this or an earlier attempt may have written chunks of a checkpoint. */
-  get mayHaveChunks(): boolean {
-    return this.#mayHaveChunks;
+    return this.#codec.encodeOutput(value, "the result");
   }
 
   readonly checkpoint = (state: State): Promise<void> => {
-    const [key, prefix] = [this.#keys.checkpoint(this.id), this.#keys.checkpointChunks(this.id)];
-    const generation = generationOf(this.fence, this.#checkpoints++);
-    const { head, chunks } = splitValue(key, this.#codec.encodeCheckpoint(state), generation);
-    this.#mayHaveChunks ||= chunks.length > 0;
-    const earlierChunks = this.#mayHaveChunks ? [deleteOp(prefix, prefix + generation)] : [];
-    const put = this.#save([...chunks.map((chunk) => [putOp(...chunk)]), [putOp(key, head), ...earlierChunks]]);
+    this.#hasCheckpoints = true;
+    const put = this.#save(this.#task.savingOps("checkpoint", this.#codec.encodeOutput(state, "a checkpoint")));
     return suppressUnhandledRejection(
       put.then(() => {
         [this.#state, this.#loaded] = [state, null];
@@ -276,8 +262,7 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
 
   readonly progress = (value: unknown): Promise<void> => {
     const encoded = this.#codec.encodeProgress(value);
-    const requests = encoded === null ? [] : [[putOp(this.#keys.progress(this.id), encoded)]];
-    return suppressUnhandledRejection(this.#save(requests));
+    return suppressUnhandledRejection(this.#save(encoded === null ? [] : this.#task.savingOps("progress", encoded)));
   };
 
   /** Writes in order even if the handler does not await, so that an older checkpoint never overwrites a newer one. */
@@ -320,7 +305,7 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
 
   /** Whether the handler can notice an abort, through its signal or a checkpoint or step that fails. */
   get isAbortable(): boolean {
-    return this.#controller !== null || this.#checkpoints > 0 || this.#steps !== null;
+    return this.#controller !== null || this.#hasCheckpoints || this.#steps !== null;
   }
 
   /** Whether `interrupt` ended the attempt. */

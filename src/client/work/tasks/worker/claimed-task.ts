@@ -1,33 +1,33 @@
-/** A task that a worker has claimed: loads its state, collects its history, and keeps its record current when it is requeued. */
+/** A task that a worker has claimed: loads its state, collects its history, and commits its transitions. */
 
+import { assert } from "../../../../errors.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../kv/codec.ts";
-import { deleteOp, getOp, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
+import { byKey } from "../../../kv/multi-read.ts";
+import { getOp, rangeRequest } from "../../../kv/requests.ts";
 import type { AttemptRules } from "../../queue/attempt-count.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import { isHidden } from "../../queue/layout.ts";
-import type { MessageLocation } from "../../queue/sender.ts";
-import { cancels } from "../changes/cancel.ts";
-import { encodeLimitKey } from "../state/keys.ts";
-import { joinValue, notStoredOf } from "../state/large-value.ts";
-import { releaseOps } from "../state/location.ts";
-import type { FinishedRecord } from "../state/record.ts";
+import { encodeStored } from "../../queue/envelope.ts";
+import { hiddenPartition, isHidden } from "../../queue/layout.ts";
+import type { Change, Finishing, TaskEvent } from "../state/events.ts";
+import { attemptsOf, cancels, decodeRecord, locationOf, parseCheckpoint } from "../state/format.ts";
+import { notStoredOf } from "../state/large-value.ts";
 import {
-  decodeRecord,
   dueAtOf,
-  encodeOpen,
+  type FinishedRecord,
   type History,
+  historyOfJob,
   type Job,
-  type OpenRecord,
+  MAX_VALUE_BYTES,
   type Suspension,
+  type TaskReference,
 } from "../state/record.ts";
+import type { OptionalKey, Task } from "../state/stage.ts";
 import { toTaskError, withFailure } from "../state/task-error.ts";
 import type { StepRunnerParts } from "../steps/run-parts.ts";
 import { StepLog } from "../steps/step-log.ts";
-import { suspendTask } from "../steps/suspend.ts";
-import type { TaskReference } from "../store/dependencies.ts";
-import { historyOfJob } from "../store/history.ts";
-import { attemptsOf, parseCheckpoint } from "../store/task-codec.ts";
+import { joinValue } from "../store/outcome.ts";
+import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import type { Resumer } from "./resumer.ts";
@@ -49,8 +49,11 @@ export class ClaimedTask {
   #resumedAt = 0;
   /** Whether `load` has found a cancellation request. It looks only if the task has steps. */
   isCancelled = false;
-  /** Null until the handler is about to start. */
-  attempt: { readonly mayHaveChunks: boolean } | null = null;
+  /** Whether the handler has been called. */
+  hasRun = false;
+  /** Which of its keys the task may have. */
+  readonly #mayHave: Record<OptionalKey, boolean>;
+  #checkpoints = 0;
   #history: { -readonly [Name in keyof History]: History[Name] };
 
   constructor(typeContext: TaskTypeContext, delivery: Delivery<Job>, defaultAttempts: number, resumer: Resumer) {
@@ -58,6 +61,16 @@ export class ClaimedTask {
     this.#resumer = resumer;
     this.delivery = delivery;
     this.maxAttempts = attemptsOf(delivery.value) ?? defaultAttempts;
+    const { hasRunBefore, value, stored } = delivery;
+    this.#mayHave = {
+      // Version 0.1 handed back a task's only attempt without a trace.
+      state: hasRunBefore || this.maxAttempts === 1,
+      checkpointChunks: hasRunBefore,
+      startTime: hasRunBefore,
+      inputChunks: stored.stored.envelope.c !== undefined,
+      deadline: value.queueMs !== undefined,
+      dependencies: value.joins === true,
+    };
     // Copies the input before the handler can modify it.
     this.#history = historyOfJob(delivery.value, delivery.sentAt, delivery.priority);
   }
@@ -67,12 +80,26 @@ export class ClaimedTask {
     return this.#history.after ?? [];
   }
 
-  /**
-   * Whether an earlier run may have left a checkpoint or progress. Workers of earlier releases hand back a task's only
-   * attempt without a trace.
-   */
-  get mayHaveState(): boolean {
-    return this.delivery.hasRunBefore || this.maxAttempts === 1;
+  /** The task as `transition` needs it. */
+  get task(): Task {
+    return this.#taskWith(this.#lastReason);
+  }
+
+  #taskWith(reason: string | undefined): Task {
+    const { value, stored, fence, hasRunBefore } = this.delivery;
+    const { key, createRevision, messageId } = stored;
+    const { l: partition, p: priority } = stored.stored.envelope;
+    const location = locationOf({ partition, priority, messageId }, value.key);
+    const record = { state: "open", ...location, reason, errors: this.#history.errors, parent: value.parent } as const;
+    const message = { key, createRevision, value: encodeStored(stored.stored) };
+    const holder = { fence, hasRunBefore, mayHave: this.#mayHave };
+    return { id: value.id, position: "held", record, message, unchanged: [], holder };
+  }
+
+  #changeOf(event: TaskEvent, task: Task = this.task): Change {
+    const change = changeOf(this.#typeContext, task, event);
+    assert(change !== null, `the event ${event.type} does not apply to a task that is held`);
+    return change;
   }
 
   /** The number of this attempt for the attempt limit, which starts again with each step that succeeds. */
@@ -89,13 +116,19 @@ export class ClaimedTask {
   }
 
   get #stepLog(): StepLog {
-    const putRecord = (location: MessageLocation): RequestOp => this.#putRecord(location, this.#lastReason);
-    this.#log ??= new StepLog(this.#typeContext.keys, this.delivery, putRecord);
+    this.#log ??= new StepLog(this.#typeContext.keys, this.delivery, (operations) => this.#writeSteps(operations));
     return this.#log;
   }
 
+  async #writeSteps(operations: readonly RequestOp[]): Promise<void> {
+    const { delivery } = this;
+    if (this.#hasSteps) return operations.length === 0 ? undefined : await delivery.write(operations);
+    const { success } = this.#changeOf({ type: "beginSteps" });
+    await delivery.writeMove(hiddenPartition(delivery.stored.stored.envelope.l), [...success, ...operations]);
+  }
+
   get #hasSteps(): boolean {
-    return isHidden(this.delivery.location.lane);
+    return isHidden(this.delivery.stored.stored.envelope.l);
   }
 
   /** Reads dependencies, earlier errors and steps, and returns the last checkpoint. Most first attempts need no request. */
@@ -106,8 +139,8 @@ export class ClaimedTask {
       this.#history.after = ((await this.#read(keys.after(value.id))) as readonly TaskReference[] | null) ?? [];
     }
     if (this.#hasSteps) return await this.#loadWithSteps();
-    if (attempt > 1) this.#useRecord((await this.#read(keys.record(value.id))) as OpenRecord | null);
-    return this.mayHaveState ? await this.#checkpointAt(await this.#get(keys.checkpoint(value.id))) : null;
+    if (attempt > 1) this.#useRecord(await this.#get(keys.record(value.id)));
+    return this.#mayHave.state ? await this.#checkpointAt(await this.#get(keys.checkpoint(value.id))) : null;
   }
 
   /** @throws QuorateError `MALFORMED` */
@@ -121,15 +154,16 @@ export class ClaimedTask {
   async #loadWithSteps(): Promise<ByteString | null> {
     const { keys } = this.#typeContext;
     const { claim, messageId, value } = this.delivery;
-    const reads = [keys.record(value.id), keys.cancellation(value.id), keys.checkpoint(value.id)].map((key) =>
-      getOp(key),
-    );
-    const [responses] = await Promise.all([claim.readAll(reads), this.#loadSteps()]);
-    const [record, cancellation, checkpoint] = reads.map((_, at) => rangeAt(responses, at).kvs[0]);
-    this.isCancelled = cancels(cancellation?.value, messageId);
-    const open = record && decodeRecord(record.key, record.value);
-    if (open?.state === "open") this.#useRecord(open);
-    return await this.#checkpointAt(checkpoint);
+    const [record, cancellation, checkpoint] = [
+      keys.record(value.id),
+      keys.cancellation(value.id),
+      keys.checkpoint(value.id),
+    ];
+    const reads = [record, cancellation, checkpoint].map((key) => getOp(key));
+    const [found] = await Promise.all([claim.readAll(reads).then(byKey), this.#loadSteps()]);
+    this.isCancelled = cancels(found.get(cancellation)?.value, messageId);
+    this.#useRecord(found.get(record));
+    return await this.#checkpointAt(found.get(checkpoint));
   }
 
   async #loadSteps(): Promise<void> {
@@ -142,14 +176,33 @@ export class ClaimedTask {
     }
   }
 
-  #useRecord(record: OpenRecord | null): void {
-    this.#history.errors = record?.errors;
-    this.#lastReason = record?.reason;
-    if (record?.waits !== undefined) this.#resumedAt = dueAtOf(record) ?? 0;
+  #useRecord(kv: KeyValue | undefined): void {
+    const record = kv && decodeRecord(kv.key, kv.value);
+    if (record?.state !== "open") return;
+    this.#history.errors = record.errors;
+    this.#lastReason = record.reason;
+    if (record.waits !== undefined) this.#resumedAt = dueAtOf(record) ?? 0;
   }
 
   recordStart(): void {
+    this.hasRun = true;
     this.#history.startedAt = this.#typeContext.store.clock.wallClock();
+  }
+
+  /** Stores when the running attempt started, in the background. */
+  storeStartTime(): void {
+    const { delivery } = this;
+    this.#mayHave.startTime = true;
+    const event = { type: "recordStart", at: this.#history.startedAt ?? 0, lease: delivery.claim.session.id } as const;
+    delivery.writeLate(this.#changeOf(event).success);
+  }
+
+  /** Returns the requests that store a checkpoint or a progress value, in order. */
+  savingOps(type: "checkpoint" | "progress", value: ByteString): readonly (readonly RequestOp[])[] {
+    this.#mayHave.state = true;
+    this.#mayHave.checkpointChunks ||= value.length > MAX_VALUE_BYTES;
+    const { chunks = [], success } = this.#changeOf({ type, value, number: this.#checkpoints++ });
+    return [...chunks.map((chunk) => [chunk]), success];
   }
 
   recordFailure(thrown: unknown): void {
@@ -165,39 +218,21 @@ export class ClaimedTask {
     this.#history = {};
   }
 
-  /** Schedules the next attempt, and stores the message's new location in the record so that `cancel()` can find it. */
-  async retryIn(delayMs: number, reason: string): Promise<void> {
-    await this.delivery.retryWith(delayMs, (location) => [this.#putRecord(location, reason)]);
-  }
-
-  /** Runs the task again after `delayMs` without counting this attempt. A task with a limit key frees its slot. */
-  async snooze(delayMs: number): Promise<void> {
-    const { delivery } = this;
-    const { store, keys } = this.#typeContext;
-    const { id, key } = delivery.value;
-    if (key === undefined) {
-      return await delivery.snoozeWith(delayMs, (location) => [this.#putRecord(location, this.#lastReason)]);
-    }
-    const location = { ...delivery.location, dueMs: store.clock.wallClock() + delayMs };
-    await delivery.moveOut((message) => [
-      deleteOp(keys.slot(encodeLimitKey(key), id)),
-      this.#putRecord(location, this.#lastReason),
-      ...releaseOps(this.#typeContext, { ...location, key }, message),
-    ]);
+  /** Ends the claim, and leaves the task unfinished. */
+  async release(
+    event: Extract<TaskEvent, { readonly type: "retry" | "snooze" | "defer" }>,
+    reason?: string,
+  ): Promise<void> {
+    await this.delivery.settleWith(this.#changeOf(event, this.#taskWith(reason ?? this.#lastReason)));
   }
 
   async suspend(suspension: Suspension): Promise<void> {
-    const seenRevision = this.#stepLog.seenRevision ?? 0;
-    const hasNotices = this.#resumer.hasNotices(this.delivery.value.id);
-    await suspendTask(this.#typeContext, this.delivery, { suspension, seenRevision, hasNotices }, (fields) =>
-      this.#putRecord(fields, this.#stepLog.lastProgress < this.delivery.attempt ? this.#lastReason : undefined),
-    );
-  }
-
-  #putRecord(location: MessageLocation, reason: string | undefined): RequestOp {
-    const { id, key, parent } = this.delivery.value;
-    const fields = { ...location, ...(reason === undefined ? {} : { reason }), errors: this.#history.errors, parent };
-    return putOp(this.#typeContext.keys.record(id), encodeOpen(fields, key));
+    const { delivery } = this;
+    const log = this.#stepLog;
+    const hasNotices = this.#resumer.hasNotices(delivery.value.id);
+    const task = this.#taskWith(log.lastProgress < delivery.attempt ? this.#lastReason : undefined);
+    const event = { type: "suspend", suspension, seenRevision: log.seenRevision ?? 0, hasNotices } as const;
+    await delivery.settleWith(this.#changeOf(event, task));
   }
 
   /** Writes the final record in the transaction that deletes the message. */
@@ -207,8 +242,9 @@ export class ClaimedTask {
     const hasNotices = this.#resumer.hasNotices(delivery.value.id);
     // A task without steps may have been sent messages, which a retry needs.
     const log = record.state === "failed" || hasNotices ? this.#stepLog : this.#log;
-    const mayHaveChunks = this.attempt?.mayHaveChunks ?? delivery.hasRunBefore;
-    const task = { typeContext: this.#typeContext, delivery, history: this.#history, log, hasNotices, mayHaveChunks };
+    this.#history.finishedAt = this.#typeContext.store.clock.wallClock();
+    const plan = (event: Finishing): Change => this.#changeOf(event);
+    const task = { typeContext: this.#typeContext, delivery, history: this.#history, log, hasNotices, plan };
     return finishTask(task, record, options);
   }
 

@@ -15,10 +15,11 @@ import { isRefusal } from "../../../session/errors.ts";
 import { LOWEST_PRIORITY } from "../../queue/layout.ts";
 import { unblock } from "../changes/unblock.ts";
 import { isPermanentError } from "../state/errors.ts";
-import type { FinishedRecord } from "../state/record.ts";
+import { decodeBlocked } from "../state/format.ts";
+import type { FinishedRecord, TaskReference } from "../state/record.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import type { CompletionWatcher, Waiter } from "../store/completion-watcher.ts";
-import { decodeBlocked, failureReason, readRecords, type TaskReference } from "../store/dependencies.ts";
+import { failureReason, readRecords } from "../store/dependencies.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 /** Delay per rank before a worker releases a task, which lets the workers ranked before it go first. */

@@ -1,28 +1,19 @@
 /** Commits the outcome of a claimed task: writes its final record in the transaction that deletes its message. */
+
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
-import type { ByteString, Compare, LeaseId } from "../../../../shared/wire/kv.ts";
+import type { Compare, LeaseId } from "../../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
-import { comparison, deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { comparison, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import { cancelChildren } from "../changes/cancel.ts";
-import { childOutcome, type Report, reportWrites } from "../state/child-outcome.ts";
-import type { Effects } from "../state/effects.ts";
-import { encodeLimitKey } from "../state/keys.ts";
-import { generationOf, notStoredOf, splitValue } from "../state/large-value.ts";
-import { type FinishedRecord, type History, type Job, MAX_VALUE_BYTES, type TaskReference } from "../state/record.ts";
-import { type ChildOutcome, stepsIn, unfinishedChildren } from "../state/step-format.ts";
+import { cancelChildrenIn } from "../changes/cancel.ts";
+import type { Change, Finishing } from "../state/events.ts";
+import type { FinishedRecord, History, Job } from "../state/record.ts";
+import { delaySendersOp } from "../state/step-archive.ts";
 import type { StepLog } from "../steps/step-log.ts";
-import { delaySendersOp } from "../store/archive.ts";
-import { finishWrites } from "../store/history.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 /** Additional writes that are committed with a task's final record. */
-export interface FinishOptions {
-  readonly effects?: Pick<Effects, "operations" | "bytes">;
-  /** True if the task has no checkpoint or progress to delete. */
-  readonly isClean?: boolean;
-  readonly result?: ByteString | null;
-}
+export type FinishOptions = Pick<Finishing, "effects" | "result">;
 
 interface FinishingTask {
   readonly typeContext: TaskTypeContext;
@@ -31,23 +22,21 @@ interface FinishingTask {
   /** Null if there is nothing to archive. */
   readonly log: StepLog | null;
   readonly hasNotices: boolean;
-  /** Whether a checkpoint may have left chunks. */
-  readonly mayHaveChunks: boolean;
+  readonly plan: (event: Finishing) => Change;
 }
 
 export async function finishTask(task: FinishingTask, record: FinishedRecord, options: FinishOptions): Promise<void> {
   const { typeContext, delivery, log } = task;
-  const { store, keys, resultLeases } = typeContext;
+  const { keys, resultLeases } = typeContext;
   if (record.state === "cancelled" && log !== null) {
     using ctx = contextOf(task);
-    await cancelChildren(typeContext, unfinishedChildren(stepsIn(log.data, { skipsDamaged: true }), log.data), ctx);
+    await cancelChildrenIn(typeContext, log.data, ctx);
   }
-  const finishedAt = store.clock.wallClock();
   let { parent } = delivery.value;
   for (let hasLostLease = false; ; ) {
     try {
       const lease = resultLeases.tryLease() ?? (await grantLease(task));
-      await write(task, record, options, { finishedAt, lease, parent });
+      await write(task, { ...options, record, lease, parent });
       break;
     } catch (error) {
       if (hasCode(error, "CONFLICT")) {
@@ -77,66 +66,23 @@ function warnAboutParent({ type }: TaskTypeContext, { id, parent }: Job): void {
 }
 
 async function write(
-  task: FinishingTask,
-  record: FinishedRecord,
-  { effects, isClean = false, result = null }: FinishOptions,
-  {
-    finishedAt,
-    lease,
-    parent,
-  }: { readonly finishedAt: number; readonly lease: LeaseId; readonly parent: TaskReference | undefined },
+  { delivery, history, log, hasNotices, plan }: FinishingTask,
+  ending: Omit<Finishing, "type" | "history" | "archive">,
 ): Promise<void> {
-  const { typeContext, delivery, log, hasNotices } = task;
-  const { keys } = typeContext;
-  const { id } = delivery.value;
-  const isFailed = record.state === "failed";
-  const archive = log === null ? null : await log.archive({ isFailed, lease, mayHaveNotices: hasNotices });
-  const history = { ...task.history, finishedAt, stepBytes: archive?.stepBytes };
-  const writes = finishWrites(keys, { id, token: delivery.token }, record, history, lease);
-  const [chunks, operations] = [[...writes.chunks], [...writes.commit]];
-  if (result !== null) {
-    const maxBytes = Math.max(
-      MAX_VALUE_BYTES - (effects?.bytes ?? 0),
-      notStoredOf(result) === null ? 0 : result.length,
-    );
-    const split = splitValue(keys.result(id), result, generationOf(delivery.fence), maxBytes);
-    for (const [key, value] of split.chunks) chunks.push(putOp(key, value, lease));
-    operations.push(putOp(keys.result(id), split.head, lease));
+  const { record, lease } = ending;
+  const archive =
+    log === null ? null : await log.archive({ isFailed: record.state === "failed", lease, mayHaveNotices: hasNotices });
+  const change = plan({ ...ending, type: "finish", history, archive });
+  const { chunks = [], parentChunks = [] } = change;
+  for (const chunk of chunks) await delivery.write([chunk]);
+  const isResultKept: Compare[] = [];
+  for (const [key, value] of parentChunks) {
+    const { revision } = await delivery.claim.write({
+      request: { compare: [], success: [putOp(key, value)], failure: [] },
+    });
+    if (isResultKept.length === 0) isResultKept.push(comparison(key, { modRevision: revision }));
   }
-  for (const key of obsoleteKeys(task, isClean)) operations.push(deleteOp(key));
-  if (task.mayHaveChunks) operations.push(deletePrefixOp(keys.checkpointChunks(id)));
-  operations.push(...(effects?.operations ?? []));
-  if (archive === null && parent === undefined && chunks.length === 0) return await delivery.ackWith(operations);
-  const outcome = (): ChildOutcome =>
-    childOutcome(id, record, finishedAt, { result, cause: history.errors?.at(-1)?.error });
-  const report = reportWrites(parent, id, outcome, delivery);
-  for (const chunk of [...chunks, ...(archive?.chunks ?? [])]) await delivery.write([chunk]);
-  const isResultKept = await putLargeResult(delivery, report.largeResult);
-  operations.push(...report.commit, ...(archive?.commit ?? []));
-  await delivery.ackWith(operations, [...(archive?.unchanged ?? []), ...isResultKept]);
-}
-
-/**
- * Returns a comparison that holds until the result is deleted, as it is if the parent fails and is retried. That deletes
- * all its keys at once, so the first stands for all.
- */
-async function putLargeResult({ claim }: Delivery<Job>, puts: Report["largeResult"]): Promise<readonly Compare[]> {
-  const compare: Compare[] = [];
-  for (const [key, value] of puts) {
-    const { revision } = await claim.write({ request: { compare: [], success: [putOp(key, value)], failure: [] } });
-    if (compare.length === 0) compare.push(comparison(key, { modRevision: revision }));
-  }
-  return compare;
-}
-
-function obsoleteKeys({ typeContext: { keys }, delivery }: FinishingTask, isClean: boolean): readonly ByteString[] {
-  const { id, key, queueMs, joins } = delivery.value;
-  const obsolete = [keys.cancellation(id)];
-  if (!isClean) obsolete.push(keys.checkpoint(id), keys.progress(id));
-  if (key !== undefined) obsolete.push(keys.slot(encodeLimitKey(key), id));
-  if (queueMs !== undefined) obsolete.push(keys.queueTimeout(id));
-  if (joins === true) obsolete.push(keys.after(id));
-  return obsolete;
+  await delivery.settleWith({ ...change, compare: [...change.compare, ...isResultKept] });
 }
 
 async function grantLease(task: FinishingTask): Promise<LeaseId> {

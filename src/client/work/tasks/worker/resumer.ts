@@ -7,21 +7,22 @@
  *                   waiting ───▶ delete the notice, because its next holder reads the inbox
  *                   finished ──▶ delete what has arrived
  *
- * It also completes the cancellation of a task with steps, and deletes the steps of a retry, if their client has stopped.
+ * It also completes a cancellation whose client or holder has stopped, and deletes the steps of a retry that was abandoned.
  */
+
 import type { Scheduled } from "../../../../environment.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { comparison, deleteOp, deletePrefixOp, isAbsent, putOp, rangeRequest } from "../../../kv/requests.ts";
-import { isHidden } from "../../queue/layout.ts";
+import { comparison, deletePrefixOp, isAbsent, rangeRequest } from "../../../kv/requests.ts";
 import { completeCancellations } from "../changes/cancel.ts";
 import { keysOf } from "../state/child-outcome.ts";
-import { releaseOps } from "../state/location.ts";
-import { encodeOpen, MAX_LISTED_WAITS, type OpenRecord } from "../state/record.ts";
-import { discardOps } from "../store/archive.ts";
+import type { Change } from "../state/events.ts";
+import { MAX_LISTED_WAITS, type OpenRecord } from "../state/record.ts";
+import { absentTask, type StoredTask } from "../state/stage.ts";
+import { discardOps } from "../state/step-archive.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import { awaitedNotices } from "../store/current-waits.ts";
-import { readTasks, type StoredTask } from "../store/stored-task.ts";
+import { changeOf, commit, readTasks } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 /** Workers act this far apart, in the order of their rank for the task. */
@@ -102,29 +103,36 @@ export class Resumer {
 
   async #check(id: string, ctx: OperationContext): Promise<boolean> {
     const typeContext = this.#typeContext;
-    const { store, keys } = typeContext;
+    const { keys } = typeContext;
     if (!this.hasNotices(id)) return false;
     const [task] = await readTasks(typeContext, [id], true, ctx);
-    let success: readonly RequestOp[];
+    let change: Change | null;
+    const only = (...success: RequestOp[]): Change => ({
+      compare: (task ?? absentTask(typeContext, id)).unchanged,
+      success,
+      wakeKeys: [],
+    });
     if (task?.record.state !== "open") {
-      success = task?.state === "failed" ? [this.#discardUnlessRetried(id)] : discardOps(keys, id);
-    } else if (task.state === "running" || !isHidden(task.record.lane)) {
+      change = task?.state === "failed" ? only(this.#discardUnlessRetried(id)) : only(...discardOps(keys, id));
+    } else if (task.cancellation !== undefined) {
+      await this.#cancel(task, task.record, ctx);
+      return false;
+    } else if (task.position === "claimed" || !task.record.hasSteps) {
       // A task without steps keeps its notices, so that its mailbox is deleted when it finishes.
       return false;
-    } else if (task.cancellation !== undefined) {
-      await this.#cancel(id, task.record, ctx);
-      return false;
     } else {
-      success = this.#opsFor(task, task.record);
+      const dismissal = this.#dismissal(task, task.record);
+      change = dismissal === null ? changeOf(typeContext, task, { type: "resume" }) : only(dismissal);
     }
-    const request = { compare: task?.unchanged ?? [isAbsent(keys.record(id))], success, failure: [] };
-    return !(await ctx.race(store.txn(request, ctx.callOptions()))).succeeded;
+    return change !== null && !(await commit(typeContext, [change], ctx));
   }
 
-  async #cancel(id: string, { parent }: OpenRecord, ctx: OperationContext): Promise<void> {
+  async #cancel({ id, position }: StoredTask, { parent }: OpenRecord, ctx: OperationContext): Promise<void> {
     const { store, keys } = this.#typeContext;
     const request = this.#dueNotice(id, keys.cancellation(id));
     if (request === undefined) return;
+    // No event announces the end of a dead holder's claim.
+    if (position === "claimed") return this.#schedule(id, request);
     // Left to its parent's cancellation at first. Otherwise each task of a long chain would walk the rest of it.
     if (parent !== undefined && request.graceMs < MAX_CANCELLATION_GRACE_MS) {
       const read = rangeRequest(keysOf(parent).cancellation(parent.id), { countOnly: true });
@@ -150,22 +158,16 @@ export class Resumer {
     return { type: "txn", request: { compare, success: discardOps(keys, id), failure: [] } };
   }
 
-  #opsFor({ id, message }: StoredTask, record: OpenRecord): readonly RequestOp[] {
+  /** Returns the deletion of the notices, or null if they resume the task. */
+  #dismissal({ id, position }: StoredTask, { waits = [] }: OpenRecord): RequestOp | null {
     const { keys } = this.#typeContext;
     const deleteNotices = deletePrefixOp(keys.notices(id));
-    const { waits = [], dueMs: _, ...resumed } = record;
-    if (message?.waitsFor !== "delay") return [deleteNotices];
+    if (position !== "delay") return deleteNotices;
     const awaited = awaitedNotices(keys, id, waits);
-    if (waits.length < MAX_LISTED_WAITS && !awaited.some((key) => this.#notices.get(id)?.has(key) === true)) {
-      // An awaited notice that this worker has yet to see causes another check.
-      const compare = awaited.map((key) => isAbsent(key));
-      return [{ type: "txn", request: { compare, success: [deleteNotices], failure: [] } }];
-    }
-    return [
-      deleteNotices,
-      deleteOp(message.key),
-      putOp(keys.record(id), encodeOpen(resumed, resumed.key)),
-      ...releaseOps(this.#typeContext, resumed, message.value),
-    ];
+    if (waits.length === MAX_LISTED_WAITS || awaited.some((key) => this.#notices.get(id)?.has(key) === true))
+      return null;
+    // An awaited notice that this worker has yet to see causes another check.
+    const compare = awaited.map((key) => isAbsent(key));
+    return { type: "txn", request: { compare, success: [deleteNotices], failure: [] } };
   }
 }

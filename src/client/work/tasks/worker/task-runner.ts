@@ -1,4 +1,5 @@
 /** Takes a claimed task through one attempt: checks that it may start, and runs its handler. */
+
 import type { QuorateError } from "../../../../errors.ts";
 import { PendingMap } from "../../../../shared/collections/pending-map.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
@@ -8,15 +9,16 @@ import { traceProcess } from "../../../telemetry/tracing.ts";
 import type { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { AttemptFilter } from "../../shutdown.ts";
-import { cancels } from "../changes/cancel.ts";
 import { StartLimiter } from "../limits/start-limiter.ts";
 import { taskFailed, taskTimeout } from "../state/errors.ts";
+import { cancels } from "../state/format.ts";
 import type { Job } from "../state/record.ts";
 import type { DurableContext } from "../steps/context.ts";
 import { outcomesOf, type TaskOutcome } from "../store/dependencies.ts";
 import { Attempt } from "./attempt.ts";
 import { ClaimedTask } from "./claimed-task.ts";
 import type { Resumer } from "./resumer.ts";
+import { StartTimes } from "./start-times.ts";
 import type { Outcome, TaskSettler } from "./task-settler.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
@@ -35,6 +37,7 @@ export class TaskRunner {
   readonly #prefetch: AdaptivePrefetch;
   readonly #starts: StartLimiter;
   readonly #resumer: Resumer;
+  readonly #startTimes: StartTimes;
   readonly #running = new PendingMap<Attempt<unknown>, string>();
   /** The values of the cancellation requests, by task ID. */
   readonly #cancellations = new Map<string, string>();
@@ -50,6 +53,7 @@ export class TaskRunner {
   ) {
     this.#resumer = resumer;
     this.#parts = parts;
+    this.#startTimes = new StartTimes(parts.typeContext.store.clock);
     this.#handler = handler;
     this.#settler = settler;
     this.#prefetch = prefetch;
@@ -110,7 +114,7 @@ export class TaskRunner {
     const checkpoint = await task.load();
     const { attemptsUsed } = task;
     const willStart = !this.#isCancelled(task) && !isLate && attemptsUsed <= maxAttempts;
-    const starting = willStart ? this.#start(delivery) : undefined;
+    const starting = willStart ? this.#start(task) : undefined;
     // Only a start that the rate limit denies resolves to false.
     if (starting !== undefined && (await starting) === false) return await this.#settler.applyCancellation(id);
     // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
@@ -144,10 +148,11 @@ export class TaskRunner {
     this.#running.set(id, attempt);
     // It may have arrived after the steps were loaded.
     if (this.#resumer.hasNotices(id)) attempt.notify();
-    task.attempt = attempt;
     task.recordStart();
+    this.#startTimes.add(task);
     try {
       const outcome = await this.#runHandler(delivery, attempt);
+      this.#startTimes.delete(task);
       const closing = attempt.closeSteps(outcome.type === "failed");
       if (closing !== undefined) await closing;
       onHandled();
@@ -160,13 +165,17 @@ export class TaskRunner {
   }
 
   /** Starts the attempt, unless the worker is closing. Returns a promise only if that takes a request. */
-  #start(delivery: Delivery<Job>): Promise<unknown> | undefined {
+  #start(task: ClaimedTask): Promise<unknown> | undefined {
+    const { delivery } = task;
     const isClosing = (): boolean => this.#parts.consumer.closing;
     const start = (): Promise<void> | undefined => (isClosing() ? undefined : delivery.start(false, isClosing));
     if (this.#parts.perKey.rate === undefined) return start();
     const startWithinRate = async (): Promise<boolean> => {
       if (isClosing()) return true;
-      if (this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery))) return false;
+      if (this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery, task.task))) {
+        await task.release({ type: "defer" });
+        return false;
+      }
       await start();
       return true;
     };

@@ -18,8 +18,8 @@ import type { FinishedRecord } from "../state/record.ts";
 import { MAX_INLINE_BYTES, type Suspension } from "../state/record.ts";
 import type { Attempt } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
-import type { WorkerEvents } from "./events.ts";
 import type { FinishOptions } from "./finish.ts";
+import type { WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** The outcome of an attempt. */
@@ -67,7 +67,7 @@ export class TaskSettler {
     const snoozeMs = snoozeDelayOf(thrown);
     if (snoozeMs !== undefined) {
       await attempt.flush();
-      await task.snooze(snoozeMs);
+      await task.release({ type: "snooze", delayMs: snoozeMs });
       return await this.applyCancellation(attempt.id);
     }
     task.recordFailure(thrown);
@@ -85,7 +85,8 @@ export class TaskSettler {
     const { attempt } = task.delivery;
     const { id } = task.delivery.value;
     const reason = reasonOf(error);
-    await task.retryIn(handlerRetryDelayMs(retry, task.attemptsUsed, error, store.random), reason);
+    const delayMs = handlerRetryDelayMs(retry, task.attemptsUsed, error, store.random);
+    await task.release({ type: "retry", delayMs }, reason);
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
     await this.applyCancellation(id);
   }
@@ -101,19 +102,14 @@ export class TaskSettler {
     await completeCancellations(typeContext, [id], ctx);
   }
 
-  #complete(
-    task: ClaimedTask,
-    result: ByteString,
-    { effectList: effects, hasSavedState }: Attempt<unknown>,
-  ): Promise<void> {
+  #complete(task: ClaimedTask, result: ByteString, { effectList: effects }: Attempt<unknown>): Promise<void> {
     const { attempt, value } = task.delivery;
-    const isClean = !task.mayHaveState && !hasSavedState;
     if (result.length <= MAX_INLINE_BYTES && notStoredOf(result) === null) {
       const record = { state: "done", result: decodeJson(value.id, result), attempts: attempt } as const;
-      return this.finish(task, record, { effects, isClean });
+      return this.finish(task, record, { effects });
     }
     const record = { state: "done", result: null, attempts: attempt, apart: true } as const;
-    return this.finish(task, record, { effects, isClean, result });
+    return this.finish(task, record, { effects, result });
   }
 
   async fail(task: ClaimedTask, reason: string, attempt: number, error: unknown): Promise<void> {
@@ -137,7 +133,7 @@ export class TaskSettler {
     if (!(error instanceof QuorateError) || hasCode(error, "CLOSED")) throw error;
     if (!delivery.held) return;
     if (!isRefusal(error) && !hasCode(error, "MALFORMED")) {
-      const isCounted = task.attempt !== null && task.isLastAttempt;
+      const isCounted = task.hasRun && task.isLastAttempt;
       return await (isCounted ? delivery.retry() : delivery.unused()).catch(() => undefined);
     }
     // Try to record the failure with its history. If the store rejects that, try without the history. If it rejects

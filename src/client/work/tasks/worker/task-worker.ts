@@ -20,10 +20,11 @@ import { taskFailed } from "../state/errors.ts";
 import type { Job } from "../state/record.ts";
 import { watchControlKeys } from "./control-watch.ts";
 import { DependencyResolver } from "./dependency-resolver.ts";
-import { type TaskWorkerEvents, WorkerEvents } from "./events.ts";
+import { reportOldWorkers } from "./old-workers.ts";
 import { Resumer } from "./resumer.ts";
 import { type Handler, TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
+import { type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** Options of a task worker. */
@@ -179,7 +180,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const onNotice = (id: string): void => this.#runner.onNotice(id);
     const handlers = { resolver, limiter, promoter, resumer: this.#resumer, onCancellation, onNotice };
     try {
-      await watchControlKeys(typeContext, handlers, this.#stop.signal);
+      const { signal } = this.#stop;
+      await Promise.all([watchControlKeys(typeContext, handlers, signal), reportOldWorkers(typeContext, signal)]);
     } finally {
       resolver.close();
       limiter.close();

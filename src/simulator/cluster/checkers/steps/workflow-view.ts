@@ -1,7 +1,8 @@
 /** Joins what the handlers recorded with what the store committed. It is the only part that knows the stored layout. */
 import { messageIdOf } from "../../../../client/work/queue/layout.ts";
+import { decodeRecord } from "../../../../client/work/tasks/state/format.ts";
 import { TaskKeys } from "../../../../client/work/tasks/state/keys.ts";
-import { decodeRecord, type TaskRecord } from "../../../../client/work/tasks/state/record.ts";
+import type { TaskRecord } from "../../../../client/work/tasks/state/record.ts";
 import { decodeItem, PATHS, type Step, valueOf } from "../../../../client/work/tasks/state/step-format.ts";
 import type { EventTime, ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
@@ -103,7 +104,7 @@ export class WorkflowView {
         createdAt: records[0]?.revision ?? 0,
         records,
         retries: retriesOf(records, workflow),
-        claims: claims.filter(({ key }) => open.some(({ token }) => token === messageIdOf(key))),
+        claims: claims.filter(({ key }) => open.some(({ messageId }) => messageId === messageIdOf(key))),
         cancellations: signals.filter(({ key }) => key === keys.cancellation(id)),
         stepWrites: puts
           .filter(({ key }) => key.startsWith(stepPrefix))

@@ -2,19 +2,14 @@
  * The steps of a finished task. They cannot all be attached to the result's lease in one transaction, so they are copied
  * into chunks on that lease, and the transaction that finishes the task deletes the originals.
  */
+
 import type { ByteString, Compare, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
-import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
-import { malformed } from "../../../kv/errors.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
-import { readChunks } from "../../chunks.ts";
-import type { TaskKeys } from "../state/keys.ts";
-import type { History } from "../state/record.ts";
-import { PATHS, type StepData } from "../state/step-format.ts";
-import { guardMailbox, readerFor, readSteps } from "./read-steps.ts";
-import type { TaskTypeContext } from "./type-context.ts";
+import { CHUNK_BYTES } from "../../chunks.ts";
+import type { TaskKeys } from "./keys.ts";
+import { PATHS, type StepData } from "./step-format.ts";
 
-const CHUNK_BYTES = 256 << 10;
 /** An archive up to this size is written together with the final record. */
 const MAX_INLINE_BYTES = 32 << 10;
 /** Larger values are not shown in a timeline, and are retained only for a failed task, because a retry needs them. */
@@ -50,7 +45,7 @@ export function archiveWrites(
     const value = isFailed ? stored : abridged(path, stored);
     if (value !== null && path !== PATHS.failing) packed += `${path} ${value.length} ${value}`;
   }
-  const prefix = chunksOf(keys, id, packed.length);
+  const prefix = archiveChunks(keys, id, packed.length);
   const puts: RequestOp[] = [];
   for (let at = 0; at < packed.length; at += CHUNK_BYTES) {
     puts.push(putOp(`${prefix}${hex(puts.length, 4)}`, packed.slice(at, at + CHUNK_BYTES), lease));
@@ -69,21 +64,6 @@ export function archiveWrites(
   };
 }
 
-/** Like `archiveWrites`, for a task that no worker holds. Also deletes the task's notices. */
-export async function archiveUnclaimed(
-  typeContext: TaskTypeContext,
-  id: string,
-  isFailed: boolean,
-  lease: LeaseId,
-  ctx: OperationContext,
-): Promise<ArchiveWrites & { readonly data: StepData }> {
-  const { keys } = typeContext;
-  const [read, root] = [readerFor(typeContext, ctx), keys.steps(id)];
-  const unchanged = isFailed ? [(await guardMailbox(read, root)).unchanged] : [];
-  const { data } = await readSteps(read, root);
-  return { ...archiveWrites(keys, id, data, { isFailed, lease, mayHaveNotices: true }), unchanged, data };
-}
-
 /** Returns the write that lets a task fail during a stream of messages, each of which invalidates its archive. */
 export function delaySendersOp(keys: TaskKeys, id: string): RequestOp {
   return putOp(keys.steps(id) + PATHS.failing, "");
@@ -94,36 +74,11 @@ export function discardOps(keys: TaskKeys, id: string): RequestOp[] {
   return [deletePrefixOp(keys.steps(id)), deletePrefixOp(keys.notices(id))];
 }
 
-/** Returns null if the archive was deleted meanwhile. */
-export async function readArchive(
-  typeContext: TaskTypeContext,
-  id: string,
-  { stepBytes = 0 }: Pick<History, "stepBytes">,
-  ctx: OperationContext,
-): Promise<StepData | null> {
-  const prefix = chunksOf(typeContext.keys, id, stepBytes);
-  let packed: ByteString;
-  try {
-    packed = await readChunks(readerFor(typeContext, ctx), prefix, Math.ceil(stepBytes / CHUNK_BYTES));
-  } catch (error) {
-    if (!hasCode(error, "MALFORMED")) throw error;
-    return null;
-  }
-  const data: StepData = new Map();
-  const header = /(\S+) (\d+) /y;
-  while (header.lastIndex < stepBytes) {
-    const [, path, length] = header.exec(packed) ?? [];
-    if (path === undefined) throw malformed(`the steps at ${prefix}`);
-    data.set(path, packed.slice(header.lastIndex, (header.lastIndex += Number(length))));
-  }
-  return data;
-}
-
 /**
  * Several clients may archive an unclaimed task at once, and read different messages. The size in the key keeps their
  * chunks apart.
  */
-function chunksOf(keys: TaskKeys, id: string, bytes: number): ByteString {
+export function archiveChunks(keys: TaskKeys, id: string, bytes: number): ByteString {
   return `${keys.archive(id)}${bytes}/`;
 }
 

@@ -1,0 +1,136 @@
+/**
+ * The transitions that end a task, and the lists of its keys. A finished task has only these, all on one lease:
+ *
+ *     t/<id>            the record; holds a successful task's result and history if they are small, which saves writes
+ *     r/<id>, r/<id>/   any other result, and its chunks
+ *     n/<state>/<id>    any other history; these keys also index the failed and cancelled tasks
+ *     y/<msg>/          chunks of a failed task's large input
+ *     archive/<id>/     its steps
+ */
+
+import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
+import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
+import { hex } from "../../../kv/ordered-ids.ts";
+import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { CHUNK_BYTES } from "../../chunks.ts";
+import { childOutcome, reportWrites } from "./child-outcome.ts";
+import type { Finishing, Writes } from "./events.ts";
+import { decodeHistory, encodeHistory } from "./format.ts";
+import { encodeLimitKey } from "./keys.ts";
+import { generationOf, notStoredOf, splitValue } from "./large-value.ts";
+import {
+  encodeJson,
+  type FinishedRecord,
+  type History,
+  MAX_INLINE_BYTES,
+  MAX_VALUE_BYTES,
+  type OpenRecord,
+  type TaskReference,
+} from "./record.ts";
+import type { KeySpace, OptionalKey, Task } from "./stage.ts";
+import { discardOps } from "./step-archive.ts";
+
+/** What a done or cancelled task retains. A failed task retains its whole input and dependencies, because a retry needs them. */
+const MAX_INPUT_BYTES = 4_096;
+const MAX_DEPENDENCY_BYTES = 131_072;
+
+/** Returns the deletions of all keys of an unfinished task, except its record and its steps. */
+export function deleteUnfinished({ keys, layout }: KeySpace, task: Task, record: OpenRecord): RequestOp[] {
+  const { id, message, blocked, holder } = task;
+  const mayHave = (name: OptionalKey): boolean => holder?.mayHave[name] ?? true;
+  const ops = [deleteOp(layout.attempts(record.messageId)), deleteOp(keys.cancellation(id))];
+  if (message !== undefined) ops.push(deleteOp(message.key));
+  if (blocked !== undefined) ops.push(deleteOp(blocked.key));
+  if (record.key !== undefined) ops.push(deleteOp(keys.slot(encodeLimitKey(record.key), id)));
+  if (mayHave("inputChunks")) ops.push(deletePrefixOp(layout.chunks(record.messageId)));
+  if (mayHave("state")) ops.push(deleteOp(keys.checkpoint(id)), deleteOp(keys.progress(id)));
+  if (mayHave("checkpointChunks")) ops.push(deletePrefixOp(keys.checkpointChunks(id)));
+  if (mayHave("deadline")) ops.push(deleteOp(keys.queueTimeout(id)));
+  if (mayHave("dependencies")) ops.push(deleteOp(keys.after(id)));
+  if (mayHave("startTime")) ops.push(deleteOp(keys.startTime(id)));
+  return ops;
+}
+
+/** Returns the deletions of all keys of a finished task, except its record. */
+export function deleteOutcome({ keys }: KeySpace, { id, history }: Task, record: FinishedRecord): RequestOp[] {
+  const { chunks, stepBytes } = decodeHistory(history);
+  const ops = [deleteOp(keys.history(record.state, id))];
+  if (history === undefined || stepBytes !== undefined) ops.push(deletePrefixOp(keys.archive(id)));
+  if (chunks !== undefined) ops.push(deletePrefixOp(keys.inputChunks(chunks.messageId)));
+  if (record.state === "done" && record.apart === true) {
+    ops.push(deleteOp(keys.result(id)), deletePrefixOp(`${keys.result(id)}/`));
+  }
+  return ops;
+}
+
+export function remove(space: KeySpace, task: Task, parent: TaskReference | undefined, now: number): Writes | null {
+  const { keys } = space;
+  const { id, record } = task;
+  if (record === null) return null;
+  const success = [deleteOp(keys.record(id)), ...discardOps(keys, id)];
+  if (record.state === "open") {
+    const { commit } = reportWrites(parent, id, () => childOutcome(id, null, now));
+    return { success: [...success, ...deleteUnfinished(space, task, record), ...commit] };
+  }
+  // Earlier releases left these to some finished tasks.
+  const leftOver = [keys.queueTimeout(id), keys.checkpoint(id), keys.progress(id), keys.after(id)];
+  return { success: [...success, ...deleteOutcome(space, task, record), ...leftOver.map((key) => deleteOp(key))] };
+}
+
+export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Finishing, now: number): Writes | null {
+  const { keys } = space;
+  const { id, holder } = task;
+  const { record, lease, archive, parent, result, effects } = event;
+  if (record.state === "done" && holder === undefined) return null;
+  const chunks: RequestOp[] = [];
+  const putInput = (at: number, part: ByteString): number =>
+    chunks.push(putOp(keys.inputChunks(open.messageId) + hex(at, 4), part, lease));
+  const whole = { ...event.history, finishedAt: event.history.finishedAt ?? now, stepBytes: archive?.stepBytes };
+  const history = retained(whole, record.state === "failed", open.messageId, putInput);
+  const success = deleteUnfinished(space, task, open);
+  const inline = record.state === "done" ? encodeJson({ ...record, history }) : null;
+  if (inline !== null && inline.length <= MAX_INLINE_BYTES) {
+    success.push(putOp(keys.record(id), inline, lease));
+  } else {
+    success.push(putOp(keys.record(id), encodeJson(record), lease));
+    success.push(putOp(keys.history(record.state, id), encodeHistory(history), lease));
+  }
+  if (result !== undefined) {
+    const maxBytes = notStoredOf(result) === null ? MAX_VALUE_BYTES - (effects?.bytes ?? 0) : result.length;
+    const split = splitValue(keys.result(id), result, generationOf(holder?.fence ?? 0n), maxBytes);
+    for (const [key, value] of split.chunks) chunks.push(putOp(key, value, lease));
+    success.push(putOp(keys.result(id), split.head, lease));
+  }
+  // The holder knows whether the task was sent messages.
+  success.push(
+    ...(effects?.operations ?? []),
+    ...(archive?.commit ?? (holder === undefined ? discardOps(keys, id) : [])),
+  );
+  chunks.push(...(archive?.chunks ?? []));
+  const cause = history.errors?.at(-1)?.error;
+  const report = reportWrites(parent, id, () => childOutcome(id, record, now, { result, cause }), holder);
+  success.push(...report.commit);
+  const writes = { compare: archive?.unchanged ?? [], success, chunks, parentChunks: report.largeResult };
+  return holder === undefined ? writes : { ...writes, attempt: "deleted" };
+}
+
+/** Returns the part of a history that is kept. Calls `putChunk` for each part of a large input that is. */
+function retained(
+  history: History,
+  isFailed: boolean,
+  messageId: ByteString,
+  putChunk: (at: number, part: ByteString) => unknown,
+): History {
+  const { input = "", after } = history;
+  if (input.length > MAX_INPUT_BYTES || byteStringOfText(input).length > MAX_INPUT_BYTES) {
+    const bytes = isFailed ? byteStringOfText(input) : "";
+    const count = Math.ceil(bytes.length / CHUNK_BYTES);
+    for (let at = 0; at < count; at++) putChunk(at, bytes.slice(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES));
+    history = { ...history, input: undefined, chunks: isFailed ? { messageId, count } : undefined };
+  }
+  if (isFailed) return { ...history, run: history.run ?? messageId };
+  if (history.trace === undefined && history.run === undefined && after === undefined) return history;
+  let bytes = 0;
+  const fits = (reference: TaskReference): boolean => (bytes += encodeJson(reference).length) <= MAX_DEPENDENCY_BYTES;
+  return { ...history, trace: undefined, run: undefined, after: after?.filter(fits) };
+}

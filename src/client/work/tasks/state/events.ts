@@ -1,0 +1,101 @@
+/** The events in a task's life, and what `transition` returns for one. */
+import type { ByteString, Compare, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { Effects } from "./effects.ts";
+import type { FinishedRecord, History, Join, Suspension, TaskLocation, TaskReference } from "./record.ts";
+import type { ArchiveWrites } from "./step-archive.ts";
+
+/** A task fails unless it starts within `ms`, after which the lease expires. */
+export interface Deadline {
+  readonly ms: number;
+  readonly lease: LeaseId;
+}
+
+export interface Submission {
+  readonly type: "submit";
+  readonly location: TaskLocation;
+  readonly parent: TaskReference | undefined;
+  readonly after: readonly TaskReference[];
+  readonly join: Join;
+  readonly deadline?: Deadline | undefined;
+}
+
+export interface Suspending {
+  readonly type: "suspend";
+  readonly suspension: Suspension;
+  /** The holder has read everything that reached the task's inbox up to this revision. */
+  readonly seenRevision: number;
+  /** Whether its worker has seen a notice. Deleting a range is slow in a batch, and a resumer acts on any other notice. */
+  readonly hasNotices: boolean;
+}
+
+export interface Rescheduling {
+  readonly type: "reschedule";
+  readonly delayMs: number | undefined;
+  readonly priority: number | undefined;
+  readonly deadline?: Deadline | undefined;
+}
+
+export interface Finishing {
+  readonly type: "finish";
+  readonly record: FinishedRecord;
+  readonly history: History;
+  /** Retains the outcome. */
+  readonly lease: LeaseId;
+  /** Null if the task has no steps or messages to keep. */
+  readonly archive: ArchiveWrites | null;
+  /** The task that gets the outcome. */
+  readonly parent: TaskReference | undefined;
+  /** The result, if the record does not hold it. */
+  readonly result?: ByteString | undefined;
+  readonly effects?: Pick<Effects, "operations" | "bytes"> | undefined;
+}
+
+export type TaskEvent =
+  | Submission
+  /** Precedes a submission, which cannot be repeated if a lease has expired. */
+  | { readonly type: "setDeadline"; readonly deadline: Deadline }
+  /** Its dependencies have finished. */
+  | { readonly type: "unblock" }
+  /** The delay of a task with a limit key has ended. The queue itself promotes the other tasks. */
+  | { readonly type: "promote" }
+  | { readonly type: "admit"; readonly takesSlot: boolean; readonly isRated: boolean }
+  /** A more urgent task needs its slot. */
+  | { readonly type: "preempt" }
+  /** Its reservation in the rate window is used or given up. */
+  | { readonly type: "useSlot"; readonly keepsSlot: boolean }
+  /** Its key's rate window is full. */
+  | { readonly type: "defer" }
+  | { readonly type: "recordStart"; readonly at: number; readonly lease: LeaseId }
+  | { readonly type: "checkpoint"; readonly value: ByteString; readonly number: number }
+  | { readonly type: "progress"; readonly value: ByteString }
+  /** Precedes its first step. */
+  | { readonly type: "beginSteps" }
+  | { readonly type: "retry"; readonly delayMs: number }
+  | { readonly type: "snooze"; readonly delayMs: number }
+  | Suspending
+  /** Something has arrived that it waits for. */
+  | { readonly type: "resume" }
+  | Rescheduling
+  | { readonly type: "requestCancellation" }
+  | Finishing
+  /** `parent` is told that its child no longer exists. */
+  | { readonly type: "remove"; readonly parent?: TaskReference | undefined };
+
+/** The conditions and writes of a transition. */
+export interface Change {
+  readonly compare: readonly Compare[];
+  readonly success: readonly RequestOp[];
+  /** Keys to put with an empty value, which notify the workers. Several changes in one transaction share them. */
+  readonly wakeKeys: readonly ByteString[];
+  /** Must be written first, each in its own request and under the same conditions. */
+  readonly chunks?: readonly RequestOp[];
+  /** Like `chunks`, but in the parent's keys. The first must be unchanged at the commit, because a retry deletes them. */
+  readonly parentChunks?: readonly (readonly [key: ByteString, value: ByteString])[];
+  /** For a submission: where its message goes, if the queue must not enqueue it. */
+  readonly messageKey?: ByteString;
+  /** Set if the holder's claim ends: what becomes of the attempt's count, which the queue writes. */
+  readonly attempt?: "counted" | "uncounted" | "deleted";
+}
+
+/** A `Change` without the conditions that `Task.unchanged` has. */
+export type Writes = Pick<Change, "success"> & Partial<Change>;

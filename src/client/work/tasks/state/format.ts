@@ -1,0 +1,192 @@
+/**
+ * Converts between the plain fields of `record.ts` and the stored forms of every release. No other file knows the stored
+ * names, or these encodings, which are read but no longer written:
+ *
+ *     `hidden` in a record        its due time and limit key; the task has steps
+ *     `hidden` in a history       its input
+ *     `messageId` in `g/j/`       in place of `token`
+ *     negative `attempts`         the job's input is a codec's output; 0 means the type's limit
+ *     `!` before a checkpoint     it is a codec's output
+ *     an empty cancellation       it applies to any message of the task
+ */
+import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.ts";
+import { decodeJson } from "../../../kv/codec.ts";
+import { malformed } from "../../../kv/errors.ts";
+import { comparison } from "../../../kv/requests.ts";
+import { decodeStored, type Envelope, encodeStored } from "../../queue/envelope.ts";
+import { hiddenPartition, isHidden, visiblePartition } from "../../queue/layout.ts";
+import type { MessageLocation } from "../../queue/new-message.ts";
+import {
+  type Blocked,
+  encodeJson,
+  type History,
+  type Job,
+  type OpenRecord,
+  type TaskLocation,
+  type TaskRecord,
+} from "./record.ts";
+
+/** The message header that holds the ID of a task with a limit key, because its payload may be in chunks. */
+export const TASK_HEADER = "task";
+/** The message header that marks a task whose admission wrote a slot as its reservation in the rate window. */
+export const RATE_HEADER = "rate";
+
+type Stored<Fields> = Omit<Fields, "partition" | "hasSteps" | "messageId"> & {
+  readonly lane: number;
+  readonly token: ByteString;
+};
+
+/** Returns the queue's partition for a task's message. Tasks with steps have their own. */
+export function storedPartition({ partition, hasSteps }: TaskLocation): number {
+  return hasSteps ? hiddenPartition(partition) : partition;
+}
+
+export function locationOf({ partition, ...others }: MessageLocation, key: string | undefined): TaskLocation {
+  return { ...others, partition: visiblePartition(partition), hasSteps: isHidden(partition), key };
+}
+
+function decodeLocation<Fields>({ lane, token, ...others }: Stored<Fields>): Fields {
+  return { ...others, partition: visiblePartition(lane), hasSteps: isHidden(lane), messageId: token } as Fields;
+}
+
+/** `state` comes first; see `isOpenAt`. */
+export function encodeOpen(record: Omit<OpenRecord, "state">): ByteString {
+  const { priority, messageId: token, dueMs, waits, reason, errors, parent, key } = record;
+  const lane = storedPartition(record);
+  return encodeJson({ state: "open", lane, priority, token, dueMs, waits, reason, errors, parent, key });
+}
+
+/** Holds if the record at `key` exists and is open. Records start with their state, and "open" sorts after the others. */
+export function isOpenAt(key: ByteString): Compare {
+  return comparison(key, { value: '{"state":"o' }, ">");
+}
+
+/** @throws QuorateError `MALFORMED` */
+export function decodeRecord(key: ByteString, value: ByteString): TaskRecord {
+  const record = decodeJson(key, value) as Partial<TaskRecord> | null;
+  switch (record?.state) {
+    case "open": {
+      const { hidden, ...stored } = record as Stored<OpenRecord> & { readonly hidden?: object };
+      const open = decodeLocation<OpenRecord>(stored);
+      return hidden === undefined ? open : { ...open, ...hidden, hasSteps: true };
+    }
+    case "done":
+    case "failed":
+    case "cancelled":
+      return record as TaskRecord;
+    default:
+      throw malformed(`the task at ${key}`);
+  }
+}
+
+export function encodeBlocked(blocked: Blocked): ByteString {
+  const { priority, messageId: token, dueMs, key, join } = blocked;
+  const after = blocked.after.map(({ type, id }) => ({ type, id }));
+  return encodeJson({ lane: storedPartition(blocked), priority, token, dueMs, after, join, key });
+}
+
+/** @throws QuorateError `MALFORMED` */
+export function decodeBlocked(key: ByteString, value: ByteString): Blocked {
+  const stored = decodeJson(key, value) as (Stored<Blocked> & { readonly messageId?: string }) | null;
+  const token = stored?.token ?? stored?.messageId;
+  if (stored === null || !Array.isArray(stored.after) || typeof token !== "string")
+    throw malformed(`the task at ${key}`);
+  return decodeLocation<Blocked>({ ...stored, token });
+}
+
+type StoredHistory = Omit<History, "chunks"> & {
+  readonly chunks?: { readonly token: ByteString; readonly count: number } | undefined;
+};
+
+export function encodeHistory({ chunks, ...others }: History): ByteString {
+  const stored = chunks && { token: chunks.messageId, count: chunks.count };
+  return encodeJson({ ...others, chunks: stored } satisfies StoredHistory);
+}
+
+export function decodeHistory(kv: KeyValue | undefined): History {
+  const stored = kv && (decodeJson(kv.key, kv.value) as (StoredHistory & { readonly hidden?: StoredHistory }) | null);
+  const { hidden, ...visible } = stored ?? {};
+  const { chunks, ...history }: StoredHistory = { ...visible, ...hidden };
+  return {
+    ...history,
+    attempts: attemptsOf(history),
+    chunks: chunks && { messageId: chunks.token, count: chunks.count },
+  };
+}
+
+/** Returns a job's own attempt limit, or undefined if the type's limit applies. */
+export function attemptsOf({ attempts = 0 }: Pick<Job, "attempts">): number | undefined {
+  return Math.abs(attempts) || undefined;
+}
+
+/**
+ * Returns the stored form of a checkpoint's value.
+ * @throws QuorateError `MALFORMED`
+ */
+export function parseCheckpoint(key: ByteString, value: ByteString): unknown {
+  return decodeJson(key, value.startsWith("!") ? value.slice(1) : value);
+}
+
+/** Whether the value of a cancellation request refers to this message. */
+export function cancels(request: ByteString | undefined, messageId: ByteString): boolean {
+  return request === messageId || request === "";
+}
+
+export function encodeSlot(location: TaskLocation): ByteString {
+  return `${storedPartition(location)}/${location.priority}/${location.messageId}`;
+}
+
+/** Returns where the message of a slot's task is. A rate-limited start clears that. */
+export function decodeSlot({ value }: KeyValue): MessageLocation | null {
+  const [partition, priority, messageId] = value.split("/");
+  return messageId === undefined ? null : { partition: Number(partition), priority: Number(priority), messageId };
+}
+
+/** Whether nothing has happened to a task since its admission, which writes its slot and its message together. */
+export function isOnlyAdmitted(slot: KeyValue, message: Pick<KeyValue, "createRevision">): boolean {
+  return slot.modRevision === message.createRevision;
+}
+
+export function encodeStartTime(fence: bigint, at: number): ByteString {
+  return `${fence} ${at}`;
+}
+
+/** Returns when the attempt of this claim started, in Unix milliseconds, if that was stored. */
+export function decodeStartTime(kv: KeyValue | undefined, claim: KeyValue): number | undefined {
+  const [fence, at] = (kv?.value ?? "").split(" ").map(Number);
+  return fence === claim.createRevision ? at : undefined;
+}
+
+/** What the envelope of a task's message says. */
+export interface MessageFields {
+  readonly partition: number;
+  readonly priority: number;
+  /** When the task entered the queue, in Unix milliseconds, unless a delay has ended since. */
+  readonly readyAt: number;
+  /** Whether it has left the queue by a snooze or a suspension since its last admission. */
+  readonly hasYielded: boolean;
+  readonly isRated: boolean;
+}
+
+type TaskEnvelope = Envelope & { readonly r?: number | undefined; readonly s?: 1 | undefined };
+
+export function fieldsOf({ l, p, at, r = at, s, h }: TaskEnvelope): MessageFields {
+  return { partition: l, priority: p, readyAt: r, hasYielded: s === 1, isRated: h?.[RATE_HEADER] !== undefined };
+}
+
+/**
+ * Returns a stored message with changed fields.
+ * @throws QuorateError `MALFORMED`
+ */
+export function withFields(
+  { key, value }: Pick<KeyValue, "key" | "value">,
+  fields: Partial<MessageFields>,
+): ByteString {
+  const stored = decodeStored(key, value);
+  const old: TaskEnvelope = stored.envelope;
+  const { partition: l = old.l, priority: p = old.p, readyAt: r = old.r, hasYielded = old.s === 1, isRated } = fields;
+  const { [RATE_HEADER]: _, ...headers } = old.h ?? {};
+  const h = isRated === undefined ? {} : { h: isRated ? { ...headers, [RATE_HEADER]: "" } : headers };
+  const envelope: TaskEnvelope = { ...old, l, p, ...h, r, s: hasYielded ? 1 : undefined };
+  return encodeStored({ envelope, payload: stored.payload });
+}

@@ -1,0 +1,36 @@
+/** Checks that only the transitions write a task's keys, and that they do no I/O. */
+import assert from "node:assert/strict";
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+
+const TASKS = join(import.meta.dirname, "..");
+
+/** The files outside `state/` that build writes, with what they write. */
+const OTHER_WRITERS = {
+  "changes/mailbox.ts": "a message in a task's inbox",
+  "changes/restore.ts": "the steps of a task that is retried",
+  "limits/key-limiter.ts": "the backlog marker of a limit key",
+  "limits/rate-window.ts": "the rate counter of a limit key",
+  "steps/late-work.ts": "the delay of a suspension, among the steps",
+  "steps/step-log.ts": "steps",
+  "worker/attempt.ts": "the application's keys, through the guard",
+  "worker/finish.ts": "the chunks that a transition has returned for the parent",
+  "worker/resumer.ts": "the deletion of notices",
+};
+
+function filesMatching(pattern) {
+  const sources = globSync("**/*.ts", { cwd: TASKS }).filter((file) => !file.endsWith(".test.ts"));
+  const matching = sources.filter((file) => pattern.test(readFileSync(join(TASKS, file), "utf8")));
+  return matching.map((file) => file.replaceAll("\\", "/"));
+}
+
+test("outside state/, only the listed files build writes", () => {
+  const writers = filesMatching(/\b(putOp|deleteOp|deletePrefixOp)\b/).filter((file) => !file.startsWith("state/"));
+  assert.deepEqual(new Set(writers), new Set(Object.keys(OTHER_WRITERS)));
+});
+
+test("state/ has no promise, store or clock", () => {
+  const impure = filesMatching(/\b(Promise<|Store\b|Clock\b|wallClock)/).filter((file) => file.startsWith("state/"));
+  assert.deepEqual(impure, []);
+});

@@ -1,0 +1,342 @@
+/**
+ * The life cycle of a task, as one pure function from a task and an event to conditions and writes. Other modules read,
+ * call `transition` and commit. The queue alone claims a message, counts its attempts and promotes it from `d/`.
+ *
+ *     submit ─▶ dependencies ─unblock─▶ delay ─promote─▶ limits ─admit─▶ queue ─(claim)─▶ held ─finish─▶ finished
+ *               j/                      d/, l/           v/   ◀─preempt─ m/   ◀─(release)─ │               │
+ *                                         ▲               ▲                                │       submit (a retry),
+ *                                         │               └─────────────defer──────────────┤       remove, expiry
+ *                                         └────────────retry, snooze, suspend──────────────┘
+ *
+ * A task skips the places that do not apply to it. Dependencies come before the delay, because their results could expire
+ * during it. A retry keeps its slot, and so returns straight to the queue. `resume` and `reschedule` end a delay early. A
+ * task that no worker holds can also be finished, removed, or replaced by a debounced submission.
+ *
+ * Invariants: the message of an unfinished task is under exactly one key, which its record determines, and a finished task
+ * has only its outcome (`endings.ts`).
+ */
+
+import type { ByteString, RequestOp, TxnRequest } from "../../../../shared/wire/kv.ts";
+import { comparison, deleteOp, deletePrefixOp, isAbsent, prefixEnd, putOp } from "../../../kv/requests.ts";
+import { deleteOutcome, deleteUnfinished, finish, remove } from "./endings.ts";
+import type { Change, Deadline, Rescheduling, Submission, Suspending, TaskEvent, Writes } from "./events.ts";
+import {
+  decodeBlocked,
+  encodeBlocked,
+  encodeOpen,
+  encodeSlot,
+  encodeStartTime,
+  isOnlyAdmitted,
+  type MessageFields,
+  storedPartition,
+  withFields,
+} from "./format.ts";
+import { encodeLimitKey } from "./keys.ts";
+import { generationOf, splitValue } from "./large-value.ts";
+import { encodeJson, MAX_LISTED_WAITS, type OpenRecord, type TaskLocation } from "./record.ts";
+import { claimKeyOf, type KeySpace, type Position, type Task } from "./stage.ts";
+
+const UNCLAIMED = ["dependencies", "delay", "limits", "queue"] as const;
+
+/** The positions in which each event can happen. */
+export const FROM: Readonly<Record<TaskEvent["type"], readonly Position[]>> = {
+  submit: ["absent", "finished", "dependencies", "delay"],
+  setDeadline: ["absent"],
+  unblock: ["dependencies"],
+  promote: ["delay"],
+  admit: ["limits"],
+  preempt: ["queue"],
+  useSlot: ["held"],
+  defer: ["held"],
+  recordStart: ["held"],
+  checkpoint: ["held"],
+  progress: ["held"],
+  beginSteps: ["held"],
+  retry: ["held"],
+  snooze: ["held"],
+  suspend: ["held"],
+  resume: ["delay"],
+  reschedule: UNCLAIMED,
+  requestCancellation: [...UNCLAIMED, "claimed"],
+  finish: [...UNCLAIMED, "held"],
+  remove: [...UNCLAIMED, "finished"],
+};
+
+/**
+ * Returns null if the event does not apply to the task.
+ * @param now in Unix milliseconds
+ */
+export function transition(space: KeySpace, task: Task, event: TaskEvent, now: number): Change | null {
+  if (!FROM[event.type].includes(task.position)) return null;
+  const writes = writesOf(space, task, event, now);
+  if (writes === null) return null;
+  const { compare, wakeKeys = [] } = writes;
+  return { ...writes, compare: compare === undefined ? task.unchanged : [...task.unchanged, ...compare], wakeKeys };
+}
+
+/** Returns changes of different tasks as one transaction. */
+export function requestOf(...changes: readonly Change[]): TxnRequest {
+  const wakeUps = [...new Set(changes.flatMap(({ wakeKeys }) => wakeKeys))].map((key) => putOp(key, ""));
+  const success = [...changes.flatMap((change) => change.success), ...wakeUps];
+  return { compare: changes.flatMap(({ compare }) => compare), success, failure: [] };
+}
+
+function writesOf(space: KeySpace, task: Task, event: TaskEvent, now: number): Writes | null {
+  const { id, record, message } = task;
+  if (event.type === "submit") return submit(space, task, event, now);
+  if (event.type === "setDeadline") return { success: deadlineOps(space, id, event.deadline) };
+  if (event.type === "remove") return remove(space, task, event.parent, now);
+  if (record?.state !== "open") return null;
+  if (event.type === "finish") return finish(space, task, record, event, now);
+  if (event.type === "requestCancellation") return { success: [putOp(space.keys.cancellation(id), record.messageId)] };
+  return message === undefined ? null : new OpenTask(space, task, record, message, now).apply(event);
+}
+
+function submit(space: KeySpace, task: Task, event: Submission, now: number): Writes | null {
+  const { keys } = space;
+  const { id, record } = task;
+  const { location, parent, after, join, deadline } = event;
+  if (record?.state === "done" || record?.state === "cancelled") return null;
+  const success = [putOp(keys.record(id), encodeOpen({ ...location, parent })), ...deadlineOps(space, id, deadline)];
+  let target: Partial<Target> = {};
+  if (after.length > 0) {
+    success.push(putOp(keys.blocked(id), encodeBlocked({ ...location, after, join })));
+    target = { messageKey: keys.blockedMessage(id) };
+  } else if (location.key !== undefined) {
+    target = nextTarget(space, location, now);
+  }
+  if (record === null) return { success, ...target };
+  // A transaction cannot both delete and put a key.
+  const rewritten = [target.messageKey, ...success.map((op) => op.type === "put" && op.request.key)];
+  const earlier = record.state === "open" ? deleteUnfinished(space, task, record) : deleteOutcome(space, task, record);
+  const obsolete = earlier.filter((op) => op.type !== "deleteRange" || !rewritten.includes(op.request.key));
+  return { success: [...success, ...obsolete], ...target };
+}
+
+function deadlineOps({ keys }: KeySpace, id: string, deadline: Deadline | undefined): RequestOp[] {
+  return deadline === undefined ? [] : [putOp(keys.queueTimeout(id), encodeJson(deadline.ms), deadline.lease)];
+}
+
+/** Where to put a message, and the keys that notify the workers. */
+interface Target {
+  readonly messageKey: ByteString;
+  readonly wakeKeys: readonly ByteString[];
+}
+
+/** Returns where a message goes if it has no pending dependencies. With a limit key, it must pass the limits. */
+function nextTarget(space: KeySpace, location: TaskLocation, now: number): Target {
+  const { dueMs = 0, key } = location;
+  if (dueMs > now) return delayTarget(space, location, dueMs);
+  return key === undefined ? queueTarget(space, location) : limitsTarget(space, location, key);
+}
+
+function delayTarget({ keys, layout }: KeySpace, { partition, messageId, key }: TaskLocation, dueMs: number): Target {
+  return key === undefined
+    ? { messageKey: layout.delayed(dueMs, messageId), wakeKeys: [layout.wake(partition)] }
+    : { messageKey: keys.delayedKeyed(dueMs, encodeLimitKey(key), messageId), wakeKeys: [keys.delayMarker] };
+}
+
+function limitsTarget({ keys }: KeySpace, { priority, messageId }: TaskLocation, key: string): Target {
+  const limitKey = encodeLimitKey(key);
+  return { messageKey: keys.keyedMessage(limitKey, priority, messageId), wakeKeys: [keys.backlogMarker(limitKey)] };
+}
+
+function queueTarget({ layout }: KeySpace, location: TaskLocation): Target {
+  const messageKey = layout.message(storedPartition(location), location.priority, location.messageId);
+  return { messageKey, wakeKeys: [layout.wake(location.partition)] };
+}
+
+type Move = Exclude<
+  TaskEvent,
+  { readonly type: "submit" | "setDeadline" | "remove" | "finish" | "requestCancellation" }
+>;
+
+/** The transitions that keep a task unfinished. */
+class OpenTask {
+  readonly #space: KeySpace;
+  readonly #task: Task;
+  readonly #record: OpenRecord;
+  readonly #message: NonNullable<Task["message"]>;
+  readonly #now: number;
+
+  constructor(space: KeySpace, task: Task, record: OpenRecord, message: NonNullable<Task["message"]>, now: number) {
+    [this.#space, this.#task, this.#record, this.#message, this.#now] = [space, task, record, message, now];
+  }
+
+  apply(event: Move): Writes | null {
+    const [space, record, now] = [this.#space, this.#record, this.#now];
+    const { keys } = space;
+    const { id, blocked, slot, holder } = this.#task;
+    const { key } = record;
+    switch (event.type) {
+      case "unblock": {
+        if (blocked === undefined) return null;
+        const putAfter = putOp(keys.after(id), encodeJson(decodeBlocked(blocked.key, blocked.value).after));
+        return this.#move(nextTarget(space, record, now), {}, deleteOp(blocked.key), putAfter);
+      }
+      case "promote":
+        if (key === undefined || !this.#message.key.startsWith(keys.allDelayedKeyed)) return null;
+        return this.#move(limitsTarget(space, record, key), {});
+      case "admit": {
+        const putSlot = event.takesSlot ? this.#slotKeys.map((each) => putOp(each, encodeSlot(record))) : [];
+        const fields = { hasYielded: false, ...(event.isRated && { isRated: true }) };
+        return this.#move(queueTarget(space, record), fields, ...putSlot);
+      }
+      case "preempt": {
+        if (key === undefined || slot === undefined) return null;
+        const compare = [isAbsent(claimKeyOf(space, record))];
+        return { ...this.#move(limitsTarget(space, record, key), {}, deleteOp(slot.key)), compare };
+      }
+      case "useSlot":
+        if (slot === undefined) return null;
+        return {
+          compare: [comparison(slot.key, { modRevision: slot.modRevision })],
+          success: [event.keepsSlot ? putOp(slot.key, "") : deleteOp(slot.key)],
+        };
+      case "defer":
+        if (key === undefined) return null;
+        return this.#release(this.#move(limitsTarget(space, record, key), { isRated: false }), "uncounted");
+      case "recordStart":
+        return { success: [putOp(keys.startTime(id), encodeStartTime(holder?.fence ?? 0n, event.at), event.lease)] };
+      case "checkpoint":
+        return this.#checkpoint(event.value, generationOf(holder?.fence ?? 0n, event.number));
+      case "progress":
+        return { success: [putOp(keys.progress(id), event.value)] };
+      case "beginSteps": {
+        if (record.hasSteps) return null;
+        const next = { ...record, hasSteps: true };
+        const { messageKey } = queueTarget(space, next);
+        const value = withFields(this.#message, { partition: storedPartition(next) });
+        return { success: [deleteOp(this.#message.key), putOp(messageKey, value), this.#put(next)] };
+      }
+      case "retry": {
+        const next = event.delayMs === 0 ? record : { ...record, dueMs: now + event.delayMs };
+        const target = nextTarget(space, { ...next, key: undefined }, now);
+        return this.#release(this.#move(target, {}, this.#put(next)), "counted");
+      }
+      case "snooze": {
+        // Even a delay of 0 leaves the queue, so that the task lines up behind those that are waiting.
+        const dueMs = now + event.delayMs;
+        const move = this.#move(delayTarget(space, record, dueMs), this.#yielded, this.#put({ ...record, dueMs }));
+        return this.#release(move, "uncounted");
+      }
+      case "suspend":
+        return this.#suspend(event);
+      case "resume": {
+        const { waits: _, dueMs: __, ...next } = record;
+        if (record.waits === undefined) return null;
+        return this.#move(nextTarget(space, next, now), {}, this.#put(next), deletePrefixOp(keys.notices(id)));
+      }
+      case "reschedule":
+        return this.#reschedule(event);
+    }
+  }
+
+  get #slotKeys(): readonly ByteString[] {
+    const { key } = this.#record;
+    return key === undefined ? [] : [this.#space.keys.slot(encodeLimitKey(key), this.#task.id)];
+  }
+
+  /** Lets the limiter alternate between tasks that keep returning and those that have waited longest. */
+  get #yielded(): Partial<MessageFields> {
+    return this.#record.key === undefined ? {} : { hasYielded: true };
+  }
+
+  #put(record: OpenRecord): RequestOp {
+    return putOp(this.#space.keys.record(this.#task.id), encodeOpen(record));
+  }
+
+  #value(messageKey: ByteString, fields: Partial<MessageFields>): ByteString {
+    const { readyMessages } = this.#space.keys;
+    const entersQueue = messageKey.startsWith(readyMessages) && !this.#message.key.startsWith(readyMessages);
+    if (entersQueue) fields = { ...fields, readyAt: this.#now };
+    return Object.keys(fields).length === 0 ? this.#message.value : withFields(this.#message, fields);
+  }
+
+  #move({ messageKey, wakeKeys }: Target, fields: Partial<MessageFields>, ...others: RequestOp[]): Writes {
+    const { key } = this.#message;
+    const value = this.#value(messageKey, fields);
+    if (key !== messageKey) return { success: [deleteOp(key), putOp(messageKey, value), ...others], wakeKeys };
+    return { success: value === this.#message.value ? others : [putOp(key, value), ...others], wakeKeys };
+  }
+
+  /** Ends the holder's claim. Only a retry, whose attempt is counted, keeps the task's slot. */
+  #release(writes: Writes, attempt: "counted" | "uncounted"): Writes {
+    const { id, holder } = this.#task;
+    const obsolete = [
+      ...(attempt === "counted" ? [] : this.#slotKeys),
+      ...(holder?.mayHave.startTime === true ? [this.#space.keys.startTime(id)] : []),
+    ];
+    return { ...writes, success: [...writes.success, ...obsolete.map((key) => deleteOp(key))], attempt };
+  }
+
+  #checkpoint(value: ByteString, generation: ByteString): Writes {
+    const { id, holder } = this.#task;
+    const [key, prefix] = [this.#space.keys.checkpoint(id), this.#space.keys.checkpointChunks(id)];
+    const { head, chunks } = splitValue(key, value, generation);
+    const earlier = holder?.mayHave.checkpointChunks === true ? [deleteOp(prefix, prefix + generation)] : [];
+    return { success: [putOp(key, head), ...earlier], chunks: chunks.map((chunk) => putOp(...chunk)) };
+  }
+
+  /** The transaction looks for a notice that the holder has not seen, or a cancellation, and then makes the task due at once. */
+  #suspend({ suspension, seenRevision, hasNotices }: Suspending): Writes {
+    const [space, record] = [this.#space, this.#record];
+    const { id } = this.#task;
+    const notices = space.keys.notices(id);
+    const compare = [isAbsent(space.keys.cancellation(id))];
+    if (suspension.waits.some(({ kind }) => kind !== "sleep") || suspension.waits.length === MAX_LISTED_WAITS) {
+      compare.push(comparison(notices, { modRevision: seenRevision + 1 }, "<", prefixEnd(notices)));
+    }
+    const value = this.#value("", this.#yielded);
+    const delay = (next: OpenRecord & { readonly dueMs: number }): RequestOp[] => [
+      putOp(delayTarget(space, next, next.dueMs).messageKey, value),
+      this.#put(next),
+    ];
+    const request = {
+      compare,
+      success: delay({ ...record, ...suspension }),
+      failure: delay({ ...record, dueMs: this.#now }),
+    };
+    const success: RequestOp[] = [deleteOp(this.#message.key), { type: "txn", request }];
+    if (hasNotices) success.push(deletePrefixOp(notices));
+    return this.#release({ success, wakeKeys: delayTarget(space, record, 0).wakeKeys }, "uncounted");
+  }
+
+  #reschedule({ delayMs, priority = this.#record.priority, deadline }: Rescheduling): Writes | null {
+    const { dueMs: oldDueMs, ...others } = this.#record;
+    // The waits of a suspended task decide when it resumes.
+    if (this.#task.cancellation !== undefined || (others.waits !== undefined && delayMs !== undefined)) return null;
+    const dueMs = delayMs === undefined ? oldDueMs : delayMs > 0 ? this.#now + delayMs : undefined;
+    const writes = this.#moveTo({ ...others, priority, ...(dueMs !== undefined && { dueMs }) });
+    return { ...writes, success: [...writes.success, ...deadlineOps(this.#space, this.#task.id, deadline)] };
+  }
+
+  #moveTo(next: OpenRecord): Writes {
+    const [space, message, now] = [this.#space, this.#message, this.#now];
+    const { blocked, slot, position } = this.#task;
+    const fields = next.priority === this.#record.priority ? {} : { priority: next.priority };
+    if (blocked !== undefined) {
+      const putBlocked = putOp(
+        blocked.key,
+        encodeBlocked({ ...decodeBlocked(blocked.key, blocked.value), dueMs: undefined, ...next }),
+      );
+      return { success: [putOp(message.key, this.#value(message.key, fields)), this.#put(next), putBlocked] };
+    }
+    const withSlot = nextTarget(space, { ...next, key: undefined }, now);
+    if (position === "queue" && withSlot.messageKey === message.key) return { success: [this.#put(next)] };
+    // A task that waits for a retry keeps its slot. One that was only admitted passes its key's limits again.
+    const keepsSlot = slot !== undefined && !isOnlyAdmitted(slot, message);
+    const target = keepsSlot ? withSlot : nextTarget(space, next, now);
+    if (target.messageKey === message.key) {
+      if (fields.priority === undefined) return { success: [this.#put(next)] };
+      // A promotion in flight compares only the create revision, and would restore the old priority. So the key must change.
+      if (position === "delay" && next.dueMs !== undefined) return this.#moveTo({ ...next, dueMs: next.dueMs + 1 });
+    }
+    return this.#move(
+      target,
+      fields,
+      this.#put(next),
+      ...(slot === undefined || keepsSlot ? [] : [deleteOp(slot.key)]),
+    );
+  }
+}
