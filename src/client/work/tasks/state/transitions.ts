@@ -160,7 +160,11 @@ class OpenTask {
   readonly #now: number;
 
   constructor(space: KeySpace, task: Task, record: OpenRecord, message: NonNullable<Task["message"]>, now: number) {
-    [this.#space, this.#task, this.#record, this.#message, this.#now] = [space, task, record, message, now];
+    this.#space = space;
+    this.#task = task;
+    this.#record = record;
+    this.#message = message;
+    this.#now = now;
   }
 
   apply(event: Move): Writes | null {

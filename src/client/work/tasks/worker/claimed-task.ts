@@ -7,7 +7,7 @@ import { byKey } from "../../../kv/multi-read.ts";
 import { getOp, rangeRequest } from "../../../kv/requests.ts";
 import type { AttemptRules } from "../../queue/attempt-count.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import { encodeStored } from "../../queue/envelope.ts";
+import { encodeStored, type Stored } from "../../queue/envelope.ts";
 import { hiddenPartition, isHidden } from "../../queue/layout.ts";
 import type { Change, Finishing, TaskEvent } from "../state/events.ts";
 import { attemptsOf, cancels, decodeRecord, locationOf, parseCheckpoint } from "../state/format.ts";
@@ -35,6 +35,23 @@ import type { Resumer } from "./resumer.ts";
 /** Returns how a task's attempts are recorded. `job` is null if another program stored that as a message. */
 export function attemptRulesOf(job: Job | null, defaultAttempts: number): AttemptRules {
   return { lastAttempt: attemptsOf(job ?? {}) ?? defaultAttempts, hasStartDeadline: job?.queueMs !== undefined };
+}
+
+/** Encodes the message only for a transition that moves it. */
+class HeldMessage {
+  readonly key: ByteString;
+  readonly createRevision: number;
+  readonly #stored: Stored;
+
+  constructor({ key, createRevision, stored }: Delivery<Job>["stored"]) {
+    this.key = key;
+    this.createRevision = createRevision;
+    this.#stored = stored;
+  }
+
+  get value(): ByteString {
+    return encodeStored(this.#stored);
+  }
 }
 
 export class ClaimedTask {
@@ -87,11 +104,11 @@ export class ClaimedTask {
 
   #taskWith(reason: string | undefined): Task {
     const { value, stored, fence, hasRunBefore } = this.delivery;
-    const { key, createRevision, messageId } = stored;
+    const { messageId } = stored;
     const { l: partition, p: priority } = stored.stored.envelope;
     const location = locationOf({ partition, priority, messageId }, value.key);
     const record = { state: "open", ...location, reason, errors: this.#history.errors, parent: value.parent } as const;
-    const message = { key, createRevision, value: encodeStored(stored.stored) };
+    const message = new HeldMessage(stored);
     const holder = { fence, hasRunBefore, mayHave: this.#mayHave };
     return { id: value.id, position: "held", record, message, unchanged: [], holder };
   }
