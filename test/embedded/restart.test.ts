@@ -204,3 +204,15 @@ describe("a second start() in one process", { timeout: 120_000 }, () => {
     assert.equal((await second.kv.get("a"))?.value, "1");
   });
 });
+
+test("close() and start() do not extend a lease", { timeout: 300_000 }, async () => {
+  const options = { dataDir: join(folder, "lease") };
+  await using first = await start(options);
+  const { id } = await first.store.grantLease(600);
+  const hasAged = async () => assert.ok((await first.store.leaseState(id, false)).ttlSeconds < 598);
+  await eventually("two seconds pass", hasAged, { withinMs: 10_000 });
+  await first.close();
+  await using second = await start(options);
+  const { ttlSeconds } = await second.store.leaseState(id, false);
+  assert.ok(ttlSeconds > 0 && ttlSeconds <= 598, `${ttlSeconds} s left`);
+});

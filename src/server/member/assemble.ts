@@ -38,7 +38,7 @@ import { otherUrls, queryPeers, surveyPeers } from "./query-peers.ts";
 import { reportUntilRepaired } from "./repair/repair-status.ts";
 import { openRepairable, trackRepairability } from "./repair/repairability.ts";
 import type { RunningServer, StartOptions } from "./server.ts";
-import { shutDown, stopReplica, transferLeadershipIfLeader } from "./shutdown.ts";
+import { checkpointLeases, shutDown, stopReplica, transferLeadershipIfLeader } from "./shutdown.ts";
 import { unconfirmedLog } from "./unconfirmed-log.ts";
 
 /** The dependencies that `assemble` needs in addition to the member's options. */
@@ -300,6 +300,7 @@ async function build(
     monitor?.stop();
     stopPublishing();
     stopReporting();
+    await checkpointLeases(running.leasing, clock);
     if (stopOptions.handOver ?? true) await transferLeadershipIfLeader(running, environment);
     joinTransport?.stop();
     await bootstrapId.stop();

@@ -1,18 +1,32 @@
-/** Shuts a member down gracefully: transfers leadership, and stops the member's components in order. */
+/** Shuts a member down gracefully: checkpoints leases, transfers leadership, and stops its components in order. */
 import type { Clock, Logger } from "../../environment.ts";
 import type { PeerTransport } from "../peers/links.ts";
 import type { Storage } from "../persistence/storage.ts";
+import type { Leasing } from "../replica/leasing.ts";
 import type { GroupReplica } from "../replica/replica.ts";
 import type { RunningServer } from "./server.ts";
 
 /** How long a leader waits for a successor before it stops anyway. */
 const LEADERSHIP_TRANSFER_TIMEOUT_MS = 3_000;
+/** How long a leader waits for its last lease checkpoint. Without it, leases only last longer. */
+const CHECKPOINT_TIMEOUT_MS = 1_000;
 
 interface MemberComponents {
   readonly server: Pick<RunningServer, "close">;
   readonly replica: Pick<GroupReplica, "stop">;
   readonly transport: Pick<PeerTransport, "close">;
   readonly storage: Pick<Storage, "finish" | "close">;
+}
+
+/** If this member is the leader, records the remaining time of leases, so that a restart does not extend them. */
+export function checkpointLeases(leasing: Pick<Leasing, "checkpoint">, clock: Clock): Promise<void> {
+  return new Promise((resolve) => {
+    const timeout = clock.after(CHECKPOINT_TIMEOUT_MS, resolve);
+    void leasing.checkpoint().then(() => {
+      timeout.cancel();
+      resolve();
+    });
+  });
 }
 
 /**

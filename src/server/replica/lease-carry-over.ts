@@ -14,7 +14,7 @@ import type { Lease } from "../state-machine/leases.ts";
 /** Keeps a response below the size limit of `PeerRpc`. */
 const LEASES_PER_PAGE = 1_000;
 /** How long a former leader keeps its report, and its successor asks for it. */
-const KEEP_MS = 60_000;
+export const CARRY_OVER_MS = 60_000;
 const RETRY_MS = 1_000;
 
 export interface LeaderPorts {
@@ -80,7 +80,7 @@ export class LeaseCarryOver {
       stored: registry.get(id),
       remainingMs: Math.max(0, Math.ceil(deadline - now)),
     }));
-    this.#report = { epoch, keptUntil: now + KEEP_MS, leases };
+    this.#report = { epoch, keptUntil: now + CARRY_OVER_MS, leases };
   }
 
   tick(): void {
@@ -107,7 +107,7 @@ export class LeaseCarryOver {
     const { clock, keyspace, leaderEpoch, members, requestReport } = this.#ports;
     const previousEpoch = this.#previousEpoch;
     if (previousEpoch === 0 || keyspace().leases.size === 0) return;
-    let until = clock.now() + KEEP_MS;
+    let until = clock.now() + CARRY_OVER_MS;
     const ask = async (member: MemberId): Promise<void> => {
       for (let offset = 0; leaderEpoch() === epoch && clock.now() < until; ) {
         let page: unknown;

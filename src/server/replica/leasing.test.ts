@@ -31,7 +31,7 @@ test("a leader proposes the revocation of an expired lease in its own epoch", ()
   const { state, leasing } = setupLeader();
   state.now = 1_999;
   leasing.tick();
-  assert.deepEqual(state.proposed, []);
+  assert.deepEqual(state.proposed.splice(0), [{ command: "leaseCheckpoint", epoch: 5 }]);
   state.now = 2_000;
   leasing.tick();
   assert.deepEqual(state.proposed, [{ command: "leaseRevoke", epoch: 5 }]);
@@ -57,7 +57,7 @@ test("promote() in a new epoch restarts the TTL of a lease, even if demote() was
   leasing.promote();
   state.now = 3_499;
   leasing.tick();
-  assert.deepEqual(state.proposed, []);
+  assert.deepEqual(state.proposed.splice(0), [{ command: "leaseCheckpoint", epoch: 9 }]);
   state.now = 3_500;
   leasing.tick();
   assert.deepEqual(state.proposed, [{ command: "leaseRevoke", epoch: 9 }]);

@@ -1,6 +1,6 @@
 /**
  * Lease expiry. Only the leader counts down TTLs. It proposes the revocation of expired leases, and checkpoints the
- * remaining TTL of long leases so that a new leader does not restart them from their full TTL. A predecessor that is
+ * remaining TTL of leases so that a new or restarted leader does not give them their full TTL. A predecessor that is
  * still running reports the remaining time of all leases (`lease-carry-over.ts`).
  *
  * The leader serves renewals and time-to-live requests only after confirming its leadership, because a deposed leader
@@ -9,13 +9,15 @@
 import type { QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
-import { clusterCommand } from "../state-machine/command.ts";
+import { clusterCommand, type LeaseCheckpoint } from "../state-machine/command.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
 import { Lessor } from "../state-machine/lessor.ts";
-import type { LeaderPorts, LeaseCarryOver } from "./lease-carry-over.ts";
+import { CARRY_OVER_MS, type LeaderPorts, type LeaseCarryOver } from "./lease-carry-over.ts";
 
 /** Maximum number of revocations proposed per tick. */
 const MAX_EXPIRED_PER_TICK = 100;
+/** A checkpoint counts whole seconds, so an earlier one would record nothing. */
+const SOLE_MEMBER_CHECKPOINT_MS = 1_000;
 
 export interface LeasingPorts extends LeaderPorts {
   /**
@@ -63,7 +65,10 @@ export class Leasing {
     if (epoch === this.#epoch) return;
     this.demote();
     this.#epoch = epoch;
-    this.#lessor.promote(this.#ports.clock.now(), this.#ports.keyspace().leases.list());
+    const { leases, members } = this.#ports.keyspace();
+    // A checkpoint removes its lease from the predecessor's report, so wait for that.
+    const firstCheckpointMs = members.list().length > 1 ? CARRY_OVER_MS : SOLE_MEMBER_CHECKPOINT_MS;
+    this.#lessor.promote(this.#ports.clock.now(), leases.list(), firstCheckpointMs);
     this.#ports.carryOver.fetch(epoch, (id, ms) => this.#lessor.shorten(id, this.#ports.clock.now() + ms));
   }
 
@@ -110,11 +115,16 @@ export class Leasing {
       this.#ports.propose(clusterCommand({ type: "leaseRevoke", id }), epoch, () => {});
     }
     const checkpoints = this.#lessor.checkpoints(now);
-    if (checkpoints.length > 0) {
-      this.#ports.propose(clusterCommand({ type: "leaseCheckpoint", checkpoints }), epoch, (result) => {
-        if (result.type === "error") return;
-        for (const { id, remainingTtl } of checkpoints) this.#checkpointed(id, remainingTtl);
-      });
+    if (checkpoints.length > 0) void this.#proposeCheckpoints(checkpoints);
+  }
+
+  /** Checkpoints the leases that this leader has not renewed, before it stops. Resolves even if that fails. */
+  async checkpoint(): Promise<void> {
+    const now = this.#ports.clock.now();
+    for (const lease of this.#ports.keyspace().leases.list()) this.#lessor.requestCheckpoint(lease, now);
+    while (this.epoch !== 0) {
+      const due = this.#lessor.checkpoints(this.#ports.clock.now());
+      if (due.length === 0 || (await this.#proposeCheckpoints(due)).type === "error") return;
     }
   }
 
@@ -162,19 +172,20 @@ export class Leasing {
    * Clears the lease's checkpoint through the log. A later leader must not count down from a checkpoint that predates
    * an acknowledged renewal.
    */
-  #clearCheckpoint(id: LeaseId): Promise<void> {
-    const command = clusterCommand({ type: "leaseCheckpoint", checkpoints: [{ id, remainingTtl: 0 }] });
-    return new Promise((resolve, reject) => {
-      this.#ports.propose(command, this.#epoch, (result) => {
-        if (result.type === "error") return reject(result.error);
-        this.#checkpointed(id, 0);
-        resolve();
-      });
-    });
+  async #clearCheckpoint(id: LeaseId): Promise<void> {
+    const result = await this.#proposeCheckpoints([{ id, remainingTtl: 0 }]);
+    if (result.type === "error") throw result.error;
   }
 
-  #checkpointed(id: LeaseId, remainingTtl: number): void {
-    this.#lessor.checkpointed(id, remainingTtl, this.#ports.clock.now());
+  #proposeCheckpoints(checkpoints: readonly LeaseCheckpoint[]): Promise<CommandResult> {
+    return new Promise((resolve) => {
+      this.#ports.propose(clusterCommand({ type: "leaseCheckpoint", checkpoints }), this.#epoch, (result) => {
+        resolve(result);
+        if (result.type === "error") return;
+        const now = this.#ports.clock.now();
+        for (const { id, remainingTtl } of checkpoints) this.#lessor.checkpointed(id, remainingTtl, now);
+      });
+    });
   }
 
   /**

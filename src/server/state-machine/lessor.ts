@@ -9,6 +9,9 @@
  * A new leader restarts each lease from its last checkpoint or, if there is none, with its full TTL, because clients
  * could not renew while there was no leader. It may then `shorten` those that it has not renewed. The caller passes the
  * time as an argument, in milliseconds on a monotonic clock.
+ *
+ * A checkpoint makes the next renewal wait for the log. Only leases that this leader has not renewed are therefore
+ * checkpointed before the regular interval: when it stops, and at doubling intervals if it has inherited them.
  */
 
 import type { LeaseId } from "../../shared/wire/kv.ts";
@@ -21,7 +24,7 @@ export interface LessorOptions {
   readonly expiriesPerSecond?: number;
   /** Delay before an expiry or a checkpoint reset is reported again if it has not been applied. */
   readonly retryMs?: number;
-  /** Interval between checkpoints of a lease's remaining TTL. A lease shorter than this is never checkpointed. */
+  /** Interval between checkpoints of a lease's remaining TTL, unless they are due earlier. */
   readonly checkpointIntervalMs?: number;
   /** Extra time added to every lease when this member becomes leader, so that clients can find the new leader. */
   readonly graceMs?: number;
@@ -63,9 +66,11 @@ class TrackedLease {
    */
   checkpointed: "no" | "yes" | "void";
   /** True if the deadline dates from the promotion: this leader has neither granted nor renewed the lease. */
-  isInherited = false;
+  isInherited: boolean;
+  isRenewed = false;
 
-  constructor(stored: Lease, deadline: number) {
+  constructor(stored: Lease, deadline: number, isInherited: boolean) {
+    this.isInherited = isInherited;
     this.id = stored.id;
     this.ttlMs = 1_000 * stored.ttl;
     this.deadline = deadline;
@@ -81,6 +86,7 @@ export class Lessor {
   readonly #graceMs: number;
   #isLeader = false;
   #promotedAt = 0;
+  #firstCheckpointMs = 0;
   readonly #leases = new Map<LeaseId, TrackedLease>();
   readonly #expiries = new DeadlineHeap<LeaseTimer>();
   readonly #checkpoints = new DeadlineHeap<LeaseTimer>();
@@ -103,13 +109,15 @@ export class Lessor {
   /**
    * Starts tracking all leases when this member becomes leader. Deadlines that would exceed the expiry rate are
    * postponed, never brought forward.
+   * @param firstCheckpointMs the delay before the first checkpoint of these leases
    */
-  promote(now: number, leases: Iterable<Lease>): void {
+  promote(now: number, leases: Iterable<Lease>, firstCheckpointMs: number = this.#checkpointMs): void {
     this.demote();
     this.#isLeader = true;
     this.#promotedAt = now;
+    this.#firstCheckpointMs = firstCheckpointMs;
     const scheduled = [...leases].map((lease) => {
-      const remainingMs = 1_000 * (lease.remainingTtl > 0 ? Math.min(lease.remainingTtl, lease.ttl) : lease.ttl);
+      const remainingMs = storedRemainingMs(lease);
       return { lease, deadline: now + this.#graceMs + remainingMs };
     });
     scheduled.sort((a, b) => a.deadline - b.deadline);
@@ -119,7 +127,7 @@ export class Lessor {
     scheduled.forEach((entry, index) => {
       const earlier = scheduled[index - perSecond];
       if (earlier !== undefined) entry.deadline = Math.max(entry.deadline, earlier.deadline + 1_000);
-      this.#track(entry.lease, entry.deadline, now).isInherited = true;
+      this.#track(entry.lease, entry.deadline, now, true);
     });
   }
 
@@ -150,7 +158,7 @@ export class Lessor {
   granted(id: LeaseId, ttl: number, now: number): void {
     if (!this.#isLeader) return;
     this.revoked(id);
-    this.#track({ id, ttl, remainingTtl: 0 }, now + 1_000 * ttl, now);
+    this.#track({ id, ttl, remainingTtl: 0 }, now + 1_000 * ttl, now, false);
   }
 
   /** Called when a revocation has been applied. */
@@ -172,6 +180,7 @@ export class Lessor {
     if (lease === undefined || lease.deadline <= now) return null;
     lease.deadline = now + lease.ttlMs;
     lease.isInherited = false;
+    lease.isRenewed = true;
     this.#expiries.set(lease.expiry, lease.deadline);
     if (lease.checkpointed === "no") {
       this.#scheduleCheckpoint(lease, now);
@@ -260,6 +269,13 @@ export class Lessor {
     return due;
   }
 
+  /** Makes a checkpoint due now, if this leader has not renewed the lease and the checkpoint would shorten it. */
+  requestCheckpoint(stored: Lease, now: number): void {
+    const lease = this.#leases.get(stored.id);
+    if (lease === undefined || lease.isRenewed || lease.deadline - now > storedRemainingMs(stored) - 1_000) return;
+    this.#checkpoints.set(lease.checkpoint, now);
+  }
+
   /** The next time at which `expired` or `checkpoints` has work, or null if nothing is scheduled. */
   get nextDeadline(): number | null {
     const checkpoint = this.#checkpoints.first?.at ?? null;
@@ -287,16 +303,22 @@ export class Lessor {
     this.#expiries.set(lease.expiry, lease.deadline);
   }
 
-  #track(stored: Lease, deadline: number, now: number): TrackedLease {
-    const lease = new TrackedLease(stored, deadline);
+  #track(stored: Lease, deadline: number, now: number, isInherited: boolean): void {
+    const lease = new TrackedLease(stored, deadline, isInherited);
     this.#leases.set(lease.id, lease);
     this.#expiries.set(lease.expiry, deadline);
     this.#scheduleCheckpoint(lease, now);
-    return lease;
   }
 
   #scheduleCheckpoint(lease: TrackedLease, now: number): void {
-    if (lease.deadline - now > this.#checkpointMs) this.#checkpoints.set(lease.checkpoint, now + this.#checkpointMs);
+    const doubledMs = Math.max(this.#firstCheckpointMs, now - this.#promotedAt);
+    const delayMs = lease.isInherited ? Math.min(doubledMs, this.#checkpointMs) : this.#checkpointMs;
+    if (lease.deadline - now > delayMs) this.#checkpoints.set(lease.checkpoint, now + delayMs);
     else this.#checkpoints.remove(lease.checkpoint);
   }
+}
+
+/** The time that a new leader gives the lease. */
+function storedRemainingMs({ ttl, remainingTtl }: Lease): number {
+  return 1_000 * (remainingTtl > 0 ? Math.min(remainingTtl, ttl) : ttl);
 }

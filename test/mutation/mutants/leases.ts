@@ -144,7 +144,7 @@ export const leases: readonly Mutant[] = [
     source: "Quorate 0.2; etcd-io/etcd#9395 (remaining TTL at an election)",
     engine: "any",
     profile: "repeated pauses",
-    patches: [{ file: lessor, text: ", now).isInherited = true;", replacement: ", now);" }],
+    patches: [{ file: lessor, text: "entry.deadline, now, true);", replacement: "entry.deadline, now, false);" }],
   },
   {
     name: "carry-over-shortens-renewed-lease",
