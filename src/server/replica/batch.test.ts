@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { decodeBatch, decodeForward, encodeBatch, encodeForwardHeader } from "./batch.ts";
+import { decodeBatch, encodeBatch } from "./batch.ts";
+import { decodeForward, encodeForwardHeader } from "./forward-frame.ts";
 
 const names = fc.record({
   proposer: fc.bigInt({ min: 0n, max: (1n << 64n) - 1n }),
@@ -38,7 +39,8 @@ test("a forwarded batch carries its target epoch", () => {
 test("decodeForward returns null for random bytes instead of throwing", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 80 }), (payload) => {
-      assert.equal(decodeForward(payload), null);
+      // These are the lengths of a watcher hint and a silence limit.
+      assert.equal(decodeForward(payload) === null, payload.length !== 1 && payload.length !== 12);
     }),
   );
 });

@@ -10,21 +10,14 @@ import { PendingMap } from "../../shared/collections/pending-map.ts";
 import type { Input, Refusal, Status } from "../consensus/engine.ts";
 import { FrameKind, type Transport } from "../peers/transport.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
-import {
-  type BatchId,
-  batchWeight,
-  commandCount,
-  decodeForward,
-  encodeBatch,
-  encodeForwardHeader,
-  type ForwardedBatch,
-} from "./batch.ts";
+import { type BatchId, batchWeight, commandCount, encodeBatch } from "./batch.ts";
 import { type Backlog, CommitDelay, isFullRound } from "./commit-delay.ts";
 import type { ReplicaCounters } from "./counters.ts";
+import { encodeForwardHeader, type ForwardedBatch } from "./forward-frame.ts";
 import type { ProposeOptions } from "./interface.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { ForwardDeduplicator, Proposals } from "./proposals.ts";
-import { decodeWatcherHint, WatcherHint } from "./watcher-hint.ts";
+import { WatcherHint } from "./watcher-hint.ts";
 
 /**
  * Delay before retrying after a temporary refusal, such as too many uncommitted bytes, so that acknowledgements can
@@ -101,15 +94,9 @@ export class Proposer {
     return this.#proposals.add(command, done, deadline, options);
   }
 
-  /**
-   * Handles a forward frame, which is a watcher hint or a batch. A batch is queued only if this member is the leader of
-   * its epoch and it is not a duplicate.
-   */
-  handleForward(from: MemberId, payload: Uint8Array, { role, epoch }: Status): void {
-    const present = decodeWatcherHint(payload);
-    if (present !== null) return this.#ports.step({ type: "watchers", peer: from, present });
-    const forwarded = decodeForward(payload);
-    if (forwarded === null || role !== "leader" || forwarded.epoch !== epoch) return;
+  /** Queues a batch if this member is the leader of its epoch and it is not a duplicate. */
+  handleForward(from: MemberId, forwarded: ForwardedBatch, { role, epoch }: Status): void {
+    if (role !== "leader" || forwarded.epoch !== epoch) return;
     if (!this.#deduplicator.accept(epoch, from, forwarded.boot, forwarded.sequence)) return;
     const deadline = this.#clock.now() + this.#timeoutMs;
     this.#forwarded.push({ type: "forwarded", from, forwarded, order: this.#nextOrder++, deadline });

@@ -26,6 +26,7 @@ import { applierEvents } from "./applier-events.ts";
 import { Backpressure } from "./backpressure.ts";
 import { ReplicaCounters } from "./counters.ts";
 import { expectedMembers } from "./expected-members.ts";
+import { decodeForward } from "./forward-frame.ts";
 import type { CallOptions, MemberChange, MemberChanged, ProposeOptions, Replica, ReplicaStatus } from "./interface.ts";
 import type { LeaderCalls } from "./leader-calls.ts";
 import { leaderHandlers } from "./leader-handlers.ts";
@@ -225,10 +226,14 @@ export class GroupReplica implements Replica {
     switch (kind) {
       case FrameKind.engine:
         return this.#step({ type: "message", from, bytes: payload });
-      case FrameKind.forward:
-        if (this.#silence?.receive(from, payload)) return;
-        this.#proposer.handleForward(from, payload, this.#engine.status);
+      case FrameKind.forward: {
+        const message = decodeForward(payload);
+        if (message === null) return;
+        if ("limitMs" in message) return this.#silence?.receive(from, message);
+        if ("present" in message) return this.#step({ type: "watchers", peer: from, present: message.present });
+        this.#proposer.handleForward(from, message, this.#engine.status);
         return this.#scheduler.wake();
+      }
       case FrameKind.request:
         return this.#rpc.handleRequest(from, payload);
       case FrameKind.response:

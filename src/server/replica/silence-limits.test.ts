@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { engines } from "../consensus/engines.ts";
-import { decodeForward } from "./batch.ts";
+import { decodeForward } from "./forward-frame.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { SilenceLimits } from "./silence-limits.ts";
 import { put, TestCluster } from "./testing/replica-cluster.ts";
-import { decodeWatcherHint } from "./watcher-hint.ts";
 
 const SILENCE = { minMs: 350, heartbeatMs: 100 };
 const IDS = [1n, 2n, 3n];
@@ -68,8 +67,11 @@ test("the limit grows with the data, and is announced only on a change, in a fra
   frames.length = 0;
   for (const keyCount of [0, 10_000, 200_000, 200_001]) leader.tick(0, { keyCount, liveBytes: 110 * keyCount });
   for (const frame of frames) {
-    assert.deepEqual([decodeForward(frame), decodeWatcherHint(frame), follower.receive(1n, frame)], [null, null, true]);
+    const message = decodeForward(frame);
+    assert.ok(message !== null && "limitMs" in message);
+    follower.receive(1n, message);
   }
+  assert.deepEqual(frames[0], Uint8Array.of(4, 0, 0, 0, 0, 0, 0, 0, 94, 1, 0, 0));
   const input = { type: "silenceLimit", leader: 1n, epoch: 4 };
   assert.deepEqual(steps, [
     { ...input, limitMs: 350 },

@@ -3,19 +3,15 @@
  *
  * Each member derives a limit from its own load and data. The leader announces its limit, and a follower uses the
  * longer of that and its own. Without both, the follower waits for the election timeout.
- *
- * An announcement is a forward frame that older members ignore, because it is too short for a batch:
- *
- *     epoch u64 | limit in ms u32, or 0 for none
  */
 import type { MemberId } from "../../environment.ts";
 import type { Input, Write } from "../consensus/engine.ts";
 import { FrameKind } from "../peers/transport.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
+import { encodeSilenceLimit, type SilenceLimit } from "./forward-frame.ts";
 import { LoadMonitor } from "./load-monitor.ts";
 import type { ReplicaOptions, SilenceOptions } from "./options.ts";
 
-const FRAME_BYTES = 12;
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 
 /** One request can read or delete all keys without yielding. These rates allow twice the measured time. */
@@ -24,18 +20,13 @@ const BYTES_PER_MS = 400_000;
 /** The estimate is rounded up to a multiple of this, so that it rarely has to be announced. */
 const STEP_MS = 50;
 
-interface Announcement {
-  readonly epoch: number;
-  readonly limitMs: number;
-}
-
 export class SilenceLimits {
   readonly #options: ReplicaOptions;
   readonly #silence: SilenceOptions;
   readonly #step: (input: Input) => void;
   readonly #load: LoadMonitor;
-  readonly #sent = new Map<MemberId, Announcement>();
-  #received: (Announcement & { readonly leader: MemberId }) | null = null;
+  readonly #sent = new Map<MemberId, SilenceLimit>();
+  #received: (SilenceLimit & { readonly leader: MemberId }) | null = null;
   #ownMs = NO_LIMIT;
 
   constructor(options: ReplicaOptions, silence: SilenceOptions, step: (input: Input) => void) {
@@ -62,16 +53,11 @@ export class SilenceLimits {
     if (this.#ownMs !== NO_LIMIT && !this.#load.isSteady(now)) this.#update(NO_LIMIT);
   }
 
-  /** Returns false if the payload of this forward frame is not an announcement. */
-  receive(leader: MemberId, payload: Uint8Array): boolean {
-    if (payload.length !== FRAME_BYTES) return false;
-    const view = new DataView(payload.buffer, payload.byteOffset, FRAME_BYTES);
-    const epoch = Number(view.getBigUint64(0, true));
+  receive(leader: MemberId, { epoch, limitMs }: SilenceLimit): void {
     // A deposed leader that resumes must not replace its successor's announcement.
-    if (epoch < this.#options.engine.status.epoch) return true;
-    this.#received = { leader, epoch, limitMs: view.getUint32(8, true) || NO_LIMIT };
+    if (epoch < this.#options.engine.status.epoch) return;
+    this.#received = { leader, epoch, limitMs };
     this.#informEngine();
-    return true;
   }
 
   /** Causes the announcement to be resent, because the peer may have restarted or missed the last one. */
@@ -90,7 +76,7 @@ export class SilenceLimits {
     for (const peer of [...membership.voters, ...membership.outgoing]) {
       const sent = this.#sent.get(peer);
       if (peer === memberId || (sent?.epoch === epoch && sent.limitMs === limitMs)) continue;
-      if (transport.send(peer, group, FrameKind.forward, [encode(epoch, limitMs)], false))
+      if (transport.send(peer, group, FrameKind.forward, [encodeSilenceLimit(epoch, limitMs)], false))
         this.#sent.set(peer, { epoch, limitMs });
     }
   }
@@ -100,11 +86,4 @@ export class SilenceLimits {
     const { leader, epoch, limitMs } = this.#received;
     this.#step({ type: "silenceLimit", leader, epoch, limitMs: Math.max(limitMs, this.#ownMs) });
   }
-}
-
-function encode(epoch: number, limitMs: number): Uint8Array {
-  const view = new DataView(new ArrayBuffer(FRAME_BYTES));
-  view.setBigUint64(0, BigInt(epoch), true);
-  view.setUint32(8, limitMs === NO_LIMIT ? 0 : limitMs, true);
-  return new Uint8Array(view.buffer);
 }

@@ -2,17 +2,11 @@
  * Sends the leader a hint about whether this member has watchers. A member without watchers needs prompt replication
  * only for its own requests.
  *
- * The hint is a forward frame of one byte, 0 or 1. Older leaders ignore it. A leader assumes that a member has watchers
- * until it receives a hint.
+ * The hint is a forward frame (`forward-frame.ts`). A leader assumes that a member has watchers until it receives one.
  */
 import type { Status } from "../consensus/engine.ts";
 import { FrameKind } from "../peers/transport.ts";
 import type { ReplicaOptions } from "./options.ts";
-
-/** Returns whether the sender has watchers, or null if the payload of this forward frame is not a hint. */
-export function decodeWatcherHint(payload: Uint8Array): boolean | null {
-  return payload.length === 1 ? payload[0] !== 0 : null;
-}
 
 /**
  * The absence of watchers is reported only after this delay, so that short-lived watchers do not cost two messages

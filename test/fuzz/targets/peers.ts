@@ -4,7 +4,8 @@ import { crc32 } from "../../../src/server/peers/checksum.ts";
 import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING } from "../../../src/server/peers/frame.ts";
 import * as handshake from "../../../src/server/peers/handshake.ts";
 import { FrameKind, type Transport } from "../../../src/server/peers/transport.ts";
-import { decodeForward, encodeBatch, encodeForwardHeader } from "../../../src/server/replica/batch.ts";
+import { encodeBatch } from "../../../src/server/replica/batch.ts";
+import { decodeForward, encodeForwardHeader } from "../../../src/server/replica/forward-frame.ts";
 import { Operation, PeerRpc } from "../../../src/server/replica/peer-rpc.ts";
 import {
   AckState,
