@@ -9,12 +9,9 @@
 import { isError, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
-import { nodeClock } from "../../../../shared/node/clock.ts";
-import { SerialQueue } from "../../../../shared/node/serial-queue.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
-import { awaitCleanup } from "../cleanup.ts";
 import {
   branchEnded,
   conflict,
@@ -25,6 +22,7 @@ import {
   unavailable,
 } from "../errors.ts";
 import { checkQuery } from "../options.ts";
+import { type BranchHost, SqlBranch } from "../sql-branch.ts";
 import { headOf, type Statement, statementsOf } from "../sql-tokens.ts";
 import { ErrorNumber, errorNumber, isConflict, isStatementTimeout, type MariadbResult } from "./driver.ts";
 import { ownerLock } from "./owner-lock.ts";
@@ -49,9 +47,7 @@ export interface MariadbHandle {
 }
 
 /** The operations that a branch needs from its participant. */
-export interface MariadbBranchHost {
-  readonly name: string;
-  beginCall(description: string, call: CallOptions): OperationContext;
+export interface MariadbBranchHost extends BranchHost {
   /** Holds the prepared branch's session until the outcome arrives. */
   hold(transaction: TransactionName, session: MariadbSession): void;
   /** Returns true if a session is held for this transaction. */
@@ -68,18 +64,12 @@ const ESCAPED: readonly string[] = ["\0", "\b", "\t", "\n", "\r", "\x1a", '"', "
 /** Counts the rows that the session has changed so far, including changes by functions and triggers. */
 const CHANGES = "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')";
 
-export class MariadbBranch implements Branch<MariadbHandle> {
+export class MariadbBranch extends SqlBranch implements Branch<MariadbHandle> {
   readonly handle: MariadbHandle;
   readonly #host: MariadbBranchHost;
   readonly #session: MariadbSession;
   readonly #guard: RollbackGuard;
   readonly #xid: Xid;
-  readonly #statementTimeoutMs: number;
-  readonly #deadline: number;
-  readonly #queue = new SerialQueue();
-  #hasEnded = false;
-  /** Set when the session is destroyed. Resolves after the attempt to kill it on the server. */
-  #killing: Promise<void> | null = null;
   /** The server's last statement error, which may explain why the server refuses to prepare the branch. */
   #lastError: unknown = null;
   #statementCount = 0;
@@ -92,15 +82,14 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   #changesBefore: string | null = null;
 
   constructor(host: MariadbBranchHost, xid: Xid, session: MariadbSession, guard: RollbackGuard, remainingMs: number) {
+    super(host, xid.transaction, session, remainingMs);
     this.#guard = guard;
     this.#host = host;
     this.#session = session;
     this.#xid = xid;
-    this.#statementTimeoutMs = remainingMs;
-    this.#deadline = nodeClock.now() + remainingMs;
     this.handle = {
       query: <Row extends object>(sql: string, values?: readonly unknown[], call: CallOptions = {}) =>
-        this.#queue.run(() => this.#query(sql, values, call)) as Promise<MariadbResult<Row>>,
+        this.queue.run(() => this.#query(sql, values, call)) as Promise<MariadbResult<Row>>,
     };
   }
 
@@ -117,18 +106,18 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   async prepare(call: CallOptions): Promise<PreparedVote> {
-    return await this.#end("prepare", call, async (ctx) => {
+    return await this.end("prepare", call, async (ctx) => {
       if (!(await this.#hasChanged(ctx))) {
         // XA END fails if the branch was a deadlock victim. Even a read-only branch must not commit before the
         // decision.
         await this.#xa(`XA END ${xidText(this.#xid)}`, ctx);
-        await this.#rollBackAndRelease(ctx);
+        await this.rollBackAndRelease(ctx);
         return "readOnly";
       }
       const { transaction } = this.#xid;
       if (this.#host.holds(transaction)) {
         const error = new Error(`${transaction} is already prepared in this database`);
-        await this.#rollBackAndRelease(ctx);
+        await this.rollBackAndRelease(ctx);
         throw refused(ctx.what, error);
       }
       await ctx.race(this.#guard.probe());
@@ -144,31 +133,15 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   async commitAlone(call: CallOptions): Promise<void> {
-    await this.#end("commit", call, (ctx) => this.#commit(ctx));
-  }
-
-  async rollback(call: CallOptions): Promise<void> {
-    await awaitCleanup(this.#rollback(call), this.#deadline);
-  }
-
-  async #rollback(call: CallOptions): Promise<void> {
-    if (this.#hasEnded) return await (this.#killing ?? undefined);
-    this.#hasEnded = true;
-    if (this.#queue.count > 0) return await this.#killSession();
-    try {
-      const ctx = this.#host.beginCall(this.#describe("rollback"), call);
-      await this.#rollBackAndRelease(ctx).finally(() => ctx.release());
-    } catch {
-      await this.#killSession();
-    }
+    await this.end("commit", call, (ctx) => this.#commit(ctx));
   }
 
   async #query(query: string, values: readonly unknown[] | undefined, options: CallOptions): Promise<MariadbResult> {
-    const description = this.#describe("a statement");
-    if (this.#hasEnded) throw branchEnded(description);
+    const description = this.describe("a statement");
+    if (this.hasEnded) throw branchEnded(description);
     const { sql, strings, call } = checkQuery(query, "sql", values, options);
     const statements = this.#parse(description, sql, strings);
-    const ctx = this.#host.beginCall(description, { timeoutMs: this.#statementTimeoutMs, ...call });
+    const ctx = this.#host.beginCall(description, { timeoutMs: this.statementTimeoutMs, ...call });
     try {
       const isSetUp =
         statements.length > 0 && statements.every((statement) => headOf(statement).startsWith("set transaction "));
@@ -183,7 +156,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
         if (needsProbe && ctx.reason === null) await ctx.race(this.#guard.probe());
       }
     } catch (error) {
-      if (ctx.reason !== null || this.#session.isLost) void this.#killSession();
+      if (ctx.reason !== null || this.#session.isLost) void this.killSession();
       if (ctx.reason !== null) throw ctx.reason;
       if (error instanceof QuorateError) throw error;
       if (this.#session.isLost) throw unavailable(description, error);
@@ -233,27 +206,6 @@ export class MariadbBranch implements Branch<MariadbHandle> {
     }
   }
 
-  /** Runs the branch's final operation (prepare or commit) after its queued statements have finished. */
-  async #end<T>(operation: string, call: CallOptions, action: (ctx: OperationContext) => Promise<T>): Promise<T> {
-    const description = this.#describe(operation);
-    if (this.#hasEnded) throw branchEnded(description);
-    const ctx = this.#host.beginCall(description, call);
-    this.#hasEnded = true;
-    try {
-      return await this.#queue.run(() => {
-        if (this.#killing !== null) throw branchEnded(description);
-        if (ctx.reason !== null) throw ctx.reason;
-        return action(ctx);
-      });
-    } catch (error) {
-      // The session's state is unknown, so close the connection and kill the session.
-      if (ctx.reason !== null || this.#session.isLost) void this.#killSession();
-      throw error;
-    } finally {
-      ctx.release();
-    }
-  }
-
   async #hasChanged(ctx: OperationContext): Promise<boolean> {
     if (this.#statementCount === 0) return false;
     return this.#changesBefore === null || (await this.#changes(ctx)) !== this.#changesBefore;
@@ -293,7 +245,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
       if (this.#session.isLost && statement.startsWith("XA END")) throw unavailable(ctx.what, error);
       if (this.#session.isLost) return "lost";
       const number = errorNumber(error) ?? 0;
-      const isRolledBack = await this.#rollBackAndRelease(ctx);
+      const isRolledBack = await this.rollBackAndRelease(ctx);
       const isRefusal = isConflict(number) || number === ErrorNumber.rolledBack || statement.startsWith("XA END");
       // An error such as ER_ERROR_DURING_COMMIT can come after the statement has taken effect.
       if (!isRolledBack && !isRefusal) return "lost";
@@ -312,7 +264,7 @@ export class MariadbBranch implements Branch<MariadbHandle> {
   }
 
   /** Rolls back and releases the session. Returns false if that failed, and the connection was closed instead. */
-  async #rollBackAndRelease(ctx: OperationContext): Promise<boolean> {
+  protected async rollBackAndRelease(ctx: OperationContext): Promise<boolean> {
     const text = xidText(this.#xid);
     try {
       // XA END fails if the branch has already ended or the server has rolled it back. The server then gives no warning
@@ -328,23 +280,12 @@ export class MariadbBranch implements Branch<MariadbHandle> {
       this.#session.release();
       return true;
     } catch {
-      void this.#killSession();
+      void this.killSession();
       return false;
     }
   }
 
-  /**
-   * Closes the connection and kills the server session, whose state is unknown, so that it stops working on the branch.
-   * Never rejects.
-   */
-  #killSession(): Promise<void> {
-    this.#hasEnded = true;
-    this.#session.destroy();
-    this.#killing ??= this.#host.kill(this.#xid);
-    return this.#killing;
-  }
-
-  #describe(operation: string): string {
-    return `${this.#host.name}: ${operation} in ${this.#xid.transaction}`;
+  protected killOnServer(): Promise<void> {
+    return this.#host.kill(this.#xid);
   }
 }

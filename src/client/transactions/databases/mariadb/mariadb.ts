@@ -14,24 +14,16 @@
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
-import { InFlightCalls } from "../../../connection/remote/in-flight-calls.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { SQL_METHODS } from "../../handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
 import type { Branch, BranchStatus, Participant, TransactionName, TransactionRecords } from "../../participant.ts";
-import {
-  checkParticipantName,
-  checkTransactionName,
-  participantClosed,
-  refused,
-  translateError,
-  unavailable,
-} from "../errors.ts";
+import { checkParticipantName, checkTransactionName, refused, translateError, unavailable } from "../errors.ts";
 import { HeldSessions } from "../held-sessions.ts";
 import { checkPoolOptions, type PoolOptionNames, wholeNumber } from "../options.ts";
-import { RECORD_CONNECTIONS, type RecordSession, SqlRecords } from "../sql-records.ts";
+import { SqlParticipant } from "../sql-participant.ts";
+import { type RecordSession, SqlRecords } from "../sql-records.ts";
 import { MariadbBranch, type MariadbBranchHost, type MariadbHandle } from "./branch.ts";
 import { Catalog } from "./catalog.ts";
 import { ErrorNumber, errorNumber, type MariadbCallbackPool, type MariadbPool } from "./driver.ts";
@@ -97,8 +89,6 @@ const POOL_OPTIONS: PoolOptionNames<MariadbOptions> = {
   },
 };
 
-/** Default timeout of a call, in ms. */
-const DEFAULT_TIMEOUT_MS = 10_000;
 /** Interval between checks of whether a branch or its session has ended, in ms. */
 const POLL_INTERVAL_MS = 20;
 /**
@@ -166,31 +156,29 @@ export function mariadb(
 /** Like {@link mariadb}, for MySQL 8.0.29 or later. The database user needs the XA_RECOVER_ADMIN privilege. */
 export const mysql: typeof mariadb = mariadb;
 
-class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
-  readonly name: string;
-  readonly supportsIsolation = true;
+class MariadbDatabase
+  extends SqlParticipant<MariadbPool, MariadbSession>
+  implements MariadbParticipant, MariadbBranchHost
+{
   readonly records: TransactionRecords;
   readonly #isolation: IsolationLevel | undefined;
-  readonly #source: MariadbPool | MariadbOptions;
   readonly #catalog = new Catalog();
-  readonly #inFlight = new InFlightCalls(nodeClock);
   // When the hold expires, destroy the session, because no other session can finish its branch while it is connected.
-  readonly #held = new HeldSessions<MariadbSession>(nodeClock, (session) => session.destroy());
-  #ownPool: Promise<ClosablePool> | null = null;
+  protected readonly held: HeldSessions<MariadbSession> = new HeldSessions<MariadbSession>(nodeClock, (session) =>
+    session.destroy(),
+  );
   #threePhaseFormat: number | undefined;
-  #reservedPool: ClosablePool | null = null;
 
   constructor(name: string, source: MariadbPool | MariadbOptions, isolation: IsolationLevel | undefined) {
-    this.name = name;
+    super(name, {
+      source: "getConnection" in source ? { pool: source } : { create: () => createPool(source) },
+      reservedPool,
+      open: MariadbSession.open,
+    });
     this.#isolation = isolation;
-    this.#source = source;
     this.records = new SqlRecords(name, MARIADB_RECORDS, (poolType, description, call, use) =>
       this.#withRecordSession(poolType, description, call, use),
     );
-  }
-
-  get handleMethods(): readonly string[] {
-    return SQL_METHODS;
   }
 
   async begin(
@@ -200,62 +188,38 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
   ): Promise<Branch<MariadbHandle>> {
     const isolation = isolationOf("begin", options) ?? this.#isolation;
     checkTransactionName(transaction);
-    const ctx = this.beginCall(`${this.name}: begin ${transaction}`, call);
-    try {
-      return await this.#startBranch(transaction, isolation, ctx);
-    } finally {
-      ctx.release();
-    }
-  }
-
-  async commit(transaction: TransactionName, call: CallOptions): Promise<void> {
-    await this.#finish(transaction, "COMMIT", call);
-  }
-
-  async abort(transaction: TransactionName, call: CallOptions): Promise<void> {
-    await this.#finish(transaction, "ROLLBACK", call);
+    return await this.call(`begin ${transaction}`, call, (ctx) => this.#startBranch(transaction, isolation, ctx));
   }
 
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
     checkTransactionName(transaction);
-    const ctx = this.beginCall(`${this.name}: status of ${transaction}`, call);
-    const xids = await this.#withSession(ctx, (session) => this.#listPrepared(session)).finally(() => ctx.release());
+    const xids = await this.callWithSession(`status of ${transaction}`, call, (session) => this.#listPrepared(session));
     return xids.some((xid) => xid.transaction === transaction) ? "prepared" : "unknown";
   }
 
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
-    const ctx = this.beginCall(`${this.name}: list in-doubt transactions`, call);
-    try {
-      const xids = await this.#withSession(ctx, (session) => this.#listPrepared(session));
+    return await this.call("list in-doubt transactions", call, async (ctx) => {
+      const xids = await this.withSession(ctx, (session) => this.#listPrepared(session));
       const own = new Set<TransactionName>();
       for (const { transaction, formatId } of xids) {
         if (formatId === (await this.#formatId(transaction, ctx))) own.add(transaction);
       }
       return [...own];
-    } finally {
-      ctx.release();
-    }
-  }
-
-  beginCall(description: string, { timeoutMs = DEFAULT_TIMEOUT_MS, signal }: CallOptions): OperationContext {
-    if (this.#inFlight.closed) throw participantClosed(description);
-    return this.#inFlight.begin(description, timeoutMs, signal === undefined ? {} : { signal });
+    });
   }
 
   hold(transaction: TransactionName, session: MariadbSession): void {
-    this.#held.hold(transaction, session);
+    this.held.hold(transaction, session);
   }
 
   holds(transaction: TransactionName): boolean {
-    return this.#held.has(transaction);
+    return this.held.has(transaction);
   }
 
   async kill(xid: Xid): Promise<void> {
     try {
-      const ctx = this.beginCall(`${this.name}: kill the session of ${xid.transaction}`, {
-        timeoutMs: KILL_TIMEOUT_MS,
-      });
-      await this.#withSession(ctx, (session) => this.#kill(session, xid)).finally(() => ctx.release());
+      const call = { timeoutMs: KILL_TIMEOUT_MS };
+      await this.callWithSession(`kill the session of ${xid.transaction}`, call, (session) => this.#kill(session, xid));
     } catch {
       // If the kill fails, the session still ends through its own lock wait timeout or idle timeout.
     }
@@ -264,7 +228,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
   async statusAfterLoss(xid: Xid, ctx: OperationContext): Promise<"prepared" | "unknown"> {
     for (; ; await ctx.sleep(POLL_INTERVAL_MS, { background: true })) {
       try {
-        const { isPrepared, isAlive } = await this.#withSession(ctx, async (session) => {
+        const { isPrepared, isAlive } = await this.withSession(ctx, async (session) => {
           const alive = await session.rows(ownerLock(xid).isHeld);
           const prepared = await this.#listPrepared(session);
           return {
@@ -282,27 +246,13 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
     }
   }
 
-  async close(): Promise<void> {
-    this.#held.releaseAll();
-    this.#inFlight.close(null);
-    const pool = await this.#ownPool?.catch(() => null);
-    this.#ownPool = null;
-    const reserved = this.#reservedPool;
-    this.#reservedPool = null;
-    await Promise.all([pool?.end(), reserved?.end()]);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
-  }
-
   async #startBranch(
     transaction: TransactionName,
     isolation: IsolationLevel | undefined,
     ctx: OperationContext,
   ): Promise<MariadbBranch> {
     const formatId = await this.#formatId(transaction, ctx);
-    const session = await this.#open(ctx);
+    const session = await this.open(ctx);
     try {
       checkVersion(ctx.what, session.variables);
       await ctx.race(session.applyTimeouts(ctx.remainingMs));
@@ -318,19 +268,20 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
     }
   }
 
-  async #finish(transaction: TransactionName, command: "COMMIT" | "ROLLBACK", call: CallOptions): Promise<void> {
+  protected async finish(
+    transaction: TransactionName,
+    command: "COMMIT" | "ROLLBACK",
+    call: CallOptions,
+  ): Promise<void> {
     checkTransactionName(transaction);
-    const ctx = this.beginCall(`${this.name}: ${command.toLowerCase()} ${transaction}`, call);
-    try {
-      const held = this.#held.take(transaction);
+    await this.call(`${command.toLowerCase()} ${transaction}`, call, async (ctx) => {
+      const held = this.held.take(transaction);
       if (held !== null && (await this.#finishOnOwnSession(held, transaction, command, ctx))) return;
       const since = nodeClock.now();
       while (!(await this.#finishByName(transaction, command, ctx, nodeClock.now() - since > KILL_AFTER_MS))) {
         await ctx.sleep(POLL_INTERVAL_MS, { background: true });
       }
-    } finally {
-      ctx.release();
-    }
+    });
   }
 
   /**
@@ -370,7 +321,7 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
     ctx: OperationContext,
     mayKill: boolean,
   ): Promise<boolean> {
-    return await this.#withSession(ctx, async (session) => {
+    return await this.withSession(ctx, async (session) => {
       const xids = (await this.#listPrepared(session)).filter((xid) => xid.transaction === transaction);
       let isFinished = true;
       for (const xid of xids) {
@@ -437,17 +388,11 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
   async #formatId(transaction: TransactionName, ctx: OperationContext): Promise<number | undefined> {
     if (!isThreePhase(transaction)) return undefined;
     if (this.#threePhaseFormat === undefined) {
-      const pool = await this.#recordPool("reserved", ctx);
-      const [row] = await this.#withSession(ctx, (session) => session.rows(THREE_PHASE_FORMAT), pool);
+      const pool = await this.recordPool("reserved", ctx);
+      const [row] = await this.withSession(ctx, (session) => session.rows(THREE_PHASE_FORMAT), pool);
       this.#threePhaseFormat = Number(row?.["id"]);
     }
     return this.#threePhaseFormat;
-  }
-
-  async #recordPool(poolType: "shared" | "reserved", ctx: OperationContext): Promise<MariadbPool> {
-    const shared = await ctx.race(this.#pool());
-    if (poolType === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
-    return this.#reservedPool ?? shared;
   }
 
   async #withRecordSession<T>(
@@ -456,45 +401,13 @@ class MariadbDatabase implements MariadbParticipant, MariadbBranchHost {
     call: CallOptions,
     use: (session: RecordSession) => Promise<T>,
   ): Promise<T> {
-    const ctx = this.beginCall(`${this.name}: ${description}`, call);
-    try {
-      const pool = await this.#recordPool(poolType, ctx);
-      return await this.#withSession(ctx, (session) => use(recordSession(session, pool === this.#reservedPool)), pool);
-    } finally {
-      ctx.release();
-    }
+    return await this.call(description, call, async (ctx) => {
+      const pool = await this.recordPool(poolType, ctx);
+      return await this.withSession(ctx, (session) => use(recordSession(session, this.isReserved(pool))), pool);
+    });
   }
+}
 
-  async #withSession<T>(
-    ctx: OperationContext,
-    use: (session: MariadbSession) => Promise<T>,
-    pool?: MariadbPool,
-  ): Promise<T> {
-    const session = await this.#open(ctx, pool);
-    try {
-      const result = await ctx.race(use(session));
-      session.release();
-      return result;
-    } catch (error) {
-      const failure = translateError(ctx, session, error);
-      session.destroy();
-      throw failure;
-    }
-  }
-
-  async #open(ctx: OperationContext, pool?: MariadbPool): Promise<MariadbSession> {
-    return await MariadbSession.open(pool ?? (await ctx.race(this.#pool())), ctx);
-  }
-
-  async #pool(): Promise<MariadbPool> {
-    const source = this.#source;
-    return "getConnection" in source ? source : await this.#makePool(source);
-  }
-
-  #makePool(options: MariadbOptions): Promise<ClosablePool> {
-    this.#ownPool ??= loadPeer<MariadbDriver>("mysql2/promise", "pass an existing pool").then((driver) =>
-      driver.createPool(options),
-    );
-    return this.#ownPool;
-  }
+async function createPool(options: MariadbOptions): Promise<ClosablePool> {
+  return (await loadPeer<MariadbDriver>("mysql2/promise", "pass an existing pool")).createPool(options);
 }

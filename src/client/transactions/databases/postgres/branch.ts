@@ -8,12 +8,9 @@
 
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
-import { nodeClock } from "../../../../shared/node/clock.ts";
-import { SerialQueue } from "../../../../shared/node/serial-queue.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
-import { awaitCleanup } from "../cleanup.ts";
 import {
   branchEnded,
   conflict,
@@ -24,6 +21,7 @@ import {
   unavailable,
 } from "../errors.ts";
 import { checkQuery } from "../options.ts";
+import { type BranchHost, SqlBranch } from "../sql-branch.ts";
 import type { BackendProcess } from "./backend.ts";
 import { isConflict, isOutcomeUnknown, type PostgresResult, SqlState, sqlState } from "./driver.ts";
 import type { PostgresSession } from "./session.ts";
@@ -46,9 +44,7 @@ export interface PostgresHandle {
 }
 
 /** The operations that a branch needs from its participant. */
-export interface PostgresBranchHost {
-  readonly name: string;
-  beginCall(description: string, call: CallOptions): OperationContext;
+export interface PostgresBranchHost extends BranchHost {
   commit(transaction: TransactionName, call: CallOptions): Promise<void>;
   /** Holds the prepared branch's session until the outcome arrives. */
   hold(transaction: TransactionName, session: PostgresSession): void;
@@ -65,19 +61,13 @@ export interface PostgresBranchHost {
   ): Promise<"prepared" | "unknown">;
 }
 
-export class PostgresBranch implements Branch<PostgresHandle> {
+export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> {
   readonly handle: PostgresHandle;
   irreversibleChanges: string | null = null;
   readonly #host: PostgresBranchHost;
   readonly #transaction: TransactionName;
   readonly #session: PostgresSession;
   readonly #backend: BackendProcess;
-  readonly #statementTimeoutMs: number;
-  readonly #deadline: number;
-  readonly #queue = new SerialQueue();
-  #hasEnded = false;
-  /** Set when the session is destroyed. Resolves after any attempt to terminate the backend process. */
-  #terminating: Promise<void> | null = null;
   /** The error that failed the transaction block, after which PostgreSQL rejects all further statements. */
   #firstError: unknown = null;
   #statementCount = 0;
@@ -93,15 +83,14 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     backend: BackendProcess,
     remainingMs: number,
   ) {
+    super(host, transaction, session, remainingMs);
     this.#host = host;
     this.#transaction = transaction;
     this.#session = session;
     this.#backend = backend;
-    this.#statementTimeoutMs = remainingMs;
-    this.#deadline = nodeClock.now() + remainingMs;
     this.handle = {
       query: <Row extends object>(text: string, values?: readonly unknown[], call: CallOptions = {}) =>
-        this.#queue.run(() => this.#query(text, values, call)) as Promise<PostgresResult<Row>>,
+        this.queue.run(() => this.#query(text, values, call)) as Promise<PostgresResult<Row>>,
     };
   }
 
@@ -112,7 +101,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
    * only reads that cannot be prepared and used no notifications.
    */
   async prepare(call: CallOptions): Promise<PreparedVote> {
-    const prepared = await this.#end("prepare", call, async (ctx) => {
+    const prepared = await this.end("prepare", call, async (ctx) => {
       const activity = this.#hasWritten ? "write" : await this.#activity(ctx);
       if (this.#statementCount === 0 || (activity === "unpreparable read" && !this.#hasNotified)) {
         if ((await this.#runFinalStatement("ROLLBACK", ctx)) === "lost") throw unavailable(ctx.what, connectionLost());
@@ -139,7 +128,7 @@ export class PostgresBranch implements Branch<PostgresHandle> {
   }
 
   async commitAlone(call: CallOptions): Promise<void> {
-    await this.#end("commit", call, async (ctx) => {
+    await this.end("commit", call, async (ctx) => {
       if (this.#backend.hasForeignTables && (await this.#activity(ctx)) === "foreign write") {
         // Foreign servers commit one by one, before the local transaction does.
         this.irreversibleChanges ??= "writes to foreign tables may have been committed before COMMIT failed";
@@ -152,29 +141,11 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     });
   }
 
-  async rollback(call: CallOptions): Promise<void> {
-    await awaitCleanup(this.#rollback(call), this.#deadline);
-  }
-
-  async #rollback(call: CallOptions): Promise<void> {
-    if (this.#hasEnded) return await (this.#terminating ?? undefined);
-    this.#hasEnded = true;
-    if (this.#queue.count > 0) return await this.#terminateSession();
-    try {
-      const ctx = this.#host.beginCall(this.#describe("rollback"), call);
-      this.#isEnding = true;
-      await ctx.race(this.#session.query("ROLLBACK")).finally(() => ctx.release());
-      this.#session.release();
-    } catch {
-      await this.#terminateSession();
-    }
-  }
-
   async #query(text: string, values: readonly unknown[] | undefined, options: CallOptions): Promise<PostgresResult> {
-    const description = this.#describe("a statement");
-    if (this.#hasEnded) throw branchEnded(description);
+    const description = this.describe("a statement");
+    if (this.hasEnded) throw branchEnded(description);
     const { sql, call } = checkQuery(text, "text", values, options);
-    const ctx = this.#host.beginCall(description, { timeoutMs: this.#statementTimeoutMs, ...call });
+    const ctx = this.#host.beginCall(description, { timeoutMs: this.statementTimeoutMs, ...call });
     try {
       if (await this.#isControl(sql, ctx)) {
         throw invalidArgument(
@@ -192,32 +163,11 @@ export class PostgresBranch implements Branch<PostgresHandle> {
         this.#hasWritten = true;
       return result;
     } catch (error) {
-      if (ctx.reason !== null || this.#session.isLost) void this.#terminateSession();
+      if (ctx.reason !== null || this.#session.isLost) void this.killSession();
       if (ctx.reason !== null) throw ctx.reason;
       if (this.#session.isLost) throw unavailable(description, error);
       if (sqlState(error) !== null) this.#firstError ??= error;
       throw translateStatementError(description, error);
-    } finally {
-      ctx.release();
-    }
-  }
-
-  /** Runs the branch's final operation (prepare or commit) after its queued statements have finished. */
-  async #end<T>(operation: string, call: CallOptions, action: (ctx: OperationContext) => Promise<T>): Promise<T> {
-    const description = this.#describe(operation);
-    if (this.#hasEnded) throw branchEnded(description);
-    const ctx = this.#host.beginCall(description, call);
-    this.#hasEnded = true;
-    try {
-      return await this.#queue.run(() => {
-        if (this.#terminating !== null) throw branchEnded(description);
-        if (ctx.reason !== null) throw ctx.reason;
-        return action(ctx);
-      });
-    } catch (error) {
-      // The session's state is unknown, so close the connection and terminate the backend process.
-      if (ctx.reason !== null || this.#session.isLost) void this.#terminateSession();
-      throw error;
     } finally {
       ctx.release();
     }
@@ -297,22 +247,16 @@ export class PostgresBranch implements Branch<PostgresHandle> {
     }
   }
 
-  /**
-   * Closes the connection and terminates the backend, whose state is unknown, so that it stops working on the branch.
-   * Never rejects.
-   */
-  #terminateSession(): Promise<void> {
-    this.#hasEnded = true;
-    this.#session.destroy();
-    // Once the final statement has been sent, a pooler can lend the process to another client, so only a dedicated
-    // process is terminated. The server's timeouts still apply.
-    const canTerminate = this.#backend.isDedicated || !this.#isEnding;
-    this.#terminating ??= canTerminate ? this.#host.terminate(this.#backend) : Promise.resolve();
-    return this.#terminating;
+  protected async rollBackAndRelease(ctx: OperationContext): Promise<void> {
+    this.#isEnding = true;
+    await ctx.race(this.#session.query("ROLLBACK"));
+    this.#session.release();
   }
 
-  #describe(operation: string): string {
-    return `${this.#host.name}: ${operation} in ${this.#transaction}`;
+  protected async killOnServer(): Promise<void> {
+    // Once the final statement has been sent, a pooler can lend the process to another client, so only a dedicated
+    // process is terminated. The server's timeouts still apply.
+    if (this.#backend.isDedicated || !this.#isEnding) await this.#host.terminate(this.#backend);
   }
 }
 

@@ -9,17 +9,14 @@
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
-import { InFlightCalls } from "../../../connection/remote/in-flight-calls.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { SQL_METHODS } from "../../handle.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
 import type { Branch, BranchStatus, Participant, TransactionName, TransactionRecords } from "../../participant.ts";
 import {
   checkParticipantName,
   checkTransactionName,
-  participantClosed,
   permissionDenied,
   refused,
   settingsError,
@@ -27,14 +24,15 @@ import {
 } from "../errors.ts";
 import { HeldSessions } from "../held-sessions.ts";
 import { checkPoolOptions, type PoolOptionNames, wholeNumber } from "../options.ts";
-import { RECORD_CONNECTIONS, type RecordSession, SqlRecords } from "../sql-records.ts";
+import { SqlParticipant } from "../sql-participant.ts";
+import { type RecordSession, SqlRecords } from "../sql-records.ts";
 import { type BackendProcess, IS_RUNNING, identityOf, TERMINATE } from "./backend.ts";
 import { PostgresBranch, type PostgresBranchHost, type PostgresHandle } from "./branch.ts";
 import { type PostgresPool, SqlState, sqlState } from "./driver.ts";
 import { PinnedRecords } from "./pinned-records.ts";
 import { translatePoolerError, warnOfFullPool } from "./pooler.ts";
 import { POSTGRES_RECORDS, recordSession } from "./records.ts";
-import { type DriverPool, reservedPool } from "./reserved-pool.ts";
+import { reservedPool } from "./reserved-pool.ts";
 import { PostgresSession } from "./session.ts";
 import * as sql from "./statements.ts";
 
@@ -100,8 +98,6 @@ const POOL_OPTIONS: PoolOptionNames<PostgresOptions> = {
 /** The first PostgreSQL major version that has `pg_current_xact_id_if_assigned`. */
 const MIN_VERSION = 13;
 const MAX_NAME_LENGTH = 60;
-/** Default timeout of a call, in ms. */
-const DEFAULT_TIMEOUT_MS = 10_000;
 /** Interval between checks of whether a backend has ended, or another session has finished a transaction, in ms. */
 const POLL_INTERVAL_MS = 20;
 /** Timeout for terminating the backend of an abandoned branch, in ms. */
@@ -171,33 +167,31 @@ export function postgres(
   return new PostgresDatabase(name, poolOrOptions, isolationOf("postgres", options));
 }
 
-class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
-  readonly name: string;
-  readonly supportsIsolation = true;
+class PostgresDatabase
+  extends SqlParticipant<PostgresPool, PostgresSession>
+  implements PostgresParticipant, PostgresBranchHost
+{
   readonly records: TransactionRecords;
   readonly #isolation: IsolationLevel | undefined;
-  readonly #source: PostgresPool | PostgresOptions;
-  readonly #inFlight = new InFlightCalls(nodeClock);
-  readonly #held = new HeldSessions<PostgresSession>(nodeClock, (session) => session.release());
-  readonly #pinned = new PinnedRecords(this.#held);
-  #ownPool: Promise<OwnPool> | null = null;
-  #reservedPool: DriverPool | null = null;
+  protected readonly held: HeldSessions<PostgresSession> = new HeldSessions<PostgresSession>(nodeClock, (session) =>
+    session.release(),
+  );
+  readonly #pinned = new PinnedRecords(this.held);
   #isBehindPooler = false;
 
   constructor(name: string, source: PostgresPool | PostgresOptions, isolation: IsolationLevel | undefined) {
-    this.name = name;
+    super(name, {
+      source: "connect" in source ? { pool: source } : { create: () => createPool(source) },
+      reservedPool,
+      open: PostgresSession.open,
+    });
     this.#isolation = isolation;
-    this.#source = source;
     this.records = new SqlRecords(
       name,
       POSTGRES_RECORDS,
       (...request) => this.#withRecordSession(...request),
       (transaction) => this.#pinned.has(transaction),
     );
-  }
-
-  get handleMethods(): readonly string[] {
-    return SQL_METHODS;
   }
 
   async begin(
@@ -207,53 +201,37 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
   ): Promise<Branch<PostgresHandle>> {
     const isolation = isolationOf("begin", options) ?? this.#isolation;
     checkTransactionName(transaction);
-    const ctx = this.beginCall(`${this.name}: begin ${transaction}`, call);
-    try {
+    return await this.call(`begin ${transaction}`, call, async (ctx) => {
       const { session, backend } = await this.#startBranch(isolation, ctx);
       this.#isBehindPooler = backend.needsPin;
       if (backend.needsPin && isThreePhase(transaction)) this.#pinned.add(transaction, session);
       return new PostgresBranch(this, transaction, session, backend, Math.max(1, ctx.remainingMs));
-    } finally {
-      ctx.release();
-    }
-  }
-
-  async commit(transaction: TransactionName, call: CallOptions): Promise<void> {
-    await this.#finish(transaction, "COMMIT", call);
-  }
-
-  async abort(transaction: TransactionName, call: CallOptions): Promise<void> {
-    await this.#finish(transaction, "ROLLBACK", call);
+    });
   }
 
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
     checkTransactionName(transaction);
-    return await this.#callWithSession(`status of ${transaction}`, call, async (session) => {
+    return await this.callWithSession(`status of ${transaction}`, call, async (session) => {
       const { rows } = await session.query(sql.IS_PREPARED, [sql.globalId(transaction, this.name)]);
       return rows.length > 0 ? "prepared" : "unknown";
     });
   }
 
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
-    return await this.#callWithSession("list in-doubt transactions", call, async (session) => {
+    return await this.callWithSession("list in-doubt transactions", call, async (session) => {
       const { rows } = await session.query(sql.PREPARED);
       return rows.flatMap(({ gid }) => sql.transactionOf(String(gid), this.name) ?? []);
     });
   }
 
-  beginCall(description: string, { timeoutMs = DEFAULT_TIMEOUT_MS, signal }: CallOptions): OperationContext {
-    if (this.#inFlight.closed) throw participantClosed(description);
-    return this.#inFlight.begin(description, timeoutMs, signal === undefined ? {} : { signal });
-  }
-
   hold(transaction: TransactionName, session: PostgresSession): void {
-    this.#held.hold(transaction, session);
+    this.held.hold(transaction, session);
     this.#pinned.markPrepared(transaction);
   }
 
   async terminate(backend: BackendProcess): Promise<void> {
     try {
-      await this.#callWithSession(`terminate backend ${backend.pid}`, { timeoutMs: TERMINATE_TIMEOUT_MS }, (session) =>
+      await this.callWithSession(`terminate backend ${backend.pid}`, { timeoutMs: TERMINATE_TIMEOUT_MS }, (session) =>
         session.query(TERMINATE, identityOf(backend)),
       );
     } catch {
@@ -268,7 +246,7 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
   ): Promise<"prepared" | "unknown"> {
     for (;;) {
       try {
-        const status = await this.#withSession(ctx, async (session) => {
+        const status = await this.withSession(ctx, async (session) => {
           const isAlive = (await session.query(IS_RUNNING, identityOf(backend))).rows.length > 0;
           const gid = sql.globalId(transaction, this.name);
           if ((await session.query(sql.IS_PREPARED, [gid])).rows.length > 0) return "prepared";
@@ -285,25 +263,11 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
     }
   }
 
-  async close(): Promise<void> {
-    this.#held.releaseAll();
-    this.#inFlight.close(null);
-    const pool = await this.#ownPool?.catch(() => null);
-    this.#ownPool = null;
-    const reserved = this.#reservedPool;
-    this.#reservedPool = null;
-    await Promise.all([pool?.end(), reserved?.end()]);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
-  }
-
   async #startBranch(
     isolation: IsolationLevel | undefined,
     ctx: OperationContext,
   ): Promise<{ session: PostgresSession; backend: BackendProcess }> {
-    const session = await this.#open(ctx);
+    const session = await this.open(ctx);
     try {
       const results = await ctx.race(session.results(sql.beginStatement(ctx.remainingMs, isolation)));
       const { pid, startedAt, slots, version, versionNumber, lockSeconds, hasForeignTables } =
@@ -336,14 +300,18 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
     }
   }
 
-  async #finish(transaction: TransactionName, command: "COMMIT" | "ROLLBACK", call: CallOptions): Promise<void> {
+  protected async finish(
+    transaction: TransactionName,
+    command: "COMMIT" | "ROLLBACK",
+    call: CallOptions,
+  ): Promise<void> {
     checkTransactionName(transaction);
     const ctx = this.beginCall(`${this.name}: ${command.toLowerCase()} ${transaction}`, call);
     const statement = `${command} PREPARED '${sql.globalId(transaction, this.name)}'`;
     try {
       const held = await this.#pinned.take(transaction, ctx);
       if (held !== null && (await this.#tryFinish(held, statement, ctx))) return;
-      while (!(await this.#tryFinish(await this.#open(ctx), statement, ctx)))
+      while (!(await this.#tryFinish(await this.open(ctx), statement, ctx)))
         await ctx.sleep(POLL_INTERVAL_MS, { background: true });
     } finally {
       this.#release(ctx);
@@ -384,19 +352,6 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
     }
   }
 
-  async #callWithSession<T>(
-    description: string,
-    call: CallOptions,
-    use: (session: PostgresSession) => Promise<T>,
-  ): Promise<T> {
-    const ctx = this.beginCall(`${this.name}: ${description}`, call);
-    try {
-      return await this.#withSession(ctx, use);
-    } finally {
-      ctx.release();
-    }
-  }
-
   async #withRecordSession<T>(
     poolType: "shared" | "reserved",
     description: string,
@@ -408,10 +363,8 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
     try {
       const own = transaction === undefined ? null : await this.#pinned.run(transaction, ctx, use);
       if (own !== null) return own.value;
-      const shared = await ctx.race(this.#pool());
-      if (poolType === "reserved") this.#reservedPool ??= reservedPool(shared, RECORD_CONNECTIONS);
-      const pool = this.#reservedPool ?? shared;
-      return await this.#withSession(ctx, (session) => use(recordSession(session)), pool);
+      const pool = await this.recordPool(poolType, ctx);
+      return await this.withSession(ctx, (session) => use(recordSession(session)), pool);
     } finally {
       this.#release(ctx);
     }
@@ -422,40 +375,12 @@ class PostgresDatabase implements PostgresParticipant, PostgresBranchHost {
     if (this.#isBehindPooler && ctx.reason?.code === "TIMEOUT") warnOfFullPool(this.name);
     ctx.release();
   }
+}
 
-  async #withSession<T>(
-    ctx: OperationContext,
-    use: (session: PostgresSession) => Promise<T>,
-    pool?: PostgresPool,
-  ): Promise<T> {
-    const session = await this.#open(ctx, pool);
-    try {
-      const result = await ctx.race(use(session));
-      session.release();
-      return result;
-    } catch (error) {
-      const failure = translateError(ctx, session, error);
-      session.destroy();
-      throw failure;
-    }
-  }
-
-  async #open(ctx: OperationContext, pool?: PostgresPool): Promise<PostgresSession> {
-    return await PostgresSession.open(pool ?? (await ctx.race(this.#pool())), ctx);
-  }
-
-  async #pool(): Promise<PostgresPool> {
-    const source = this.#source;
-    return "connect" in source ? source : await this.#makePool(source);
-  }
-
-  #makePool(options: PostgresOptions): Promise<OwnPool> {
-    this.#ownPool ??= loadPeer<PostgresDriver>("pg", "pass an existing pool").then(({ Pool }) => {
-      const pool = new Pool(options);
-      // An idle connection emits an error if the server goes away. The pool replaces it.
-      pool.on("error", () => undefined);
-      return pool;
-    });
-    return this.#ownPool;
-  }
+async function createPool(options: PostgresOptions): Promise<OwnPool> {
+  const { Pool } = await loadPeer<PostgresDriver>("pg", "pass an existing pool");
+  const pool = new Pool(options);
+  // An idle connection emits an error if the server goes away. The pool replaces it.
+  pool.on("error", () => undefined);
+  return pool;
 }

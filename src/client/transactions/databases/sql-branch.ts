@@ -1,0 +1,100 @@
+/** What the branches of all SQL databases share: statements run in order, and a branch ends exactly once. */
+import { nodeClock } from "../../../shared/node/clock.ts";
+import { SerialQueue } from "../../../shared/node/serial-queue.ts";
+import type { CallOptions } from "../../connection/store.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
+import type { TransactionName } from "../participant.ts";
+import { branchEnded } from "./errors.ts";
+import type { SqlSession } from "./sql-participant.ts";
+
+/** The minimum time to wait for a rollback, in ms. It applies even if the transaction's deadline has passed. */
+const GRACE_MS = 250;
+
+export interface BranchHost {
+  readonly name: string;
+  beginCall(description: string, call: CallOptions): OperationContext;
+}
+
+export abstract class SqlBranch {
+  protected readonly queue: SerialQueue = new SerialQueue();
+  protected readonly statementTimeoutMs: number;
+  protected hasEnded = false;
+  readonly #host: BranchHost;
+  readonly #transaction: TransactionName;
+  readonly #session: SqlSession;
+  readonly #deadline: number;
+  /** Set when the session is destroyed. Resolves after the attempt to kill it on the server. */
+  #killing: Promise<void> | null = null;
+
+  constructor(host: BranchHost, transaction: TransactionName, session: SqlSession, remainingMs: number) {
+    this.#host = host;
+    this.#transaction = transaction;
+    this.#session = session;
+    this.statementTimeoutMs = remainingMs;
+    this.#deadline = nodeClock.now() + remainingMs;
+  }
+
+  protected abstract rollBackAndRelease(ctx: OperationContext): Promise<unknown>;
+  /** Must not reject. */
+  protected abstract killOnServer(): Promise<void>;
+
+  /**
+   * Waits for the rollback, but not much beyond the transaction's deadline: the server may be frozen, or the pool
+   * exhausted. The rollback continues in the background. Nothing commits the branch meanwhile.
+   */
+  async rollback(call: CallOptions): Promise<void> {
+    const cleanup = this.#rollback(call);
+    if (!Number.isFinite(this.#deadline)) return await cleanup;
+    const { promise: expired, resolve } = Promise.withResolvers<void>();
+    const timer = nodeClock.after(Math.max(GRACE_MS, this.#deadline - nodeClock.now()), resolve, true);
+    await Promise.race([cleanup, expired]).finally(() => timer.cancel());
+  }
+
+  async #rollback(call: CallOptions): Promise<void> {
+    if (this.hasEnded) return await (this.#killing ?? undefined);
+    this.hasEnded = true;
+    if (this.queue.count > 0) return await this.killSession();
+    try {
+      const ctx = this.#host.beginCall(this.describe("rollback"), call);
+      await this.rollBackAndRelease(ctx).finally(() => ctx.release());
+    } catch {
+      await this.killSession();
+    }
+  }
+
+  /** Runs the branch's final operation (prepare or commit) after its queued statements have finished. */
+  protected async end<T>(
+    operation: string,
+    call: CallOptions,
+    action: (ctx: OperationContext) => Promise<T>,
+  ): Promise<T> {
+    const description = this.describe(operation);
+    if (this.hasEnded) throw branchEnded(description);
+    const ctx = this.#host.beginCall(description, call);
+    this.hasEnded = true;
+    try {
+      return await this.queue.run(() => {
+        if (this.#killing !== null) throw branchEnded(description);
+        if (ctx.reason !== null) throw ctx.reason;
+        return action(ctx);
+      });
+    } catch (error) {
+      if (ctx.reason !== null || this.#session.isLost) void this.killSession();
+      throw error;
+    } finally {
+      ctx.release();
+    }
+  }
+
+  /** Closes the connection and kills the server session, whose state is unknown, so that it stops working on the branch. */
+  protected killSession(): Promise<void> {
+    this.hasEnded = true;
+    this.#session.destroy();
+    this.#killing ??= this.killOnServer();
+    return this.#killing;
+  }
+
+  protected describe(operation: string): string {
+    return `${this.#host.name}: ${operation} in ${this.#transaction}`;
+  }
+}

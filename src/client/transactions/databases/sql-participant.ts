@@ -1,0 +1,128 @@
+/** What the participants of all SQL databases share: their calls in flight, pools and borrowed sessions. */
+import { nodeClock } from "../../../shared/node/clock.ts";
+import { InFlightCalls } from "../../connection/remote/in-flight-calls.ts";
+import type { CallOptions } from "../../connection/store.ts";
+import type { OperationContext } from "../../context/operation-context.ts";
+import { SQL_METHODS } from "../handle.ts";
+import type { TransactionName } from "../participant.ts";
+import { participantClosed, translateError } from "./errors.ts";
+import type { HeldSessions } from "./held-sessions.ts";
+import { RECORD_CONNECTIONS } from "./sql-records.ts";
+
+/** Default timeout of a call, in ms. */
+const DEFAULT_TIMEOUT_MS = 10_000;
+
+export interface SqlSession {
+  readonly isLost: boolean;
+  release(): void;
+  destroy(): void;
+}
+
+type OwnPool<Pool> = Pool & { end(): Promise<void> };
+
+interface Connections<Pool, Session> {
+  /** The application's pool, or a function that creates the participant's own. */
+  readonly source: { readonly pool: Pool } | { readonly create: () => Promise<OwnPool<Pool>> };
+  /** Creates a pool with the settings of another, or returns null if they are hidden. */
+  readonly reservedPool: (pool: Pool, size: number) => OwnPool<Pool> | null;
+  readonly open: (pool: Pool, ctx: OperationContext) => Promise<Session>;
+}
+
+export abstract class SqlParticipant<Pool, Session extends SqlSession> {
+  readonly name: string;
+  readonly supportsIsolation = true;
+  protected abstract readonly held: HeldSessions<Session>;
+  readonly #connections: Connections<Pool, Session>;
+  readonly #inFlight = new InFlightCalls(nodeClock);
+  #reservedPool: OwnPool<Pool> | null = null;
+  #ownPool: Promise<OwnPool<Pool>> | null = null;
+
+  constructor(name: string, connections: Connections<Pool, Session>) {
+    this.name = name;
+    this.#connections = connections;
+  }
+
+  protected abstract finish(
+    transaction: TransactionName,
+    command: "COMMIT" | "ROLLBACK",
+    call: CallOptions,
+  ): Promise<void>;
+
+  get handleMethods(): readonly string[] {
+    return SQL_METHODS;
+  }
+
+  async commit(transaction: TransactionName, call: CallOptions): Promise<void> {
+    await this.finish(transaction, "COMMIT", call);
+  }
+
+  async abort(transaction: TransactionName, call: CallOptions): Promise<void> {
+    await this.finish(transaction, "ROLLBACK", call);
+  }
+
+  beginCall(description: string, { timeoutMs = DEFAULT_TIMEOUT_MS, signal }: CallOptions): OperationContext {
+    if (this.#inFlight.closed) throw participantClosed(description);
+    return this.#inFlight.begin(description, timeoutMs, signal === undefined ? {} : { signal });
+  }
+
+  async close(): Promise<void> {
+    this.held.releaseAll();
+    this.#inFlight.close(null);
+    const pool = await this.#ownPool?.catch(() => null);
+    this.#ownPool = null;
+    const reserved = this.#reservedPool;
+    this.#reservedPool = null;
+    await Promise.all([pool?.end(), reserved?.end()]);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  protected async call<T>(what: string, call: CallOptions, run: (ctx: OperationContext) => Promise<T>): Promise<T> {
+    const ctx = this.beginCall(`${this.name}: ${what}`, call);
+    return await run(ctx).finally(() => ctx.release());
+  }
+
+  protected callWithSession<T>(what: string, call: CallOptions, use: (session: Session) => Promise<T>): Promise<T> {
+    return this.call(what, call, (ctx) => this.withSession(ctx, use));
+  }
+
+  protected async withSession<T>(
+    ctx: OperationContext,
+    use: (session: Session) => Promise<T>,
+    pool?: Pool,
+  ): Promise<T> {
+    const session = await this.open(ctx, pool);
+    try {
+      const result = await ctx.race(use(session));
+      session.release();
+      return result;
+    } catch (error) {
+      const failure = translateError(ctx, session, error);
+      session.destroy();
+      throw failure;
+    }
+  }
+
+  protected async open(ctx: OperationContext, pool?: Pool): Promise<Session> {
+    return await this.#connections.open(pool ?? (await ctx.race(this.#pool())), ctx);
+  }
+
+  protected async recordPool(poolType: "shared" | "reserved", ctx: OperationContext): Promise<Pool> {
+    const shared = await ctx.race(this.#pool());
+    if (poolType === "reserved") this.#reservedPool ??= this.#connections.reservedPool(shared, RECORD_CONNECTIONS);
+    return this.#reservedPool ?? shared;
+  }
+
+  protected isReserved(pool: Pool): boolean {
+    return pool === this.#reservedPool;
+  }
+
+  async #pool(): Promise<Pool> {
+    const { source } = this.#connections;
+    if ("pool" in source) return source.pool;
+    this.#ownPool ??= source.create();
+    return await this.#ownPool;
+  }
+}
