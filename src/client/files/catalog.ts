@@ -8,7 +8,8 @@ import { storeErrors } from "../connection/errors.ts";
 import { isResponseLost } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
 import { isRetryable, type OperationContext } from "../context/operation-context.ts";
-import { comparison, getOp, isAbsent, isCreatedAt, prefixEnd, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { byKey, readKeys } from "../kv/multi-read.ts";
+import { comparison, getOp, isAbsent, isCreatedAt, prefixEnd, putOp, rangeRequest } from "../kv/requests.ts";
 import { fenced } from "../session/errors.ts";
 import type { Session } from "../session/session.ts";
 import { conflict } from "./errors.ts";
@@ -76,9 +77,9 @@ export class Catalog {
 
   /** Reads the state keys of up to `BATCH_KEYS` contents. */
   async states(objects: readonly string[], ctx: OperationContext): Promise<(KeyValue | undefined)[]> {
-    const success = objects.map((object) => getOp(this.layout.state(object)));
-    const { responses } = await ctx.race(this.store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
-    return objects.map((_, at) => rangeAt(responses, at).kvs[0]);
+    const keys = objects.map((object) => this.layout.state(object));
+    const found = await readKeys(this.store, keys, ctx);
+    return keys.map((key) => found.get(key));
   }
 
   /**
@@ -105,12 +106,13 @@ export class Catalog {
     const success = [...keys, this.layout.id].map((key) => getOp(key));
     const reply = await ctx.race(this.store.txn({ compare, success, failure: [] }, ctx.callOptions()));
     if (!reply.succeeded) throw await this.#lockError(locks, ctx);
-    const found = keys.map((_, at) => rangeAt(reply.responses, at).kvs[0]);
+    const stored = byKey(reply.responses);
+    const found = keys.map((key) => stored.get(key));
     const revision = found[0]?.modRevision ?? 0;
     if (options.ifRevision !== undefined && options.ifRevision !== revision) {
       throw conflict(this.layout.describe(paths[0] ?? ""), options.ifRevision, revision);
     }
-    const id = rangeAt(reply.responses, -1).kvs[0];
+    const id = stored.get(this.layout.id);
     return {
       revision: reply.header.revision,
       files: found.map((kv) => (kv === undefined ? null : this.decode(kv))),

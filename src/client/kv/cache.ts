@@ -21,7 +21,8 @@ import { type DecodeOptions, Entry } from "./entry.ts";
 import { closedCache } from "./errors.ts";
 import { type Key, keyIn } from "./key-range.ts";
 import { applyEvent, type KeyRange, listAndWatch } from "./list-and-watch.ts";
-import { getOp, rangeAt } from "./requests.ts";
+import { readNamed } from "./multi-read.ts";
+import { getOp } from "./requests.ts";
 
 /**
  * A local copy of a key range, updated by a watch. It is always a consistent snapshot at `revision`, but may be stale.
@@ -107,19 +108,15 @@ export class Cache<Out> implements AsyncDisposable {
     using ctx = new OperationContext(this.#store.clock, checkOptions("cache.refresh", options, is.CALL));
     const { key, rangeEnd } = this.#range;
     const newest = { rangeEnd, limit: 1, sortOrder: SortOrder.descend, sortTarget: SortTarget.mod, keysOnly: true };
-    const request = {
-      compare: [],
-      success: [getOp(key, newest), getOp(key, { rangeEnd, countOnly: true })],
-      failure: [],
-    };
-    const { header, responses } = await ctx.race(this.#store.txn(request, ctx.callOptions()));
-    const lastPut = rangeAt(responses, 0).kvs[0]?.modRevision ?? 0;
-    const { count } = rangeAt(responses, 1);
+    const reads = { newest: getOp(key, newest), all: getOp(key, { rangeEnd, countOnly: true }) };
+    const found = await readNamed(this.#store, reads, ctx);
+    const lastPut = found.newest.kvs[0]?.modRevision ?? 0;
+    const { count } = found.all;
     // The watch does not report revisions that change nothing in this range, so the cache may never reach
-    // `header.revision`. It is also current if it has the latest put and the same number of keys: a missed deletion
+    // `found.revision`. It is also current if it has the latest put and the same number of keys: a missed deletion
     // would leave it with too many.
     const isCurrent = (): boolean =>
-      this.#revision >= header.revision ||
+      this.#revision >= found.revision ||
       (this.#revision >= lastPut && this.#kvs.size === count && this.#lastPut() === lastPut);
     // Revisions from before and after a cluster is replaced or restored (different generations) cannot be compared. A
     // later generation is always current enough, because it was loaded after this call began.

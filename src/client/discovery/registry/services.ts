@@ -24,16 +24,8 @@ import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions, Store, WatchCall } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
-import {
-  comparison,
-  deleteOp,
-  getOp,
-  isCreatedAt,
-  prefixRange,
-  putOp,
-  rangeAt,
-  rangeRequest,
-} from "../../kv/requests.ts";
+import { readKeys } from "../../kv/multi-read.ts";
+import { comparison, deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import type { RegistrySessions } from "../../session/session.ts";
 import type { Caller, CallerOptions } from "./caller.ts";
 import {
@@ -143,11 +135,10 @@ export class Services implements ServiceDiscovery {
     const overrideKey = serviceKey({ service, kind: "order", id });
     using ctx = new OperationContext(this.store.clock, options);
     for (;;) {
-      const reads = { compare: [], success: [getOp(key), getOp(overrideKey)], failure: [] };
-      const { responses } = await ctx.race(this.store.txn(reads, ctx.callOptions()));
-      const instanceKv = rangeAt(responses, 0).kvs[0];
+      const found = await readKeys(this.store, [key, overrideKey], ctx);
+      const instanceKv = found.get(key);
       if (instanceKv === undefined) throw noInstance(service, `it has no instance ${JSON.stringify(id)}`);
-      const overrideKv = rangeAt(responses, 1).kvs[0];
+      const overrideKv = found.get(overrideKey);
       // Maintenance takes precedence over draining and lasts longer, so keep it.
       if (overrideKv !== undefined && decodeOverride(textOf(overrideKv.value))?.state === "maintenance") return;
       const override = encodeOverride({ state: "draining", reason, fence: String(instanceKv.createRevision) });

@@ -21,12 +21,13 @@
 
 import type { Scheduled } from "../../../environment.ts";
 import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
-import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import type { KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../../connection/no-space.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, isRetryable } from "../../context/operation-context.ts";
-import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { getPrefixOp, readNamed } from "../../kv/multi-read.ts";
+import { comparison, isAbsent, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { leaseOfSlot, type NameParts, parseTransactionName, transactionName } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { Epoch, Outcome } from "../protocol/machine.ts";
@@ -220,19 +221,10 @@ export class Recovery {
 
   /** Lists the slots whose sessions have ended, except those known to need no more work. */
   async #listAbandonedSlots(): Promise<readonly string[]> {
-    const keys = (prefix: ByteString) => {
-      const { key, rangeEnd } = prefixRange(prefix);
-      return getOp(key, { rangeEnd, keysOnly: true });
-    };
-    const { responses } = await this.#context.store.txn({
-      compare: [],
-      success: [keys(OWNERS), keys(SLOTS)],
-      failure: [],
-    });
-    const revisionsOf = (index: number, prefix: ByteString): Map<string, number> =>
-      new Map(rangeAt(responses, index).kvs.map(({ key, modRevision }) => [key.slice(prefix.length), modRevision]));
-    const alive = revisionsOf(0, OWNERS);
-    const slots = revisionsOf(1, SLOTS);
+    const reads = { owners: getPrefixOp(OWNERS, { keysOnly: true }), slots: getPrefixOp(SLOTS, { keysOnly: true }) };
+    const found = await readNamed(this.#context.store, reads, undefined);
+    const alive = new Set(found.owners.kvs.map(({ key }) => key.slice(OWNERS.length)));
+    const slots = new Map(found.slots.kvs.map(({ key, modRevision }) => [key.slice(SLOTS.length), modRevision]));
     for (const [slot, revision] of this.#finishedSlots)
       if (slots.get(slot) !== revision) this.#finishedSlots.delete(slot);
     return [...slots.keys()].filter((slot) => !alive.has(leaseOfSlot(slot)) && !this.#finishedSlots.has(slot));

@@ -14,7 +14,8 @@ import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { listNames } from "../../kv/list-names.ts";
-import { comparison, deleteOp, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
+import { readKeys } from "../../kv/multi-read.ts";
+import { comparison, deleteOp, isAbsent, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
 import { RunningDefinitions } from "./definitions.ts";
@@ -68,15 +69,14 @@ export class UnmatchedSagas {
   /** @throws QuorateError `SAGA_UNKNOWN` */
   async read(id: string, call: CallOptions): Promise<StoredSaga> {
     const { record, owner, active, cancel } = this.#keys.of(id);
-    const success = [record, owner, active, cancel].map((key) => getOp(key));
-    const { responses } = await this.#store.txn({ compare: [], success, failure: [] }, call);
-    const [kv, ownerKv, activeKv, cancelKv] = success.map((_, at) => rangeAt(responses, at).kvs[0]);
+    const found = await readKeys(this.#store, [record, owner, active, cancel], call);
+    const [kv, cancelKv] = [found.get(record), found.get(cancel)];
     if (kv === undefined) throw sagaUnknown(id);
     return {
       record: decodeRecord(record, kv.value),
       modRevision: kv.modRevision,
-      owned: ownerKv !== undefined,
-      isCancellable: activeKv !== undefined,
+      owned: found.has(owner),
+      isCancellable: found.has(active),
       cancelReason: cancelKv === undefined ? null : textOf(cancelKv.value),
     };
   }

@@ -10,7 +10,8 @@ import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { isWithin } from "../../kv/key-range.ts";
 import type { KeyRange } from "../../kv/list-and-watch.ts";
-import { getOp, prefixRange, rangeAt } from "../../kv/requests.ts";
+import { readNamed } from "../../kv/multi-read.ts";
+import { getOp, prefixRange } from "../../kv/requests.ts";
 import { writeLock, writeLocks } from "./layout.ts";
 
 /** `locked` means that the reads are unchanged, but another transaction holds a write lock on one of the keys. */
@@ -26,14 +27,13 @@ export async function validateReads(
   const isInRange = (key: ByteString): boolean => ranges.some((range) => isWithin(range, key));
   const keysOf = ({ key, rangeEnd }: KeyRange): RequestOp => getOp(key, { rangeEnd, keysOnly: true });
   const singleKeys = [...reads.keys()].filter((key) => !isInRange(key)).map((key) => ({ key, rangeEnd: "" }));
-  const success = [writeLocks(prefixRange("")), ...ranges, ...singleKeys].map(keysOf);
-  const { responses } = await store.txn({ compare: [], success, failure: [] }, call);
-  const [locks = [], ...found] = success.map((_op, at) => rangeAt(responses, at).kvs);
-  const current = new Map(found.flat().map(({ key, modRevision }) => [key, modRevision]));
+  const ops = { locks: keysOf(writeLocks(prefixRange(""))), found: [...ranges, ...singleKeys].map(keysOf) };
+  const { locks, found } = await readNamed(store, ops, call);
+  const current = new Map(found.flatMap(({ kvs }) => kvs).map(({ key, modRevision }) => [key, modRevision]));
   const isUnchanged =
     [...reads].every(([key, revision]) => (current.get(key) ?? 0) === revision) &&
     [...current.keys()].every((key) => reads.has(key));
   if (!isUnchanged) return "changed";
-  const locked = locks.map(({ key }) => key.slice(writeLock("").length));
+  const locked = locks.kvs.map(({ key }) => key.slice(writeLock("").length));
   return locked.some((key) => reads.has(key) || isInRange(key)) ? "locked" : "as read";
 }
