@@ -27,6 +27,7 @@ import { Backpressure } from "./backpressure.ts";
 import { ReplicaCounters } from "./counters.ts";
 import { expectedMembers } from "./expected-members.ts";
 import { decodeForward } from "./forward-frame.ts";
+import { ALL_HISTORY_IN_USE, type HistoryUse } from "./history-use.ts";
 import type { CallOptions, MemberChange, MemberChanged, ProposeOptions, Replica, ReplicaStatus } from "./interface.ts";
 import type { LeaderCalls } from "./leader-calls.ts";
 import { leaderHandlers } from "./leader-handlers.ts";
@@ -54,6 +55,8 @@ const CATCH_UP_CHANGES = 5_000;
 const SWEEP_RECORDS = 2_000;
 
 export class GroupReplica implements Replica {
+  /** @deprecated It has no effect. */
+  readonly historyUse: HistoryUse = ALL_HISTORY_IN_USE;
   readonly memberId: MemberId;
   readonly clusterId: ClusterId;
   readonly watches: WatchHub;
