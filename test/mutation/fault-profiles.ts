@@ -63,6 +63,7 @@ export type ProfileName =
   | "three-phase"
   | "steps"
   | "paused workflows"
+  | "task features"
   | "cancelled workflows"
   | "sagas";
 
@@ -433,6 +434,16 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "busy sagas": busyTransactionProfile("sagas"),
   "three-phase": { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, threePhase: true }) },
   steps: { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, steps: true }) },
+
+  /** Clients mostly debounce, purge, schedule and transactionally submit tasks. */
+  "task features": {
+    shape: ({ seed, cluster }) => {
+      const plan = drawPlan(seed, { engine: cluster.engine, work: true, members: 1, faults: [], durationMs: 3_000 });
+      if (plan.recipes === null || plan.recipes.work === null) return plan;
+      const work = { ...plan.recipes.work, featureShare: 0.9, capacity: 4 };
+      return { ...plan, recipes: { ...plan.recipes, recipes: ["tasks"], thinkMs: 60, holdMs: 20, work } };
+    },
+  },
 
   /** A task of every workflow is cancelled, and its children sleep for long enough to be unfinished then. */
   "cancelled workflows": {

@@ -15,6 +15,9 @@ export function testStepBatch(batch: number): void {
       "steps: child cancelled",
       "steps: child error seen",
       "steps: lost race seen",
+      "steps: child purged",
+      "tasks: scheduled without overlap",
+      "tasks: transaction aborted",
     ]);
   });
 }

@@ -12,5 +12,8 @@ test("durable steps violate no guarantee in a fixed batch of seeds", () => {
     "steps: message seen",
     "steps: timeout seen",
     "steps: child result seen",
+    "steps: workflow purged",
+    "tasks: debounced input replaced",
+    "tasks: transaction committed",
   ]);
 });

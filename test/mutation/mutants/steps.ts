@@ -132,4 +132,19 @@ export const steps: readonly Mutant[] = [
       },
     ],
   },
+  {
+    ...common,
+    name: "purged-child-not-reported",
+    description: "A purge writes only its deletions, so the parent of a purged child waits forever.",
+    source: "docs/internals/steps.md, ending a child",
+    profile: "cancelled workflows",
+    patches: [
+      {
+        file: "src/client/work/bulk.ts",
+        text: '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request })),',
+        replacement:
+          '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request: request.success.some((op) => op.type === "put") ? request : { ...request, success: request.success.filter((op) => op.type !== "txn") } })),',
+      },
+    ],
+  },
 ];

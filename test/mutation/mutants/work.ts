@@ -245,4 +245,83 @@ export const work: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: "debounce-keeps-first",
+    module: "work",
+    description:
+      "Of the debounced submissions that wait for an earlier write, the first is stored, so a replaced input runs.",
+    source: "client/work/debounce.ts",
+    engine: "any",
+    profile: "task features",
+    patches: [
+      {
+        file: "src/client/work/debounce.ts",
+        text: "last !== undefined; last = waiting.pop()) {",
+        replacement: "last !== undefined; last = waiting.shift()) {",
+      },
+    ],
+  },
+  {
+    name: "debounce-without-compare",
+    module: "work",
+    description: "A debounced submission does not compare the marker, so two clients each create a task.",
+    source: "docs/internals/work.md, debounced submit",
+    engine: "any",
+    profile: "task features",
+    patches: [
+      {
+        file: "src/client/work/debounce.ts",
+        text: "comparison(key, { modRevision: marker?.modRevision ?? 0 });",
+        replacement: 'comparison(key, { modRevision: Number.MAX_SAFE_INTEGER }, "<");',
+      },
+    ],
+  },
+  {
+    name: "purge-without-compare",
+    module: "work",
+    description:
+      "A purge deletes a task without checking that it is unchanged, so it deletes one that has just started.",
+    source: "docs/internals/work.md, purge",
+    engine: "any",
+    profile: "task features",
+    patches: [
+      {
+        file: "src/client/work/bulk.ts",
+        text: '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request })),',
+        replacement:
+          '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request: request.success.some((op) => op.type === "put") ? request : { ...request, compare: [] } })),',
+      },
+    ],
+  },
+  {
+    name: "trigger-ignores-schedule",
+    module: "work",
+    description:
+      'A trigger does not compare its schedule, so two concurrent ones both submit a task despite `overlap: "skip"`.',
+    source: "docs/internals/work.md, overlap",
+    engine: "any",
+    profile: "task features",
+    patches: [
+      {
+        file: "src/client/work/schedules/schedules.ts",
+        text: "        compare: [comparison(kv.key, { modRevision: kv.modRevision })],",
+        replacement: "        compare: [],",
+      },
+    ],
+  },
+  {
+    name: "outbox-dropped-by-recovery",
+    module: "work",
+    description: "Recovery deletes a committed transaction's outbox without applying it, so its tasks are lost.",
+    source: "client/transactions/outboxes.ts; transactional outbox",
+    engine: "any",
+    profile: "task features",
+    patches: [
+      {
+        file: "src/client/transactions/outboxes.ts",
+        text: "    await apply(at.store, kv, outbox, ctx);",
+        replacement: "    await apply(at.store, kv, { ...outbox, writes: [] }, ctx);",
+      },
+    ],
+  },
 ];

@@ -23,16 +23,19 @@ const PROPAGATION_MS = 600;
 /** The time from a claim to the start of its handler. */
 const START_MS = 50;
 
-test("every option holds in random combinations of key, priority, delay, rate, attempts, dependencies, pause and drain", async () => {
+test("every option holds in random combinations of key, priority, delay, rate, attempts, dependencies, debounce, transactions, purge, pause and drain", async () => {
   const property = fc.asyncProperty(scenarios, async (scenario) => {
     const history = await runScenario(scenario);
     checkOutcomes(history);
+    assert.deepEqual(history.forbiddenRuns, [], "no replaced or rolled-back input runs");
+    checkPurges(history);
+    checkNoOverlap(history);
     checkEarliestStarts(history);
     checkKeyLimits(history);
     checkPriorities(history);
     checkNoIdleWorker(history);
     assert.deepEqual(
-      history.keys.filter((key) => !/^(?:[tnwo]\/|g\/d$)/.test(key)),
+      history.keys.filter((key) => !/^(?:[tnwo]\/|debounce\/|g\/d$)/.test(key)),
       [],
       "only outcomes and markers remain",
     );
@@ -43,8 +46,14 @@ test("every option holds in random combinations of key, priority, delay, rate, a
 /** Only attempts that threw and last ones that `close()` ended are counted, and a task runs only if its dependencies allow it. */
 function checkOutcomes({ scenario, tasks, statuses, counts }: History): void {
   const states: string[] = [];
-  for (const [index, { id, after, join, failures, attempts = scenario.attempts, runs }] of tasks.entries()) {
+  for (const [index, { id, after, join, failures, attempts = scenario.attempts, runs, purge }] of tasks.entries()) {
     const mayStart = join === "settled" || after.every((other) => states[other] === "done");
+    if (purge?.count === 1) {
+      assert.deepEqual(statuses[index], { state: "TASK_UNKNOWN" }, id);
+      assert.ok(mayStart || runs.length === 0, `${id} ran although a dependency did not succeed`);
+      states.push("purged");
+      continue;
+    }
     const isCut = ({ attempt, isClosed }: Run): boolean => attempt === attempts && isClosed === true;
     const expected = {
       state: mayStart && failures < attempts && !runs.some(isCut) ? "done" : "failed",
@@ -59,8 +68,38 @@ function checkOutcomes({ scenario, tasks, statuses, counts }: History): void {
     }
     assert.equal(attempt - 1, expected.attempts, id);
   }
-  const done = states.filter((state) => state === "done").length;
-  assert.deepEqual(counts, { blocked: 0, waiting: 0, running: 0, done, failed: tasks.length - done, cancelled: 0 });
+  const [done, failed] = ["done", "failed"].map((wanted) => states.filter((state) => state === wanted).length);
+  assert.deepEqual(counts, { blocked: 0, waiting: 0, running: 0, done, failed, cancelled: 0 });
+}
+
+/** A purge deletes a task unless it is running or has finished. The task then does not run, and leaves no key. */
+function checkPurges({ tasks, keys }: History): void {
+  for (const { id, purge, runs, finishedAt } of tasks) {
+    if (purge === null) continue;
+    if (purge.count === 0) {
+      const wasHeld = runs.some(({ start, end }) => start < purge.end + START_MS && purge.start < end + START_MS);
+      assert.ok(wasHeld || finishedAt < purge.end + START_MS, `${id} was not purged at ${purge.start}`);
+      continue;
+    }
+    assert.equal(purge.count, 1, id);
+    assert.ok(
+      runs.every(({ end, outcome }) => end <= purge.end && outcome !== "done"),
+      `${id} ran during or after its purge`,
+    );
+    assert.deepEqual(
+      keys.filter((key) => key.split("/").includes(id)),
+      [],
+      `${id} was purged`,
+    );
+  }
+}
+
+function checkNoOverlap({ scenario, scheduled }: History): void {
+  if (scenario.schedule === undefined) return;
+  assert.ok(scheduled.length >= 2, "the schedule continues after a task has finished");
+  for (const [at, { start }] of scheduled.entries()) {
+    assert.ok(start >= (scheduled[at - 1]?.end ?? 0), `scheduled tasks overlap: ${JSON.stringify(scheduled)}`);
+  }
 }
 
 function checkEarliestStarts({ tasks, paused }: History): void {

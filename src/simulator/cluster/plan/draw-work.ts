@@ -59,6 +59,7 @@ function drawWork(random: SeededRandom): WorkPlan {
     failing: pick(random, [0, 0.1, 0.3]),
     retryMs: pick(random, [0, 30, 400]),
     sharedIds: pick(random, [0, 0.3, 0.8]),
+    featureShare: 0.4,
     maxLength: pick(random, [null, null, 6]),
     ballast: random.bernoulli(0.1) ? LARGE_BYTES : random.below(100),
     receiveMs: 300,

@@ -8,10 +8,12 @@ export interface StepsPlan {
   readonly attempts: number;
   /** The fraction of steps that throw. */
   readonly failing: number;
-  /** The fraction of workflows in which a task is cancelled. */
+  /** The fraction of workflows in which a task is cancelled. Children are purged in proportion to it. */
   readonly cancelling: number;
   /** The fraction of tasks that have the limit key. */
   readonly keyed: number;
+  /** The fraction of operations that debounce, purge, schedule or transactionally submit a task. */
+  readonly featureShare: number;
   /** The longest sleep or timeout. */
   readonly waitMs: number;
   /** Bytes of padding in some results. */

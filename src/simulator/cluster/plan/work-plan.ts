@@ -22,6 +22,8 @@ export interface WorkPlan {
   readonly retryMs: number;
   /** The fraction of sends and submissions whose deduplication ID is shared with another one. */
   readonly sharedIds: number;
+  /** The fraction of operations that debounce, purge, schedule or transactionally submit a task. */
+  readonly featureShare: number;
   /** The maximum queue length, or null for no limit. */
   readonly maxLength: number | null;
   /** Bytes of padding in each message. */

@@ -4,6 +4,7 @@ import { TASK_TYPES } from "../steps/script.ts";
 import { useWorkflows, workOnWorkflows } from "../steps/workflow-operations.ts";
 import { resumeSagas, useSagas } from "../transactions/saga-operations.ts";
 import { registerParticipants, useTransfers } from "../transactions/transfer-operations.ts";
+import { recoverSubmissions } from "../work/feature-operations.ts";
 import { consume, useMessageGroups, useQueue } from "../work/queue-operations.ts";
 import { runSchedules, useSchedules, workOnTicks } from "../work/schedule-operations.ts";
 import { useTasks, workOnTasks } from "../work/task-operations.ts";
@@ -56,9 +57,9 @@ export const backgroundJobs: { readonly [name in OperationName]?: readonly Backg
   election: [observeElection],
   queue: [consume("mail")],
   lines: [consume("lines")],
-  tasks: [workOnTasks],
+  tasks: [workOnTasks, runSchedules, recoverSubmissions],
   schedules: [runSchedules, workOnTicks],
   transfers: [registerParticipants],
   sagas: [resumeSagas],
-  workflows: TASK_TYPES.map(workOnWorkflows),
+  workflows: [...TASK_TYPES.map(workOnWorkflows), runSchedules, recoverSubmissions],
 };

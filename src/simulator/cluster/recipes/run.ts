@@ -6,7 +6,7 @@
 import { recipeCheckers } from "../checkers/recipes/index.ts";
 import { checkSteps } from "../checkers/steps/index.ts";
 import { transactionCheckers } from "../checkers/transactions/index.ts";
-import { workCheckers } from "../checkers/work/index.ts";
+import { countFeatures, featureCheckers, workCheckers } from "../checkers/work/index.ts";
 import { describeStall } from "../describe-stall.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
 import { beginOutage, countOutcomes } from "../transactions/majority.ts";
@@ -72,8 +72,11 @@ export class RecipeRun {
     const world = this.#world;
     const { recorder, work, transactions, databases } = this.workload;
     const { reference } = world.observer;
-    if (this.workload.plan.steps !== undefined) {
-      const violation = checkSteps(this.workload.steps, reference, world.observer.coverage);
+    const { plan } = this.workload;
+    if (plan.work !== null || plan.steps !== undefined) countFeatures(work, reference, world.observer.coverage);
+    if (plan.steps !== undefined) {
+      let violation = checkSteps(this.workload.steps, reference, world.observer.coverage);
+      for (const checker of featureCheckers) violation ??= checker.check(work, reference);
       return violation === null ? undefined : world.violated(violation.property, violation.message);
     }
     for (const checker of recipeCheckers) {
@@ -85,7 +88,7 @@ export class RecipeRun {
       if (violation !== null) return world.violated(violation.property, violation.message);
     }
     countOutcomes(world, this.workload);
-    if (this.workload.plan.work !== null) countHandoffs(reference, world.observer.coverage);
+    if (plan.work !== null) countHandoffs(reference, world.observer.coverage);
     const databaseHistories = databases.map(({ name, state }) => ({ name, entries: state.entries }));
     for (const checker of transactionCheckers) {
       const violation = checker.check(

@@ -56,6 +56,8 @@ const TASK_RECORD_KEY = /^task\/[^/]+\/\/t\//;
  */
 const MAX_MEMBERS = 12;
 const COMPACT_INTERVAL_MS = 700;
+/** The recovery interval for transactions that submit tasks. The default would make those runs much longer. */
+const SWEEP_MS = 2_000;
 
 export class RecipeWorkload implements SharedContext {
   readonly plan: RecipePlan;
@@ -103,7 +105,7 @@ export class RecipeWorkload implements SharedContext {
         limits: plan.store,
         keepalive: plan.keepalive,
         sessionTtlMs: plan.ttlMs,
-        transactions: pick(plan.transactions ?? {}, TRANSACTIONS),
+        transactions: pick(plan.transactions ?? { sweepMs: SWEEP_MS }, TRANSACTIONS),
         logger,
         seed: world.plan.seed + at,
       });

@@ -15,9 +15,11 @@ export interface CallSite {
 /** The input of a task. */
 export interface FlowInput {
   readonly script: Script;
-  /** The ID of the top-level task. */
-  readonly root: string;
+  /** The ID of the top-level task, or null if it is not a `Workflow`. */
+  readonly root: string | null;
   readonly site: CallSite | null;
+  /** See `TaskRun.debounced`. */
+  readonly debounced?: number | null;
 }
 
 /** The result of a step or a task. */

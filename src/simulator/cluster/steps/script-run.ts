@@ -26,7 +26,8 @@ export class ScriptRun {
   readonly #task: DurableContext;
   readonly #run: HandlerRun;
 
-  constructor(ctx: ClientContext, types: FlowTypes, type: TypeName, { root, site }: FlowInput, task: DurableContext) {
+  constructor(ctx: ClientContext, types: FlowTypes, type: TypeName, input: FlowInput, task: DurableContext) {
+    const { root, site, debounced } = input;
     const { runs, timestamp } = ctx.shared.steps;
     const { id, attempt, fence } = task;
     this.#ctx = ctx;
@@ -35,6 +36,7 @@ export class ScriptRun {
     const run = { index: runs.length, type, id, root, site, program: ctx.incarnation.name, attempt };
     this.#run = { ...run, fence: Number(fence), began: timestamp(), reached: new Map(), observations: [] };
     runs.push(this.#run);
+    ctx.shared.work.began(ctx.incarnation, type, { id, attempt, fence, state: null }, debounced);
   }
 
   async finish(script: Script): Promise<FlowResult> {
@@ -114,7 +116,7 @@ function withoutPaths(error: unknown): unknown {
 
 /** Returns null if no step or call of this workload may throw the error. */
 function failureOf(error: unknown): Seen | null {
-  if (error instanceof QuorateError && hasCode(error, "TASK_FAILED", "TASK_CANCELLED")) {
+  if (error instanceof QuorateError && hasCode(error, "TASK_FAILED", "TASK_CANCELLED", "TASK_UNKNOWN")) {
     return { kind: "child error", code: error.code, text: error.message };
   }
   const { message = "" } = Object(error) as { readonly message?: string };

@@ -68,6 +68,11 @@ export class ScriptGenerator {
     this.script = [...before, from, ...this.#sequence(1 + random.below(3), 0, true)];
   }
 
+  /** Returns a script that needs no messages. */
+  unattended(): Script {
+    return this.#sequence(1 + this.#random.below(2), 1, true);
+  }
+
   #sequence(length: number, depth: number, mayBranch: boolean): Script {
     return Array.from({ length }, () => this.#instruction(depth, mayBranch));
   }

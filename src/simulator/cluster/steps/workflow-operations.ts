@@ -5,6 +5,7 @@ import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
 import { pick } from "../plan/pick.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
+import { purge, useFeature } from "../work/feature-operations.ts";
 import {
   acknowledgedAt,
   type FlowInput,
@@ -41,7 +42,11 @@ function typesOf(ctx: ClientContext): Definitions {
 export const useWorkflows: Operation = async (ctx) => {
   const { random, shared } = ctx;
   const { steps, faultsEnded } = shared;
-  if (!faultsEnded && steps.unfinished.length < stepsPlanOf(ctx).atOnce) steps.workflows.push(drawWorkflow(ctx));
+  const { featureShare, cancelling, atOnce } = stepsPlanOf(ctx);
+  if (!faultsEnded && random.bernoulli(featureShare)) return await useUnattended(ctx);
+  // Only children have this type.
+  if (!faultsEnded && random.bernoulli(cancelling / 2)) await purge(ctx, typesOf(ctx).child, "", false);
+  if (!faultsEnded && steps.unfinished.length < atOnce) steps.workflows.push(drawWorkflow(ctx));
   if (steps.unfinished.length === 0) return;
   const workflow = pick(random, steps.unfinished);
   if (workflow.state === "new") await submit(ctx, workflow);
@@ -57,6 +62,15 @@ export const useWorkflows: Operation = async (ctx) => {
   if (state === "failed") await retry(ctx, handle, workflow);
   else if (state === "done" || state === "cancelled") workflow.state = "finished";
 };
+
+/** Debounces, purges, schedules or transactionally submits a workflow that finishes without the help of clients. */
+function useUnattended(ctx: ClientContext): Promise<void> {
+  const input = (debounced: number | null): FlowInput => {
+    const script = new ScriptGenerator(ctx.random, stepsPlanOf(ctx)).unattended();
+    return { script, root: null, site: null, debounced };
+  };
+  return useFeature(ctx, { type: typesOf(ctx).flow, input });
+}
 
 function drawWorkflow(ctx: ClientContext): Workflow {
   const { random, shared } = ctx;
@@ -104,9 +118,11 @@ async function send(ctx: ClientContext, handle: TaskHandle<FlowResult>, message:
 async function cancel(ctx: ClientContext, workflow: Workflow): Promise<void> {
   const { random, shared } = ctx;
   const latest = random.bernoulli(0.3) ? shared.steps.runs.findLast(({ root }) => root === workflow.id) : undefined;
-  await typesOf(ctx)
-    [latest?.type ?? "flow"].handle(latest?.id ?? workflow.id)
-    .cancel(ctx.callOptions());
+  const handle = typesOf(ctx)[latest?.type ?? "flow"].handle(latest?.id ?? workflow.id);
+  await handle.cancel(ctx.callOptions()).catch((error: unknown) => {
+    // The child may have been purged.
+    if (latest?.type !== "child" || !hasCode(error, "TASK_UNKNOWN")) throw error;
+  });
 }
 
 async function retry(ctx: ClientContext, handle: TaskHandle<FlowResult>, { retries }: Workflow): Promise<void> {

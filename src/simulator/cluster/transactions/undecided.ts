@@ -6,8 +6,8 @@ import { SLOTS, slotRecordOf } from "../../../client/transactions/coordinator/re
 import type { KeyValue, TxnRequest } from "../../../shared/wire/kv.ts";
 import type { SimDatabase } from "./sim-database.ts";
 
-/** Matches the branch and lock keys of both stores, and the keys of running sagas. */
-const IN_DOUBT = /^((annex\/)?txn\/(branch|write|read|range)\/|saga\/[^/]+\/\/l\/)/;
+/** Matches the branch, lock and outbox keys of both stores, and the keys of running sagas. */
+const IN_DOUBT = /^((annex\/)?txn\/(branch|write|read|range|outbox)\/|saga\/[^/]+\/\/l\/)/;
 
 /** Describes each remaining lock, commit decision, running saga and in-doubt branch. */
 export function undecided(kvs: readonly KeyValue[], databases: readonly SimDatabase[]): string[] {

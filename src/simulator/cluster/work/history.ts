@@ -15,6 +15,12 @@ export const REJECTED_PREFIX = "rejected/";
 export const GUARDED_PREFIX = "holder/";
 /** A task's effect `effect/<type>/<id>` is written atomically with its result. The value is the index of the run. */
 export const EFFECT_PREFIX = "effect/";
+/** The marker `committed/<id>` is written by the transaction that submits the task. */
+export const COMMITTED_PREFIX = "committed/";
+/** The name of the schedule with `overlap: "skip"`. */
+export const NO_OVERLAP = "single";
+/** The window of debounced submissions. */
+export const DEBOUNCE_MS = 200;
 
 /** One call to send a message. */
 export interface Send {
@@ -71,6 +77,25 @@ export interface Submission {
   isDuplicate: boolean;
 }
 
+/** A submission with a debounce key. Its input includes its index in `WorkHistory.debounced`. */
+export interface DebouncedSubmission extends Omit<Submission, "id" | "isDuplicate"> {
+  /** Null unless the submission was acknowledged. */
+  id: string | null;
+}
+
+export type TransactionalSubmission = Pick<Submission, "type" | "id" | "outcome">;
+
+/** One call to purge blocked and waiting tasks. */
+export interface Purge {
+  readonly type: string;
+  readonly prefix: string;
+  /** Whether it also selects done and failed tasks. */
+  readonly includesFinished: boolean;
+  readonly invoked: EventTime;
+  /** Null unless the call succeeded. */
+  result: { readonly count: number; readonly returned: EventTime } | null;
+}
+
 /** An attempt at a task. */
 export interface TaskRun {
   readonly type: string;
@@ -81,6 +106,8 @@ export interface TaskRun {
   readonly attempt: number;
   readonly fence: number;
   readonly began: EventTime;
+  /** The index of the debounced submission whose input it received, or null. */
+  readonly debounced: number | null;
   /** The checkpoint step from which the attempt started, or 0 if there was none. */
   readonly from: number;
   readonly checkpoints: TaskCheckpoint[];
@@ -129,6 +156,9 @@ export interface WorkHistory {
   readonly sends: readonly Send[];
   readonly deliveries: readonly DeliveryRecord[];
   readonly submissions: readonly Submission[];
+  readonly debounced: readonly DebouncedSubmission[];
+  readonly transactional: readonly TransactionalSubmission[];
+  readonly purges: readonly Purge[];
   readonly runs: readonly TaskRun[];
   readonly ends: readonly ReportedOutcome[];
   readonly cancellations: readonly Cancellation[];

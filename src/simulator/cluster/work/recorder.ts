@@ -8,13 +8,16 @@ import type { Holding, WriteOutcome } from "../recipes/history.ts";
 import { HoldingRecorder } from "../recipes/holdings.ts";
 import type {
   Cancellation,
+  DebouncedSubmission,
   DeliveryRecord,
+  Purge,
   ReportedOutcome,
   SchedulePut,
   Send,
   Submission,
   TaskCheckpoint,
   TaskRun,
+  TransactionalSubmission,
   WorkHistory,
 } from "./history.ts";
 
@@ -35,6 +38,9 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   readonly sends: Send[] = [];
   readonly deliveries: DeliveryRecord[] = [];
   readonly submissions: Submission[] = [];
+  readonly debounced: DebouncedSubmission[] = [];
+  readonly transactional: TransactionalSubmission[] = [];
+  readonly purges: Purge[] = [];
   readonly runs: TaskRun[] = [];
   readonly ends: ReportedOutcome[] = [];
   readonly cancellations: Cancellation[] = [];
@@ -144,7 +150,12 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   }
 
   /** Records the start of a task attempt. */
-  began(incarnation: ClientIncarnation, type: string, { id, attempt, fence, state }: TaskContext<TaskState>): TaskRun {
+  began(
+    incarnation: ClientIncarnation,
+    type: string,
+    { id, attempt, fence, state }: Pick<TaskContext<TaskState>, "id" | "attempt" | "fence" | "state">,
+    debounced: number | null = null,
+  ): TaskRun {
     const run: TaskRun = {
       type,
       id,
@@ -153,6 +164,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
       attempt,
       fence: Number(fence),
       began: this.timestamp(),
+      debounced,
       from: state?.step ?? 0,
       checkpoints: [],
     };

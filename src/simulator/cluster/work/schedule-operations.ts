@@ -34,7 +34,9 @@ async function put(ctx: ClientContext): Promise<void> {
   }
 }
 
-export const runSchedules: BackgroundJob = (ctx) => ctx.quorate.schedules.run({ signal: ctx.stopping });
+/** Runs one scheduler per client, however many operations need it. */
+export const runSchedules: BackgroundJob = (ctx) =>
+  ctx.cached("scheduler", () => ctx.quorate.schedules.run({ signal: ctx.stopping }));
 
 export const workOnTicks: BackgroundJob = async (ctx) => {
   const handler = (_: null, context: TaskContext<TaskState>): Result => {

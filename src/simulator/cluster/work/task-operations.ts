@@ -9,7 +9,8 @@ import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
 import type { TaskWorker } from "../../../client/work/tasks/worker/task-worker.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
-import { EFFECT_PREFIX, GUARDED_PREFIX, KEY_CONCURRENCY, type TaskRun } from "./history.ts";
+import { useFeature } from "./feature-operations.ts";
+import { EFFECT_PREFIX, GUARDED_PREFIX, KEY_CONCURRENCY, type Submission, type TaskRun } from "./history.ts";
 import { workPlanOf } from "./queue-operations.ts";
 import type { TaskState } from "./recorder.ts";
 
@@ -24,6 +25,9 @@ const MAX_DELAY_MS = 300;
 const MAX_WORKER_LIFETIME_MS = 4_000;
 const MAX_DRAIN_TIMEOUT_MS = 1_000;
 
+/** The index of a debounced submission, or null. */
+type Input = number | null;
+
 /** The result of a task: the index of the run that produced it. */
 export interface Result {
   readonly run: number;
@@ -35,14 +39,17 @@ export function taskOptions(ctx: ClientContext): TaskOptions {
   return { attempts: 6, retry: { baseMs: Math.max(5, retryMs), maxMs: 2_000 }, perKey: PER_KEY };
 }
 
-function typeOf(ctx: ClientContext): TaskType<null, Result> {
-  return ctx.cached("task type", () => ctx.quorate.tasks.type<null, Result>(JOB, taskOptions(ctx)));
+function typeOf(ctx: ClientContext): TaskType<Input, Result> {
+  return ctx.cached("task type", () => ctx.quorate.tasks.type<Input, Result>(JOB, taskOptions(ctx)));
 }
 
 export const useTasks: Operation = async (ctx) => {
   const { random, shared } = ctx;
-  const { sharedIds } = workPlanOf(ctx);
+  const { sharedIds, featureShare } = workPlanOf(ctx);
   while (estimateBacklog(ctx) > MAX_BACKLOG && !shared.faultsEnded) await ctx.sleep(RETRY_DELAY_MS);
+  if (!shared.faultsEnded && random.bernoulli(featureShare)) {
+    return await useFeature(ctx, { type: typeOf(ctx), earlier: lastSubmitted(ctx), input: (debounced) => debounced });
+  }
   const isShared = random.bernoulli(sharedIds);
   const id = isShared ? `s${Math.floor(shared.nextNumber("shared task") / 2)}` : `t${shared.nextNumber("task")}`;
   const handle = await submit(ctx, id);
@@ -58,7 +65,7 @@ export const useTasks: Operation = async (ctx) => {
 async function submit(ctx: ClientContext, id: string): Promise<TaskHandle<Result>> {
   const { random, shared, incarnation } = ctx;
   const delayMs = random.bernoulli(0.2) ? random.between(1, MAX_DELAY_MS) : 0;
-  const earlier = shared.work.submissions.findLast(({ outcome }) => outcome === "acknowledged");
+  const earlier = lastSubmitted(ctx);
   const scheduling = {
     ...(random.bernoulli(0.3) ? { key: "k" } : {}),
     ...(random.bernoulli(0.3) ? { priority: random.below(10) } : {}),
@@ -78,6 +85,10 @@ async function submit(ctx: ClientContext, id: string): Promise<TaskHandle<Result
       await ctx.sleep(RETRY_DELAY_MS);
     }
   }
+}
+
+function lastSubmitted({ shared }: ClientContext): Submission | undefined {
+  return shared.work.submissions.findLast(({ outcome }) => outcome === "acknowledged");
 }
 
 async function cancel(ctx: ClientContext, handle: TaskHandle<Result>): Promise<void> {
@@ -113,16 +124,16 @@ async function awaitResult(ctx: ClientContext, handle: TaskHandle<Result>): Prom
 /** Estimates the number of tasks that were submitted but have not started. */
 function estimateBacklog({ shared }: ClientContext): number {
   const { submissions, runs } = shared.work;
-  const started = runs.filter(({ type }) => type === JOB);
-  return new Set(submissions.map(({ id }) => id)).size - new Set(started.map(({ id }) => id)).size;
+  const started = new Set(runs.map(({ id }) => id));
+  return new Set(submissions.map(({ id }) => id).filter((id) => !started.has(id))).size;
 }
 
 /** Executes tasks forever, periodically draining and replacing the worker. */
 export const workOnTasks: BackgroundJob = async (ctx) => {
   const { random, quorate } = ctx;
-  const definition: TaskDefinition<null, Result, TaskState> = quorate.tasks.define<null, Result, TaskState>(
+  const definition: TaskDefinition<Input, Result, TaskState> = quorate.tasks.define<Input, Result, TaskState>(
     JOB,
-    (_, context) => attempt(ctx, context),
+    (input, context) => attempt(ctx, input, context),
     taskOptions(ctx),
   );
   for (;;) {
@@ -136,7 +147,10 @@ export const workOnTasks: BackgroundJob = async (ctx) => {
 };
 
 /** Starts a worker. The simulation fails if the worker ends with an error. */
-export function startWorker<Out, State>(ctx: ClientContext, definition: TaskDefinition<null, Out, State>): TaskWorker {
+export function startWorker<In, Out, State>(
+  ctx: ClientContext,
+  definition: TaskDefinition<In, Out, State>,
+): TaskWorker {
   const worker = definition.start({ concurrency: workPlanOf(ctx).capacity });
   // Tasks fail on purpose here, and the checkers read their records. The listener keeps them out of the output.
   worker.on("failed", () => undefined);
@@ -150,9 +164,9 @@ export function startWorker<Out, State>(ctx: ClientContext, definition: TaskDefi
  * Runs one attempt at a task. Resumes from the last checkpoint and saves a new one after each step. Some attempts start
  * the next step without waiting for the checkpoint to be stored.
  */
-async function attempt(ctx: ClientContext, context: TaskContext<TaskState>): Promise<Result> {
+async function attempt(ctx: ClientContext, input: Input, context: TaskContext<TaskState>): Promise<Result> {
   const { shared, incarnation, random } = ctx;
-  const run = shared.work.began(incarnation, JOB, context);
+  const run = shared.work.began(incarnation, JOB, context, input);
   const steps = 1 + random.below(MAX_STEPS);
   const waits = random.bernoulli(0.6);
   let allSaved: Promise<unknown> = Promise.resolve();

@@ -21,9 +21,9 @@ export const oneChild: StepsChecker = {
       if (label === undefined) continue;
       const previous = childrenOf(view, parentId, label).findLast((other) => other.createdAt < createdAt);
       if (previous === undefined) continue;
-      // A retry replaces a child that was cancelled, or whose call it has discarded.
-      const isCancelled = recordAt(previous, createdAt)?.state === "cancelled";
-      const retries = isCancelled ? parent.retries : view.discards(parent, label, createdAt);
+      // A retry replaces a child that was cancelled or purged, or whose call it has discarded.
+      const isGone = previous.purgedAt < createdAt || recordAt(previous, createdAt)?.state === "cancelled";
+      const retries = isGone ? parent.retries : view.discards(parent, label, createdAt);
       if (retries.some(({ revision }) => revision > previous.createdAt && revision < createdAt)) continue;
       yield `instruction ${label} of ${parentId} has the children ${previous.id} and ${id}`;
     }
@@ -77,6 +77,8 @@ function isExplained(view: WorkflowView, run: HandlerRun, { label, seen }: Obser
       child.parentId === run.id &&
       seen.text.includes(`${child.id} `) &&
       (child.runs.length === 0 || children.includes(child)) &&
-      child.records.some(({ record }) => record.state === state),
+      (seen.code === "TASK_UNKNOWN"
+        ? Number.isFinite(child.purgedAt)
+        : child.records.some(({ record }) => record.state === state)),
   );
 }

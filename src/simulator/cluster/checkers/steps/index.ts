@@ -33,9 +33,9 @@ export function checkSteps(history: StepsHistory, reference: ReferenceHistory, c
 
 function count({ tasks, stored }: WorkflowView, coverage: Coverage): void {
   coverage.track("steps: step stored", () => stored.size);
-  for (const { parentId, records, retries, runs } of tasks.values()) {
+  for (const { parentId, purgedAt, records, retries, runs } of tasks.values()) {
     const subject = parentId === null ? "workflow" : "child";
-    coverage.hit(`steps: ${subject} ${records.at(-1)?.record.state}`);
+    coverage.hit(`steps: ${subject} ${Number.isFinite(purgedAt) ? "purged" : records.at(-1)?.record.state}`);
     for (const { hasFrom } of retries) coverage.hit(`steps: ${subject} retried${hasFrom === true ? " with from" : ""}`);
     for (const { seen } of runs.at(-1)?.observations ?? []) coverage.hit(`steps: ${seen.kind} seen`);
   }

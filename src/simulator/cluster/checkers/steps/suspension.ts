@@ -24,7 +24,8 @@ export const keyLimit: StepsChecker = {
   *check({ tasks }) {
     for (const [type, ofType] of Map.groupBy(tasks.values(), (task) => task.type)) {
       const claims = ofType.flatMap((task) => {
-        const record = recordAt(task, task.createdAt);
+        // A debounced submission may have replaced the key before the first claim.
+        const record = recordAt(task, task.claims[0]?.created.revision ?? 0);
         return record?.state === "open" && record.key !== undefined ? task.claims : [];
       });
       for (const { created } of claims) {

@@ -35,9 +35,11 @@ export interface TaskView {
   readonly type: TypeName;
   readonly id: string;
   readonly parentId: string | null;
-  /** Null for a child. */
+  /** Null for a child, and for a task that no client attends. */
   readonly workflow: Workflow | null;
   readonly createdAt: number;
+  /** The revision of its purge, or infinity. */
+  readonly purgedAt: number;
   readonly records: readonly RecordVersion[];
   readonly retries: readonly Retry[];
   readonly claims: readonly KeyLifetime[];
@@ -89,6 +91,7 @@ export class WorkflowView {
     const puts = putsUnder(reference, `task/${type}//`);
     const claims = lifetimesUnder(reference, keys.claims);
     const signals = lifetimesUnder(reference, keys.signals);
+    const recordLifetimes = lifetimesUnder(reference, keys.records);
     const recordPuts = puts.filter(({ key }) => key.startsWith(keys.records));
     for (const [recordKey, versions] of Map.groupBy(recordPuts, ({ key }) => key)) {
       const id = decodeURIComponent(recordKey.slice(keys.records.length));
@@ -102,6 +105,7 @@ export class WorkflowView {
         parentId: open[0]?.parent?.id ?? null,
         workflow,
         createdAt: records[0]?.revision ?? 0,
+        purgedAt: recordLifetimes.find(({ key }) => key === recordKey)?.deleted?.revision ?? Number.POSITIVE_INFINITY,
         records,
         retries: retriesOf(records, workflow),
         claims: claims.filter(({ key }) => open.some(({ messageId }) => messageId === messageIdOf(key))),
@@ -129,7 +133,8 @@ function retriesOf(records: readonly RecordVersion[], workflow: Workflow | null)
 }
 
 /** Returns a task's record as of `revision`. */
-export function recordAt({ records }: TaskView, revision: number): TaskRecord | undefined {
+export function recordAt({ records, purgedAt }: TaskView, revision: number): TaskRecord | undefined {
+  if (purgedAt <= revision) return undefined;
   return records.findLast((version) => version.revision <= revision)?.record;
 }
 

@@ -10,9 +10,10 @@ import { workCheckers } from "./index.ts";
 import { keyOrder } from "./key-order.ts";
 import { messages } from "./messages.ts";
 import { oneHolder } from "./one-holder.ts";
+import { purges } from "./purges.ts";
 import { schedules } from "./schedules.ts";
 import { tasks } from "./tasks.ts";
-import { WorkHistoryBuilder } from "./testing/history-builder.ts";
+import { WorkHistoryBuilder, type Write } from "./testing/history-builder.ts";
 
 function violationOf(checker: WorkChecker, builder: WorkHistoryBuilder): string {
   return checker.check(builder.history, builder.reference)?.message ?? "nothing";
@@ -215,6 +216,24 @@ suite("queue, task and schedule checkers", () => {
     first.checkpoints.push({ step: 1, returned: forgotten.timestamp(), outcome: "acknowledged" });
     forgotten.startRun({ attempt: 2 });
     assert.match(violationOf(checkpoints, forgotten), /started from checkpoint 0, but checkpoint 1 was already stored/);
+  });
+
+  test("detect a purged task that was running, starts again or leaves a key", () => {
+    const verdict = (before: readonly Write[], purged: readonly Write[], startsAgain = false): string => {
+      const builder = new WorkHistoryBuilder();
+      builder.submit();
+      builder.commit(...before);
+      const invoked = builder.timestamp();
+      builder.history.purges.push({ type: "job", prefix: "t", includesFinished: false, invoked, result: null });
+      builder.commit(["task/job//t/t0", null], ...purged);
+      if (startsAgain) builder.startRun({ fence: builder.commit() });
+      return violationOf(purges, builder);
+    };
+    const [progress, claim] = ["task/job//p/t0", `task/job//c/00/${WorkHistoryBuilder.messageId(0)}`];
+    assert.equal(verdict([[progress, "1"]], [[progress, null]]), "nothing");
+    assert.match(verdict([[progress, "1"]], []), /p\/t0 remains/);
+    assert.match(verdict([[claim, "p1.1"]], [[claim, null]]), /while a worker held/);
+    assert.match(verdict([], [], true), /deleted at 4, before run 0/);
   });
 
   test("detect a skipped occurrence of a schedule", () => {
