@@ -6,6 +6,7 @@ import {
   Empty,
   formatBounded,
   formatCount,
+  formatDuration,
   href,
   Loaded,
   Notice,
@@ -48,6 +49,7 @@ export function OverviewPage(): ReactNode {
 
 function Totals({ overview }: { overview: Overview }): ReactNode {
   const { waiting, running, failedTasks, deadLetters, lowerBounds, lackingWorker, limitedTo, denied } = overview;
+  const notDue = waiting - overview.backlogTotal;
   return (
     <>
       {lackingWorker > 0 && (
@@ -61,9 +63,13 @@ function Totals({ overview }: { overview: Overview }): ReactNode {
       {limitedTo && <Notice>Only the first {formatCount(limitedTo)} task types and queues are included.</Notice>}
       <Stats>
         <Stat
-          label="Waiting"
-          value={formatBounded(waiting, lowerBounds.includes("waiting"))}
-          hint="tasks and messages"
+          label="Backlog"
+          value={formatBounded(overview.backlogTotal, overview.isBacklogLowerBound)}
+          hint={
+            notDue > 0
+              ? `excludes ${formatBounded(notDue, lowerBounds.includes("waiting"))} tasks not yet due`
+              : "tasks and messages"
+          }
         />
         <Stat label="Running" value={formatCount(running)} hint="held by workers" />
         <Stat
@@ -90,14 +96,19 @@ function Backlog({ overview: { backlog, backlogCount } }: { overview: Overview }
         label="Backlog"
         rows={backlog}
         rowKey={({ kind, name }) => `${kind} ${name}`}
-        empty={<Empty title="No backlog">No task or message is waiting.</Empty>}
+        empty={<Empty title="No backlog">No task or message is waiting for a worker.</Empty>}
         columns={[
           { header: "Task type or queue", cell: (row) => <WorkLink {...row} /> },
           { header: "Status", cell: (row) => <StatusBadge {...row} /> },
           {
-            header: "Waiting",
+            header: "Backlog",
             numeric: true,
-            cell: (row) => <Count value={row.waiting} isLowerBound={row.lowerBounds.includes("waiting")} />,
+            cell: (row) => <Count value={row.backlog} isLowerBound={row.isBacklogLowerBound} />,
+          },
+          {
+            header: "Oldest ready",
+            numeric: true,
+            cell: (row) => row.oldestReadyMs !== null && formatDuration(row.oldestReadyMs),
           },
           { header: "Running", numeric: true, cell: (row) => <Count value={row.running} /> },
           { header: "Workers", numeric: true, cell: (row) => <WorkerCount {...row} /> },

@@ -115,6 +115,32 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
     ]);
   });
 
+  it("counts tasks that are not due as waiting, but not as backlog", async () => {
+    const name = "staged";
+    const type = d.q.tasks.type(name);
+    const backlog = async () => (await d.call("getOverview", {})).backlog.filter((row) => row.name === name);
+    await type.submitAll(["a", "b"].map((id) => ({ id, input: null, delayMs: 3_600_000 })));
+    const row = await d.call("getTaskType", { type: name });
+    assert.partialDeepStrictEqual(row, {
+      counts: { waiting: 2 },
+      lacksWorker: false,
+      stages: { counts: { delayed: 2 }, oldestReadyMs: null },
+    });
+    assert.deepEqual(await backlog(), []);
+
+    await type.submit(null, { id: "c" });
+    await type.submit(null, { id: "d", after: [type.handle("c")] });
+    const rows = await backlog();
+    assert.partialDeepStrictEqual(rows, [{ waiting: 4, backlog: 2, lacksWorker: true }]);
+    assert.equal(typeof rows[0]?.oldestReadyMs, "number");
+    const { tasks } = await d.call("listTasks", { type: name, stage: "ready" });
+    assert.deepEqual(
+      tasks.map(({ id, stage }) => [id, stage]),
+      [["c", "ready"]],
+    );
+    assert.equal((await d.call("getTask", { type: name, id: "d" })).stage, "blockedByDependencies");
+  });
+
   it("the overview has the ten latest failures of all types", async () => {
     for (let n = 0; n < 11; n++) await failTasks(d.q, `failing-${n}`, ["first"], "down");
     await failTasks(d.q, "failing-1", ["second"], "down");

@@ -97,6 +97,31 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     assert.equal(await region("Timeline").locator("tbody tr").count(), 50);
   });
 
+  it("filters tasks by stage, and shows the worker of a running task", async () => {
+    const type = d.q.tasks.type("staged");
+    await type.submit(null, { id: "now" });
+    await type.submit(null, { id: "later", delayMs: 3_600_000 });
+    await visit("tasks", "All tasks", { type: "staged" });
+    await see("The oldest ready task has waited");
+    await follow("Delayed 1");
+    await region("Delayed tasks")
+      .getByRole("row", { name: /later.*delayed/ })
+      .waitFor();
+    assert.equal(await region("Delayed tasks").locator("tbody tr").count(), 1);
+    const release = Promise.withResolvers<void>();
+    await using _worker = type.work(() => release.promise);
+    try {
+      await follow("Running 1");
+      await region("Running tasks")
+        .getByRole("row", { name: /PID \d+ started/ })
+        .waitFor();
+      await follow("now");
+      await region("Status").getByText(`PID ${process.pid}`).waitFor();
+    } finally {
+      release.resolve();
+    }
+  });
+
   it("finds a failed task, shows its stack and retries it", async () => {
     await failTasks(d.q, "charge", ["order-1", "order-2"], "declined");
     await visit("tasks", "All task types");

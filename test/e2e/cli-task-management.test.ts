@@ -8,7 +8,9 @@ import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
 import { structured } from "../../src/client/codec/index.ts";
 import { startOrder } from "../dashboard/step-data.ts";
+import { failTasks } from "../dashboard/work-data.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
+import { eventually } from "../support/eventually.ts";
 import { type CommandOutcome, quorate, RunningCommand } from "./command.ts";
 
 const HANDLERS = `
@@ -67,6 +69,47 @@ test("task list selects tasks by state and prefix", { timeout: 600_000 }, async 
   assert.match(await output("task list listed --state waiting --prefix b"), /^b2\twaiting\s*$/);
 });
 
+test("tables and JSON show stages and workers, and plain output does not", { timeout: 600_000 }, async () => {
+  const type = q.tasks.type("staged");
+  await type.submit(null, { id: "now" });
+  await type.submit(null, { id: "later", delayMs: 3_600_000 });
+  const json = (line: string) => output(`${line} -w json`).then(JSON.parse);
+  assert.equal(await output("task list staged --stage delayed"), "later\twaiting\t\t\n");
+  assert.deepEqual((await json("task list staged --stage ready")).tasks, [
+    { id: "now", state: "waiting", stage: "ready" },
+  ]);
+  assert.match(
+    (await cli("task list staged --stage ready --state done")).stderr,
+    /is waiting, not done; remove --state/,
+  );
+  assert.partialDeepStrictEqual((await json("task list")).types, [
+    { type: "staged", waiting: 2, stages: { counts: { ready: 1, delayed: 1 } } },
+  ]);
+  assert.match(await output("task list -w table"), /staged\W+0\W+2\W+0\W+1\W+[\d.m]+s\W+1\W+0/);
+
+  const release = Promise.withResolvers<void>();
+  await using _worker = type.work(() => release.promise);
+  try {
+    await eventually(async () => assert.ok((await type.handle("now").status({ details: true })).worker?.startedAt), {
+      withinMs: 60_000,
+    });
+    assert.partialDeepStrictEqual(await json("task status staged now"), {
+      stage: "running",
+      worker: { pid: process.pid },
+    });
+    assert.match(
+      await output("task status staged now --details -w table"),
+      /stage\W+running.*PID \d+.*running since\W+\d{4}-/s,
+    );
+    assert.doesNotMatch(await output("task status staged now --details"), /^(stage|worker|running since)/m);
+  } finally {
+    release.resolve();
+  }
+  await type.handle("now").result();
+  assert.equal((await cli("task remove staged now --if-failed")).code, 1);
+  assert.equal((await type.handle("now").status()).state, "done");
+});
+
 test("failed tasks are logged, inspected, retried and removed", { timeout: 600_000 }, async () => {
   const lines = '\ufeff{"n":1}\r\n\r\n{"n":2}\r\n{"n":3}\r\n{"n":"x"}';
   assert.equal(await output("task submit print --lines --id-field n --attempts 1", lines), "1\n2\n3\nx\n");
@@ -89,6 +132,8 @@ test("failed tasks are logged, inspected, retried and removed", { timeout: 600_0
   assert.equal(await output("task remove print --all --prefix x"), "1 removed\n");
   assert.equal(await output("task retry print --all"), "2 retried\n");
   assert.equal((await type.length()).waiting, 3);
+  await failTasks(q, "declined", ["1"], "no");
+  assert.equal(await output("task remove declined 1 --if-failed"), "1 removed\n");
 });
 
 test("invalid input is reported, and no task is submitted", async () => {

@@ -18,7 +18,7 @@ import { ErrorChain } from "./error-chain.tsx";
 import { PayloadView } from "./parts.tsx";
 import { DependencyGraph } from "./task-graph.tsx";
 import { MessageForm, PendingMessages } from "./task-messages.tsx";
-import { isFinished, StateBadge, TaskActions } from "./task-state.tsx";
+import { isFinished, StateBadge, stageLabel, TaskActions, WorkerLink } from "./task-state.tsx";
 import { Timeline } from "./task-timeline.tsx";
 import { TaskLink, Waits } from "./task-waits.tsx";
 
@@ -105,6 +105,9 @@ function Summary({ task }: { task: TaskView }): ReactNode {
       <Facts
         items={[
           ["State", <StateBadge key="state" state={task.state} />],
+          ["Stage", stageLabel(task.stage)],
+          ["Worker", task.worker && <WorkerLink worker={task.worker} />],
+          ["Started", task.worker?.startedAt && <Time ms={task.worker.startedAt} />],
           ["Waiting for", waitingFor(task)],
           ["Parent", task.parent && <TaskLink task={task.parent} />],
           ["Reason", task.reason],
@@ -124,9 +127,9 @@ function Summary({ task }: { task: TaskView }): ReactNode {
   );
 }
 
-function waitingFor({ state, by, waitingFor: waits, dueAt = 0 }: TaskView): ReactNode {
+function waitingFor({ stage, by, waitingFor: waits }: TaskView): ReactNode {
   if (waits !== undefined) return <Waits waits={waits} />;
-  if (state === "waiting" && dueAt <= Date.now()) return "a worker";
+  if (stage === "ready") return "a worker";
   return by === "limits" ? "per-key limits" : by;
 }
 

@@ -1,7 +1,7 @@
 /** How task states are shown, and the actions that each state allows. */
 import type { ReactNode } from "react";
-import type { TaskState, TaskSummary } from "../../../src/index.ts";
-import { Action, Badge, post, type Tone } from "../../components/index.ts";
+import type { TaskHolder, TaskStage, TaskState, TaskSummary } from "../../../src/index.ts";
+import { Action, Badge, href, post, type Tone } from "../../components/index.ts";
 
 export const STATES: readonly { state: TaskState; label: string; tone: Tone }[] = [
   { state: "running", label: "Running", tone: "info" },
@@ -12,8 +12,37 @@ export const STATES: readonly { state: TaskState; label: string; tone: Tone }[] 
   { state: "cancelled", label: "Cancelled", tone: "neutral" },
 ];
 
-export function StateBadge({ state }: { state: TaskState | "unknown" }): ReactNode {
-  return <Badge tone={STATES.find((entry) => entry.state === state)?.tone}>{state}</Badge>;
+/** The stages of waiting and blocked tasks. Every other stage equals its state. */
+export const STAGES: readonly { stage: TaskStage; state: TaskState; label: string }[] = [
+  { stage: "ready", state: "waiting", label: "Ready" },
+  { stage: "delayed", state: "waiting", label: "Delayed" },
+  { stage: "backingOff", state: "waiting", label: "Backing off" },
+  { stage: "suspended", state: "waiting", label: "Suspended" },
+  { stage: "blockedByKey", state: "blocked", label: "Blocked by key" },
+  { stage: "blockedByDependencies", state: "blocked", label: "Blocked by dependencies" },
+];
+
+export function stageLabel(stage: TaskStage | undefined): string | undefined {
+  return STAGES.find((entry) => entry.stage === stage)?.label;
+}
+
+export function WorkerLink({ worker: { host, pid, session } }: { worker: TaskHolder }): ReactNode {
+  if (!host) return `session ${session}`;
+  return <a href={href("workers", { search: host })}>{`${host}, PID ${pid}`}</a>;
+}
+
+export function StateBadge({
+  state,
+  stage,
+}: {
+  state: TaskState | "unknown";
+  stage?: TaskStage | undefined;
+}): ReactNode {
+  return (
+    <Badge tone={STATES.find((entry) => entry.state === state)?.tone}>
+      {stageLabel(stage)?.toLowerCase() ?? state}
+    </Badge>
+  );
 }
 
 export function isFinished(state: TaskState): boolean {

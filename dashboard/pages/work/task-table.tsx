@@ -3,7 +3,7 @@ import type { ReactNode } from "react";
 import type { TaskRow } from "../../../src/dashboard/routes/tasks.ts";
 import { formatDuration, href, Table, Time } from "../../components/index.ts";
 import { OneLine } from "./parts.tsx";
-import { StateBadge, TaskActions } from "./task-state.tsx";
+import { StateBadge, TaskActions, WorkerLink } from "./task-state.tsx";
 import { summarizeWaits } from "./task-waits.tsx";
 
 export function TaskTable({ tasks, empty }: { tasks: readonly TaskRow[]; empty: ReactNode }): ReactNode {
@@ -41,10 +41,24 @@ export function TaskTable({ tasks, empty }: { tasks: readonly TaskRow[]; empty: 
   );
 }
 
-function State({ task: { state, dueAt = 0, waitingFor } }: { task: TaskRow }): ReactNode {
+function State({ task: { state, stage, dueAt = 0, waitingFor, worker } }: { task: TaskRow }): ReactNode {
   return (
     <>
-      <StateBadge state={state} />
+      <StateBadge state={state} stage={stage} />
+      {worker && (
+        <div className="muted">
+          <small>
+            <WorkerLink worker={worker} />
+          </small>
+        </div>
+      )}
+      {worker?.startedAt !== undefined && (
+        <div className="muted one-line">
+          <small>
+            started <Time ms={worker.startedAt} />
+          </small>
+        </div>
+      )}
       {waitingFor && (
         <div className="muted one-line wait-summary" title={summarizeWaits(waitingFor)}>
           <small>{summarizeWaits(waitingFor)}</small>

@@ -5,6 +5,7 @@ import {
   Action,
   Card,
   Empty,
+  formatDuration,
   href,
   Loaded,
   Notice,
@@ -20,7 +21,7 @@ import {
 } from "../../components/index.ts";
 import { Count, NameTable, NoWorkerNotice, PauseAction, plural, StatusBadge, WorkerCount } from "./parts.tsx";
 import { TaskDetails } from "./task-details.tsx";
-import { STATES } from "./task-state.tsx";
+import { STAGES, STATES } from "./task-state.tsx";
 import { TaskTable } from "./task-table.tsx";
 
 export function TasksPage(): ReactNode {
@@ -65,6 +66,13 @@ function TypeList(): ReactNode {
           },
           { header: "Status", cell: (row) => <StatusBadge {...row} /> },
           { header: "Workers", numeric: true, cell: (row) => <WorkerCount {...row} /> },
+          {
+            header: "Ready",
+            numeric: true,
+            cell: ({ stages }) => (
+              <Count value={stages.counts.ready} isLowerBound={stages.lowerBounds.includes("ready")} />
+            ),
+          },
           ...STATES.map(({ state, label }) => ({
             header: label,
             numeric: true,
@@ -117,12 +125,14 @@ function describeOrder(state: TaskState | undefined, sortedBy: TaskPage["sortedB
 }
 
 function TaskList({ type }: { type: string }): ReactNode {
-  const { prefix, state: wanted } = useParams();
-  const selected = STATES.find((entry) => entry.state === wanted);
+  const { prefix, ...wanted } = useParams();
+  const selectedStage = STAGES.find((entry) => entry.stage === wanted.stage);
+  const selected = selectedStage ?? STATES.find((entry) => entry.state === wanted.state);
+  const stage = selectedStage?.stage;
   const state = selected?.state;
-  const pager = usePager(JSON.stringify([state, prefix]));
+  const pager = usePager(JSON.stringify([state, stage, prefix]));
   const { data: summary, error } = useLive("getTaskType", { type });
-  const live = useLive("listTasks", { type, state, prefix, cursor: pager.cursor });
+  const live = useLive("listTasks", { type, state, stage, prefix, cursor: pager.cursor });
   const total = summary && Object.values(summary.counts).reduce((sum, count) => sum + count);
   const tabs = [{ label: "All", state: undefined }, ...STATES].map((tab) => ({
     label: tab.label,
@@ -131,6 +141,14 @@ function TaskList({ type }: { type: string }): ReactNode {
     count: tab.state ? summary?.counts[tab.state] : total,
     isLowerBound: summary?.lowerBounds.some((bounded) => tab.state === undefined || bounded === tab.state),
   }));
+  const stageTabs = STAGES.map((tab) => ({
+    label: tab.label,
+    href: href("tasks", { type, stage: tab.stage, prefix }),
+    current: tab.stage === stage,
+    count: summary?.stages.counts[tab.stage],
+    isLowerBound: summary?.stages.lowerBounds.includes(tab.stage),
+  }));
+  const oldestReadyMs = summary?.stages.oldestReadyMs ?? null;
   return (
     <Page
       title={type}
@@ -148,13 +166,17 @@ function TaskList({ type }: { type: string }): ReactNode {
       {summary?.lacksWorker && <NoWorkerNotice noun="Tasks" />}
       {error && !live.error && <Notice tone="bad">Could not count the tasks: {error.message}</Notice>}
       <Tabs label="State" tabs={tabs} />
+      <Tabs label="Stage" tabs={stageTabs} />
+      {oldestReadyMs !== null && (
+        <p className="muted">The oldest ready task has waited {formatDuration(oldestReadyMs)}.</p>
+      )}
       <Card
         title={`${selected?.label ?? "All"} tasks`}
         actions={
           <Search
             label="Search by ID prefix"
             value={prefix}
-            onSearch={(text) => navigate("tasks", { type, state, prefix: text || undefined })}
+            onSearch={(text) => navigate("tasks", { type, state, stage, prefix: text || undefined })}
           />
         }
       >

@@ -1,6 +1,6 @@
 /** Formats a task's details, steps and errors for a terminal. */
 
-import type { TaskDetails } from "../../client/work/tasks/listing/status.ts";
+import type { TaskDetails, TaskHolder } from "../../client/work/tasks/listing/status.ts";
 import type { TaskStep } from "../../client/work/tasks/listing/timeline.ts";
 import type { TaskWait } from "../../client/work/tasks/state/record.ts";
 import type { TaskError } from "../../client/work/tasks/state/task-error.ts";
@@ -40,6 +40,14 @@ export function detailRows(details: TaskDetails<unknown>): string[][] {
     rows.push(...errorLines(error).map((line) => ["", line]));
   }
   return rows;
+}
+
+/** Returns the worker and start time of a running task, as rows of a field name and a value. */
+export function workerRows(worker: TaskHolder | undefined): [string, string][] {
+  if (worker === undefined) return [];
+  const { host, pid, session, startedAt } = worker;
+  const rows: [string, string][] = [["worker", escapeText(host ? `${host}, PID ${pid}` : `session ${session}`)]];
+  return startedAt === undefined ? rows : [...rows, ["running since", timestamp(startedAt)]];
 }
 
 /** Describes the waits of a suspended task, as one item. Returns no item if there are none. */

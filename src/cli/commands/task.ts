@@ -2,8 +2,7 @@
 
 import { type Command, Option } from "commander";
 import type { TaskHandle } from "../../client/work/tasks/handle.ts";
-import type { TaskListOptions, TaskSummary } from "../../client/work/tasks/listing/list.ts";
-import type { TaskDetails, TaskStatus } from "../../client/work/tasks/listing/status.ts";
+import type { TaskDetails, TaskHolder, TaskStatus } from "../../client/work/tasks/listing/status.ts";
 import { readable, withoutUnreadable } from "../../client/work/tasks/readable.ts";
 import type { SubmitOptions } from "../../client/work/tasks/store/options.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
@@ -21,8 +20,9 @@ import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
 import { addTaskChanges } from "./task-changes.ts";
-import { detailRows, waitsText } from "./task-details.ts";
+import { detailRows, waitsText, workerRows } from "./task-details.ts";
 import { submitLines } from "./task-lines.ts";
+import { addList } from "./task-list.ts";
 import { addSend } from "./task-send.ts";
 import {
   addDebounceOptions,
@@ -32,7 +32,6 @@ import {
   jsonText,
   longDuration,
   tabSeparated,
-  toArray,
   withoutUndefined,
 } from "./work-arguments.ts";
 
@@ -213,25 +212,36 @@ function addStatus(task: Command, terminal: Terminal): void {
   );
   setHelp(
     command,
-    "Print a task's state (blocked, waiting, running, done, failed or cancelled), its attempts, what it waits for, and its progress, result or error.",
+    "Print a task's state (blocked, waiting, running, done, failed or cancelled), its attempts, what it waits for, and its progress, result or error. Table and JSON output add its stage, and the worker and start time of a running task.",
     ["quorate task status resize 17", "quorate task status resize 17 --details"],
   );
   addClientOptions(command).action((type: string, id: string, { details }: { readonly details?: boolean }) =>
-    withQuorate(terminal, command, {}, async ({ q, print }) => {
+    withQuorate(terminal, command, {}, async ({ q, print, format }) => {
       const handle = q.tasks.type<unknown, unknown>(type).handle(id);
-      if (details === true) print(detailsOutput(type, id, withoutUnreadable(await handle.status({ details }))));
-      else print(statusOutput(type, id, withoutUnreadable(await handle.status())));
+      if (details === true) return print(detailsOutput(type, id, withoutUnreadable(await handle.status({ details }))));
+      const status = withoutUnreadable(await handle.status());
+      const showsWorker = status.state === "running" && format !== "plain";
+      print(statusOutput(type, id, status, showsWorker ? (await handle.status({ details: true })).worker : undefined));
     }),
   );
 }
 
-function statusOutput(type: string, id: string, status: TaskStatus<unknown>): Output {
+function statusOutput(type: string, id: string, status: TaskStatus<unknown>, worker?: TaskHolder): Output {
   const attempts = "attempts" in status ? String(status.attempts) : "";
   const row = [status.state, attempts, escapeText(detailOf(status))];
+  const added = [["stage", status.stage ?? ""], ...workerRows(worker)] as const;
   return {
     plain: () => tabSeparated([row]),
-    table: () => table(["TYPE", "ID", "STATE", "ATTEMPTS", "MORE"], [[escapeText(type), escapeText(id), ...row]]),
-    json: () => ({ type, id, ...(readable(status) as Readonly<Record<string, Json>>) }),
+    table: () =>
+      table(
+        ["TYPE", "ID", "STATE", "ATTEMPTS", "MORE", ...added.map(([name]) => name.toUpperCase())],
+        [[escapeText(type), escapeText(id), ...row, ...added.map(([, value]) => value)]],
+      ),
+    json: () => ({
+      type,
+      id,
+      ...(readable({ ...status, ...(worker && { worker }) }) as Readonly<Record<string, Json>>),
+    }),
   };
 }
 
@@ -246,7 +256,8 @@ function detailsOutput(type: string, id: string, details: TaskDetails<unknown>):
   return {
     ...statusOutput(type, id, details),
     plain: () => tabSeparated(rows),
-    table: () => table(["FIELD", "VALUE"], rows),
+    table: () =>
+      table(["FIELD", "VALUE"], rows.toSpliced(1, 0, ["stage", details.stage ?? ""], ...workerRows(details.worker))),
   };
 }
 
@@ -268,66 +279,4 @@ function detailOf(status: TaskStatus<unknown>): string {
     case "cancelled":
       return "";
   }
-}
-
-const STATES: readonly TaskSummary["state"][] = ["blocked", "waiting", "running", "done", "failed", "cancelled"];
-
-function addList(task: Command, terminal: Terminal): void {
-  const command = task
-    .command("list")
-    .summary("list task types, or the tasks of one type")
-    .argument("[type]", "task type")
-    .addOption(new Option("--state <state>", "only tasks in this state").choices(STATES))
-    .option("--prefix <text>", "only IDs that start with this text")
-    .option("--limit <number>", "maximum number to list (default: all)", wholeNumber(1));
-  setHelp(
-    command,
-    "List task types with their counts of blocked, waiting and running tasks. With a type, list its tasks: ID, state, attempts, and the failure reason or what a suspended task waits for.",
-    ["quorate task list -w table", "quorate task list resize --state failed"],
-  );
-  addClientOptions(command).action((type: string | undefined, options: TaskListOptions) =>
-    withQuorate(terminal, command, {}, async (context) => {
-      if (type === undefined) warnIgnored(terminal, command, ["--state", "--prefix", "--limit"], "without a task type");
-      context.print(type === undefined ? await typesOutput(context) : await tasksOutput(context, type, options));
-    }),
-  );
-}
-
-async function typesOutput({ q }: LibraryContext): Promise<Output> {
-  const types: {
-    readonly type: string;
-    readonly blocked: number;
-    readonly waiting: number;
-    readonly running: number;
-  }[] = [];
-  for await (const type of q.tasks.types()) types.push({ type, ...(await q.tasks.type(type).length()) });
-  const rows = types.map(({ type, blocked, waiting, running }) => [
-    escapeText(type),
-    ...[blocked, waiting, running].map(String),
-  ]);
-  return {
-    plain: () => tabSeparated(rows),
-    table: () => table(["TYPE", "BLOCKED", "WAITING", "RUNNING"], rows),
-    json: () => ({ types }),
-  };
-}
-
-async function tasksOutput(
-  { q }: LibraryContext,
-  type: string,
-  { state, prefix = "", limit }: TaskListOptions,
-): Promise<Output> {
-  const options = { prefix, ...(state === undefined ? {} : { state }), ...(limit === undefined ? {} : { limit }) };
-  const tasks = await toArray(q.tasks.type(type).list(options));
-  const rows = tasks.map(({ id, state, attempts, reason, waitingFor }) => [
-    escapeText(id),
-    state,
-    String(attempts ?? ""),
-    escapeText([...waitsText(waitingFor), ...(reason === undefined ? [] : [reason])].join("; ")),
-  ]);
-  return {
-    plain: () => tabSeparated(rows),
-    table: () => table(["ID", "STATE", "ATTEMPTS", "REASON"], rows),
-    json: () => ({ type, tasks: tasks.map(({ type: _, ...task }) => readable(task) as Json) }),
-  };
 }

@@ -1,7 +1,7 @@
 /** Defines the route of the home page: totals, the largest backlogs and the latest failures. */
 import { type Context, type NoInput, type Query, query } from "../route.ts";
 import { queueRow } from "./queues.ts";
-import { type TaskRow, taskRow, typeRow } from "./tasks.ts";
+import { BACKLOG, type TaskRow, taskRow, typeRow } from "./tasks.ts";
 import { readableKinds } from "./work-lists.ts";
 
 export interface BacklogRow {
@@ -9,6 +9,11 @@ export interface BacklogRow {
   readonly name: string;
   /** Includes blocked tasks and delayed messages. */
   readonly waiting: number;
+  /** The part of `waiting` that needs a worker, which excludes delayed, backing-off and suspended tasks. */
+  readonly backlog: number;
+  readonly isBacklogLowerBound: boolean;
+  /** Null for a queue, and if no task is ready. */
+  readonly oldestReadyMs: number | null;
   readonly running: number;
   /** Failed tasks or dead letters. */
   readonly failed: number;
@@ -21,6 +26,9 @@ export interface BacklogRow {
 
 export interface Overview {
   readonly waiting: number;
+  /** The sum of `BacklogRow.backlog`. */
+  readonly backlogTotal: number;
+  readonly isBacklogLowerBound: boolean;
   readonly running: number;
   readonly failedTasks: number;
   readonly deadLetters: number;
@@ -48,26 +56,50 @@ const CONCURRENCY = 50;
 export const getOverview: Query<NoInput, Overview> = query({}, async (_, context) => {
   const { task, queue } = await readableKinds((kind) => namesOf(kind, context));
   const types = await mapBatched(task?.slice(0, MAX_NAMES) ?? [], async (name): Promise<BacklogRow> => {
-    const { counts, lowerBounds: states, ...row } = await typeRow(name, context);
+    const { counts, lowerBounds: states, stages, ...row } = await typeRow(name, context);
     const { blocked, waiting, running, failed } = counts;
     const lowerBounds = states
       .map((state) => (state === "blocked" ? "waiting" : state))
       .filter((state) => state === "waiting" || state === "failed");
-    return { ...row, kind: "task", waiting: waiting + blocked, running, failed, lowerBounds };
+    return {
+      ...row,
+      kind: "task",
+      waiting: waiting + blocked,
+      running,
+      failed,
+      lowerBounds,
+      isBacklogLowerBound: stages.lowerBounds.some((stage) => BACKLOG.includes(stage)),
+      oldestReadyMs: stages.oldestReadyMs,
+    };
   });
   const queues = await mapBatched(queue?.slice(0, MAX_NAMES) ?? [], async (name): Promise<BacklogRow> => {
     const { depth, held, dead, workers, paused, lacksWorker, lowerBounds: fields } = await queueRow(name, context);
     const waiting = Math.max(0, depth - held);
     const lowerBounds = fields.includes("depth") ? (["waiting"] as const) : [];
-    return { kind: "queue", name, waiting, running: held, failed: dead, lowerBounds, workers, paused, lacksWorker };
+    return {
+      kind: "queue",
+      name,
+      waiting,
+      backlog: waiting,
+      isBacklogLowerBound: lowerBounds.length > 0,
+      oldestReadyMs: null,
+      running: held,
+      failed: dead,
+      lowerBounds,
+      workers,
+      paused,
+      lacksWorker,
+    };
   });
   const all = [...types, ...queues];
   const backlog = all
-    .filter(({ waiting }) => waiting > 0)
-    .sort((a, b) => Number(b.lacksWorker) - Number(a.lacksWorker) || b.waiting - a.waiting);
+    .filter((row) => row.backlog > 0)
+    .sort((a, b) => Number(b.lacksWorker) - Number(a.lacksWorker) || b.backlog - a.backlog);
   const failing = types.filter(({ failed }) => failed > 0).map(({ name }) => name);
   return {
     waiting: total(all, "waiting"),
+    backlogTotal: total(all, "backlog"),
+    isBacklogLowerBound: all.some((row) => row.isBacklogLowerBound),
     running: total(all, "running"),
     failedTasks: total(types, "failed"),
     deadLetters: total(queues, "failed"),
@@ -105,7 +137,7 @@ async function recentFailures(types: readonly string[], { q, call }: Context): P
   return await newest(types.length <= ROWS ? types : (await newest(types, 1)).map(({ type }) => type), ROWS);
 }
 
-function total(rows: readonly BacklogRow[], field: "waiting" | "running" | "failed"): number {
+function total(rows: readonly BacklogRow[], field: "waiting" | "backlog" | "running" | "failed"): number {
   return rows.reduce((sum, row) => sum + row[field], 0);
 }
 

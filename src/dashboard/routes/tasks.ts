@@ -1,5 +1,6 @@
 /** Defines the routes that list task types and tasks, pause and resume types, and retry, remove or cancel tasks. */
-import type { TaskPage, TaskPageEntry, TaskState } from "../../index.ts";
+import { STATE_OF } from "../../client/work/tasks/state/stage.ts";
+import type { TaskPage, TaskPageEntry, TaskStage, TaskStages, TaskState } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
@@ -20,6 +21,9 @@ export interface TaskTypeRow extends WorkerStatus {
   readonly counts: Record<TaskState, number>;
   /** The states that may have more tasks than were counted. */
   readonly lowerBounds: readonly TaskState[];
+  readonly stages: TaskStages & { readonly lowerBounds: readonly TaskStage[] };
+  /** The number of tasks in the stages of `BACKLOG`. */
+  readonly backlog: number;
 }
 
 export interface TaskRow extends Omit<TaskPageEntry, "input"> {
@@ -31,19 +35,37 @@ export interface TaskRows extends Omit<TaskPage, "tasks"> {
   readonly tasks: readonly TaskRow[];
 }
 
-export function taskRow({ input, reason, ...task }: TaskPageEntry): TaskRow {
-  return { ...task, input: previewLine(input), ...(reason !== undefined && { reason: truncate(reason) }) };
+/** The stages in which a task needs a worker. Blocked tasks count, because only a worker releases them. */
+export const BACKLOG: readonly TaskStage[] = ["ready", "blockedByKey", "blockedByDependencies"];
+const NOT_DUE: readonly TaskStage[] = ["delayed", "backingOff", "suspended"];
+/** How many tasks the page of one type reads to tell the stages of `NOT_DUE` apart. Lists of types read none. */
+const MAX_EXAMINED = 1_000;
+
+export function taskRow({ input, reason, stage, ...task }: TaskPageEntry): TaskRow {
+  return {
+    ...task,
+    ...(stage && { stage }),
+    input: previewLine(input),
+    ...(reason !== undefined && { reason: truncate(reason) }),
+  };
 }
 
-export async function typeRow(name: string, { q, call }: Context): Promise<TaskTypeRow> {
+export async function typeRow(name: string, { q, call }: Context, maxExamined = 0): Promise<TaskTypeRow> {
   const type = q.tasks.type(name);
-  const [{ counts, lowerBounds }, paused, workers] = await Promise.all([
-    type.boundedCounts(MAX_COUNT, call),
+  const [found, paused, workers] = await Promise.all([
+    type.boundedStages(MAX_COUNT, { ...call, maxExamined }),
     type.isPaused(call),
     type.workerCount(call),
   ]);
-  // Blocked tasks count, because only a worker releases them.
-  return { name, counts, lowerBounds, ...workerStatus(counts.waiting + counts.blocked, paused, workers) };
+  const counts = { blocked: 0, waiting: found.unexamined, running: 0, done: 0, failed: 0, cancelled: 0 };
+  for (const [stage, count] of Object.entries(found.counts)) counts[STATE_OF[stage as TaskStage]] += count;
+  const bounded = found.lowerBounds.flatMap((stage) => (stage === "unexamined" ? NOT_DUE : [stage]));
+  const lowerBounds = (Object.keys(counts) as TaskState[]).filter((state) =>
+    bounded.some((stage) => STATE_OF[stage] === state),
+  );
+  const stages = { ...found, lowerBounds: [...new Set([...bounded, ...(found.unexamined > 0 ? NOT_DUE : [])])] };
+  const backlog = BACKLOG.reduce((sum, stage) => sum + found.counts[stage], 0);
+  return { name, counts, lowerBounds, stages, backlog, ...workerStatus(backlog, paused, workers) };
 }
 
 export const listTaskTypes: Query<NameFilter, Rows<TaskTypeRow>> = query(NAME_FILTER, async (filter, context) =>
@@ -52,11 +74,14 @@ export const listTaskTypes: Query<NameFilter, Rows<TaskTypeRow>> = query(NAME_FI
 
 export const getTaskType: Query<{ type: string }, TaskTypeRow> = query(
   { type: required(is.text) },
-  ({ type }, context) => typeRow(type, context),
+  ({ type }, context) => typeRow(type, context, MAX_EXAMINED),
 );
 
-export const listTasks: Query<{ type: string; state?: TaskState; prefix?: string; cursor?: string }, TaskRows> = query(
-  { type: required(is.text), state: is.text, prefix: is.text, cursor: is.text },
+export const listTasks: Query<
+  { type: string; state?: TaskState; stage?: TaskStage; prefix?: string; cursor?: string },
+  TaskRows
+> = query(
+  { type: required(is.text), state: is.text, stage: is.text, prefix: is.text, cursor: is.text },
   async ({ type, ...filter }, { q, call }) => {
     const page = await q.tasks
       .type(type)
