@@ -100,6 +100,8 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
       [await d.call("getTaskType", { type: name }), await d.call("getQueue", { name })].map((row) => row.lacksWorker);
     assert.deepEqual(await flags(), [false, false]);
     await Promise.all([type.submit(0, { delayMs: 1e9 }), queue.send("", { delayMs: 1e9 })]);
+    assert.deepEqual(await flags(), [false, true]);
+    await type.submit(0);
     assert.deepEqual(await flags(), [true, true]);
     await Promise.all([type.pause(), queue.pause()]);
     assert.deepEqual(await flags(), [false, false]);

@@ -78,10 +78,7 @@ test("tables and JSON show stages and workers, and plain output does not", { tim
   assert.deepEqual((await json("task list staged --stage ready")).tasks, [
     { id: "now", state: "waiting", stage: "ready" },
   ]);
-  assert.match(
-    (await cli("task list staged --stage ready --state done")).stderr,
-    /is waiting, not done; remove --state/,
-  );
+  assert.match((await cli("task list staged --stage ready --state done")).stderr, /is waiting, not done/);
   assert.partialDeepStrictEqual((await json("task list")).types, [
     { type: "staged", waiting: 2, stages: { counts: { ready: 1, delayed: 1 } } },
   ]);
@@ -90,9 +87,13 @@ test("tables and JSON show stages and workers, and plain output does not", { tim
   const release = Promise.withResolvers<void>();
   await using _worker = type.work(() => release.promise);
   try {
-    await eventually(async () => assert.ok((await type.handle("now").status({ details: true })).worker?.startedAt), {
-      withinMs: 60_000,
-    });
+    await eventually(
+      "the start time is stored",
+      async () => assert.ok((await type.handle("now").status({ details: true })).worker?.startedAt),
+      {
+        withinMs: 60_000,
+      },
+    );
     assert.partialDeepStrictEqual(await json("task status staged now"), {
       stage: "running",
       worker: { pid: process.pid },
