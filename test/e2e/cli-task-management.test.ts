@@ -107,7 +107,7 @@ test("tables and JSON show stages and workers, and plain output does not", { tim
     release.resolve();
   }
   await type.handle("now").result();
-  assert.equal((await cli("task remove staged now --if-failed")).code, 1);
+  assert.equal((await cli("task remove staged now --if-failed")).code, 2);
   assert.equal((await type.handle("now").status()).state, "done");
 });
 
