@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { assertReached, simulate } from "./simulate.ts";
 
 test("durable steps violate no guarantee in a fixed batch of seeds", () => {
-  const report = simulate("--steps", "--seed", "1", "--seeds", "12");
+  const report = simulate("--steps", "--seed", "13", "--seeds", "18");
   assertReached(report, [
     "steps: workflow done",
     "steps: workflow cancelled",
