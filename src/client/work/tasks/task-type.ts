@@ -23,7 +23,7 @@ import {
 } from "./bulk-changes.ts";
 import { TaskHandle } from "./handle.ts";
 import type { TaskStages } from "./listing/counts.ts";
-import { type BoundedCounts, countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
+import { countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
 import { listTasks, type TaskListOptions, type TaskSummary } from "./listing/list.ts";
 import { pageOfTasks, type TaskPage, type TaskPageOptions } from "./listing/page.ts";
 import { TaskKeys } from "./state/keys.ts";
@@ -274,11 +274,6 @@ export class TaskType<In, Out, Parsed = In> {
   /** @internal Like `stages`, but the store may stop counting a stage at `maxCount`. */
   boundedStages(maxCount: number, options: TaskStagesOptions): ReturnType<typeof countStages> {
     return countStages(this.#typeContext, options, maxCount);
-  }
-
-  /** @internal Like `counts`, but the store may stop counting a state at `maxCount`. */
-  boundedCounts(maxCount: number, options: CallOptions): Promise<BoundedCounts<Record<TaskState, number>>> {
-    return countTasks(this.#typeContext, options, maxCount);
   }
 
   /** Returns a page of tasks, examining at most 1,000. Continue until `cursor` is null. Pages are not a snapshot. */
