@@ -23,7 +23,10 @@ for (const release of releases()) {
     const assertSettled = async () => {
       await world.advance(2_000);
       const before = await claims();
-      assert.deepEqual(consumers.flatMap(({ partitions }) => partitions).sort(), [0, 1, 2, 3, 4, 5, 6, 7]);
+      assert.deepEqual(
+        consumers.flatMap(({ partitions }) => partitions).sort((a, b) => a - b),
+        [0, 1, 2, 3, 4, 5, 6, 7],
+      );
       await world.advance(3_000);
       assert.deepEqual(await claims(), before);
     };
@@ -36,7 +39,10 @@ for (const release of releases()) {
       await world.runUntil(consumers.shift().close());
       await assertSettled();
     }
-    assert.deepEqual(consumers.map(({ partitions }) => partitions.length).sort(), [2, 3, 3]);
+    assert.deepEqual(
+      consumers.map(({ partitions }) => partitions.length).sort((a, b) => a - b),
+      [2, 3, 3],
+    );
   });
 
   test(`retainBytes counts the chunks of messages that ${release} published`, options, async () => {

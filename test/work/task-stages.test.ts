@@ -169,7 +169,7 @@ for (const [what, count, wait] of [
       for (;;) await task.sleep("pause", 5);
     },
   ],
-]) {
+] as const) {
   test(`${what} cannot starve the other tasks of their key`, async () => {
     const { q, run, world } = setUp();
     const type = q.tasks.define("sync", (input, task) => (input === "poll" ? wait(task) : null), {

@@ -163,7 +163,7 @@ test("members get equal shares, and a join or a leave moves only the partitions 
   const moved = async () => {
     await f.world.advance(2_000);
     const sizes = consumers.map(({ partitions }) => partitions.length);
-    assert.ok(Math.max(...sizes) - Math.min(...sizes) <= 1, `${sizes}`);
+    assert.ok(Math.max(...sizes) - Math.min(...sizes) <= 1, sizes.join());
     const before = owners;
     owners = numbers(8).map((_, at) => consumers.find(({ partitions }) => partitions.includes(at)));
     assert.ok(!owners.includes(undefined));

@@ -253,7 +253,7 @@ export class Wal {
   }
 
   #completed(items: readonly LogItem[]): void {
-    if (this.#context.isEndInDoubt && this.#finished === 0) this.hintNow();
+    if (this.#context.isEndInDoubt && this.#finished === 0) void this.hintNow();
     this.#finished += items.length;
     while ((this.#waiters[0]?.after ?? Number.POSITIVE_INFINITY) <= this.#finished) this.#waiters.shift()?.resolve();
     const durableWrites = new Map<GroupId, number>();

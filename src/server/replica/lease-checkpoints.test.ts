@@ -15,7 +15,7 @@ for (const [name, engine] of engines) {
       cluster,
       leader,
       remaining: async (id: number) => (await cluster.settle((await leader()).leaseTimeToLive(BigInt(id))))?.ttl ?? -1,
-      async restart(how: "stop" | "crash") {
+      restart: async (how: "stop" | "crash") => {
         if (how === "stop") await cluster.settle((await leader()).leasing.checkpoint());
         for (const id of ids) cluster.crash(id);
         await cluster.timeline.run(20_000);

@@ -29,7 +29,7 @@ export interface Subject<In, Out> {
   /** A dependency for some of the tasks. */
   readonly earlier?: Submission | undefined;
   /** Returns an input. The handler must record `debounced` as `TaskRun.debounced`. */
-  input(debounced: number | null): In;
+  input(this: void, debounced: number | null): In;
 }
 
 /** Runs one of the operations. It does not wait for the tasks, which must finish by the end of the run. */

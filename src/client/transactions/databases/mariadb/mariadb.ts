@@ -173,7 +173,7 @@ class MariadbDatabase
     super(name, {
       source: "getConnection" in source ? { pool: source } : { create: () => createPool(source) },
       reservedPool,
-      open: MariadbSession.open,
+      open: (...parts) => MariadbSession.open(...parts),
     });
     this.#isolation = isolation;
     this.records = new SqlRecords(name, MARIADB_RECORDS, (poolType, description, call, use) =>

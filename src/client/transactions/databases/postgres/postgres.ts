@@ -183,7 +183,7 @@ class PostgresDatabase
     super(name, {
       source: "connect" in source ? { pool: source } : { create: () => createPool(source) },
       reservedPool,
-      open: PostgresSession.open,
+      open: (...parts) => PostgresSession.open(...parts),
     });
     this.#isolation = isolation;
     this.records = new SqlRecords(

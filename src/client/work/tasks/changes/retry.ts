@@ -4,7 +4,7 @@ import { invalidArgument, type Spec } from "../../../../shared/arguments/check.t
 import * as is from "../../../../shared/arguments/rules.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { CallOptions } from "../../../connection/store.ts";
-import { OperationContext } from "../../../context/operation-context.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import type { Delivery } from "../../queue/delivery.ts";

@@ -78,7 +78,7 @@ function applied({ kvs, revision, now }, operations, branch = "success") {
   const covers = ({ key, rangeEnd }, other) => (rangeEnd ? other >= key && other < rangeEnd : other === key);
   const next = new Map(kvs);
   for (const { type, request } of flat) {
-    if (type === "deleteRange") for (const key of next.keys()) covers(request, key) && next.delete(key);
+    if (type === "deleteRange") for (const key of next.keys()) if (covers(request, key)) next.delete(key);
     if (type !== "put") continue;
     const { key, value, lease } = request;
     assert.equal(flat.filter((op) => covers(op.request, key)).length, 1, `${key} is written twice`);
