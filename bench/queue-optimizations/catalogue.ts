@@ -37,11 +37,6 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
   },
   { name: "adjacent-runs", workload: FOUR_WORKERS, off: [patch("claimer.ts", "MAX_RUN = 24;", "MAX_RUN = 1;")] },
   {
-    name: "claim-threshold",
-    workload: { type: "drain", workers: 4, concurrency: 32, handlerMs: 2 },
-    off: [patch("prefetch-window.ts", "free < this.#capacity / 4 ? 0 : free;", "false ? 0 : free;")],
-  },
-  {
     name: "partition-assignment",
     workload: FOUR_WORKERS,
     off: [
@@ -55,19 +50,9 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     off: [patch("partitions.ts", "partition.assisted = bestRank > 0 &&", "partition.assisted = false &&")],
   },
   {
-    name: "steal-counting",
-    workload: MORE_WORKERS_THAN_PARTITIONS,
-    off: [patch("scanner.ts", "if (isStealing && sweep === null && partitions.length > 1) {", "if (false) {")],
-  },
-  {
     name: "steal-skipping",
     workload: ONE_PARTITION,
     off: [patch("stealing.ts", "return spread === 0 ? 0 : this.#random.uint32() % spread;", "return 0;")],
-  },
-  {
-    name: "steal-batch-limit",
-    workload: ONE_PARTITION,
-    off: [patch("stealing.ts", "return this.#batchLimit;", "return Infinity;")],
   },
   {
     name: "deferred-counts",

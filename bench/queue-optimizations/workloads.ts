@@ -9,8 +9,6 @@ interface Drain {
   readonly workers: number;
   readonly concurrency: number;
   readonly prefetch?: number;
-  /** The longest time that a handler sleeps. Default: it returns at once. */
-  readonly handlerMs?: number;
   /** Whether all messages are in one partition. */
   readonly isSkewed?: boolean;
 }
@@ -32,14 +30,14 @@ const SEND_GAP_MS = 2;
 
 export function describe(workload: Workload): string {
   if (workload.type === "latency") return "single sends, p50 µs";
-  const { workers, concurrency, prefetch, handlerMs, isSkewed } = workload;
-  const details = [prefetch && `prefetch ${prefetch}`, handlerMs && `≤ ${handlerMs} ms`, isSkewed && "one partition"];
+  const { workers, concurrency, prefetch, isSkewed } = workload;
+  const details = [prefetch && `prefetch ${prefetch}`, isSkewed && "one partition"];
   return [`${workers} × ${concurrency} handlers`, ...details.filter(Boolean), "messages/s"].join(", ");
 }
 
 /** Returns the messages handled per second. */
 export async function drain(sender: Quorate, workers: readonly Quorate[], workload: Drain, run: Run): Promise<number> {
-  const { concurrency, prefetch, handlerMs, isSkewed } = workload;
+  const { concurrency, prefetch, isSkewed } = workload;
   for (let sent = 0; sent < run.messages; sent += BATCH) {
     const values = Array.from({ length: Math.min(BATCH, run.messages - sent) }, () => TEXT);
     await sender.queue(run.queue).sendAll(values, isSkewed ? { affinity: "one" } : {});
@@ -49,7 +47,6 @@ export async function drain(sender: Quorate, workers: readonly Quorate[], worklo
   const deadline = startedAt + MAX_OVERRUN * run.seconds * 1_000;
   let handled = 0;
   const handle = async (): Promise<void> => {
-    if (handlerMs !== undefined) await sleep(1 + (handled % handlerMs));
     if (++handled === run.messages || performance.now() > deadline) resolve();
   };
   const options = { concurrency, ...(prefetch !== undefined && { prefetch }) };

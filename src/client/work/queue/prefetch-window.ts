@@ -67,14 +67,9 @@ export class PrefetchWindow {
     if (visibilityMs !== Number.POSITIVE_INFINITY) this.#lastDemandAt = clock.now();
   }
 
-  /**
-   * Returns how many messages to claim now, which is 0 while the application is stalled. To batch claims, also returns
-   * 0 until a quarter of the slots are free or the buffer is empty.
-   */
+  /** Returns how many messages to claim now, which is 0 while the application is stalled. */
   claimable(): number {
-    const free = this.#capacity - this.#inFlight;
-    if (this.isStalled || free <= 0) return 0;
-    return this.#options.buffer.size > 0 && free < this.#capacity / 4 ? 0 : free;
+    return this.isStalled ? 0 : Math.max(0, this.#capacity - this.#inFlight);
   }
 
   /** Takes slots for claims that were already made, even beyond the capacity. See `releaseSurplus`. */
