@@ -24,7 +24,7 @@ const out = site ?? join(root, "docs", "api");
 
 /**
  * Types that are deliberately not exported. They appear only in constructors and members that the library uses
- * internally.
+ * internally, or in overloads that exist only for stubs.
  */
 const INTERNAL_TYPES = [
   "Acquirer",
@@ -37,6 +37,7 @@ const INTERNAL_TYPES = [
   "Staging",
   "ExactlyOnceWriter",
   "OperationContext",
+  "StubResult",
 ];
 
 const application = await Application.bootstrap({

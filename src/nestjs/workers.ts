@@ -9,7 +9,7 @@ import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
 import { TASK } from "../client/work/tasks/store/options.ts";
 import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
-import type { ProcessorOptions, Quorate, TaskType, TaskWorker, TaskWorkerOptions } from "../index.ts";
+import type { ProcessorOptions, Quorate, QuorateError, TaskType, TaskWorker, TaskWorkerOptions } from "../index.ts";
 import { invalidArgument, pick } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { stayAlive } from "../shared/node/hold-process.ts";
@@ -18,9 +18,10 @@ import type { QuorateModuleOptions } from "./options.ts";
 import { REGISTER_METHOD, registeredOptions } from "./registry.ts";
 
 type AnyTaskType = TaskType<unknown, unknown>;
-type Worker = Pick<TaskWorker, "drain" | "ended">;
+/** A task worker aborts its handlers when a drain times out. A processor must be told to. */
+type Worker = Pick<TaskWorker, "drain" | "ended"> & { abortHandlers?(reason: QuorateError): void };
 
-/** How long aborted tasks get to return to their queue before the client closes. */
+/** How long aborted tasks and messages get to return to their queue before the client closes. */
 const REQUEUE_TIMEOUT_MS = 2_000;
 
 export class Workers {
@@ -102,6 +103,7 @@ export class Workers {
       await worker.drain({ timeoutMs: drainTimeoutMs }).finally(() => notice.cancel());
     } catch (error) {
       if (hasCode(error, "TIMEOUT")) {
+        worker.abortHandlers?.(error as QuorateError);
         this.#logger.warn(
           `The handlers of ${subject} exceeded drainTimeoutMs (${drainTimeoutMs}): their work will run again`,
         );

@@ -5,6 +5,7 @@ import { Controller, Inject, Injectable, Scope } from "@nestjs/common";
 import { REQUEST } from "@nestjs/core";
 import { z } from "zod";
 import { getTaskToken, ProcessQueue, ProcessTask, QuorateModule, Scheduled } from "../../src/nestjs/index.ts";
+import { eventually } from "../support/eventually.ts";
 import { createClient, decorate, startApplication } from "./fixture.ts";
 
 const run = async (q, type, input = null) => await (await q.tasks.type(type).submit(input)).result();
@@ -187,6 +188,25 @@ test("after drainTimeoutMs, handlers are aborted with a warning and their work i
   assert.equal((await task.status()).state, "waiting");
   await using consumer = client.queue("a").consumer();
   assert.equal((await consumer.receive())[0].value, "message");
+});
+
+test("after drainTimeoutMs, the last attempt of a message continues and is acknowledged", async (t) => {
+  const client = await createClient(t);
+  const [started, mayEnd] = [Promise.withResolvers(), Promise.withResolvers()];
+  const providers = [
+    handler(ProcessQueue("a", { attempts: 1 }), ({ signal }) => {
+      started.resolve(signal);
+      return mayEnd.promise;
+    }),
+  ];
+  const app = await startApplication({ providers }, { client, drainTimeoutMs: 20 });
+  await client.queue("a").send("message");
+  const signal = await started.promise;
+  await app.close();
+  assert.equal(signal.aborted, false);
+  mayEnd.resolve();
+  const isEmpty = async () => Object.values(await client.queue("a").length()).every((count) => count === 0);
+  await eventually("the message is acknowledged", isEmpty, { withinMs: 10_000 });
 });
 
 test("the application closes without an error after its supplied client", async (t) => {

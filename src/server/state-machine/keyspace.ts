@@ -297,12 +297,22 @@ export class Keyspace implements HistorySource {
     return this.#mvcc.sweep(maxRecords);
   }
 
+  /** Bytes that have become history since the keyspace was created or loaded, including compacted ones. */
+  get supersededBytes(): number {
+    return this.#mvcc.supersededBytes;
+  }
+
   /**
-   * Returns the smallest compaction revision that shrinks the history to half of its budget, or null if the history is
-   * within the budget.
+   * Returns the smallest compaction revision that shrinks the history to `keptBytes` (by default, half of its budget), or
+   * null if the history is within the budget.
    */
-  compactionTarget(budgetBytes: number): number | null {
-    return this.#mvcc.compactionTarget(budgetBytes);
+  compactionTarget(budgetBytes: number, keptBytes?: number): number | null {
+    return this.#mvcc.compactionTarget(budgetBytes, keptBytes);
+  }
+
+  /** Kept for programs of 0.2, where reads kept revisions from expiring. Every revision counts as read. */
+  takeOldestRead(): number {
+    return 0;
   }
 
   /** Bytes of compacted history that frozen images keep in memory. */

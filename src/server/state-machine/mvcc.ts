@@ -116,6 +116,11 @@ export class Mvcc {
     return this.#history.superseded - this.#freed;
   }
 
+  /** Bytes that have become history since the store was created or loaded, including compacted ones. */
+  get supersededBytes(): number {
+    return this.#history.superseded;
+  }
+
   // Reading
 
   /** Returns the newest version of a key, or null if the key does not exist. */
@@ -280,12 +285,12 @@ export class Mvcc {
   }
 
   /**
-   * Returns the smallest compaction revision that shrinks `historyBytes` to half of the budget, or null if it is within
-   * the budget.
+   * Returns the smallest compaction revision that shrinks `historyBytes` to `keptBytes`, or null if it is within the
+   * budget.
    */
-  compactionTarget(budgetBytes: number): number | null {
+  compactionTarget(budgetBytes: number, keptBytes: number = budgetBytes / 2): number | null {
     if (this.historyBytes <= budgetBytes) return null;
-    const target = this.#history.revisionSuperseding(this.#history.superseded - budgetBytes / 2);
+    const target = this.#history.revisionSuperseding(this.#history.superseded - keptBytes);
     return Math.min(target, this.#revision);
   }
 

@@ -10,6 +10,7 @@
  * When the session is lost, so is every held message (`Delivery.signal`), and the consumer continues with a new session.
  */
 
+import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
@@ -18,7 +19,7 @@ import { checkKeyLengths } from "../key-lengths.ts";
 import { MessageFailures } from "../message-failures.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
-import { type ActiveConsumer, trackConsumer } from "../shutdown.ts";
+import { type ActiveConsumer, type AttemptFilter, trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
 import {
   CONSUMER,
@@ -142,6 +143,11 @@ export class Consumer<T> implements AsyncDisposable {
     this.#interrupt = interrupt;
   }
 
+  /** @internal Aborts the selected attempts with `reason`, and settles their messages. */
+  interruptAttempts(reason: QuorateError, isSelected: AttemptFilter): void {
+    this.#interrupt(reason, isSelected);
+  }
+
   /** @internal Returns a message as `unstarted` does, if one is prefetched, without waiting. */
   poll(): Delivery<T> | undefined {
     return this.#buffer.poll();
@@ -192,7 +198,7 @@ export class Consumer<T> implements AsyncDisposable {
         if (!delivery.isRunning) void delivery.handBack(clientClosed());
       return idle;
     };
-    const interrupt: ActiveConsumer["interrupt"] = (reason, isSelected) => this.#interrupt(reason, isSelected);
+    const interrupt = this.interruptAttempts.bind(this);
     void idle.then(trackConsumer(this.#queue.sessions, { stop, interrupt, holdsMessages: () => this.held > 0 }));
   }
 

@@ -1,5 +1,6 @@
 /** Runs concurrent handlers on a queue, and acknowledges, retries or dead-letters each message. */
 
+import type { QuorateError } from "../../../errors.ts";
 import { addedLater, checkOptions, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { retryDelayMs } from "../../connection/retry-policy.ts";
@@ -12,6 +13,7 @@ import { endsDelivery } from "../errors.ts";
 import { type HandlerRetry, handlerRetry, handlerRetryDelayMs, warnBadDelay } from "../handler-retry.ts";
 import type { MessageFailed, MessageFailures } from "../message-failures.ts";
 import { isNonRetryableError } from "../non-retryable.ts";
+import type { AttemptFilter } from "../shutdown.ts";
 import { AdaptivePrefetch } from "./adaptive-prefetch.ts";
 import type { ConsumerOptions } from "./consumer.ts";
 import type { Delivery } from "./delivery.ts";
@@ -57,6 +59,8 @@ export interface Source<Message> extends AsyncIterable<Message> {
   close(): Promise<void>;
   /** @internal Replaces iteration, if the processor must start each attempt. */
   unstarted?(): AsyncIterable<Message>;
+  /** @internal Consumers of a queue in the store have it. */
+  interruptAttempts?(reason: QuorateError, isSelected: AttemptFilter): void;
   /** Returns a prefetched message, if any, without waiting. */
   poll?(): Message | undefined;
   /** Sets the number of messages to prefetch. */
@@ -119,6 +123,14 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     options = checkOptions("processor.drain", options, is.CALL);
     using ctx = new OperationContext(this.#host.clock, options);
     await ctx.race(Promise.all([this.#consumer.close(), this.ended]));
+  }
+
+  /**
+   * @internal Aborts the handlers that use `message.signal`, and hands their messages back without using an attempt. A last
+   * attempt continues, because it must not start twice.
+   */
+  abortHandlers(reason: QuorateError): void {
+    this.#consumer.interruptAttempts?.(reason, ({ isAbortable, isLastAttempt }) => isAbortable && !isLastAttempt);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
