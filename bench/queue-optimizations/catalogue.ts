@@ -50,9 +50,19 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     off: [patch("partitions.ts", "partition.assisted = bestRank > 0 &&", "partition.assisted = false &&")],
   },
   {
+    name: "steal-counting",
+    workload: MORE_WORKERS_THAN_PARTITIONS,
+    off: [patch("scanner.ts", "if (isStealing && sweep === null && partitions.length > 1) {", "if (false) {")],
+  },
+  {
     name: "steal-skipping",
     workload: ONE_PARTITION,
     off: [patch("stealing.ts", "return spread === 0 ? 0 : this.#random.uint32() % spread;", "return 0;")],
+  },
+  {
+    name: "steal-batch-limit",
+    workload: ONE_PARTITION,
+    off: [patch("stealing.ts", "return this.#batchLimit;", "return Infinity;")],
   },
   {
     name: "deferred-counts",

@@ -18,13 +18,13 @@ import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import type { Starts } from "../starts.ts";
 import { encodeRegistration } from "../workers.ts";
 import { type Candidate, type Claimed, Claimer } from "./claimer.ts";
-import type { Layout } from "./layout.ts";
+import { type Layout, LOWEST_PRIORITY } from "./layout.ts";
 import { type Found, findUnclaimed, Listing, type PartitionKeys } from "./listing.ts";
 import type { Partitions } from "./partitions.ts";
 import type { PauseState } from "./pause.ts";
 import { promoteAll } from "./promotion.ts";
 import type { Rotation, Sweep } from "./rotation.ts";
-import { WorkStealing } from "./stealing.ts";
+import { type Backlog, WorkStealing } from "./stealing.ts";
 import { UrgentMessages } from "./urgent-messages.ts";
 
 export interface ScanResult {
@@ -56,6 +56,8 @@ export interface ScannerOptions {
 
 /** How many extra keys to list per partition, because other consumers may claim some of the messages. */
 const EXTRA_KEYS = 16;
+/** How many more messages to count than seem necessary, because other consumers may have claimed more meanwhile. */
+const COUNT_MARGIN = 256;
 const MAX_GROUPS = 32;
 const MAX_KEYS = 2_048;
 /** Minimum number of keys to list per partition. Later claims use the surplus. */
@@ -125,13 +127,13 @@ export class Scanner {
     let scan = this.#reusableScan(want) ?? this.#announced() ?? (await this.#scan(want, ctx));
     if (this.#hasDueMessages && (await this.#promoteFirst(ctx))) scan = await this.#scan(want, ctx);
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
-    const chosen = this.#take(scan, want);
+    const chosen = this.#take(scan, this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want);
     // A sweep that has ended says nothing about the messages before its cursors.
     if (chosen.length === 0 && scan.sweep !== null && scan.unswept === 0) return await this.claim(want, ctx);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
     this.#claimedSinceScan += claimed.length;
     const lost = chosen.length - claimed.length;
-    if (this.#isStealing) this.#stealing.recordLost(lost);
+    if (this.#isStealing) this.#stealing.record(claimed.length, lost);
     // Most claims were lost to another consumer that is working through the same messages, so discard the listing.
     if (lost > claimed.length) this.#latest = null;
     return { claimed, nextDue: this.#nextDue };
@@ -217,15 +219,48 @@ export class Scanner {
     this.#partitions.assign(consumers, this.#consumerId, this.#store.clock.now());
   }
 
+  /** Finds the partitions with unclaimed work by counting keys, which is much cheaper than listing them. */
+  async #backlogs(partitions: readonly number[], want: number, ctx: OperationContext): Promise<readonly Backlog[]> {
+    const layout = this.#layout;
+    const maxCount = want + COUNT_MARGIN + Math.max(0, ...this.#claimCounts.values());
+    const reads = partitions.map((partition) => ({
+      claims: getPrefixOp(layout.claims(partition), { countOnly: true }),
+      markers: getPrefixOp(layout.groupMarkers(partition), { countOnly: true, maxCount }),
+      ready: layout
+        .withHidden(partition)
+        .map((each) => getPrefixOp(layout.ready(each), { keysOnly: true, limit: 1, maxCount })),
+    }));
+    const { results, revision } = await this.#read(reads, ctx);
+    const backlogs: Backlog[] = [];
+    for (const [at, counts] of results.entries()) {
+      const partition = partitions[at] as number;
+      const [claims, groups] = [counts.claims.count, counts.markers.count];
+      const ready = counts.ready.reduce((sum, { count }) => sum + count, 0);
+      // A count that stopped at its bound cannot show that everything is claimed.
+      const unclaimed = Math.max(ready + groups - claims, Number(ready >= maxCount || groups === maxCount));
+      const firsts = counts.ready.map(({ kvs }) => Number(kvs[0]?.key[layout.ready(partition).length]));
+      const priority = Math.min(LOWEST_PRIORITY, ...firsts.filter((first) => !Number.isNaN(first)));
+      this.#claimCounts.set(partition, claims);
+      if (unclaimed > 0) backlogs.push({ partition, unclaimed, priority });
+      else this.#partitions.markScanned(partition, revision);
+    }
+    return backlogs;
+  }
+
   /** Chooses the partitions to list, and lists them. */
   async #scan(want: number, ctx: OperationContext): Promise<Scan> {
     const scannedAt = this.#store.clock.now();
     const sweep = this.#rotation.sweep === null ? null : { ...this.#rotation.sweep };
     this.#latest = null;
-    const partitions = this.#partitions.selectForScan(scannedAt, sweep?.isStealing);
+    let partitions = this.#partitions.selectForScan(scannedAt, sweep?.isStealing);
     if (partitions.length === 0 && !this.#hasDueMessages) return withoutRead(new Listing(), sweep);
     const isStealing = partitions.some((partition) => !this.#partitions.isOwn(partition));
     this.#isStealing = isStealing;
+    if (isStealing) want = Math.min(want, this.#stealing.batchLimit);
+    if (isStealing && sweep === null && partitions.length > 1) {
+      partitions = this.#stealing.choose(await this.#backlogs(partitions, want, ctx), want);
+      if (partitions.length === 0) return withoutRead(new Listing(), sweep);
+    }
     const skip = isStealing && sweep === null ? this.#stealing.nextSkip() : 0;
     const expected = Math.min(MAX_KEYS, Math.max(want, 1.25 * this.#claimedSinceScan));
     const perPartition = Math.ceil(expected / partitions.length);
