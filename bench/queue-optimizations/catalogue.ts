@@ -39,15 +39,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
   {
     name: "partition-assignment",
     workload: FOUR_WORKERS,
-    off: [
-      patch("partitions.ts", "partition.own = ranks[index] === 0;", "partition.own = true;"),
-      patch("partitions.ts", "partition.assisted = bestRank > 0 &&", "partition.assisted = false &&"),
-    ],
-  },
-  {
-    name: "assisted-partition",
-    workload: MORE_WORKERS_THAN_PARTITIONS,
-    off: [patch("partitions.ts", "partition.assisted = bestRank > 0 &&", "partition.assisted = false &&")],
+    off: [patch("partitions.ts", "partition.own = this.rankFor(", "partition.own = true || this.rankFor(")],
   },
   {
     name: "steal-counting",

@@ -7,9 +7,7 @@
  * immediately and scans afterwards.
  *
  * Rendezvous hashing assigns each partition to one consumer, so that consumers do not compete for the same messages.
- * Ownership is a hint, not a lock: an idle consumer steals from any partition, and claims ensure exclusivity. With more
- * consumers than partitions, some own none. Each of those assists with the partition for which it ranks highest, so
- * that they do not all compete for the same messages.
+ * Ownership is a hint, not a lock: an idle consumer steals from any partition, and claims ensure exclusivity.
  */
 
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -24,8 +22,6 @@ interface PartitionState {
   /** The revision of the latest wake-up. */
   revision: number;
   own: boolean;
-  /** Whether another consumer owns the partition and this consumer prefers it when stealing. */
-  assisted: boolean;
 }
 
 /** A new message that a wake-up has announced. */
@@ -57,7 +53,6 @@ export class Partitions {
       firstRevision: 0,
       revision: 0,
       own: true,
-      assisted: false,
     }));
   }
 
@@ -69,14 +64,11 @@ export class Partitions {
     const placement = rendezvous(members);
     this.#placement = placement;
     this.#consumerId = consumerId;
-    const ranks = this.#partitions.map((_, index) => this.rankFor(`${index}`));
-    const bestRank = Math.min(...ranks);
     for (const [index, partition] of this.#partitions.entries()) {
-      const wasAssigned = partition.own || partition.assisted;
-      partition.own = ranks[index] === 0;
-      partition.assisted = bestRank > 0 && index === ranks.indexOf(bestRank);
+      const wasOwn = partition.own;
+      partition.own = this.rankFor(`${index}`) === 0;
       // The previous owner may have crashed, in which case its claims expired without a wake-up.
-      if (!wasAssigned && (partition.own || partition.assisted)) this.#forceScan(partition, now);
+      if (!wasOwn && partition.own) this.#forceScan(partition, now);
     }
   }
 
@@ -140,9 +132,9 @@ export class Partitions {
     for (const partition of this.#partitions) this.#forceScan(partition, now);
   }
 
-  /** Like `wakeAll`, but only for the partitions that this consumer owns or assists with. */
+  /** Like `wakeAll`, but only for the partitions that this consumer owns. */
   wakeAssigned(now: number): void {
-    for (const partition of this.#partitions) if (partition.own || partition.assisted) this.#forceScan(partition, now);
+    for (const partition of this.#partitions) if (partition.own) this.#forceScan(partition, now);
   }
 
   #forceScan(partition: PartitionState, now: number): void {
@@ -185,7 +177,7 @@ export class Partitions {
 
   /**
    * Returns this consumer's dirty partitions. If there are none, returns other consumers' dirty partitions whose grace
-   * period has passed, or only the assisted partition if it is among them. Discards the announced messages.
+   * period has passed. Discards the announced messages.
    * @param onlyOthers whether to return all of those other partitions, and none of this consumer's
    */
   selectForScan(now: number, onlyOthers = false): readonly number[] {
@@ -196,8 +188,7 @@ export class Partitions {
     const own = dirty.filter(([, partition]) => partition.own);
     const eligible =
       own.length > 0 ? own : dirty.filter(([, partition]) => now - (partition.dirtySince ?? now) >= GRACE_MS);
-    const assisted = eligible.filter(([, partition]) => partition.assisted && !onlyOthers);
-    return (assisted.length > 0 ? assisted : eligible).map(([index]) => index);
+    return eligible.map(([index]) => index);
   }
 
   /**
