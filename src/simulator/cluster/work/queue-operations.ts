@@ -15,6 +15,8 @@ import type { Message } from "./recorder.ts";
 
 /** During the fault phase, producers pause while the estimated backlog exceeds this. */
 const MAX_BACKLOG = 6;
+/** Afterwards they send nothing above this, because one message group must be emptied within the liveness bound. */
+const MAX_FINAL_BACKLOG = 40;
 const MAX_DELAY_MS = 400;
 const POLL_MS = 300;
 const RETRY_DELAY_MS = 60;
@@ -44,6 +46,7 @@ function queueOf(ctx: ClientContext, name: string): Queue<Message> {
 async function sendSome(ctx: ClientContext, name: string, keyOf: () => string | null): Promise<void> {
   const { random, shared } = ctx;
   while (shared.work.backlog(name) > MAX_BACKLOG && !shared.faultsEnded) await ctx.sleep(RETRY_DELAY_MS);
+  if (shared.work.backlog(name) > MAX_FINAL_BACKLOG) return await ctx.sleep(RETRY_DELAY_MS);
   if (!shared.faultsEnded && random.bernoulli(0.1)) await replaySome(ctx, name);
   await Promise.all(Array.from({ length: 1 + random.below(4) }, () => sendOne(ctx, name, keyOf())));
   // A steady flow of single messages leads to direct handoffs.
