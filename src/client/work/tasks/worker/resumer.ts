@@ -32,6 +32,7 @@ const MAX_STAGGER_MS = 1_000;
 const CANCELLATION_GRACE_MS = 2_000;
 const MAX_CANCELLATION_GRACE_MS = 60_000;
 const RETRY_GRACE_MS = 60_000;
+const RECHECK_MS = 30_000;
 
 interface Notice {
   readonly modRevision: number;
@@ -47,6 +48,7 @@ export class Resumer {
   readonly #loop: CheckLoop;
   /** Each task's notices and cancellation request, by key. It lags behind the store, and is partial during a scan. */
   readonly #notices = new Map<string, Map<ByteString, Notice>>();
+  readonly #laterChecks = new Map<string, Scheduled>();
 
   constructor(typeContext: TaskTypeContext, rankFor: (id: string) => number) {
     this.#typeContext = typeContext;
@@ -94,6 +96,8 @@ export class Resumer {
   reset(): void {
     for (const notices of this.#notices.values()) for (const { timer } of notices.values()) timer?.cancel();
     this.#notices.clear();
+    for (const timer of this.#laterChecks.values()) timer.cancel();
+    this.#laterChecks.clear();
   }
 
   close(): void {
@@ -119,12 +123,22 @@ export class Resumer {
       return false;
     } else if (task.position === "claimed" || !task.record.hasSteps) {
       // A task without steps keeps its notices, so that its mailbox is deleted when it finishes.
+      if (task.position === "claimed") this.#checkLater(id);
       return false;
     } else {
       const dismissal = this.#dismissal(task, task.record);
       change = dismissal === null ? changeOf(typeContext, task, { type: "resume" }) : only(dismissal);
     }
     return change !== null && !(await commit(typeContext, [change], ctx));
+  }
+
+  /** The holder may finish the task without having seen a notice, and then stop. */
+  #checkLater(id: string): void {
+    const check = (): void => {
+      this.#laterChecks.delete(id);
+      this.#loop.notify(id);
+    };
+    if (!this.#laterChecks.has(id)) this.#laterChecks.set(id, this.#typeContext.store.clock.after(RECHECK_MS, check));
   }
 
   async #cancel({ id, position }: StoredTask, { parent }: OpenRecord, ctx: OperationContext): Promise<void> {
