@@ -7,6 +7,7 @@
  *     in/failing             asks senders to wait, because their messages keep the task from being archived
  *     id/<message ID>        marks a message as sent
  *     in/c/<child ID>        the outcome of a child, until its step has finished
+ *     k/<name>               a marker: what later runs of the handler must know, besides the steps
  *     w/<run>:<calls>        how long to delay a suspension; see `late-work.ts`
  *     z/<child ID>           that child's result, if it is large; read only on demand
  *     z/<child ID>/…         its chunks (`../large-value.ts`); they stay when its step finishes with the head as its value
@@ -48,6 +49,9 @@ export const stepName: Rule = (value, call, name) => {
 /** The keys of one task, by path. */
 export type StepData = Map<ByteString, ByteString>;
 
+/** Values to write, by path. Null deletes a key. */
+export type StepWrites = ReadonlyMap<ByteString, ByteString | null>;
+
 export const PATHS = {
   steps: "s/",
   /** The inbox and the message IDs. */
@@ -67,6 +71,15 @@ export const PATHS = {
   largeResults: "z/",
   largeResult: (childId: string): ByteString => `z/${encodeURIComponent(childId)}`,
   childOf: (outcomePath: ByteString): string => decodeURIComponent(outcomePath.slice("in/c/".length)),
+  markers: "k/",
+  /** The output of the schema; see `parsed-input.ts`. */
+  input: "k/input",
+  /** The number of registered cleanup steps. */
+  cleanups: "k/cleanups",
+  patch: (name: string): ByteString => `k/patch/${encodeURIComponent(name)}`,
+  /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */
+  firstStart: "first-start",
+  delays: "w/",
   delay: (run: string, calls: number): ByteString => `w/${run}:${calls}`,
   step: (step: StepIdentity): ByteString => `s/${idOf(step)}`,
 } as const;
@@ -92,7 +105,10 @@ export interface Step extends StepIdentity {
   readonly finishedAt?: number | undefined;
   /** The attempt in which it succeeded. */
   readonly attempt?: number | undefined;
+  /** For a step with retries of its own: when its backoff ends. */
   readonly dueAt?: number | undefined;
+  /** How many of the step's own attempts have failed. */
+  readonly failures?: number | undefined;
   /** How many messages the task had been sent when this receive began. */
   readonly seen?: number | undefined;
   readonly child?: TaskReference | undefined;
@@ -113,7 +129,12 @@ export interface Step extends StepIdentity {
 /** What a later run needs, beside `Step.error`, to throw the same: plain data as it is, or an error's class and data. */
 export type ThrownValue =
   | { readonly value: unknown }
-  | { readonly className: string; readonly properties: Readonly<Record<string, unknown>> };
+  | {
+      readonly className: string;
+      readonly properties: Readonly<Record<string, unknown>>;
+      /** The names of the application's classes between the error and `className`, most derived first. */
+      readonly subclasses?: readonly string[] | undefined;
+    };
 
 export interface Message {
   readonly id: string;

@@ -11,7 +11,15 @@ import type { TaskKeys } from "../state/keys.ts";
 import { generationOf, splitValue } from "../state/large-value.ts";
 import { type Job, MAX_VALUE_BYTES } from "../state/record.ts";
 import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "../state/step-archive.ts";
-import { chunkPathsOf, encodeItem, PATHS, type Step, type StepData, stepsIn } from "../state/step-format.ts";
+import {
+  chunkPathsOf,
+  encodeItem,
+  PATHS,
+  type Step,
+  type StepData,
+  type StepWrites,
+  stepsIn,
+} from "../state/step-format.ts";
 import { guardMailbox, readSteps } from "../store/read-steps.ts";
 import { readLargeResults } from "./large-results.ts";
 
@@ -21,10 +29,12 @@ const MAX_KEYS_PER_WRITE = 32;
 export interface StepChange {
   readonly step: Step;
   readonly consumed?: readonly ByteString[];
+  /** Written atomically with the step. */
+  readonly writes?: StepWrites | undefined;
 }
 
 interface PendingChange extends Pick<PromiseWithResolvers<void>, "resolve" | "reject"> {
-  readonly values: ReadonlyMap<ByteString, ByteString | null>;
+  readonly values: StepWrites;
 }
 
 export class StepLog {
@@ -87,21 +97,21 @@ export class StepLog {
 
   /** Resolves when this change and all earlier ones are stored. After one has failed, all later ones fail. */
   async write(change?: StepChange): Promise<void> {
-    const values = new Map<ByteString, ByteString | null>();
+    const values = new Map(change?.writes);
     if (change !== undefined) values.set(PATHS.step(change.step), encodeItem(change.step));
     for (const path of change?.consumed ?? []) {
       values.set(path, null);
       this.#consumed.add(path);
       this.inboxPaths.delete(path);
     }
-    await this.#enqueue(values);
+    await this.put(values);
     this.#progressedIn = Math.max(this.#progressedIn, change?.step.attempt ?? 0);
   }
 
   /** Returns the value for the step of a call whose child has this result, after storing any chunks. */
   async storeResult(childId: string, result: ByteString): Promise<ByteString> {
     const { head, chunks } = splitValue(PATHS.largeResult(childId), result, generationOf(this.#delivery.fence));
-    await Promise.all(chunks.map((chunk) => this.#enqueue(new Map([chunk]))));
+    await Promise.all(chunks.map((chunk) => this.put(new Map([chunk]))));
     return head;
   }
 
@@ -115,7 +125,8 @@ export class StepLog {
     return chunks.length === 0 ? step.value : chunks.join("");
   }
 
-  #enqueue(values: PendingChange["values"]): Promise<void> {
+  /** Like `write`, for keys that are not steps. They are written atomically. */
+  put(values: StepWrites): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#pending.push({ values, resolve, reject });
     this.#writing ??= this.#writeAll();

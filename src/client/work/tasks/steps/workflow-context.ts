@@ -1,0 +1,101 @@
+/** The whole context of a task handler. It extends `DurableContext`, which applications may implement in their tests. */
+import type { HandlerRetry } from "../../handler-retry.ts";
+import type { TaskReference } from "../state/record.ts";
+import type { ChildOptions, ChildTaskType, DurableContext, TaskStepContext } from "./context.ts";
+
+/** Retries and the timeout of one step. They apply before the handler sees an error. */
+export interface TaskStepOptions {
+  /**
+   * How often the function may throw or time out. The last error is stored, so the task's `attempts` do not repeat the
+   * step. A crash counts only toward the task's `attempts`. Default: no retries of its own, or 5 if `retry` is set.
+   */
+  readonly attempts?: number;
+  /** The backoff between the step's attempts. A delay of more than a second occupies no worker. */
+  readonly retry?: HandlerRetry;
+  /** Aborts the `signal` of an attempt after this many ms, and fails it with `TIMEOUT`; default: no limit. */
+  readonly timeoutMs?: number;
+}
+
+/** What the function of a step receives, with the number of its attempt. */
+export interface TaskStepAttempt extends TaskStepContext {
+  /** Starts at 1, and grows with each retry that the step's own options cause. */
+  readonly attempt: number;
+}
+
+/** A child task, for use in its parent's handler. Each method is a step. */
+export interface ChildHandle<Out> extends TaskReference {
+  /**
+   * Waits for the child's result, like `call`.
+   * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`, `TASK_UNKNOWN`
+   */
+  result(this: void): Promise<Out>;
+  /**
+   * Sends the child a message, exactly once.
+   * @throws QuorateError `TASK_FINISHED`, `TASK_UNKNOWN`
+   */
+  send(this: void, name: string, value?: unknown): Promise<void>;
+  /** Cancels the child, unless it has finished. */
+  cancel(this: void): Promise<void>;
+}
+
+/** The name and the value of the member that has won a race. */
+export type RaceResult<Members> = {
+  [Name in keyof Members]: { readonly winner: Name; readonly value: Awaited<Members[Name]> };
+}[keyof Members];
+
+/** The context passed to a task handler. Its methods can be destructured. */
+export interface WorkflowContext<State = unknown> extends DurableContext<State> {
+  /** Runs `run` and stores its result, unless the step has finished before. See `DurableContext.step`. */
+  step<T>(
+    this: void,
+    name: string,
+    run: (step: TaskStepAttempt) => T | PromiseLike<T>,
+    options?: TaskStepOptions,
+  ): Promise<T>;
+  /**
+   * Waits for the first of several steps, waits or races, and returns its value or throws its error. Unless it is awaited
+   * again, a loser takes no message, is not retried, and does not run again after a crash. A losing step or child is
+   * not aborted.
+   * @throws QuorateError `INVALID_ARGUMENT` for any other promise, such as that of an async function
+   */
+  race<const Members extends readonly Promise<unknown>[]>(
+    this: void,
+    members: Members,
+  ): Promise<Awaited<Members[number]>>;
+  /** Also returns the name of the winner. */
+  race<Members extends Readonly<Record<string, Promise<unknown>>>>(
+    this: void,
+    members: Members,
+  ): Promise<RaceResult<Members>>;
+  /** Submits a child task exactly once, like `call`, and returns its handle without waiting for its result. */
+  spawn<In, Out>(
+    this: void,
+    name: string,
+    type: ChildTaskType<In, Out>,
+    input: NoInfer<In>,
+    options?: ChildOptions,
+  ): Promise<ChildHandle<Out>>;
+  /**
+   * Registers a step that runs if the task is cancelled, even while it is suspended. Call it before the step that it
+   * undoes. A worker replays the handler and then runs these steps in reverse order, by default with 5 attempts each.
+   */
+  onCancel(this: void, name: string, run: (step: TaskStepAttempt) => unknown, options?: TaskStepOptions): void;
+  /**
+   * Ends this run, and starts the handler again with a new input and no steps or checkpoint. The task keeps its ID,
+   * unreceived messages, published values, streams and deadline, and commits its effects. No later step runs, even
+   * in `catch` or `finally`. An input that is invalid, or exceeds 1.3 MB with the effects, fails the task.
+   */
+  continueWith(this: void, input: unknown): Promise<never>;
+  /**
+   * Marks a change to the handler. Returns false for a task that had already passed this point without the marker, and
+   * true for any other. A name gives the same result in every run, until `continueWith`.
+   */
+  patched(this: void, name: string): boolean;
+  /** Sets a value that `TaskHandle.published` reads. Outside a step, it is a step itself, so a replay skips it. */
+  publish(this: void, name: string, value: unknown): Promise<void>;
+  /**
+   * Appends a value to a stream that `TaskHandle.stream` reads. Outside a step, it is a step itself, and appends exactly
+   * once. A step that runs again appends its values again.
+   */
+  append(this: void, name: string, value: unknown): Promise<void>;
+}
