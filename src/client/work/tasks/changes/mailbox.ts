@@ -134,7 +134,7 @@ async function trySend(
   const { store, keys } = typeContext;
   const root = keys.steps(taskId);
   const [totalsKey, idKey, failingKey] = [root + PATHS.totals, root + PATHS.messageId(id), root + PATHS.failing];
-  const found = await readKeys(store, [keys.record(taskId), totalsKey, idKey, failingKey], ctx);
+  const found = await readKeys(store, [keys.record(taskId), totalsKey, idKey, failingKey, root + PATHS.received], ctx);
   const [recordKv, totalsKv] = [found.get(keys.record(taskId)), found.get(totalsKey)];
   if (recordKv === undefined) throw taskUnknown(taskId);
   if (found.has(idKey)) return "duplicate";
@@ -150,7 +150,9 @@ async function trySend(
   if (noSpace !== null) throw noSpace;
   if (found.has(failingKey) && waitsIfFailing) return "conflict";
   const { messages, bytes } = totalsOf(totalsKv?.value);
-  const totals = checkTotals(taskId, { messages: messages + 1, bytes: bytes + value.length });
+  const totals = { messages: messages + 1, bytes: bytes + value.length };
+  const received = totalsOf(found.get(root + PATHS.received)?.value);
+  checkTotals(taskId, { messages: totals.messages - received.messages, bytes: totals.bytes - received.bytes });
   const compare = [
     isCreatedAt(recordKv.key, recordKv.createRevision),
     isOpenAt(recordKv.key),
@@ -158,7 +160,7 @@ async function trySend(
   ];
   const success = [
     putOp(root + PATHS.message(name, messages), encodeItem({ id, sentAt: store.clock.wallClock(), value })),
-    putOp(idKey, ""),
+    putOp(idKey, String(messages)),
     putOp(totalsKey, encodeJson(totals)),
     putOp(keys.messageNotice(taskId, name), ""),
     ...(found.has(failingKey) ? [deleteOp(failingKey)] : []),
@@ -169,9 +171,9 @@ async function trySend(
     : "conflict";
 }
 
-function checkTotals(taskId: string, totals: Totals): Totals {
-  if (totals.messages <= MAX_MESSAGES && totals.bytes <= MAX_MAILBOX_BYTES) return totals;
+function checkTotals(taskId: string, totals: Totals): void {
+  if (totals.messages <= MAX_MESSAGES && totals.bytes <= MAX_MAILBOX_BYTES) return;
   throw invalidArgument(
-    `${CALL}: the task ${taskId} would have ${totals.messages} messages of ${totals.bytes} bytes, limits are ${MAX_MESSAGES} and ${MAX_MAILBOX_BYTES}; continue in a new task, or use a queue`,
+    `${CALL}: the task ${taskId} would have ${totals.messages} messages of ${totals.bytes} bytes, limits are ${MAX_MESSAGES} and ${MAX_MAILBOX_BYTES}; receive them and call task.continueWith(), or use a queue`,
   );
 }

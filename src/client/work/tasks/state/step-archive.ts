@@ -8,6 +8,7 @@ import { hex } from "../../../kv/ordered-ids.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { CHUNK_BYTES } from "../../chunks.ts";
 import type { TaskKeys } from "./keys.ts";
+import { isOutput } from "./output-format.ts";
 import { PATHS, type StepData } from "./step-format.ts";
 
 /** An archive up to this size is written together with the final record. */
@@ -53,7 +54,7 @@ export function archiveWrites(
   const root = keys.steps(id);
   const deletions = mayHaveNotices
     ? discardOps(keys, id)
-    : data.size > MAX_SINGLE_DELETIONS || [...data.keys()].some((path) => path.includes(":call:"))
+    : data.size > MAX_SINGLE_DELETIONS || [...data.keys()].some((path) => path.includes(":call:") || isOutput(path))
       ? [deletePrefixOp(root)]
       : [...data.keys()].map((path) => deleteOp(root + path));
   const isInline = packed.length <= MAX_INLINE_BYTES;
@@ -82,9 +83,10 @@ export function archiveChunks(keys: TaskKeys, id: string, bytes: number): ByteSt
   return `${keys.archive(id)}${bytes}/`;
 }
 
-/** Returns what the timeline and the deduplication of messages need of a key, or null if they need nothing. */
+/** Returns what the timeline, the readers of outputs and the deduplication of messages need of a key, or null if they need nothing. */
 function abridged(path: ByteString, stored: ByteString): ByteString | null {
-  if (path.startsWith(PATHS.messageIds)) return stored;
+  if (path.startsWith(PATHS.messageIds) || isOutput(path)) return stored;
+  if (path.startsWith(PATHS.allMessages)) return stored.slice(0, stored.indexOf("\n") + 1);
   if (!path.startsWith(PATHS.steps)) return null;
   const valueAt = stored.indexOf("\n") + 1;
   return stored.length - valueAt > MAX_SHOWN_BYTES ? stored.slice(0, valueAt) : stored;

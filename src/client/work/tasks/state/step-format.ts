@@ -5,13 +5,15 @@
  *     in/m/<name>/<number>   a message that has not been received
  *     in/totals              the number and size of all messages so far; senders compare it
  *     in/failing             asks senders to wait, because their messages keep the task from being archived
- *     id/<message ID>        marks a message as sent
+ *     id/<message ID>        marks a message as sent, and holds its number
+ *     received               the part of the totals that was received before the last continuation
  *     in/c/<child ID>        the outcome of a child, until its step has finished
  *     k/<name>               a marker: what later runs of the handler must know, besides the steps
  *     w/<run>:<calls>        how long to delay a suspension; see `late-work.ts`
  *     z/<child ID>           that child's result, if it is large; read only on demand
  *     z/<child ID>/…         its chunks (`../large-value.ts`); they stay when its step finishes with the head as its value
  *
+ * `output-format.ts` has the paths of published values and streams.
  * Steps, messages and outcomes are one line of JSON, followed by a value in its stored form (`../task-codec.ts`).
  */
 import { badValue, type Rule } from "../../../../shared/arguments/check.ts";
@@ -23,10 +25,11 @@ import { malformed } from "../../../kv/errors.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
 import type { Effect } from "./effects.ts";
 import { chunkRangeOf } from "./large-value.ts";
+import type { StoredEntry } from "./output-format.ts";
 import { encodeJson, type StepKind, type TaskReference } from "./record.ts";
 import type { TaskError } from "./task-error.ts";
 
-/** Limits of one task, over its whole life. Every run of the handler reads all its steps. */
+/** Limits of one task, until it continues with a new input. Every run of the handler reads all its steps. */
 export const MAX_STEPS = 10_000;
 export const MAX_STEP_BYTES: number = 16 << 20;
 export const MAX_MESSAGES = 10_000;
@@ -58,16 +61,20 @@ export const PATHS = {
   incoming: "i",
   inbox: "in/",
   totals: "in/totals",
+  received: "received",
   failing: "in/failing",
   messageIds: "id/",
   allMessages: "in/m/",
   outcomes: "in/c/",
   messages: (name: string): ByteString => `in/m/${encodeURIComponent(name)}/`,
-  message: (name: string, number: number): ByteString => `${PATHS.messages(name)}${hex(number, 4)}`,
-  numberOf: (messagePath: ByteString): number => Number.parseInt(messagePath.slice(-4), 16),
+  /** The "x" sorts after every number of four digits. */
+  message: (name: string, number: number): ByteString =>
+    `${PATHS.messages(name)}${number > 0xffff ? `x${hex(number, 14)}` : hex(number, 4)}`,
+  numberOf: (messagePath: ByteString): number =>
+    Number.parseInt(messagePath.slice(messagePath.at(-5) === "/" ? -4 : -14), 16),
   messageId: (id: string): ByteString => `id/${encodeURIComponent(id)}`,
   outcome: (childId: string): ByteString => `in/c/${encodeURIComponent(childId)}`,
-  /** Sorts after all other paths. */
+  /** Sorts after all other paths, except those of stream entries. */
   largeResults: "z/",
   largeResult: (childId: string): ByteString => `z/${encodeURIComponent(childId)}`,
   childOf: (outcomePath: ByteString): string => decodeURIComponent(outcomePath.slice("in/c/".length)),
@@ -164,12 +171,15 @@ export function idempotencyKey(step: StepIdentity & Pick<Step, "generation">): s
   return step.generation === undefined ? idOf(step) : `${idOf(step)}:${step.generation}`;
 }
 
-export function encodeItem({ value, ...header }: Step | Message | ChildOutcome): ByteString {
+export function encodeItem({ value, ...header }: Step | Message | ChildOutcome | StoredEntry): ByteString {
   return `${encodeJson(header)}\n${value}`;
 }
 
 /** @throws QuorateError `MALFORMED` */
-export function decodeItem<Item extends Step | Message | ChildOutcome>(path: ByteString, stored: ByteString): Item {
+export function decodeItem<Item extends Step | Message | ChildOutcome | StoredEntry>(
+  path: ByteString,
+  stored: ByteString,
+): Item {
   const end = stored.indexOf("\n");
   const header = end < 0 ? null : decodeJson(path, stored.slice(0, end));
   if (typeof header !== "object" || header === null) throw malformed(`a task's step or message at ${path}`);
@@ -215,6 +225,29 @@ export function stepsIn(data: StepData, { skipsDamaged = false }: { readonly ski
     }
   }
   return steps.sort((a, b) => a.started - b.started);
+}
+
+/** A message that its task has not received. */
+export interface PendingMessage {
+  readonly name: string;
+  readonly id: string;
+  /** In Unix milliseconds by the sender's clock. */
+  readonly sentAt: number;
+}
+
+/** Returns the unreceived messages, oldest first. Skips damaged ones, which must not keep a task from finishing. */
+export function pendingIn(data: StepData): PendingMessage[] {
+  return [...data]
+    .filter(([path]) => path.startsWith(PATHS.allMessages))
+    .sort(([a], [b]) => PATHS.numberOf(a) - PATHS.numberOf(b))
+    .flatMap(([path, stored]) => {
+      try {
+        const { id, sentAt } = decodeItem<Message>(path, stored);
+        return [{ name: decodeURIComponent(path.split("/")[2] ?? ""), id, sentAt }];
+      } catch {
+        return [];
+      }
+    });
 }
 
 /** Returns the size of an item's value, without decoding it. */

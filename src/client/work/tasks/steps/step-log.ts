@@ -9,6 +9,7 @@ import { deleteOp, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import { generationOf, splitValue } from "../state/large-value.ts";
+import { OUTPUTS } from "../state/output-format.ts";
 import { type Job, MAX_VALUE_BYTES } from "../state/record.ts";
 import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "../state/step-archive.ts";
 import {
@@ -20,7 +21,7 @@ import {
   type StepWrites,
   stepsIn,
 } from "../state/step-format.ts";
-import { guardMailbox, readSteps } from "../store/read-steps.ts";
+import { guardMailbox, readEntries, readSteps } from "../store/read-steps.ts";
 import { readLargeResults } from "./large-results.ts";
 
 const MAX_KEYS_PER_WRITE = 32;
@@ -38,7 +39,7 @@ interface PendingChange extends Pick<PromiseWithResolvers<void>, "resolve" | "re
 }
 
 export class StepLog {
-  /** What the store holds, as far as it was read or written. */
+  /** What the store holds, as far as it was read or written, without stream entries. */
   readonly data: StepData = new Map();
   /** The paths in the inbox that no step has taken. */
   readonly inboxPaths: Set<ByteString> = new Set();
@@ -152,13 +153,19 @@ export class StepLog {
     this.data.set(PATHS.step(step), encodeItem(step));
   }
 
+  readEntries(): Promise<StepData> {
+    return readEntries((range) => this.#delivery.claim.read(range), this.#root, this.data);
+  }
+
   async archive(options: ArchiveOptions): Promise<ArchiveWrites> {
     const { claim, value } = this.#delivery;
     const mailbox = options.isFailed ? await guardMailbox((range) => claim.read(range), this.#root) : null;
     const isEmpty = mailbox === null ? !options.mayHaveNotices && !this.data.has(PATHS.totals) : mailbox.isEmpty;
     if (!isEmpty || (options.isFailed && this.data.size > 0)) await this.read(PATHS.incoming);
     const unchanged = mailbox === null ? [] : [mailbox.unchanged];
-    return { ...archiveWrites(this.#keys, value.id, this.data, options), unchanged };
+    await this.flush();
+    const entries = await this.readEntries();
+    return { ...archiveWrites(this.#keys, value.id, new Map([...this.data, ...entries]), options), unchanged };
   }
 
   async #writeAll(): Promise<void> {
@@ -197,7 +204,7 @@ export class StepLog {
     await this.#write(ops);
     for (const [path, value] of values) {
       if (value === null) this.data.delete(path);
-      else this.data.set(path, value);
+      else if (!path.startsWith(OUTPUTS.allEntries)) this.data.set(path, value);
     }
   }
 }

@@ -5,6 +5,7 @@ import { hasCode, type OperationContext } from "../../../context/operation-conte
 import { malformed } from "../../../kv/errors.ts";
 import { comparison, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { CHUNK_BYTES, type ReadRange, readChunks } from "../../chunks.ts";
+import { OUTPUTS } from "../state/output-format.ts";
 import type { History } from "../state/record.ts";
 import { type ArchiveWrites, archiveChunks, archiveWrites } from "../state/step-archive.ts";
 import { PATHS, type StepData } from "../state/step-format.ts";
@@ -24,7 +25,7 @@ export function readerFor({ store }: TaskTypeContext, ctx: OperationContext): Re
 }
 
 /**
- * Leaves out the large results of children.
+ * Leaves out the large results of children, and stream entries.
  * @param root the prefix of the task's keys
  */
 export async function readSteps(read: ReadRange, root: ByteString, under: ByteString = ""): Promise<StepSnapshot> {
@@ -38,6 +39,12 @@ export async function readSteps(read: ReadRange, root: ByteString, under: ByteSt
     if (kvs.length < PAGE) return { data, seenRevision };
     from = `${kvs.at(-1)?.key}\0`;
   }
+}
+
+/** Reads the entries of the streams whose heads are in `data`. */
+export async function readEntries(read: ReadRange, root: ByteString, data: StepData): Promise<StepData> {
+  const hasStreams = [...data.keys()].some((path) => path.startsWith(OUTPUTS.heads));
+  return hasStreams ? (await readSteps(read, root, OUTPUTS.allEntries)).data : new Map();
 }
 
 /**
@@ -65,6 +72,7 @@ export async function archiveUnclaimed(
   const [read, root] = [readerFor(typeContext, ctx), keys.steps(id)];
   const unchanged = isFailed ? [(await guardMailbox(read, root)).unchanged] : [];
   const { data } = await readSteps(read, root);
+  for (const [path, entry] of await readEntries(read, root, data)) data.set(path, entry);
   return { ...archiveWrites(keys, id, data, { isFailed, lease, mayHaveNotices: true }), unchanged, data };
 }
 

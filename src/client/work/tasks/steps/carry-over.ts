@@ -1,0 +1,78 @@
+/**
+ * Bounds what a task takes into its next run. Each write here leaves the task consistent, so the holder may crash
+ * before the continuation.
+ */
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import {
+  EMPTY_STREAM,
+  headsIn,
+  MAX_STREAM_BYTES,
+  MAX_STREAM_ENTRIES,
+  OUTPUTS,
+  type StoredEntry,
+  usageOf,
+} from "../state/output-format.ts";
+import { encodeJson } from "../state/record.ts";
+import { decodeItem, PATHS, pendingIn, type StepWrites, totalsOf, valueBytesOf } from "../state/step-format.ts";
+import type { StepLog } from "./step-log.ts";
+
+const KEPT_MESSAGE_IDS = 1_000;
+const KEYS_PER_WRITE = 64;
+
+/** Deletes old message IDs and stream entries. Returns the writes to commit with the continuation. */
+export async function prepareContinuation(log: StepLog): Promise<StepWrites> {
+  await log.flush();
+  await trimStreams(log);
+  if (!log.data.has(PATHS.totals)) return new Map();
+  await log.read(PATHS.incoming);
+  const received = { ...totalsOf(log.data.get(PATHS.totals)) };
+  for (const [path, stored] of log.data) {
+    if (!path.startsWith(PATHS.allMessages)) continue;
+    received.messages--;
+    received.bytes -= valueBytesOf(stored);
+  }
+  await trimMessageIds(log, received.messages - KEPT_MESSAGE_IDS);
+  return new Map([[PATHS.received, encodeJson(received)]]);
+}
+
+async function trimMessageIds(log: StepLog, firstKept: number): Promise<void> {
+  const pending = new Set(pendingIn(log.data).map(({ id }) => PATHS.messageId(id)));
+  const { messages } = totalsOf(log.data.get(PATHS.totals));
+  const writes: [ByteString, ByteString | null][] = [];
+  for (const [path, number] of log.data) {
+    if (!path.startsWith(PATHS.messageIds) || pending.has(path)) continue;
+    // Earlier releases store no number, so their IDs age from now.
+    if (number === "") writes.push([path, String(messages)]);
+    else if (Number(number) < firstKept) writes.push([path, null]);
+  }
+  while (writes.length > 0) await log.put(new Map(writes.splice(0, KEYS_PER_WRITE)));
+}
+
+/** Leaves the next run half of the limits. Trims to a quarter, so that few continuations have to read the entries. */
+async function trimStreams(log: StepLog): Promise<void> {
+  const heads = headsIn(log.data);
+  let { entries, bytes } = usageOf(heads);
+  const isWithin = (share: number): boolean =>
+    entries <= MAX_STREAM_ENTRIES * share && bytes <= MAX_STREAM_BYTES * share;
+  if (isWithin(1 / 2)) return;
+  const oldestFirst = Array.from(await log.readEntries(), ([path, stored]) => ({
+    path,
+    size: path.length + stored.length,
+    order: decodeItem<StoredEntry>(path, stored).order,
+  })).sort((a, b) => a.order - b.order);
+  let writes = new Map<ByteString, ByteString | null>();
+  for (const { path, size } of oldestFirst) {
+    entries--;
+    bytes -= size;
+    const name = OUTPUTS.nameOf(path);
+    const before = heads.get(name) ?? EMPTY_STREAM;
+    const head = { ...before, dropped: before.dropped + 1, bytes: before.bytes - size };
+    heads.set(name, head);
+    writes.set(path, null).set(OUTPUTS.head(name), encodeJson(head));
+    if (isWithin(1 / 4)) break;
+    if (writes.size < KEYS_PER_WRITE) continue;
+    await log.put(writes);
+    writes = new Map();
+  }
+  await log.put(writes);
+}
