@@ -4,6 +4,7 @@ import type { QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { currentHoldGroup } from "../context/hold-scope.ts";
 import { type EndSignal, hasCode, OperationContext } from "../context/operation-context.ts";
 import { released } from "./errors.ts";
 import type { HeldLock } from "./held-lock.ts";
@@ -26,6 +27,9 @@ export interface HoldSource {
 /** How long the end of an `await using` block waits for a server that does not respond. */
 const DISPOSE_TIMEOUT_MS = 5_000;
 
+/** Finds the state of a hold without adding a member to the public classes. */
+const stateBySignal = new WeakMap<AbortSignal, HoldState>();
+
 export class HoldState {
   readonly #source: HoldSource;
   readonly #unsubscribe: () => void;
@@ -45,6 +49,10 @@ export class HoldState {
     });
   }
 
+  get what(): string {
+    return this.#source.what;
+  }
+
   get held(): boolean {
     return this.#source.lease.check() && this.#createReason === null;
   }
@@ -53,6 +61,7 @@ export class HoldState {
     this.#source.lease.check();
     if (this.#controller === null) {
       this.#controller = new AbortController();
+      stateBySignal.set(this.#controller.signal, this);
       if (this.#createReason !== null) this.#controller.abort(this.reason);
     }
     return this.#controller.signal;
@@ -95,6 +104,18 @@ export class HoldState {
     this.#createReason = createReason;
     this.#controller?.abort(this.reason);
   }
+}
+
+/** Assigns `hold`, or its `parts`, to the handler that asked for it. Throws if that handler was suspended meanwhile. */
+export type AssignHold = <H extends Pick<HeldLock, "signal"> | null>(hold: H, parts?: Iterable<HeldLock>) => H;
+
+/** Call this before an acquisition's first `await`, and pass the acquired hold to the result. See `HoldScope`. */
+export function startAcquisition(): AssignHold {
+  const group = currentHoldGroup();
+  return (hold, parts) => {
+    if (hold !== null) group?.add([...(parts ?? [hold])].flatMap(({ signal }) => stateBySignal.get(signal) ?? []));
+    return hold;
+  };
 }
 
 /** Releases `hold` with a timeout of `DISPOSE_TIMEOUT_MS`, and does not throw if the release times out. */

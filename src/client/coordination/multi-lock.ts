@@ -23,6 +23,7 @@ import type { Session, SessionSource } from "../session/session.ts";
 import { timeLockWait } from "../telemetry/lock-wait.ts";
 import { Acquirer } from "./acquirer.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
+import { type AssignHold, startAcquisition } from "./hold-state.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { WaitQueue } from "./wait-queue.ts";
 import { withSession } from "./with-session.ts";
@@ -113,19 +114,24 @@ export class MultiLock {
    */
   async acquire(options?: CallOptions): Promise<MultiHold> {
     options = checkOptions("multiLock.acquire", options, ACQUIRE);
+    const assign = startAcquisition();
     const acquiring = withSession(this.#source, { ...options, label: this.#description }, (session, ctx) =>
       this.#acquireAll(session, ctx),
     );
-    return this.#createHold(await timeLockWait({ clock: this.#source.store.clock, kind: "multiLock" }, acquiring));
+    return this.#createHold(
+      assign,
+      await timeLockWait({ clock: this.#source.store.clock, kind: "multiLock" }, acquiring),
+    );
   }
 
   /** Acquires all locks without waiting. Returns null if any has a holder or waiter. */
   async tryAcquire(options?: CallOptions): Promise<MultiHold | null> {
     options = checkOptions("multiLock.tryAcquire", options, ACQUIRE);
+    const assign = startAcquisition();
     const waiters = await withSession(this.#source, { ...options, label: this.#description }, (session, ctx) =>
       this.#tryAcquireAll(session, ctx),
     );
-    return waiters === null ? null : this.#createHold(waiters);
+    return waiters === null ? null : this.#createHold(assign, waiters);
   }
 
   /**
@@ -172,8 +178,8 @@ export class MultiLock {
     for (const [name, waiter] of waiters) this.#acquirers.get(name)?.waitQueue.leave(waiter);
   }
 
-  #createHold(waiters: ReadonlyMap<string, WaiterKey>): MultiHold {
+  #createHold(assign: AssignHold, waiters: ReadonlyMap<string, WaiterKey>): MultiHold {
     const locks = new Map([...waiters].map(([name, waiter]) => [name, new Hold(describeNamed("lock", name), waiter)]));
-    return new MultiHold(locks);
+    return assign(new MultiHold(locks), locks.values());
   }
 }

@@ -32,6 +32,7 @@ import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
 import { Acquirer } from "./acquirer.ts";
 import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
+import { startAcquisition } from "./hold-state.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { Reentry } from "./reentry.ts";
 import { type Contender, WaitQueue } from "./wait-queue.ts";
@@ -117,9 +118,10 @@ export class Mutex {
    */
   async acquire(options?: CallOptions): Promise<Lock> {
     options = checkOptions("lock.acquire", options, ACQUIRE);
+    const assign = startAcquisition();
     const { description } = this.#acquirer.waitQueue;
     if (this.#reentry === null)
-      return new Lock(description, await timeLockWait(this.#timed, this.#acquirer.acquire(options)));
+      return assign(new Lock(description, await timeLockWait(this.#timed, this.#acquirer.acquire(options))));
     const { clock } = this.#source.store;
     const wait = { since: clock.now(), isNonBlocking: options.timeoutMs === 0 };
     using ctx = new OperationContext(clock, { ...options, label: description });
@@ -134,7 +136,7 @@ export class Mutex {
       throw hasJoined ? error : await this.#acquirer.waitQueue.nameHolder(error, wait);
     });
     const { resource: waiter, drop } = await timeLockWait(this.#timed, acquiring);
-    return new Lock(description, waiter, drop);
+    return assign(new Lock(description, waiter, drop));
   }
 
   /**
@@ -143,14 +145,15 @@ export class Mutex {
    */
   async tryAcquire(options?: CallOptions): Promise<Lock | null> {
     options = checkOptions("lock.tryAcquire", options, ACQUIRE);
+    const assign = startAcquisition();
     const { description } = this.#acquirer.waitQueue;
     const tryAcquireKey = (): Promise<WaiterKey | null> => this.#acquirer.tryAcquire(options);
     if (this.#reentry === null) {
       const waiter = await tryAcquireKey();
-      return waiter === null ? null : new Lock(description, waiter);
+      return waiter === null ? null : assign(new Lock(description, waiter));
     }
     const entry = await this.#reentry.tryEnter(tryAcquireKey);
-    return entry === null ? null : new Lock(description, entry.resource, entry.drop);
+    return entry === null ? null : assign(new Lock(description, entry.resource, entry.drop));
   }
 
   /**

@@ -28,6 +28,7 @@ import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
 import { Acquirer } from "./acquirer.ts";
 import { Hold, whileHeld } from "./hold.ts";
+import { startAcquisition } from "./hold-state.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { type Contender, contender, WaitQueue } from "./wait-queue.ts";
 
@@ -74,14 +75,16 @@ export class Side {
    */
   async acquire(options?: CallOptions): Promise<SideLock> {
     options = checkOptions("readWriteLock.acquire", options, ACQUIRE);
-    return new SideLock(this.#description, await timeLockWait(this.#timed, this.#acquirer.acquire(options)));
+    const assign = startAcquisition();
+    return assign(new SideLock(this.#description, await timeLockWait(this.#timed, this.#acquirer.acquire(options))));
   }
 
   /** Acquires the lock without waiting. Returns null if there is a conflicting holder or waiter. */
   async tryAcquire(options?: CallOptions): Promise<SideLock | null> {
     options = checkOptions("readWriteLock.tryAcquire", options, ACQUIRE);
+    const assign = startAcquisition();
     const waiter = await this.#acquirer.tryAcquire(options);
-    return waiter === null ? null : new SideLock(this.#description, waiter);
+    return waiter === null ? null : assign(new SideLock(this.#description, waiter));
   }
 
   /**

@@ -36,6 +36,7 @@ import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
 import { mismatch } from "./errors.ts";
 import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
+import { startAcquisition } from "./hold-state.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import {
   type Contender,
@@ -114,6 +115,7 @@ export class Semaphore {
   /** Waits until enough permits are free and all earlier waiters have been served. */
   async acquire(rawOptions: AcquireOptions = {}): Promise<Permit> {
     const { permits = 1, ...options } = checkOptions("semaphore.acquire", rawOptions, this.#acquireSpec);
+    const assign = startAcquisition();
     const acquiring = withSession(
       this.#source,
       { ...options, label: this.#queue.description },
@@ -122,7 +124,7 @@ export class Semaphore {
         return await this.#queue.leaveOnError(joined, this.#waitForPermits(joined, permits, ctx), ctx);
       },
     );
-    return new Permit(this.#queue.description, await timeLockWait(this.#timed, acquiring));
+    return assign(new Permit(this.#queue.description, await timeLockWait(this.#timed, acquiring)));
   }
 
   /**
@@ -132,6 +134,7 @@ export class Semaphore {
    */
   async tryAcquire(rawOptions: AcquireOptions = {}): Promise<Permit | null> {
     const { permits = 1, ...options } = checkOptions("semaphore.tryAcquire", rawOptions, this.#acquireSpec);
+    const assign = startAcquisition();
     const waiter = await withSession(
       this.#source,
       { ...options, label: this.#queue.description },
@@ -140,7 +143,7 @@ export class Semaphore {
         return await this.#queue.leaveOnError(joined, this.#grantOrLeave(joined, permits, ctx));
       },
     );
-    return waiter === null ? null : new Permit(this.#queue.description, waiter);
+    return waiter === null ? null : assign(new Permit(this.#queue.description, waiter));
   }
 
   /**

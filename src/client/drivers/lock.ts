@@ -4,6 +4,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import { whileHeld } from "../coordination/hold.ts";
+import { startAcquisition } from "../coordination/hold-state.ts";
 import type { DistributedLockOptions, HeldLock } from "../coordination/interfaces.ts";
 import { Reentry } from "../coordination/reentry.ts";
 import type { AcquireOptions } from "../coordination/semaphore.ts";
@@ -53,19 +54,23 @@ export class BackendLock {
   }
 
   async acquire(options?: AcquireOptions): Promise<HeldLock> {
-    return await this.#acquire(this.#checked("acquire", options));
+    const assign = startAcquisition();
+    return assign(await this.#acquire(this.#checked("acquire", options)));
   }
 
   async tryAcquire(given?: AcquireOptions): Promise<HeldLock | null> {
     const options = this.#checked("tryAcquire", given);
-    return await this.#runtime.call(this.#settings.description, bounded(options), (ctx) =>
+    const assign = startAcquisition();
+    const hold = await this.#runtime.call(this.#settings.description, bounded(options), (ctx) =>
       this.#try(this.#demand(options, false), ctx),
     );
+    return assign(hold);
   }
 
   async run<T>(use: (lock: HeldLock) => Promise<T>, options?: AcquireOptions): Promise<T> {
     is.callback(use, `${this.#settings.kind}.run`, "use");
-    return await whileHeld(await this.#acquire(this.#checked("run", options)), use);
+    const assign = startAcquisition();
+    return await whileHeld(assign(await this.#acquire(this.#checked("run", options))), use);
   }
 
   #checked(method: string, options: CallOptions | undefined): AcquireOptions {
