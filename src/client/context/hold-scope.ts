@@ -62,10 +62,10 @@ export class HoldScope {
     const { group } = this.#owner;
     if (group === null) return;
     this.#owner.group = null;
-    ignoreIfUnhandled(reason);
     group.refuse = (holds) => {
       this.#giveUp(holds, reason);
       this.#onRefused?.();
+      ignoreIfUnhandled(reason);
       return reason;
     };
     this.#giveUp(group.holds, reason);

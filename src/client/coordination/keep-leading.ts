@@ -5,6 +5,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { outsideHoldScope } from "../context/hold-scope.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import type { HeldLock } from "./held-lock.ts";
 
@@ -17,7 +18,7 @@ export type LeaderWork<L> = (leadership: L, signal: AbortSignal) => Promise<unkn
 type Term = HeldLock & { readonly challenged?: AbortSignal };
 
 export function keepLeading<L extends Term>(...call: Parameters<typeof campaignLoop<L>>): Promise<void> {
-  const ended = campaignLoop(...call);
+  const ended = outsideHoldScope(() => campaignLoop(...call));
   // A `MEMBER_FAILED` error has already been logged, so it must not crash a process that does not await this promise
   // (see `endedPromise`).
   const reported: Promise<void> = ended.catch((error: unknown) => {

@@ -3,6 +3,7 @@ import type { Clock } from "../../environment.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import { reasonOf } from "../context/error-message.ts";
+import { outsideHoldScope } from "../context/hold-scope.ts";
 import { logFailure } from "./failure-log.ts";
 
 /** Emitted after a failed message has been scheduled for a retry or dead-lettered. An explicit `reject()` emits nothing. */
@@ -49,7 +50,7 @@ export class MessageFailures {
   emit(event: MessageFailed): void {
     if (this.#listeners.size === 0 && !event.willRetry) logFailure(this.#clock, this.#source, "message", event);
     for (const listener of Array.from(this.#listeners)) {
-      (async () => await listener(event))().catch((error: unknown) => {
+      (async () => await outsideHoldScope(() => listener(event)))().catch((error: unknown) => {
         warnOnce(`a processor's "failed" listener threw ${reasonOf(error)}`, "QUORATE_LISTENER_ERROR");
       });
     }

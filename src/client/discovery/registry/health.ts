@@ -11,6 +11,7 @@ import type { Clock, Scheduled } from "../../../environment.ts";
 import { implementation, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { messageOf } from "../../context/error-message.ts";
+import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 
 /** A periodic check of whether an instance can serve requests. */
@@ -112,7 +113,7 @@ export class Health implements Disposable {
     using ctx = new OperationContext(this.#clock, { signal: this.#abortController.signal, timeoutMs });
     const probeController = new AbortController();
     try {
-      await ctx.race(Promise.resolve(check.probe({ signal: probeController.signal })));
+      await ctx.race(Promise.resolve(outsideHoldScope(() => check.probe({ signal: probeController.signal }))));
       return "";
     } catch (error) {
       if (ctx.isDone) return `no response within ${timeoutMs} ms`;

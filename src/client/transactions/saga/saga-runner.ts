@@ -16,6 +16,7 @@ import type { ByteString, WatchEvent } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { endedPromise } from "../../context/background.ts";
+import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, isAbsent, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
@@ -306,7 +307,9 @@ export class SagaRunner {
 
   #run(claimed: ClaimedSaga, plan = this.#options.plan): void {
     const { id } = claimed;
-    const run = new Run({ ...this.#options, plan }, claimed, this.#closing, () => this.writes++);
+    const run = outsideHoldScope(
+      () => new Run({ ...this.#options, plan }, claimed, this.#closing, () => this.writes++),
+    );
     this.#running.set(id, run);
     if (this.#closing) run.leave();
     void run.ended.then(() => {

@@ -2,6 +2,7 @@
 
 import type { Scheduled } from "../../../environment.ts";
 import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
+import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { type EndSignal, OperationContext } from "../../context/operation-context.ts";
 import { forEachConcurrently, type Recovered } from "../coordinator/recovery.ts";
 import type { TransactionName } from "../participant.ts";
@@ -84,7 +85,7 @@ export class Sweeper {
     }
     for (const error of [...listErrors, ...errors]) {
       // A failing listener must not end the process that others rely on for recovery.
-      (async () => schedule.onError?.(error))().catch(() => undefined);
+      (async () => outsideHoldScope(() => schedule.onError?.(error)))().catch(() => undefined);
     }
   }
 

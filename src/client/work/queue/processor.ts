@@ -7,6 +7,7 @@ import { retryDelayMs } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { type BackgroundHost, endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
+import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../context/snooze.ts";
 import { endsDelivery } from "../errors.ts";
@@ -95,7 +96,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       setPrefetch === undefined
         ? null
         : new AdaptivePrefetch(host.clock, { concurrency, minPrefetch: 2 * concurrency }, setPrefetch);
-    const runs = Array.from({ length: concurrency }, () => this.#run());
+    const runs = Array.from({ length: concurrency }, () => outsideHoldScope(() => this.#run()));
     this.ended = endedPromise(host, Promise.all(runs));
   }
 

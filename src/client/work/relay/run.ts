@@ -10,6 +10,7 @@ import { progressOf } from "../../connection/progress-monitor.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
+import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { isTransient, outlasts } from "../../drivers/policy/failure-policy.ts";
 import { endsDelivery } from "../errors.ts";
@@ -79,7 +80,10 @@ export class RelayRun implements Relay {
     this.#monitor = progress && new SendMonitor(store.clock, progress, target);
     this.#runCtx = new OperationContext(store.clock, { signal: this.#stop.signal });
     this.#sendCtx = new OperationContext(store.clock, { signal: this.#abandon.signal });
-    this.ended = endedPromise(store, this.#run(target.capabilities.delays));
+    this.ended = endedPromise(
+      store,
+      outsideHoldScope(() => this.#run(target.capabilities.delays)),
+    );
   }
 
   async drain(options?: CallOptions): Promise<void> {
