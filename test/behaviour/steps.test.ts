@@ -30,6 +30,31 @@ describe("durable steps", { skip, timeout: 300_000 }, () => {
     return fixture.clients[0].tasks.type(name);
   }
 
+  test("a task retries a step, continues with a large input, keeps its slot, and cleans up when cancelled", async (t) => {
+    const events = [];
+    const handler = async (text, task) => {
+      task.onCancel("undo", () => events.push(`undo ${text.length}`));
+      await task.step("flaky", ({ attempt }) => assert.equal(attempt, 2), { retry: () => 10 });
+      if (task.patched("child") && text === "") await task.continueWith("x".repeat(900_000));
+      const { value } = await task.race({ next: task.receive("next"), late: task.sleep("late", 600_000) });
+      await task.continueWith(value);
+    };
+    const type = serve(t, "endless", handler, {
+      deadlineMs: 600_000,
+      perKey: { concurrency: 1, holdWhileWaiting: true },
+    });
+    const task = await type.submit("", { key: "k" });
+    await task.send("next", "short");
+    await until(async () => {
+      const { input, stage } = await task.status({ details: true });
+      assert.ok(input === "short" && stage === "suspended");
+    });
+    await task.cancel();
+    await assert.rejects(task.result(LIMIT), { code: "TASK_CANCELLED" });
+    assert.deepEqual(events, ["undo 5"]);
+    await untilClean(type);
+  });
+
   /** Waits until the type's finished tasks have left no step, message, notice, slot or claim. */
   function untilClean({ name }) {
     return until(async () => {

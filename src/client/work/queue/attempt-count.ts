@@ -41,6 +41,11 @@ export function firstCountOp(key: ByteString, startsAtOnce: boolean): RequestOp 
   return putOp(key, startsAtOnce ? COUNTED_BY_CLAIM : PREFETCHED);
 }
 
+/** Returns the operation that gives a message all its attempts again, and remembers that it has run. */
+export function resetCountOp(key: ByteString): RequestOp {
+  return putOp(key, "0.0");
+}
+
 /** Returns the operation with which a claim writes a message's first count, or reads the existing one. */
 export function claimCountOp(key: ByteString, startsAtOnce: boolean): RequestOp {
   const success = [firstCountOp(key, startsAtOnce)];

@@ -32,6 +32,8 @@ import type { TaskState } from "./state/stage.ts";
 import type { TaskContext } from "./steps/attempt-context.ts";
 import type { ChildType } from "./steps/children.ts";
 import type { DurableContext } from "./steps/context.ts";
+import { ErrorClasses } from "./steps/error-classes.ts";
+import type { WorkflowContext } from "./steps/workflow-context.ts";
 import type { CompletionWatcher } from "./store/completion-watcher.ts";
 import {
   type SubmitOptions,
@@ -40,11 +42,9 @@ import {
   type TaskSubmission,
   type ValidatedTaskOptions,
 } from "./store/options.ts";
-import { parseInput } from "./store/schema.ts";
 import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-codec.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
-import type { Attempt } from "./worker/attempt.ts";
 import { attemptRulesOf } from "./worker/claimed-task.ts";
 import { TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
 
@@ -61,6 +61,12 @@ export type TaskHandler<In, Out, State = unknown> = (input: In, context: TaskCon
 export type DurableHandler<In, Out, State = unknown> = (
   input: In,
   context: DurableContext<State>,
+) => Promise<Out> | Out;
+
+/** Runs a task, and may use the whole context. Every `DurableHandler` is one. */
+export type WorkflowHandler<In, Out, State = unknown> = (
+  input: In,
+  context: WorkflowContext<State>,
 ) => Promise<Out> | Out;
 
 /**
@@ -184,7 +190,7 @@ export class TaskType<In, Out, Parsed = In> {
 
   /** Starts a worker that runs tasks of this type with `handler`. */
   work<State = unknown>(
-    handler: DurableHandler<Parsed, Out, State>,
+    handler: WorkflowHandler<Parsed, Out, State>,
     options: TaskWorkerOptions = {},
   ): TaskWorker<NoInfer<Out>> {
     is.callback(handler, "task worker", "handler");
@@ -192,21 +198,23 @@ export class TaskType<In, Out, Parsed = In> {
     const { concurrency = 1 } = options;
     const { attempts = 5, retry = {}, runMs = Number.POSITIVE_INFINITY } = this.#options;
     const { heartbeatMs = Number.POSITIVE_INFINITY, startMs = null, perKey = {} } = this.#options;
-    const { schema } = this.#options;
-    const run: typeof handler =
-      schema === undefined
-        ? handler
-        : async (input, context) => {
-            const parsed = (await parseInput(schema, input, "the input")) as Parsed;
-            const { reason } = context as Attempt<State>;
-            if (reason !== null) throw reason;
-            return await handler(parsed, context);
-          };
+    const { schema, deadlineMs = Number.POSITIVE_INFINITY, errors = [] } = this.#options;
     this.#typeContext.store.databaseServer?.inbox?.define(this.name, this.#options.maxLength);
     const consumer = this.#queue.consumerFor(concurrency, { prefetch: concurrency });
     const worker = new TaskWorker(
-      { typeContext: this.#typeContext, consumer, limits: { runMs, startMs, heartbeatMs }, perKey, attempts, retry },
-      run,
+      {
+        typeContext: this.#typeContext,
+        consumer,
+        limits: { runMs, startMs, heartbeatMs },
+        perKey,
+        attempts,
+        retry,
+        deadlineMs,
+        schema,
+        errorClasses: new ErrorClasses(errors),
+        storeInput: (input, call) => this.storeInput(input as In, call),
+      },
+      handler,
       options,
     );
     const [client, source] = [this.#typeContext.store, describeNamed("task type", this.name)];

@@ -24,20 +24,32 @@ import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { CompletionWatcher } from "./store/completion-watcher.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./store/options.ts";
-import { type DurableHandler, type TaskCounts, type TaskHandler, type TaskServices, TaskType } from "./task-type.ts";
+import {
+  type DurableHandler,
+  type TaskCounts,
+  type TaskHandler,
+  type TaskServices,
+  TaskType,
+  type WorkflowHandler,
+} from "./task-type.ts";
 import type { TaskWorker, TaskWorkerOptions } from "./worker/task-worker.ts";
 
-export type { DurableHandler, SubmitOptions, TaskCounts, TaskHandler, TaskOptions };
+export type { DurableHandler, SubmitOptions, TaskCounts, TaskHandler, TaskOptions, WorkflowHandler };
 export { TaskType };
 
 const sharedCompletionWatchers = new SharedState<CompletionWatcher>();
 
 /** A task type with its handler, as returned by `Tasks.define`. */
 export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskType<In, Out, Parsed> {
-  readonly #handler: DurableHandler<Parsed, Out, State>;
+  readonly #handler: WorkflowHandler<Parsed, Out, State>;
 
   /** @internal Use `q.tasks.define()`. */
-  constructor(services: TaskServices, name: string, handler: DurableHandler<Parsed, Out, State>, options: TaskOptions) {
+  constructor(
+    services: TaskServices,
+    name: string,
+    handler: WorkflowHandler<Parsed, Out, State>,
+    options: TaskOptions,
+  ) {
     super(services, name, options);
     this.#handler = handler;
     services.sessions.store.databaseServer?.inbox?.define(name, undefined);
@@ -74,18 +86,18 @@ export class Tasks {
   /** Defines a task type whose input is validated and typed by `options.schema`. */
   define<In, Out, State = unknown, Parsed = In>(
     name: string,
-    handler: DurableHandler<NoInfer<Parsed>, Out, State>,
+    handler: WorkflowHandler<NoInfer<Parsed>, Out, State>,
     options: ValidatedTaskOptions<In, Parsed>,
   ): TaskDefinition<In, Out, State, Parsed>;
   /** Defines a task type and its handler. Use the same options in every client. */
   define<In, Out, State = unknown>(
     name: string,
-    handler: DurableHandler<In, Out, State>,
+    handler: WorkflowHandler<In, Out, State>,
     options?: TaskOptions,
   ): TaskDefinition<In, Out, State>;
   define<In, Out, State = unknown>(
     name: string,
-    handler: DurableHandler<In, Out, State>,
+    handler: WorkflowHandler<In, Out, State>,
     options: TaskOptions = {},
   ): TaskDefinition<In, Out, State> {
     is.callback(handler, "tasks.define", "handler");

@@ -5,18 +5,23 @@
  *
  * A task with steps always gets a request first, because its children are cancelled in other transactions. If the client
  * stops in between, a worker does the rest (`../worker/resumer.ts`), as it does if the holder of a task has died.
+ *
+ * A task with cleanup steps is not finished here. It returns to the queue, and its next holder does the rest.
  */
+
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
 import { describeNamed } from "../../../kv/names.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../session/errors.ts";
 import { batchesOf } from "../../bulk.ts";
 import { warnIfLasting } from "../../retried-errors.ts";
+import { decodeCleanups } from "../state/cleanup-marker.ts";
 import { taskUnknown } from "../state/errors.ts";
 import type { Change } from "../state/events.ts";
 import type { TaskReference } from "../state/record.ts";
 import type { StoredTask, Task } from "../state/stage.ts";
-import { type StepData, stepsIn, unfinishedChildren } from "../state/step-format.ts";
+import { PATHS, type StepData, stepsIn, unfinishedChildren } from "../state/step-format.ts";
 import {
   type ChangeOptions,
   changeOf,
@@ -128,8 +133,20 @@ export function cancelChildrenIn(typeContext: TaskTypeContext, data: StepData, c
   return cancelChildren(typeContext, unfinishedChildren(stepsIn(data, { skipsDamaged: true }), data), ctx);
 }
 
-function finishCancelled(typeContext: TaskTypeContext, task: Task, ctx: OperationContext): Promise<Change | null> {
-  return finishUnclaimed(typeContext, task, { state: "cancelled" }, ctx, (data) =>
+async function finishCancelled(
+  typeContext: TaskTypeContext,
+  task: Task,
+  ctx: OperationContext,
+): Promise<Change | null> {
+  const key = typeContext.keys.steps(task.id) + PATHS.cleanups;
+  const mayCleanUp = task.record?.state === "open" && task.record.hasSteps && task.message !== undefined;
+  const marker = mayCleanUp ? (await readKeys(typeContext.store, [key], ctx)).get(key) : undefined;
+  if (marker !== undefined) {
+    if (task.position !== "delay" || decodeCleanups(marker.value).startedAfter !== undefined) return null;
+    const [whole] = await readTasks(typeContext, [task.id], true, ctx);
+    return whole?.cancellation === undefined ? null : changeOf(typeContext, whole, { type: "wakeForCleanup" });
+  }
+  return await finishUnclaimed(typeContext, task, { state: "cancelled" }, ctx, (data) =>
     cancelChildrenIn(typeContext, data, ctx),
   );
 }

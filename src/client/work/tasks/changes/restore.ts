@@ -3,12 +3,14 @@
  * the record, under a notice that keeps the workers from deleting them. The notice holds the plan of the retry: concurrent
  * retries with one plan write the same keys, and one with another plan starts again from no keys.
  */
+
 import { invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import type { ByteString, Compare, RequestOp } from "../../../../shared/wire/kv.ts";
 import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { comparison, deleteOp, deletePrefixOp, getOp, putOp, rangeAt } from "../../../kv/requests.ts";
+import { encodeCleanups } from "../state/cleanup-marker.ts";
 import { MAX_VALUE_BYTES, type StepKind, type TaskReference } from "../state/record.ts";
 import {
   type ChildOutcome,
@@ -63,6 +65,7 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
       error: undefined,
       thrown: undefined,
       effects: undefined,
+      failures: undefined,
       value: "",
     };
     if (isLater(step) || (step === first && state !== "failed")) {
@@ -75,10 +78,14 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
     } else if (state === "failed" && (step === first || isFatal === true || finished > lastStart)) {
       // It keeps its idempotency key, because it may have had its effect.
       put(child ? { ...unfinished, state: "waiting", restoredFrom: "failed" } : { ...unfinished, state: "reset" });
+    } else if (state === "waiting" && step.kind === "step") {
+      put({ ...unfinished, state: "reset" });
     } else {
       put(state === "waiting" && child !== undefined ? { restoredFrom: step.restoredFrom ?? "waiting" } : {});
     }
   }
+  data.delete(PATHS.firstStart);
+  if (data.has(PATHS.cleanups)) data.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
   // Children that have failed are retried with their parent.
   for (const [path, stored] of data) {
     if (!path.startsWith(PATHS.outcomes)) continue;

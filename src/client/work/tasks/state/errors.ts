@@ -47,6 +47,25 @@ export function stepAbandoned(id: string): QuorateError {
   return new QuorateError("ABORTED", GrpcStatus.cancelled, `the handler of the task ${id} has ended without this step`);
 }
 
+/** Why the run of a handler ends between two steps. */
+export function taskHandedOver(id: string): QuorateError {
+  return new QuorateError(
+    "ABORTED",
+    GrpcStatus.cancelled,
+    `the task ${id} continues on another worker, because this one is draining`,
+  );
+}
+
+export function stepTimeout(name: string, ms: number): QuorateError {
+  const message = `the step ${JSON.stringify(name)} did not finish within ${ms} ms (its timeoutMs)`;
+  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, message);
+}
+
+export function deadlinePassed(ms: number): QuorateError {
+  const message = `it did not finish within ${ms} ms of its first start (deadlineMs)`;
+  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, message);
+}
+
 export function taskUnknown(id: string): QuorateError {
   return new QuorateError(
     "TASK_UNKNOWN",

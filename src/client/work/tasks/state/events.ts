@@ -1,8 +1,10 @@
 /** The events in a task's life, and what `transition` returns for one. */
+
 import type { ByteString, Compare, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { Effects } from "./effects.ts";
-import type { FinishedRecord, History, Join, Suspension, TaskLocation, TaskReference } from "./record.ts";
+import type { FinishedRecord, History, Job, Join, Suspension, TaskLocation, TaskReference } from "./record.ts";
 import type { ArchiveWrites } from "./step-archive.ts";
+import type { StepWrites } from "./step-format.ts";
 
 /** A task fails unless it starts within `ms`, after which the lease expires. */
 export interface Deadline {
@@ -19,13 +21,30 @@ export interface Submission {
   readonly deadline?: Deadline | undefined;
 }
 
-export interface Suspending {
+/** A holder gives up its task without failing. */
+export interface Yielding {
+  /** Whether the task keeps its key's slot, and so returns straight to the queue. */
+  readonly keepsSlot?: boolean;
+}
+
+/** The task starts again, without its steps. */
+export interface Continuing extends Yielding {
+  readonly type: "continue";
+  readonly job: Job;
+  /** Changes to what outlasts the steps. */
+  readonly carried: StepWrites;
+  readonly effects: readonly RequestOp[];
+}
+
+export interface Suspending extends Yielding {
   readonly type: "suspend";
   readonly suspension: Suspension;
   /** The holder has read everything that reached the task's inbox up to this revision. */
   readonly seenRevision: number;
   /** Whether its worker has seen a notice. Deleting a range is slow in a batch, and a resumer acts on any other notice. */
   readonly hasNotices: boolean;
+  /** Whether it is a cleanup step that waits, so that the cancellation request does not resume the task. */
+  readonly isCleaningUp?: boolean;
 }
 
 export interface Rescheduling {
@@ -71,12 +90,15 @@ export type TaskEvent =
   /** Precedes its first step. */
   | { readonly type: "beginSteps" }
   | { readonly type: "retry"; readonly delayMs: number }
-  | { readonly type: "snooze"; readonly delayMs: number }
+  | ({ readonly type: "snooze"; readonly delayMs: number } & Yielding)
+  | Continuing
   | Suspending
   /** Something has arrived that it waits for. */
   | { readonly type: "resume" }
   | Rescheduling
   | { readonly type: "requestCancellation" }
+  /** It is cancelled, and needs a worker for its cleanup steps. */
+  | { readonly type: "wakeForCleanup" }
   | Finishing
   /** `parent` is told that its child no longer exists. */
   | { readonly type: "remove"; readonly parent?: TaskReference | undefined };

@@ -19,9 +19,14 @@ export type StepKind = "step" | "sleep" | "receive" | "call";
 export interface TaskWait {
   readonly kind: StepKind;
   readonly name: string;
-  /** When a sleep ends or a receive times out, in Unix milliseconds. */
+  /** When a sleep or the backoff of a step ends, or a receive times out, in Unix milliseconds. */
   readonly dueAt?: number;
   readonly child?: TaskReference;
+}
+
+/** Whether a message or the outcome of a child can end the wait. */
+export function needsInbox({ kind }: Pick<TaskWait, "kind">): boolean {
+  return kind === "receive" || kind === "call";
 }
 
 export interface Suspension {
@@ -55,7 +60,7 @@ export interface Job {
   readonly trace?: Carrier | undefined;
   /** The task that has called this one, and gets its outcome. */
   readonly parent?: TaskReference | undefined;
-  /** After a retry: the ID of the first message, from which the keys of the steps are derived. */
+  /** After a retry or a continuation: what the keys of the steps are derived from, in place of the message ID. */
   readonly run?: string | undefined;
   /** Set if a retry has restored steps or messages. */
   readonly hasSteps?: true | undefined;

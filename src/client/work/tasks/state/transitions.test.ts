@@ -53,9 +53,17 @@ function eventsAt(now, revision) {
   const suspension = { dueMs: now + 10, waits: [{ kind: "receive", name: "m" }] };
   return [
     ...submissions,
-    ...["unblock", "promote", "preempt", "defer", "beginSteps", "resume", "requestCancellation", "remove"].map(
-      (type) => ({ type }),
-    ),
+    ...[
+      "unblock",
+      "promote",
+      "preempt",
+      "defer",
+      "beginSteps",
+      "resume",
+      "wakeForCleanup",
+      "requestCancellation",
+      "remove",
+    ].map((type) => ({ type })),
     ...[0, 10].flatMap((delayMs) => ["retry", "snooze", "reschedule"].map((type) => ({ type, delayMs }))),
     { type: "setDeadline", deadline },
     { type: "reschedule", priority: 1 },
@@ -64,7 +72,11 @@ function eventsAt(now, revision) {
     { type: "recordStart", at: now, lease: OTHER_LEASE },
     { type: "checkpoint", value: LARGE, number: revision },
     { type: "progress", value: "1" },
-    { type: "suspend", suspension, seenRevision: 0, hasNotices: true },
+    ...[false, true].flatMap((keepsSlot) => [
+      { type: "suspend", suspension, seenRevision: 0, hasNotices: true, keepsSlot },
+      { type: "continue", job: { id: ID, input: "x".repeat(70_000) }, carried: new Map(), effects: [], keepsSlot },
+    ]),
+    { type: "snooze", delayMs: 10, keepsSlot: true },
     finish({ state: "done", result: 1, attempts: 1 }),
     finish({ state: "done", result: null, attempts: 1, apart: true }, { result: LARGE }),
     finish({ state: "failed", reason: "no", attempts: 1 }, { history: { input: "x".repeat(5_000) } }),

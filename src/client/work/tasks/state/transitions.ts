@@ -6,10 +6,11 @@
  *               j/                      d/, l/           v/   ◀─preempt─ m/   ◀─(release)─ │               │
  *                                         ▲               ▲                                │       submit (a retry),
  *                                         │               └─────────────defer──────────────┤       remove, expiry
- *                                         └────────────retry, snooze, suspend──────────────┘
+ *                                         └───────retry, snooze, suspend, continue─────────┘
  *
  * A task skips the places that do not apply to it. Dependencies come before the delay, because their results could expire
- * during it. A retry keeps its slot, and so returns straight to the queue. `resume` and `reschedule` end a delay early. A
+ * during it. A task that keeps its slot, as a retry does, returns straight to the queue. `resume`, `wakeForCleanup` and
+ * `reschedule` end a delay early. A
  * task that no worker holds can also be finished, removed, or replaced by a debounced submission.
  *
  * Invariants: the message of an unfinished task is under exactly one key, which its record determines, and a finished task
@@ -18,8 +19,9 @@
 
 import type { ByteString, RequestOp, TxnRequest } from "../../../../shared/wire/kv.ts";
 import { comparison, deleteOp, deletePrefixOp, isAbsent, prefixEnd, putOp } from "../../../kv/requests.ts";
+import { continuation } from "./continuation.ts";
 import { deleteOutcome, deleteUnfinished, finish, remove } from "./endings.ts";
-import type { Change, Deadline, Rescheduling, Submission, Suspending, TaskEvent, Writes } from "./events.ts";
+import type { Change, Deadline, Rescheduling, Submission, Suspending, TaskEvent, Writes, Yielding } from "./events.ts";
 import {
   decodeBlocked,
   encodeBlocked,
@@ -33,7 +35,7 @@ import {
 } from "./format.ts";
 import { encodeLimitKey } from "./keys.ts";
 import { generationOf, splitValue } from "./large-value.ts";
-import { encodeJson, MAX_LISTED_WAITS, type OpenRecord, type TaskLocation } from "./record.ts";
+import { encodeJson, MAX_LISTED_WAITS, needsInbox, type OpenRecord, type TaskLocation } from "./record.ts";
 import { claimKeyOf, type KeySpace, type Position, type Task } from "./stage.ts";
 
 const UNCLAIMED = ["dependencies", "delay", "limits", "queue"] as const;
@@ -55,7 +57,9 @@ export const FROM: Readonly<Record<TaskEvent["type"], readonly Position[]>> = {
   retry: ["held"],
   snooze: ["held"],
   suspend: ["held"],
+  continue: ["held"],
   resume: ["delay"],
+  wakeForCleanup: ["delay"],
   reschedule: UNCLAIMED,
   requestCancellation: [...UNCLAIMED, "claimed"],
   finish: [...UNCLAIMED, "held"],
@@ -221,15 +225,25 @@ class OpenTask {
       case "snooze": {
         // Even a delay of 0 leaves the queue, so that the task lines up behind those that are waiting.
         const dueMs = now + event.delayMs;
-        const move = this.#move(delayTarget(space, record, dueMs), this.#yielded, this.#put({ ...record, dueMs }));
-        return this.#release(move, "uncounted");
+        const move = this.#move(this.#yieldTarget(event, dueMs), this.#yielded, this.#put({ ...record, dueMs }));
+        return this.#release(move, "uncounted", event);
+      }
+      case "continue": {
+        const message = { key: this.#message.key, value: this.#value("", this.#yielded) };
+        const { value, writes } = continuation(space, record.messageId, message, event);
+        const { messageKey, wakeKeys } = this.#yieldTarget(event, now);
+        const next = { ...record, dueMs: now, reason: undefined, errors: undefined };
+        const success = [deleteOp(message.key), putOp(messageKey, value), this.#put(next), ...writes];
+        return this.#release({ success, wakeKeys }, "deleted", event);
       }
       case "suspend":
         return this.#suspend(event);
-      case "resume": {
+      case "resume":
+      case "wakeForCleanup": {
         const { waits: _, dueMs: __, ...next } = record;
-        if (record.waits === undefined) return null;
-        return this.#move(nextTarget(space, next, now), {}, this.#put(next), deletePrefixOp(keys.notices(id)));
+        if (record.waits === undefined && event.type === "resume") return null;
+        const target = slot === undefined ? nextTarget(space, next, now) : queueTarget(space, next);
+        return this.#move(target, {}, this.#put(next), deletePrefixOp(keys.notices(id)));
       }
       case "reschedule":
         return this.#reschedule(event);
@@ -244,6 +258,10 @@ class OpenTask {
   /** Lets the limiter alternate between tasks that keep returning and those that have waited longest. */
   get #yielded(): Partial<MessageFields> {
     return this.#record.key === undefined ? {} : { hasYielded: true };
+  }
+
+  #yieldTarget({ keepsSlot = false }: Yielding, dueMs: number): Target {
+    return delayTarget(this.#space, keepsSlot ? { ...this.#record, key: undefined } : this.#record, dueMs);
   }
 
   #put(record: OpenRecord): RequestOp {
@@ -264,14 +282,16 @@ class OpenTask {
     return { success: value === this.#message.value ? others : [putOp(key, value), ...others], wakeKeys };
   }
 
-  /** Ends the holder's claim. Only a retry, whose attempt is counted, keeps the task's slot. */
-  #release(writes: Writes, attempt: "counted" | "uncounted"): Writes {
+  /** Ends the holder's claim. A retry, whose attempt is counted, always keeps the task's slot. */
+  #release(writes: Writes, attempt: NonNullable<Change["attempt"]>, { keepsSlot = false }: Yielding = {}): Writes {
     const { id, holder } = this.#task;
     const obsolete = [
-      ...(attempt === "counted" ? [] : this.#slotKeys),
+      ...(attempt === "counted" || keepsSlot ? [] : this.#slotKeys),
       ...(holder?.mayHave.startTime === true ? [this.#space.keys.startTime(id)] : []),
     ];
-    return { ...writes, success: [...writes.success, ...obsolete.map((key) => deleteOp(key))], attempt };
+    // A slot that does not locate its task cannot be preempted.
+    const kept = keepsSlot ? this.#slotKeys.map((key) => putOp(key, "")) : [];
+    return { ...writes, success: [...writes.success, ...kept, ...obsolete.map((key) => deleteOp(key))], attempt };
   }
 
   #checkpoint(value: ByteString, generation: ByteString): Writes {
@@ -283,17 +303,18 @@ class OpenTask {
   }
 
   /** The transaction looks for a notice that the holder has not seen, or a cancellation, and then makes the task due at once. */
-  #suspend({ suspension, seenRevision, hasNotices }: Suspending): Writes {
+  #suspend(event: Suspending): Writes {
+    const { suspension, seenRevision, hasNotices, isCleaningUp = false } = event;
     const [space, record] = [this.#space, this.#record];
     const { id } = this.#task;
     const notices = space.keys.notices(id);
-    const compare = [isAbsent(space.keys.cancellation(id))];
-    if (suspension.waits.some(({ kind }) => kind !== "sleep") || suspension.waits.length === MAX_LISTED_WAITS) {
+    const compare = isCleaningUp ? [] : [isAbsent(space.keys.cancellation(id))];
+    if (suspension.waits.some(needsInbox) || suspension.waits.length === MAX_LISTED_WAITS) {
       compare.push(comparison(notices, { modRevision: seenRevision + 1 }, "<", prefixEnd(notices)));
     }
     const value = this.#value("", this.#yielded);
     const delay = (next: OpenRecord & { readonly dueMs: number }): RequestOp[] => [
-      putOp(delayTarget(space, next, next.dueMs).messageKey, value),
+      putOp(this.#yieldTarget(event, next.dueMs).messageKey, value),
       this.#put(next),
     ];
     const request = {
@@ -303,7 +324,7 @@ class OpenTask {
     };
     const success: RequestOp[] = [deleteOp(this.#message.key), { type: "txn", request }];
     if (hasNotices) success.push(deletePrefixOp(notices));
-    return this.#release({ success, wakeKeys: delayTarget(space, record, 0).wakeKeys }, "uncounted");
+    return this.#release({ success, wakeKeys: this.#yieldTarget(event, 0).wakeKeys }, "uncounted", event);
   }
 
   #reschedule({ delayMs, priority = this.#record.priority, deadline }: Rescheduling): Writes | null {
@@ -329,7 +350,7 @@ class OpenTask {
     const withSlot = nextTarget(space, { ...next, key: undefined }, now);
     if (position === "queue" && withSlot.messageKey === message.key) return { success: [this.#put(next)] };
     // A task that waits for a retry keeps its slot. One that was only admitted passes its key's limits again.
-    const keepsSlot = slot !== undefined && !isOnlyAdmitted(slot, message);
+    const keepsSlot = slot !== undefined && (slot.version > 1 || !isOnlyAdmitted(slot, message));
     const target = keepsSlot ? withSlot : nextTarget(space, next, now);
     if (target.messageKey === message.key) {
       if (fields.priority === undefined) return { success: [this.#put(next)] };

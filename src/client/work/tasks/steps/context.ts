@@ -30,11 +30,9 @@ export interface ChildTaskType<In, Out> {
  * The context passed to a task handler. After a wait or a failure the handler restarts from the top, and finished steps
  * return their stored results. Steps are matched by name, and repeated names by the order of their calls.
  *
- * If an async function or a nested `Promise.all` is a member of a `Promise.race`, the task cannot always see which
- * waits have lost. A losing `receive` can then still take a message, although a later `receive` of the same name has
- * priority over it, with a warning. A losing wait can also suspend the task during work outside steps. When that work
- * ends, the task is resumed and repeats it, with a warning. If the worker stops first, or the aborted `signal` ends the
- * work, the task can stay suspended until the wait ends.
+ * Race steps and waits with `WorkflowContext.race`. `Promise.race` works on them too, but if a member is an async function
+ * or a nested `Promise.all`, the task cannot see what has lost. A losing `receive` can then still take a message, a
+ * losing step can run again, and a losing wait can suspend the task during work outside steps, which is then repeated.
  */
 export interface DurableContext<State = unknown> extends TaskContext<State> {
   /**
@@ -42,15 +40,18 @@ export interface DurableContext<State = unknown> extends TaskContext<State> {
    *
    * If a step throws, the steps that are still running finish before the attempt fails. If the handler catches the
    * error and continues with another step or a wait, later runs get a copy with its `name`, `code`, `cause` and up to
-   * 4 KiB of properties that are plain data. `instanceof` holds for built-in classes, `QuorateError` and
-   * `NonRetryableError`.
+   * 4 KiB of properties that are plain data. `instanceof` holds for built-in classes, `QuorateError`,
+   * `NonRetryableError` and the classes in the type's option `errors`.
    *
    * When the handler returns, the task first stores the steps that it has left running. It does not wait for those that
    * have lost a race or that an async function awaits, but aborts their `signal`.
-   * @throws what `run` throws; QuorateError `INVALID_ARGUMENT` if a limit is exceeded, or inside another step
+   *
+   * When a run ends other than by a suspension, its pending and later steps reject. Exceeding a limit fails the task,
+   * whatever the handler catches.
+   * @throws what `run` throws; QuorateError `INVALID_ARGUMENT` inside another step
    */
   step<T>(this: void, name: string, run: (step: TaskStepContext) => T | PromiseLike<T>): Promise<T>;
-  /** Waits for `ms`, without occupying the worker. */
+  /** Waits for `ms`, without occupying the worker. A negative duration is over at once. */
   sleep(this: void, name: string, ms: number): Promise<void>;
   /** Waits for the next message that `TaskHandle.send` has sent under this name, without occupying the worker. */
   receive<T = unknown>(this: void, name: string, options?: { readonly timeoutMs?: never }): Promise<T>;

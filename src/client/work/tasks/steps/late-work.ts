@@ -6,18 +6,18 @@
  * If the suspended handler continues, its task is resumed with a stored delay. A run that has made the same number of
  * calls then stays on its worker for that long, which lets the work finish.
  */
+
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
 import { putOp } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { warnIfLasting } from "../../retried-errors.ts";
 import { PATHS } from "../state/step-format.ts";
+import { afterReactions } from "./race-inference.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 import type { StepLog } from "./step-log.ts";
 
 const MIN_DELAY_MS = 10_000;
 const MAX_DELAY_MS = 300_000;
-/** More promise callbacks than an abort takes to reach the end of a handler. */
-const REACTION_DEPTH = 100;
 
 export interface SuspensionPoint {
   /** How many steps of all kinds the handler has called in this run. */
@@ -46,7 +46,7 @@ export function watchSuspension(run: StepRunnerParts, { calls, isCertain, timeou
     // The handler has reacted to its signal. That may have interrupted work, or only ended a listener.
     if (isAborting && (isCertain || usedDelayMs > 0)) return;
     warnOnce(
-      `task ${JSON.stringify(type)}: its handler continued after the task was suspended, so it runs again and repeats that work; put all work that overlaps a wait into task.step(), and pass waits directly to Promise.race`,
+      `task ${JSON.stringify(type)}: its handler continued after the task was suspended, so it runs again and repeats that work; put all work that overlaps a wait into task.step(), and race waits with task.race()`,
       "QUORATE_WORK_OUTSIDE_STEP",
     );
     const workMs = usedDelayMs + clock.now() - suspendedAt;
@@ -58,11 +58,6 @@ export function watchSuspension(run: StepRunnerParts, { calls, isCertain, timeou
       warnIfLasting(`task type ${JSON.stringify(type)}`, "resume a task that was suspended too early", error),
     );
   };
-}
-
-/** Unlike `clock.soon`, it resolves before any timer or I/O event, which could be the end of the handler's work. */
-async function afterReactions(): Promise<void> {
-  for (let n = 0; n < REACTION_DEPTH; n++) await Promise.resolve();
 }
 
 /** The write needs no condition: if the task has finished, its notice makes a worker delete it. */

@@ -1,9 +1,13 @@
 /** The types that the parts of one run of a handler share. */
+
 import type { QuorateError } from "../../../../errors.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Job, Suspension } from "../state/record.ts";
+import type { Step } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import type { ErrorClasses } from "./error-classes.ts";
 import type { StepLog } from "./step-log.ts";
 import type { StepPromise } from "./step-promise.ts";
 
@@ -14,6 +18,14 @@ export interface StepHost {
   /** The shorter of `runMs` and `heartbeatMs`. */
   readonly timeoutMs: number;
   heartbeat(): void;
+  /** Returns the marker of the schema's output once, unless it is stored already. */
+  takeInputMarker(): ByteString | undefined;
+  /** Whether the worker stops too soon for another step, given the duration of the longest so far. */
+  isOutOfTime(longestStepMs: number): boolean;
+  /** Gives the task to another worker. */
+  handOver(): void;
+  /** Called when a suspended handler continues. */
+  releaseHolds(): void;
   abort(reason: QuorateError): void;
   suspend(suspension: Suspension): void;
 }
@@ -24,6 +36,7 @@ export interface StepRunnerParts {
   readonly log: StepLog;
   /** See `SchedulerParts`. */
   readonly resumedAt: number;
+  readonly errorClasses: ErrorClasses;
 }
 
 /** One call of the handler. */
@@ -39,4 +52,14 @@ export interface Call {
   isOvertaken: boolean;
   /** Whether the handler has got its result. */
   isHanded: boolean;
+}
+
+/** What differs between the kinds of steps. */
+export interface Actions {
+  check(): unknown;
+  readonly decode?: Call["decode"];
+  /** Also called for a stored step that is between its own attempts, or a call that `retry()` has restored. */
+  start(step: Step, call: Call): Promise<void>;
+  /** Called in place of `start` for any other stored step. */
+  onStored?(step: Step): void;
 }

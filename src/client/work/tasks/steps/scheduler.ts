@@ -5,7 +5,7 @@
  * handler therefore sees the same winner of a race, and numbers the repeated names of concurrent branches alike.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
-import { NEVER } from "../state/record.ts";
+import { NEVER, needsInbox } from "../state/record.ts";
 import { PATHS, type Step } from "../state/step-format.ts";
 import type { Call } from "./run-parts.ts";
 import type { StepLog } from "./step-log.ts";
@@ -14,6 +14,8 @@ import { type Ending, endingsOf, MessageIndex, type OpenWait } from "./waits.ts"
 
 /** Timers follow the monotonic clock, so this bounds the effect of a change to the wall clock. */
 const MAX_TIMER_MS = 60_000;
+/** A step's backoff of up to this length is not worth a suspension. */
+const SHORT_BACKOFF_MS = 1_000;
 
 export interface Wait extends OpenWait {
   readonly call: Call;
@@ -31,6 +33,8 @@ export interface SchedulerParts {
   readonly prepareSuspension: () => Promise<unknown> | null;
   /** @param isCertain whether the handler has begun one of the waits since its last result */
   readonly onSuspend: (waits: readonly Step[], isCertain: boolean) => void;
+  /** Called when no step, result or request is outstanding. */
+  readonly onIdle: () => void;
   readonly onError: (error: unknown) => void;
 }
 
@@ -52,6 +56,10 @@ export class Scheduler {
   /** See `admit`. */
   readonly #admissions: (() => void)[] = [];
   readonly #activities = new Set<Promise<unknown>>();
+  /** Ends each activity's `pause`. */
+  readonly #pauses = new Set<() => void>();
+  /** See `whileOpening`. */
+  #opening = 0;
   #messages: MessageIndex | null = null;
   #isScheduled = false;
   #isStopped = false;
@@ -92,9 +100,10 @@ export class Scheduler {
    * while no result is queued, so a loop of fast steps would otherwise starve them.
    */
   admit(finish: () => void): Promise<void> | void {
-    if (this.#waits.size === 0 || this.#isStopped) return finish();
+    if (this.#waits.size + this.#admissions.length === 0 || this.#isStopped) return finish();
     this.#schedule();
-    return new Promise((resolve) => this.#admissions.push(() => resolve(finish())));
+    // The inner promise turns an exception into a rejection.
+    return new Promise((resolve) => this.#admissions.push(() => resolve(new Promise((done) => done(finish())))));
   }
 
   /** Queues a result. `preparing` resolves with the function that hands it to the handler. */
@@ -109,10 +118,45 @@ export class Scheduler {
     this.#onChange();
   }
 
+  /**
+   * Lets an activity wait until its step is due, no result is queued, and the step is not the loser of a race. The task
+   * can be suspended meanwhile.
+   */
+  pause(step: Step, call: Call): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        this.#pauses.delete(end);
+        this.#idleSince = null;
+        resolve();
+      };
+      this.#pauses.add(end);
+      this.addWait({ step, call, end });
+    });
+  }
+
+  endPauses(): void {
+    for (const end of this.#pauses) end();
+  }
+
+  /** Ends no wait while a receive is being stored, because it may be in the same race and have an older message. */
+  whileOpening(work: Promise<unknown>): void {
+    const onSettled = (): void => {
+      this.#opening -= 1;
+      this.#onChange();
+    };
+    this.#opening += 1;
+    work.then(onSettled, onSettled);
+  }
+
+  /** Checks again whether the handler is idle. */
+  wake(): void {
+    this.#schedule();
+  }
+
   /** Reports that the handler has begun to wait for `promise`. */
   onInterest(promise: StepPromise<unknown>): void {
     const wait = this.#dormant.get(promise);
-    if (wait === undefined) return;
+    if (wait === undefined) return this.#schedule();
     this.#dormant.delete(promise);
     this.addWait(wait);
   }
@@ -149,6 +193,10 @@ export class Scheduler {
     this.#admitAll();
   }
 
+  get #isIdle(): boolean {
+    return this.#activities.size === this.#pauses.size;
+  }
+
   get #now(): number {
     return Math.max(this.#parts.clock.wallClock(), this.#parts.resumedAt);
   }
@@ -183,8 +231,9 @@ export class Scheduler {
   #advance(): void {
     const [next] = this.#results;
     if (next === undefined) {
-      const isDue = this.#hasChanged || this.#activities.size === 0 || this.#nextDueAt <= this.#now;
-      if (this.#reading === null && isDue) this.#checkWaits();
+      if (this.#isIdle) this.#parts.onIdle();
+      const isDue = this.#hasChanged || this.#isIdle || this.#nextDueAt <= this.#now;
+      if (this.#reading === null && this.#opening === 0 && !this.#isStopped && isDue) this.#checkWaits();
       this.#admitAll();
     } else if (next.hand !== null) {
       this.#results.shift();
@@ -196,7 +245,7 @@ export class Scheduler {
 
   #checkWaits(): void {
     for (const wait of this.#waits) {
-      if (wait.call.promise.isAwaited) continue;
+      if (wait.step.kind === "step" ? !wait.call.promise.hasLost : wait.call.promise.isAwaited) continue;
       this.#waits.delete(wait);
       this.#dormant.set(wait.call.promise, wait);
     }
@@ -207,18 +256,18 @@ export class Scheduler {
     this.#nextDueAt = NEVER;
     if (this.#waits.size === 0) return;
     const { log } = this.#parts;
-    const [waits, now, isIdle] = [[...this.#waits], this.#now, this.#activities.size === 0];
+    const [waits, now, isIdle] = [[...this.#waits], this.#now, this.#isIdle];
     const isStale = (this.#hasNotice && !isReadFresh) || log.seenRevision === null;
-    const needsInbox = ({ step: { kind, dueAt = NEVER } }: Wait): boolean =>
-      kind !== "sleep" && (isStale || (dueAt <= now && dueAt > this.#readAt));
-    if (waits.some(needsInbox)) return this.perform(this.readInbox());
+    const needsRead = ({ step: { kind, dueAt = NEVER } }: Wait): boolean =>
+      needsInbox({ kind }) && (isStale || (dueAt <= now && dueAt > this.#readAt));
+    if (waits.some(needsRead)) return this.perform(this.readInbox());
     const endings = endingsOf(waits, log, this.#messageIndex, { now, readAt: this.#readAt, isIdle });
     for (const [wait, ending] of endings) {
       this.#waits.delete(wait);
       wait.end(ending);
     }
     if (endings.length > 0 || (this.#hasNotice && isReadFresh)) this.#onChange();
-    else if (isIdle) this.#suspend(waits);
+    else if (isIdle && isWorthSuspending(waits, now)) this.#suspend(waits);
     else this.#checkAgain(waits, Number.POSITIVE_INFINITY);
   }
 
@@ -234,6 +283,8 @@ export class Scheduler {
       waits.map(({ step }) => step),
       isCertain,
     );
+    // A handler that has returned is not suspended, but its steps may have attempts left.
+    if (!this.#isStopped) this.#checkAgain(waits, Number.POSITIVE_INFINITY);
   }
 
   /** Sets the timer for the next due wait, or for `withinMs` if that is sooner. */
@@ -242,10 +293,16 @@ export class Scheduler {
     for (const { step } of waits) {
       // A receive that was due before the last read is overtaken, and has a message that it cannot take yet.
       const { dueAt = NEVER } = step;
-      if (step.kind === "sleep" || dueAt > this.#readAt) this.#nextDueAt = Math.min(this.#nextDueAt, dueAt);
+      if (!needsInbox(step) || dueAt > this.#readAt) this.#nextDueAt = Math.min(this.#nextDueAt, dueAt);
     }
     if (this.#nextDueAt === NEVER && withinMs === Number.POSITIVE_INFINITY) return;
     const delayMs = Math.max(0, Math.min(MAX_TIMER_MS, this.#nextDueAt - now, withinMs));
     this.#timer = this.#parts.clock.after(delayMs, this.#onChange);
   }
+}
+
+function isWorthSuspending(waits: readonly Wait[], now: number): boolean {
+  const retriesSoon = ({ step: { kind, dueAt = NEVER } }: Wait): boolean =>
+    kind === "step" && dueAt - now <= SHORT_BACKOFF_MS;
+  return waits.some(({ call }) => call.promise.isAwaited) && !waits.some(retriesSoon);
 }

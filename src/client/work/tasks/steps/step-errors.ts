@@ -18,8 +18,9 @@ const CLASSES = new Map<string, new (message: string, options?: { cause: unknown
 
 /** The most characters of JSON that the properties of one error may take. */
 const MAX_DATA_LENGTH = 4_096;
+const MAX_SUBCLASSES = 8;
 const COPIED_ELSEWHERE = new Set(["name", "message", "stack", "cause"]);
-const REMEDY = "move the remaining work to a child task, or submit a new task that continues it";
+const REMEDY = "move the remaining work to a child task, or call task.continueWith() earlier";
 
 /** Returns the fields of a step that has thrown. Never throws. */
 export function failureOf(thrown: unknown): Pick<Step, "state" | "error" | "thrown"> {
@@ -51,7 +52,18 @@ function describe(thrown: unknown): ThrownValue {
     .filter(({ length }) => (freeLength -= length + 4) >= 0);
   // Copied now, because the handler may change the error before it is stored.
   const properties = JSON.parse(JSON.stringify(Object.fromEntries(fitting.map(({ name, value }) => [name, value]))));
-  return { className, properties };
+  return { className, properties, subclasses: subclassNames(thrown, className) };
+}
+
+function subclassNames(thrown: unknown, className: string): readonly string[] | undefined {
+  if (typeof thrown !== "object" || thrown === null || Array.isArray(thrown)) return undefined;
+  const names: string[] = [];
+  for (let at = Object.getPrototypeOf(thrown); at !== null; at = Object.getPrototypeOf(at)) {
+    const name = String(at.constructor?.name);
+    const isBase = name === "Object" || name === className || at === QuorateError.prototype;
+    if (isBase || at === NonRetryableError.prototype || names.push(name) === MAX_SUBCLASSES) break;
+  }
+  return names.length === 0 ? undefined : names;
 }
 
 /**
@@ -74,7 +86,7 @@ function lengthAsData(value: unknown, maxLength: number): number {
   return length;
 }
 
-/** Recreates what a failed step threw. The application's own classes are not known, so it gets their base class. */
+/** Recreates what a failed step threw. `error-classes.ts` adds the application's own class. */
 export function errorOf({ error = { name: "Error", message: "" }, thrown }: Step): unknown {
   return thrown !== undefined && "value" in thrown ? thrown.value : revive(error, thrown);
 }

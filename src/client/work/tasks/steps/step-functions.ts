@@ -1,26 +1,41 @@
 /** Runs the functions of a handler's steps, and encodes what they return. */
+
+import type { QuorateError } from "../../../../errors.ts";
+import { outsideHoldScope } from "../../../context/hold-scope.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
+import { stepTimeout } from "../state/errors.ts";
 import { checkSize } from "../state/record.ts";
 import { idempotencyKey, type Step } from "../state/step-format.ts";
-import type { TaskCodec } from "../store/task-codec.ts";
-import type { TaskStepContext } from "./context.ts";
-import type { StepHost } from "./run-parts.ts";
+import type { StepHost, StepRunnerParts } from "./run-parts.ts";
 import type { StepPromise } from "./step-promise.ts";
 import { bytesOf, type Finish, type StepResults } from "./step-results.ts";
 import { currentScope, runInScope, type StepScope } from "./step-scope.ts";
+import type { TaskStepAttempt } from "./workflow-context.ts";
+
+export interface StepFunction {
+  readonly run: (step: TaskStepAttempt) => unknown;
+  readonly timeoutMs?: number | undefined;
+  /** A cleanup step runs after the task's signal was aborted. */
+  readonly isCleanup?: boolean;
+}
 
 export class StepFunctions {
-  readonly #codec: TaskCodec;
+  /** Each resolves when its step's function has ended or timed out. */
+  readonly running: Map<StepPromise<unknown>, Promise<unknown>> = new Map();
+  longestMs = 0;
+  readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
   readonly #results: StepResults;
   readonly #owner = Symbol("run of a handler");
   /** The steps that have not finished, and the calls that have not submitted their child. */
   readonly #started = new Map<Promise<unknown>, StepPromise<unknown>>();
-  #running = 0;
+  /** Those of the running steps that do not use the task's signal. */
+  readonly #controllers = new Set<AbortController>();
+  #executions = 0;
 
-  constructor(codec: TaskCodec, host: StepHost, results: StepResults) {
-    this.#codec = codec;
+  constructor(parts: StepRunnerParts, host: StepHost, results: StepResults) {
+    this.#parts = parts;
     this.#host = host;
     this.#results = results;
   }
@@ -31,40 +46,80 @@ export class StepFunctions {
   }
 
   get isAnyRunning(): boolean {
-    return this.#running > 0;
+    return this.running.size > 0;
   }
 
-  /** Never rejects. */
+  /** @throws QuorateError `INVALID_ARGUMENT` if the result exceeds a limit */
   async run(
     step: Step,
-    run: (step: TaskStepContext) => unknown,
+    promise: StepPromise<unknown>,
+    given: StepFunction,
     tracer: StepTracer | null,
   ): Promise<Finish | { readonly thrown: unknown }> {
-    const host = this.#host;
-    const scope: StepScope = { owner: this.#owner, name: step.name, effects: [] };
-    const context = {
-      key: idempotencyKey(step),
-      get signal() {
-        return host.signal;
-      },
+    const { typeContext, delivery } = this.#parts;
+    const { clock } = typeContext.store;
+    const source = {
+      step: step.name,
+      occurrence: step.occurrence,
+      execution: `${delivery.fence}.${++this.#executions}`,
     };
-    this.#running += 1;
+    const scope: StepScope = { owner: this.#owner, name: step.name, effects: [], source, isOver: false };
+    const description = `the result of the step ${JSON.stringify(step.name)}`;
+    const [startedAt, ended] = [clock.now(), Promise.withResolvers<void>()];
+    this.running.set(promise, ended.promise);
+    let value: Step["value"];
     try {
-      const result = await runInScope(scope, () => tracer?.run(step, () => run(context)) ?? run(context));
+      const call = (): unknown => this.#call(step, scope, given);
+      const result = await (tracer?.run(step, call) ?? call());
       if (snoozeDelayOf(result) !== undefined) throw result;
-      const description = `the result of the step ${JSON.stringify(step.name)}`;
-      const value = this.#codec.encodeStep(result, description);
-      const effects = scope.effects.length === 0 ? undefined : scope.effects.slice();
-      const bytes = bytesOf({ value, effects });
-      checkSize(bytes, `${description}, with its effects,`);
-      this.#results.reserve(step.name, bytes);
-      return { fields: { state: "done", value, effects }, consumed: [] };
+      value = typeContext.codec.encodeStep(result, description);
     } catch (thrown) {
-      host.effectList.remove(scope.effects);
+      scope.isOver = true;
+      this.#host.effectList.remove(scope.effects);
       return { thrown };
     } finally {
-      this.#running -= 1;
+      this.longestMs = Math.max(this.longestMs, clock.now() - startedAt);
+      this.running.delete(promise);
+      ended.resolve();
     }
+    const effects = scope.effects.length === 0 ? undefined : scope.effects.slice();
+    const bytes = bytesOf({ value, effects });
+    checkSize(bytes, effects === undefined ? description : `${description}, with its effects,`);
+    this.#results.reserve(step.name, bytes);
+    return { fields: { state: "done", value, effects }, consumed: [] };
+  }
+
+  #call(step: Step, scope: StepScope, { run, timeoutMs = Number.POSITIVE_INFINITY, isCleanup }: StepFunction): unknown {
+    const hasTimeout = timeoutMs !== Number.POSITIVE_INFINITY;
+    const controller = hasTimeout || isCleanup === true ? new AbortController() : null;
+    const owner = controller ?? this.#host;
+    const context = {
+      key: idempotencyKey(step),
+      attempt: (step.failures ?? 0) + 1,
+      get signal() {
+        return owner.signal;
+      },
+    };
+    const call = (): unknown => outsideHoldScope(() => runInScope(scope, () => run(context)));
+    if (controller === null) return call();
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
+    const onTimeout = (): void => {
+      const error = stepTimeout(step.name, timeoutMs);
+      reject(error);
+      controller.abort(error);
+    };
+    const timer = hasTimeout ? this.#parts.typeContext.store.clock.after(timeoutMs, onTimeout) : null;
+    this.#controllers.add(controller);
+    new Promise((settle) => settle(call())).then(resolve, reject);
+    return promise.finally(() => {
+      timer?.cancel();
+      this.#controllers.delete(controller);
+    });
+  }
+
+  /** Aborts the signals that are not the task's. */
+  abort(reason: QuorateError): void {
+    for (const controller of this.#controllers) controller.abort(reason);
   }
 
   track({ kind }: Step, promise: StepPromise<unknown>, work: Promise<unknown>): void {

@@ -1,32 +1,16 @@
 /**
  * The promise of a step, which knows whether the handler still waits for it. A wait that was started but not awaited yet,
- * or that has lost a `Promise.race`, must neither suspend the task nor take a message.
- *
- * `await` reads a promise's `constructor`. The combinators of `Promise` do that too, and then call `then` with built-in
- * functions that their members share: `race` both, `any` the first and `all` the second. Once such a function has been
- * called, the combinator waits for no other member.
- *
- * An async function or another promise in between hides all this, so a wait in it counts as awaited until it ends.
- * `late-work.ts` and `waits.ts` limit the consequences.
+ * or that has lost a race, must neither suspend the task nor take a message. `await` shows by reading `constructor`.
  */
+import { Membership } from "./race-inference.ts";
 
-interface Callbacks {
-  readonly onFulfilled: object;
-  readonly onRejected: object;
-}
-
-/** A call of `then`. `shared` is set only if a combinator may have made it. */
+/** A call of `then`. */
 interface Subscription {
-  readonly shared: Callbacks | null;
+  readonly membership: Membership | null;
   readonly derived: StepPromise<unknown>;
 }
 
-/** The shared functions that have been called, each with the pair in which it was passed. */
-const called = new WeakMap<object, Callbacks>();
-
-function isBuiltIn<F extends (value: never) => unknown>(callback: F | null | undefined): callback is F {
-  return callback?.name === "" && /^function ?\(\) ?\{\s*\[native code\]/.test(String(callback));
-}
+let lastRank = 0;
 
 export class StepPromise<T> extends Promise<T> {
   static {
@@ -46,6 +30,43 @@ export class StepPromise<T> extends Promise<T> {
   readonly #subscriptions: Subscription[] = [];
   readonly #onInterest: () => void;
   readonly #resolvers: Pick<PromiseWithResolvers<unknown>, "resolve" | "reject">;
+  /** The step or race from which `then` has derived this promise, or else the promise itself. */
+  #source: StepPromise<unknown> = this;
+  /** Orders the sources by when they settled. Infinite until then. */
+  #rank = Number.POSITIVE_INFINITY;
+  readonly #rankListeners = new Set<() => void>();
+  /** The undecided races of which it is a member. Null if it has never been in one. */
+  #races: Set<StepPromise<unknown>> | null = null;
+
+  /** Settles like the member whose step ends first, with the value that `resultOf` makes of that member's. */
+  static first(
+    members: readonly StepPromise<unknown>[],
+    resultOf: (index: number, value: unknown) => unknown,
+  ): StepPromise<unknown> {
+    const race = new StepPromise<unknown>(() => {
+      for (const member of members) member.#onInterest();
+    });
+    const decide = (): void => {
+      const winner = members.reduce((best, each) => (each.#source.#rank < best.#source.#rank ? each : best));
+      if (winner.#source.#rank === Number.POSITIVE_INFINITY) return;
+      for (const member of members) {
+        member.#races?.delete(race);
+        member.#source.#rankListeners.delete(decide);
+      }
+      race.#setRank(winner.#source.#rank);
+      void winner.#subscribe(
+        (value) => race.fulfil(resultOf(members.indexOf(winner), value)),
+        (error) => race.fail(error),
+      );
+    };
+    for (const member of members) {
+      if (member.#races === null) void member.#subscribe(undefined, () => undefined);
+      (member.#races ??= new Set()).add(race);
+      member.#source.#rankListeners.add(decide);
+    }
+    decide();
+    return race;
+  }
 
   /** @param onInterest called whenever the handler begins to wait for this promise */
   constructor(onInterest: () => void) {
@@ -56,42 +77,57 @@ export class StepPromise<T> extends Promise<T> {
   }
 
   get isAwaited(): boolean {
-    const isLive = ({ shared, derived }: Subscription): boolean =>
-      (shared === null || !(called.has(shared.onFulfilled) || called.has(shared.onRejected))) &&
-      (derived.isAwaited || !derived.wasAwaited);
+    const isLive = ({ membership, derived }: Subscription): boolean =>
+      membership?.isOver !== true && (derived.isAwaited || !derived.wasAwaited);
     // A wait that is reused in a loop of races is live in its last subscription.
-    return this.#awaits > 0 || this.#subscriptions.findLast(isLive) !== undefined;
+    return (
+      this.#awaits > 0 || this.#isInRace((race) => race.isAwaited) || this.#subscriptions.findLast(isLive) !== undefined
+    );
   }
 
   /** Whether the handler has ever waited for this promise. */
   get wasAwaited(): boolean {
-    return this.#awaits > 0 || this.#subscriptions.length > 0;
+    return this.#awaits > 0 || this.#subscriptions.length > 0 || this.#races !== null;
   }
 
-  /** Whether only `Promise.race` or `Promise.any` has waited for it, and has settled. */
+  /** Whether only races have waited for it, and they are decided. */
   get hasLost(): boolean {
-    const isLost = ({ shared, derived }: Subscription): boolean =>
-      derived.hasLost ||
-      (shared !== null &&
-        (called.has(shared.onFulfilled) || called.get(shared.onRejected)?.onFulfilled === shared.onFulfilled));
-    return this.#awaits === 0 && this.wasAwaited && this.#subscriptions.every(isLost);
+    const isLost = ({ membership, derived }: Subscription): boolean => derived.hasLost || membership?.isLost === true;
+    if (this.#awaits > 0 || this.#isInRace((race) => !race.hasLost)) return false;
+    return this.wasAwaited && this.#subscriptions.every(isLost);
   }
 
   /** Whether an `await` or an unsettled combinator may be waiting for it, and not only callbacks. */
   get isJoined(): boolean {
-    const isJoining = ({ shared, derived }: Subscription): boolean =>
-      shared === null ? derived.isJoined : !(called.has(shared.onFulfilled) || called.has(shared.onRejected));
-    return this.#awaits > 0 || this.#subscriptions.some(isJoining);
+    const isJoining = ({ membership, derived }: Subscription): boolean =>
+      membership === null ? derived.isJoined : !membership.isOver;
+    return this.#awaits > 0 || this.#isInRace(() => true) || this.#subscriptions.some(isJoining);
+  }
+
+  #isInRace(matches: (race: StepPromise<unknown>) => boolean): boolean {
+    return this.#races !== null && [...this.#races].some(matches);
+  }
+
+  #setRank(rank: number): void {
+    this.#rank = Math.min(this.#rank, rank);
+    for (const listener of this.#rankListeners) listener();
+  }
+
+  /** Unlike `then`, this does not count as waiting for the promise. */
+  whenSettled(listener: () => void): void {
+    void this.#subscribe(listener, listener);
   }
 
   fulfil(value: unknown): void {
     this.#resolvers.resolve(value);
+    this.#setRank(++lastRank);
   }
 
   /** Rejects the promise of a step. The handler may await it only later, which must not crash the process. */
   fail(error: unknown): void {
     void this.#subscribe(undefined, () => undefined);
     this.#resolvers.reject(error);
+    this.#setRank(++lastRank);
   }
 
   // oxlint-disable-next-line unicorn/no-thenable -- this is a promise
@@ -100,15 +136,13 @@ export class StepPromise<T> extends Promise<T> {
     onRejected?: ((error: unknown) => Rejected | PromiseLike<Rejected>) | null,
   ): Promise<Fulfilled | Rejected> {
     const derived = new StepPromise<Fulfilled | Rejected>(this.#onInterest);
-    const shared = isBuiltIn(onFulfilled) && isBuiltIn(onRejected) ? { onFulfilled, onRejected } : null;
-    if (shared !== null) {
+    derived.#source = this.#source;
+    const membership = Membership.of(onFulfilled, onRejected);
+    if (membership !== null) {
       this.#awaits = Math.max(0, this.#awaits - 1);
-      void this.#subscribe(
-        () => called.set(shared.onFulfilled, shared),
-        () => called.set(shared.onRejected, shared),
-      );
+      void this.#subscribe(membership.recordFulfilment, membership.recordRejection);
     }
-    this.#subscriptions.push({ shared, derived });
+    this.#subscriptions.push({ membership, derived });
     this.#onInterest();
     this.#subscribe(onFulfilled, onRejected).then(derived.#resolvers.resolve, derived.#resolvers.reject);
     return derived;

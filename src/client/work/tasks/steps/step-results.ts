@@ -8,7 +8,7 @@ import { reasonOf } from "../../../context/error-message.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { encodeJson, type StepKind } from "../state/record.ts";
-import { type Step, sizeOf, valueOf } from "../state/step-format.ts";
+import { type Step, type StepWrites, sizeOf, valueOf } from "../state/step-format.ts";
 import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { checkBytes, checkCapacity, errorOf, failureOf } from "./step-errors.ts";
@@ -22,6 +22,7 @@ const ALWAYS_STORED_BYTES = 1_024;
 /** How a step ends. */
 export interface Finish extends Pick<Ending, "consumed"> {
   readonly fields: Ending["fields"] & Pick<Step, "effects">;
+  readonly writes?: StepWrites;
 }
 
 export class StepResults {
@@ -29,10 +30,12 @@ export class StepResults {
   lastKind: StepKind | null = null;
   readonly #parts: StepRunnerParts;
   readonly #scheduler: Scheduler;
+  readonly #onResult: (step: Step, call: Call) => void;
   /** The failures that are not stored. */
   readonly #unstored = new Map<Step, { readonly call: Call; readonly thrown: unknown }>();
   /** The stored failures, by the error that the handler received. */
   readonly #storedFailures = new Map<unknown, Step>();
+  readonly #finalFailures = new Map<Step, Call>();
   #firstRefusal: { readonly promise: StepPromise<unknown>; readonly error: unknown } | null = null;
   #position = 0;
   /** The positions of the last failure that the handler has got, and of the last start that is known to be stored. */
@@ -41,7 +44,9 @@ export class StepResults {
   #count = 0;
   #bytes = 0;
 
-  constructor(parts: StepRunnerParts, scheduler: Scheduler) {
+  /** @param onResult called just before the handler gets a result */
+  constructor(parts: StepRunnerParts, scheduler: Scheduler, onResult: (step: Step, call: Call) => void) {
+    this.#onResult = onResult;
     this.#parts = parts;
     this.#scheduler = scheduler;
     for (const step of parts.log.loaded) {
@@ -76,7 +81,7 @@ export class StepResults {
   }
 
   /** Stores a step, and then hands its result to the handler. */
-  finish(started: Step, call: Call, { fields, consumed }: Finish, tracer: StepTracer | null): void {
+  finish(started: Step, call: Call, { fields, consumed, writes }: Finish, tracer: StepTracer | null): void {
     const { log, delivery } = this.#parts;
     const attempt = fields.state === "failed" ? undefined : delivery.attempt;
     const step = { ...started, ...fields, ...this.#finishTimes(), attempt, restoredFrom: undefined };
@@ -85,17 +90,32 @@ export class StepResults {
       tracer?.recordWait(step);
       return this.#prepare(step, call);
     };
-    this.#scheduler.deliver(step.finished, log.write({ step, consumed }).then(prepare));
+    this.#scheduler.deliver(step.finished, log.write({ step, consumed, writes }).then(prepare));
   }
 
   /** Hands an error to the handler without storing it. */
   fail(started: Step, call: Call, thrown: unknown): void {
     const step = { ...started, ...failureOf(thrown), ...this.#finishTimes() };
+    this.#parts.errorClasses.remember(step, thrown);
     // An earlier step may have thrown the same object.
     this.#storedFailures.delete(thrown);
     if (snoozeDelayOf(thrown) === undefined) this.#unstored.set(step, { call, thrown });
     const hand = this.#hand(step, call, () => call.promise.fail(thrown));
     this.#scheduler.deliver(step.finished, Promise.resolve(hand));
+  }
+
+  /** Stores the error of a step that has used its own attempts, and then hands it to the handler. */
+  failFinally(started: Step, call: Call, thrown: unknown): void {
+    const step = { ...started, ...failureOf(thrown), ...this.#finishTimes() };
+    this.#parts.errorClasses.remember(step, thrown);
+    this.#storedFailures.set(thrown, step);
+    this.#finalFailures.set(step, call);
+    this.#bytes += bytesOf(step);
+    const hand = this.#hand(step, call, () => call.promise.fail(thrown));
+    this.#scheduler.deliver(
+      step.finished,
+      this.#parts.log.write({ step }).then(() => hand),
+    );
   }
 
   /** Rejects a call that could not start, and so has no step. */
@@ -123,8 +143,8 @@ export class StepResults {
   }
 
   /** Whether nothing in the store would show that the handler has continued past a failure, if `step` never finished. */
-  followsFailure({ kind }: Step): boolean {
-    return kind === "step" && this.#lastFailure > this.#lastStoredStart;
+  followsFailure({ kind, failures }: Step): boolean {
+    return kind === "step" && failures === undefined && this.#lastFailure > this.#lastStoredStart;
   }
 
   /** Stores the start of a step that follows a failure. It may compensate, so `retry()` must then keep that failure. */
@@ -150,11 +170,13 @@ export class StepResults {
   /** Adds the failures to the archive of a task whose handler has returned. */
   recordReturn(): void {
     const { log, typeContext } = this.#parts;
+    const warn = ({ name, error }: Step): void =>
+      warnUnawaitedFailure(typeContext.type, `the step ${JSON.stringify(name)}`, error?.message ?? "");
     for (const [step, { call }] of this.#unstored) {
       log.annotate(step);
-      if (!call.promise.wasAwaited)
-        warnUnawaitedFailure(typeContext.type, `the step ${JSON.stringify(step.name)}`, step.error?.message ?? "");
+      if (!call.promise.wasAwaited) warn(step);
     }
+    for (const [step, { promise }] of this.#finalFailures) if (!promise.wasAwaited) warn(step);
     const refusal = this.#firstRefusal;
     if (refusal?.promise.wasAwaited === false)
       warnUnawaitedFailure(typeContext.type, "a step", reasonOf(refusal.error));
@@ -174,13 +196,15 @@ export class StepResults {
       const value = await call.decode(valueOf({ value: this.#parts.log.wholeValue(step) }));
       return this.#hand(step, call, () => call.promise.fulfil(value));
     }
-    const error = errorOf(step);
+    const error = this.#parts.errorClasses.restore(step, errorOf(step));
     this.#storedFailures.set(error, step);
     return this.#hand(step, call, () => call.promise.fail(error));
   }
 
-  #hand({ kind, state, finished = 0 }: Step, call: Call, settle: () => void): () => void {
+  #hand(step: Step, call: Call, settle: () => void): () => void {
+    const { kind, state, finished = 0 } = step;
     return () => {
+      this.#onResult(step, call);
       this.lastKind = kind;
       if (state === "failed") this.#lastFailure = finished;
       call.isHanded = true;

@@ -1,136 +1,93 @@
-/** Implements `step`, `sleep`, `receive` and `call` for one run of a handler. */
+/** Replays, starts and ends the calls of one run of a handler. `step-methods.ts` has what each kind of call does. */
 import { QuorateError } from "../../../../errors.ts";
-import { badValue, checkOptions, invalidArgument, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
-import * as is from "../../../../shared/arguments/rules.ts";
-import { delay } from "../../../../shared/arguments/times.ts";
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { checkStepKeys } from "../changes/key-check.ts";
 import type { StepKind } from "../state/record.ts";
-import { PATHS, type Step, stepName, totalsOf } from "../state/step-format.ts";
-import { CHILD, type ChildType, childTypeOf, startChild } from "./children.ts";
-import type { ChildOptions, TaskReceiveOptions, TaskStepContext } from "./context.ts";
+import { PATHS, type Step, stepName } from "../state/step-format.ts";
 import { suspensionDelayMs, watchSuspension } from "./late-work.ts";
-import type { Call, StepHost, StepRunnerParts } from "./run-parts.ts";
+import { PendingCalls } from "./pending-calls.ts";
+import { Replay } from "./replay.ts";
+import type { Actions, Call, StepHost, StepRunnerParts } from "./run-parts.ts";
 import { Scheduler } from "./scheduler.ts";
 import { StepFunctions } from "./step-functions.ts";
 import { StepPromise } from "./step-promise.ts";
 import { type Finish, StepResults } from "./step-results.ts";
-import { warnNullMessage, warnOvertakenReceive, warnUncaughtCopy } from "./step-warnings.ts";
+import { warnNotRetried, warnNullMessage, warnOvertakenReceive, warnUncaughtCopy } from "./step-warnings.ts";
 import { suspensionFor } from "./waits.ts";
 
-/** Strict, because a receive whose timeout is ignored would wait for ever. */
-const RECEIVE: Spec<TaskReceiveOptions> = { timeoutMs: is.orInfinity(delay), [STRICT]: true };
-
-/** Other libraries take retries and timeouts here. */
-const NO_STEP_OPTIONS = "a step has none; set attempts, retry and runMs in tasks.define(), or use task.call()";
-
-/** What differs between the kinds of steps. */
-interface Actions {
-  check(): unknown;
-  readonly decode?: Call["decode"];
-  start(step: Step, call: Call): Promise<void>;
-}
-
 export class StepRunner {
+  readonly parts: StepRunnerParts;
+  readonly host: StepHost;
   readonly scheduler: Scheduler;
   readonly functions: StepFunctions;
-  readonly #parts: StepRunnerParts;
-  readonly #host: StepHost;
-  readonly #tracer = StepTracer.forActiveHandler();
-  readonly #results: StepResults;
-  readonly #stored: ReadonlyMap<ByteString, Step>;
-  readonly #occurrences = new Map<string, number>();
+  readonly results: StepResults;
+  readonly replay: Replay;
+  readonly pending: PendingCalls;
+  readonly tracer: StepTracer | null = StepTracer.forActiveHandler();
+  /** The submissions of children in flight. */
+  readonly submissions: Set<Promise<unknown>> = new Set();
   /** The receives of each name that the handler has called together, most recently. */
   readonly #lastReceives = new Map<string, Call[]>();
-  /** The writes of failures, which must precede the side effects of later steps. */
-  #storingFailures: Promise<unknown> | null = null;
-  /** The submissions of children in flight. */
-  readonly #submissions = new Set<Promise<unknown>>();
+  /** The writes of failures and markers, which must precede the side effects of later steps. */
+  #storing: Promise<unknown> | null = null;
   #calls = 0;
   #onLateWork: (() => void) | null = null;
-  /** After a return, the steps that the handler has called may still start. After a throw, they may only finish. */
-  #state: "running" | "returned" | "thrown" | "closed" = "running";
+  #onIdle: (() => void) | null = null;
+  #isHandingOver = false;
+  /**
+   * After a return, the steps that the handler has called may still start. After a throw, they may only finish. The
+   * handler of a cancelled task is only `replaying`, and then `cleaning` runs the cleanup steps.
+   */
+  #state: "running" | "replaying" | "cleaning" | "returned" | "thrown" | "closed" = "running";
 
   constructor(parts: StepRunnerParts, host: StepHost) {
     const { typeContext, log, resumedAt } = parts;
-    this.#parts = parts;
-    this.#host = host;
-    this.#stored = new Map(log.loaded.map((step) => [PATHS.step(step), step]));
+    this.parts = parts;
+    this.host = host;
+    this.replay = new Replay(parts);
     this.scheduler = new Scheduler({
       clock: typeContext.store.clock,
       log,
       resumedAt,
       suspensionDelayMs: () => suspensionDelayMs(log, this.#calls),
       prepareSuspension: () =>
-        this.#state === "running" && this.#results.hasCaughtFailure ? this.#results.storeFailures() : null,
+        this.#state === "running" && this.results.hasCaughtFailure ? this.results.storeFailures() : null,
       onSuspend: (waits, isCertain) => this.#suspend(waits, isCertain),
-      onError: (error) => this.#onError(error),
+      onIdle: () => this.#onIdle?.(),
+      onError: (error) => this.onError(error),
     });
-    this.#results = new StepResults(parts, this.scheduler);
-    this.functions = new StepFunctions(typeContext.codec, host, this.#results);
+    this.results = new StepResults(parts, this.scheduler, (step, { promise }) => {
+      this.pending.delete(promise);
+      this.replay.onResult(step);
+    });
+    this.functions = new StepFunctions(parts, host, this.results);
+    this.pending = new PendingCalls(typeContext, this.functions);
   }
 
-  readonly step = (name: string, run: (step: TaskStepContext) => unknown, options?: unknown): Promise<unknown> =>
-    this.#call("step", name, {
-      check: () => {
-        is.callback(run, "task.step", "run");
-        if (options !== undefined) throw badValue(options, "task.step", "options", NO_STEP_OPTIONS);
-      },
-      start: async (step, call) => {
-        const outcome = await this.functions.run(step, run, this.#tracer);
-        await this.scheduler.admit(() =>
-          "thrown" in outcome ? this.#results.fail(step, call, outcome.thrown) : this.#finish(step, call, outcome),
-        );
-      },
-    });
+  get isClosed(): boolean {
+    return this.#state === "closed";
+  }
 
-  readonly sleep = (name: string, ms: number): Promise<unknown> =>
-    this.#call("sleep", name, {
-      check: () => (ms = delay(ms, "task.sleep", "ms")),
-      start: (step, call) => this.#storeWait({ ...step, dueAt: step.startedAt + ms }, call),
-    });
+  /** The claim may have been lost while the event loop was blocked. */
+  get mayStart(): boolean {
+    return this.parts.delivery.held && (this.#isActive || this.#state === "returned");
+  }
 
-  readonly receive = (name: string, options?: TaskReceiveOptions): Promise<unknown> =>
-    this.#call("receive", name, {
-      check: () => (options = checkOptions("task.receive", options, RECEIVE)),
-      start: async (step, call) => {
-        const { timeoutMs = Number.POSITIVE_INFINITY } = options ?? {};
-        if (timeoutMs === Number.POSITIVE_INFINITY) return await this.#storeWait(step, call);
-        // Otherwise a loop over a backlog would read all of it for each message.
-        if (!this.scheduler.hasMessage(name)) await this.scheduler.readInbox();
-        const seen = totalsOf(this.#parts.log.data.get(PATHS.totals)).messages;
-        await this.#storeWait({ ...step, dueAt: step.startedAt + timeoutMs, seen }, call);
-      },
-    });
+  get #isActive(): boolean {
+    return this.#state === "running" || this.#state === "cleaning";
+  }
 
-  readonly call = (name: string, given: unknown, input: unknown, options?: ChildOptions): Promise<unknown> => {
-    let type: ChildType;
-    const start = async (step: Step, call: Call): Promise<void> => {
-      const starting = startChild(this.#parts, step, { type, input, options: options ?? {} });
-      this.#submissions.add(starting);
-      try {
-        const { step: started, ending } = await starting;
-        if (ending === null) this.#wait(started, call);
-        else this.#finish(started, call, ending);
-      } catch (error) {
-        if (!isRefusal(error)) throw error;
-        this.#results.fail(step, call, error);
-      } finally {
-        this.#submissions.delete(starting);
-      }
-    };
-    return this.#call("call", name, {
-      check: () => {
-        type = childTypeOf(given);
-        options = checkOptions("task.call", options, CHILD);
-      },
-      decode: (stored) => type.typeContext.codec.read(stored, `the result of the call ${JSON.stringify(name)}`),
-      start,
-    });
-  };
+  /** Returns true if a drain would probably interrupt another step. The task is then handed over when its other steps have ended. */
+  leavesToNextWorker(): boolean {
+    if (!this.#isActive || !this.host.isOutOfTime(this.functions.longestMs)) return false;
+    this.#isHandingOver = true;
+    this.#onIdle = () => this.host.handOver();
+    return true;
+  }
 
   /**
    * Called when the handler has returned. Resolves when the steps that it has left running are stored, apart from those
@@ -140,8 +97,10 @@ export class StepRunner {
     this.#onLateWork?.();
     if (this.#state !== "running") return;
     this.#state = "returned";
+    this.replay.moveOn();
     await this.functions.settled(false);
-    this.#results.recordReturn();
+    if (this.#isHandingOver) this.host.handOver();
+    else this.results.recordReturn();
   }
 
   /** Like `onReturn`. It also waits for the other branches, so that the next attempt neither overlaps nor repeats them. */
@@ -149,8 +108,10 @@ export class StepRunner {
     this.#onLateWork?.();
     if (this.#state === "closed") return;
     this.#state = "thrown";
+    this.#onIdle = null;
+    this.scheduler.endPauses();
     // An error that directly follows one of these is a timeout or a request to stop.
-    const { lastKind } = this.#results;
+    const { lastKind } = this.results;
     await this.functions.settled(lastKind !== "sleep" && lastKind !== "receive");
   }
 
@@ -158,66 +119,140 @@ export class StepRunner {
   async close(): Promise<void> {
     this.scheduler.stop();
     this.#state = "closed";
-    await Promise.allSettled(this.#submissions);
-    await this.#parts.log.flush();
+    await Promise.allSettled(this.submissions);
+    await this.parts.log.flush();
+  }
+
+  /** Gives the handler only stored results. Resolves when it needs another, or has got them all and `isComplete`. */
+  replayOnly(isComplete: () => boolean): Promise<void> {
+    if (!this.isClosed) this.#state = "replaying";
+    return new Promise((resolve) => {
+      this.#onIdle = () => {
+        if (this.pending.isAnyAwaited || (isComplete() && !this.replay.isBehind)) resolve();
+      };
+    });
+  }
+
+  /** Rejects the handler's calls from now on. */
+  endReplay(reason: Error): void {
+    if (this.isClosed) return;
+    this.#state = "cleaning";
+    this.#onIdle = null;
+    this.pending.rejectAll(() => reason);
   }
 
   /** Whether `thrown` is the error of a stored step, which every later attempt would throw again. */
   isStoredFailure(thrown: unknown): boolean {
-    return this.#results.storedFailure(thrown) !== undefined;
+    return this.results.storedFailure(thrown) !== undefined;
   }
 
   /** Adds the failures to the archive of a task that `thrown` has failed. */
-  recordFailure(thrown: unknown): void {
-    const failed = this.#results.storedFailure(thrown);
-    const wasSkipped = ({ kind, name, occurrence, state, started }: Step): boolean =>
-      state !== "reset" &&
-      started > (failed?.finished ?? 0) &&
-      occurrence > (this.#occurrences.get(`${kind} ${name}`) ?? 0);
-    const { log, typeContext } = this.#parts;
-    if (failed?.kind === "step" && log.loaded.some(wasSkipped)) warnUncaughtCopy(typeContext.type, failed);
-    this.#results.recordFailure(thrown);
+  recordFailure(thrown: unknown, couldBeRetried: boolean): void {
+    const failed = this.results.storedFailure(thrown);
+    const { type } = this.parts.typeContext;
+    if (failed?.kind === "step") {
+      if (this.replay.skippedAfter(failed.finished ?? 0) !== undefined) warnUncaughtCopy(type, failed);
+      else if (couldBeRetried && failed.failures === undefined) warnNotRetried(type, failed);
+    }
+    this.results.recordFailure(thrown);
   }
 
-  /** Returns the promise of a call, after it has replayed, resumed or started its step. */
-  #call(kind: StepKind, name: string, actions: Actions): Promise<unknown> {
-    const promise: StepPromise<unknown> = new StepPromise(() => this.scheduler.onInterest(promise));
+  /** @throws QuorateError `INVALID_ARGUMENT` inside the function of a step */
+  refuseInStep(method: string): void {
+    const outer = this.functions.scope;
+    if (outer !== undefined) throw nested(method, outer.name);
+  }
+
+  /**
+   * Returns the promise of a call, after it has replayed, resumed or started its step.
+   * @param method if it is not the kind, the name of a `step` begins with it
+   */
+  call(kind: StepKind, name: string, actions: Actions, method: string = kind): StepPromise<unknown> {
+    const promise = this.#newPromise();
     try {
-      const outer = this.functions.scope;
-      if (outer !== undefined) throw nested(kind, outer.name);
+      this.refuseInStep(method);
       this.#onLateWork?.();
-      if (this.#state === "running") this.#match(kind, stepName(name, `task.${kind}`, "name"), actions, promise);
+      if (this.#state === "running" || this.#state === "replaying") {
+        stepName(name, `task.${method}`, "name");
+        this.#match(kind, kind === "step" && method !== kind ? `${method}: ${name}` : name, actions, promise);
+      } else this.pending.addUnstarted(promise);
     } catch (error) {
-      this.#results.refuse(promise, error);
+      this.results.refuse(promise, error);
     }
     return promise;
   }
 
+  callCleanup(name: string, actions: Actions): Promise<unknown> {
+    const promise = this.#newPromise();
+    if (this.#state === "cleaning") this.#match("step", `onCancel: ${name}`, actions, promise);
+    return promise;
+  }
+
+  /** Returns a promise that rejects when the run has ended. */
+  untilEnd(): Promise<never> {
+    const promise = this.#newPromise();
+    this.pending.addUnstarted(promise);
+    return promise as unknown as Promise<never>;
+  }
+
+  /** Stores a marker before any later step starts. */
+  mark(path: ByteString, value: ByteString): void {
+    if (this.#state !== "running") return;
+    this.#markInput();
+    this.#storing = Promise.all([this.#storing, this.parts.log.put(new Map([[path, value]]))]);
+    this.scheduler.perform(this.#storing);
+  }
+
+  #markInput(): void {
+    const marker = this.host.takeInputMarker();
+    if (marker !== undefined) this.mark(PATHS.input, marker);
+  }
+
+  #newPromise(): StepPromise<unknown> {
+    const promise: StepPromise<unknown> = new StepPromise(() => this.scheduler.onInterest(promise));
+    return promise;
+  }
+
   #match(kind: StepKind, name: string, actions: Actions, promise: StepPromise<unknown>): void {
-    const { typeContext, log } = this.#parts;
-    const occurrence = (this.#occurrences.get(`${kind} ${name}`) ?? 0) + 1;
-    this.#occurrences.set(`${kind} ${name}`, occurrence);
+    const { typeContext } = this.parts;
+    const { identity, found } = this.replay.match(kind, name);
     this.#calls += 1;
-    const identity = { run: log.run, kind, name, occurrence };
-    const found = this.#stored.get(PATHS.step(identity));
     const stored = found?.state === "reset" ? undefined : found;
-    // A stored wait ignores its duration, which is negative by now if the handler computes it from a deadline.
+    // A stored wait ignores its duration.
     if (stored === undefined || kind === "step" || kind === "call") actions.check();
     const { decode = (value) => typeContext.codec.revive(value, `the step ${JSON.stringify(name)}`) } = actions;
     const call = { promise, decode, round: this.scheduler.round, isOvertaken: false, isHanded: false };
     if (kind === "receive") this.#overtakeReceives(name, call);
-    this.#host.heartbeat();
-    if (stored === undefined) {
-      const start = this.#results.begin(name);
+    this.host.heartbeat();
+    this.pending.add(promise);
+    if (stored?.finished !== undefined) {
+      if (stored.effects !== undefined) this.host.effectList.restore(stored.effects);
+      actions.onStored?.(stored);
+      this.results.replay(stored, stored.finished, call);
+    } else if (this.#state === "replaying") {
+      if (stored !== undefined) actions.onStored?.(stored);
+    } else if (stored === undefined) {
+      const start = this.#begin(name, found === undefined);
+      if (start === null) return;
       const step = { ...identity, state: "waiting", generation: found?.generation, ...start, value: "" } as const;
       this.#start(step, call, actions);
-    } else if (stored.finished !== undefined) {
-      if (stored.effects !== undefined) this.#host.effectList.restore(stored.effects);
-      this.#results.replay(stored, stored.finished, call);
-    } else if (stored.restoredFrom !== undefined) {
+    } else if (stored.restoredFrom !== undefined || kind === "step") {
       this.#start(stored, call, actions);
     } else {
-      this.#wait(stored, call);
+      actions.onStored?.(stored);
+      this.wait(stored, call);
+    }
+  }
+
+  /** Returns null if the step may not start, which fails the task. */
+  #begin(name: string, isUnknown: boolean): ReturnType<StepResults["begin"]> | null {
+    try {
+      const refusal = isUnknown && this.#state === "running" ? this.replay.secondBranch(name) : null;
+      if (refusal !== null) throw refusal;
+      return this.results.begin(name);
+    } catch (error) {
+      this.onError(error);
+      return null;
     }
   }
 
@@ -227,82 +262,86 @@ export class StepRunner {
     if (earlier[0]?.round === call.round) return void earlier.push(call);
     this.#lastReceives.set(name, [call]);
     for (const other of earlier) other.isOvertaken = !other.isHanded && other.promise.isAwaited;
-    if (earlier.some(({ isOvertaken }) => isOvertaken)) warnOvertakenReceive(this.#parts.typeContext.type, name);
+    if (earlier.some(({ isOvertaken }) => isOvertaken)) warnOvertakenReceive(this.parts.typeContext.type, name);
   }
 
   #start(step: Step, call: Call, actions: Actions): void {
-    const { typeContext, delivery } = this.#parts;
+    const { typeContext, delivery } = this.parts;
+    this.#markInput();
     const startIfHeld = async (): Promise<void> => {
-      // The claim may have been lost while the event loop was blocked.
-      if (delivery.held && this.#mayStart) await actions.start(step, call);
+      if (this.mayStart) await actions.start(step, call);
     };
     const start = (): Promise<void> => {
-      if (this.#results.hasCaughtFailure || this.#results.followsFailure(step)) {
-        this.#storingFailures = this.#storeFailures(this.#storingFailures, step);
+      if (this.results.hasCaughtFailure || this.results.followsFailure(step)) {
+        this.#storing = this.#storeFailures(this.#storing, step);
       }
-      return this.#storingFailures?.then(startIfHeld) ?? startIfHeld();
+      return this.#storing?.then(startIfHeld) ?? startIfHeld();
     };
     // A step whose key does not fit fails like one with an invalid name: its failure could not be stored either.
     const refuse = (error: unknown): void => {
       if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
-      this.#results.refuse(call.promise, error);
+      this.results.refuse(call.promise, error);
     };
     const work = checkStepKeys(typeContext, delivery.value.id, step)?.then(start, refuse) ?? start();
+    if (step.kind === "receive") this.scheduler.whileOpening(work);
     this.scheduler.perform(work);
     this.functions.track(step, call.promise, work);
   }
 
-  get #mayStart(): boolean {
-    return this.#state === "running" || this.#state === "returned";
-  }
-
   async #storeFailures(previous: Promise<unknown> | null, next: Step): Promise<void> {
     // A concurrency limiter starts its next step before the error reaches the handler, which may not catch it.
-    await new Promise<void>((resolve) => this.#parts.typeContext.store.clock.soon(resolve));
+    await new Promise<void>((resolve) => this.parts.typeContext.store.clock.soon(resolve));
     await Promise.all([
       previous,
-      ...(this.#mayStart ? [this.#results.storeFailures(), this.#results.storeStart(next)] : []),
+      ...(this.mayStart ? [this.results.storeFailures(), this.results.storeStart(next)] : []),
     ]);
   }
 
-  async #storeWait(step: Step, call: Call): Promise<void> {
+  async storeWait(step: Step, call: Call): Promise<void> {
     if (this.#state !== "running") return;
-    await this.#parts.log.write({ step });
-    this.#wait(step, call);
+    await this.parts.log.write({ step });
+    this.wait(step, call);
   }
 
-  #wait(step: Step, call: Call): void {
-    this.scheduler.addWait({ step, call, end: (ending) => this.#finish(step, call, ending) });
+  wait(step: Step, call: Call): void {
+    this.scheduler.addWait({ step, call, end: (ending) => this.finish(step, call, ending) });
   }
 
-  #finish(step: Step, call: Call, finish: Finish): void {
+  finish(step: Step, call: Call, finish: Finish): void {
     if (this.#state === "closed") return;
     const { message, value } = finish.fields;
     if (message !== undefined && value === "null" && step.dueAt !== undefined) {
-      warnNullMessage(this.#parts.typeContext.type, step.name);
+      warnNullMessage(this.parts.typeContext.type, step.name);
     }
-    this.#host.heartbeat();
-    this.#results.finish(step, call, finish, step.kind === "step" ? null : this.#tracer);
+    this.host.heartbeat();
+    this.results.finish(step, call, finish, step.kind === "step" ? null : this.tracer);
   }
 
   #suspend(waits: readonly Step[], isCertain: boolean): void {
-    if (this.#state !== "running") return;
-    this.#onLateWork = watchSuspension(this.#parts, { calls: this.#calls, isCertain, timeoutMs: this.#host.timeoutMs });
-    this.#tracer?.recordSuspension(waits);
-    this.#host.suspend(suspensionFor(waits));
+    if (!this.#isActive) return;
+    if (this.#state === "running") {
+      const report = watchSuspension(this.parts, { calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
+      this.#onLateWork = () => {
+        this.host.releaseHolds();
+        report();
+      };
+    }
+    this.replay.moveOn();
+    this.tracer?.recordSuspension(waits);
+    this.host.suspend(suspensionFor(waits));
   }
 
-  /** Ends the attempt, because a step cannot be stored or decoded. The handler must not be able to catch that. */
-  #onError(error: unknown): void {
+  /** Ends the attempt, because a step cannot be stored or decoded, or exceeds a limit. The handler must not be able to catch that. */
+  onError(error: unknown): void {
     const reason = error as QuorateError;
     // After an unknown outcome it is not known where the task's message is, so only the claim may be changed.
-    if (isRefusal(error) || !(error instanceof QuorateError) || error.code === "MALFORMED") this.#host.abort(reason);
-    else void this.#parts.delivery.handBack(reason);
+    if (isRefusal(error) || !(error instanceof QuorateError) || error.code === "MALFORMED") this.host.abort(reason);
+    else void this.parts.delivery.handBack(reason);
   }
 }
 
-function nested(kind: StepKind, outer: string): QuorateError {
+function nested(method: string, outer: string): QuorateError {
   return invalidArgument(
-    `task.${kind} cannot be called inside the step ${JSON.stringify(outer)}, because later runs skip that step's function; call it from the handler, or from an ordinary async function`,
+    `task.${method} cannot be called inside the step ${JSON.stringify(outer)}, because later runs skip that step's function; call it from the handler, or from an ordinary async function`,
   );
 }

@@ -7,7 +7,7 @@ function warn(type: string, code: string, topic: string, problem: string): void 
 }
 
 export function warnOvertakenReceive(type: string, name: string): void {
-  const problem = `receive(${JSON.stringify(name)}) was called while an earlier one is still waiting. If that one has lost a race inside an async function, it can still take a message; use timeoutMs, pass task.receive() directly to Promise.race, or give concurrent branches different names`;
+  const problem = `receive(${JSON.stringify(name)}) was called while an earlier one is still waiting. If that one has lost a race inside an async function, it can still take a message; use timeoutMs, pass task.receive() to task.race(), or give concurrent branches different names`;
   warn(type, "QUORATE_AMBIGUOUS_RECEIVE", "overtaken receive", problem);
 }
 
@@ -22,6 +22,38 @@ export function warnUnawaitedFailure(type: string, subject: string, reason: stri
 }
 
 export function warnUncaughtCopy(type: string, { name }: Step): void {
-  const problem = `its handler threw the stored error of the step ${JSON.stringify(name)} before it reached the steps that followed in an earlier run. A stored error loses the application's class, so test its name or code instead of using instanceof`;
+  const problem = `its handler threw the stored error of the step ${JSON.stringify(name)} before it reached the steps that followed in an earlier run. A stored error can lose the application's class, so list that in the task type's option errors, or test its name or code instead of using instanceof`;
   warn(type, "QUORATE_STEP_ERROR", "uncaught copy", problem);
+}
+
+export function warnNotRetried(type: string, { name }: Step): void {
+  const problem = `the step ${JSON.stringify(name)} has failed its task without using the remaining attempts, because a step in catch or finally ran after it and may have undone earlier work. To retry it first, give the step the option attempts; 1 turns this warning off`;
+  warn(type, "QUORATE_STEP_NOT_RETRIED", "step not retried", problem);
+}
+
+export function warnChangedPath(type: string, id: string, { kind, name, occurrence }: Step): void {
+  const problem = `a replay of the task ${id} took another path: it continued without reaching the stored ${kind} ${JSON.stringify(name)} (occurrence ${occurrence}). Guard a change of the handler with task.patched(), and keep the time, random numbers and other changing values in steps`;
+  warn(type, "QUORATE_CHANGED_PATH", "changed path", problem);
+}
+
+export function warnReleasedHold(type: string, description: string): void {
+  const problem = `${description} was released because the task was suspended, so it protects nothing during the wait; acquire it inside a step, or use perKey.holdWhileWaiting`;
+  warn(type, "QUORATE_HELD_ACROSS_WAIT", "released hold", problem);
+}
+
+export function warnEndlessHandler(type: string): void {
+  const problem =
+    "its handler keeps calling steps after its run has ended, so they no longer settle; leave the loop if task.signal is aborted";
+  warn(type, "QUORATE_STEP_ERROR", "endless handler", problem);
+}
+
+export function warnInputNotStored(type: string, reason: string): void {
+  const problem = `its schema runs again after each wait, and may then give another result: ${reason}`;
+  warn(type, "QUORATE_CHANGED_PATH", "input not stored", problem);
+}
+
+/** Appears for each task, because an operator must do what the cleanup has not. */
+export function warnCleanupFailed(type: string, id: string, reason: string): void {
+  const problem = `the cleanup of the cancelled task ${id} is incomplete, so check what it has left: ${reason}`;
+  warn(type, "QUORATE_CLEANUP_FAILED", problem, problem);
 }

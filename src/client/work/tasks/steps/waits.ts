@@ -12,7 +12,7 @@ export interface Ending {
   readonly consumed: readonly ByteString[];
 }
 
-/** A sleep, receive or call that has not ended. */
+/** A sleep, receive or call that has not ended, or a step that waits for its next attempt. */
 export interface OpenWait {
   readonly step: Step;
   readonly call: { readonly isOvertaken: boolean };
@@ -53,7 +53,7 @@ export class MessageIndex {
 
 /**
  * Returns the waits that can end now, earliest event first. Each may win a race, after which the others are no longer
- * awaited. So a message is only taken by the first.
+ * awaited. So only the first takes a message, and a step starts only if no result precedes it.
  */
 export function endingsOf<Wait extends OpenWait>(
   waits: readonly Wait[],
@@ -72,10 +72,25 @@ export function endingsOf<Wait extends OpenWait>(
     const ending = step.kind === "call" ? endOfCall(step, log) : endOfSleep(step, conditions.now);
     if (ending !== null) endings.push([wait, ending]);
   }
-  for (const [name, named] of receives) endings.push(...endsOfReceives(named, log, messages.first(name), conditions));
+  let oldest: readonly [Wait, Ending] | undefined;
+  for (const [name, named] of receives) {
+    for (const each of endsOfReceives(named, log, messages.first(name), conditions)) {
+      if (each[1].fields.message === undefined) endings.push(each);
+      else if (oldest === undefined || messageNumber(each[1]) < messageNumber(oldest[1])) oldest = each;
+    }
+  }
+  if (oldest !== undefined) endings.push(oldest);
   endings.sort(([a, first], [b, second]) => first.at - second.at || a.step.started - b.step.started);
-  const laterMessage = endings.findIndex(([, { fields }], at) => at > 0 && fields.message !== undefined);
-  return laterMessage < 0 ? endings : endings.slice(0, laterMessage);
+  const firstResult = endings.findIndex(([{ step }]) => step.kind !== "step");
+  const dependent = endings.findIndex(
+    ([{ step }, { fields }], at) => at > firstResult && (fields.message !== undefined || step.kind === "step"),
+  );
+  return firstResult < 0 || dependent < 0 ? endings : endings.slice(0, dependent);
+}
+
+/** The store numbers the messages in the order of their sends, whatever the senders' clocks say. */
+function messageNumber({ fields }: Ending): number {
+  return PATHS.numberOf(fields.message?.path ?? "");
 }
 
 export function suspensionFor(waits: readonly Step[]): Suspension {

@@ -39,9 +39,18 @@ export interface KeyLimits {
      */
     readonly windowMs: number;
   };
+  /**
+   * Whether a task that has started keeps its `concurrency` slot until it finishes, also while it is suspended, snoozes
+   * or continues; default false. It must then not wait for a task that needs the same slot.
+   */
+  readonly holdWhileWaiting?: boolean;
 }
 
+/** A class whose instances a step may throw. */
+export type ErrorClass = abstract new (...parameters: never[]) => object;
+
 const KEY_LIMITS: Spec<KeyLimits> = {
+  holdWhileWaiting: addedLater(is.boolean),
   concurrency: is.integer(1),
   rate: nested<NonNullable<KeyLimits["rate"]>>({ limit: required(is.integer(1)), windowMs: required(period) }),
 };
@@ -54,6 +63,16 @@ export interface TaskOptions {
   readonly retry?: HandlerRetry;
   /** Timeout of each attempt, in ms; default: none. */
   readonly runMs?: number;
+  /**
+   * Fails a task that has not finished this many ms after its first start, including its waits, retries and
+   * continuations; default: none. `retry()` restarts it. It costs each task one more write.
+   */
+  readonly deadlineMs?: number;
+  /**
+   * The application's error classes that the handler tests with `instanceof` after a step. A replay gets a copy of a
+   * stored error, which has its class only if the worker knows that. Classes are matched by name.
+   */
+  readonly errors?: readonly ErrorClass[];
   /** Timeout for an attempt's first heartbeat, checkpoint or progress report, in ms; default: `heartbeatMs`. */
   readonly startMs?: number;
   /** An attempt is aborted after this many ms without a heartbeat; default: no timeout. */
@@ -83,7 +102,8 @@ export interface TaskOptions {
 /** Settings of a task type whose input is validated. */
 export interface ValidatedTaskOptions<In = unknown, Parsed = In> extends TaskOptions {
   /**
-   * Validates the input in `submit` and again in the worker. The handler receives the schema's output. With a codec, it
+   * Validates the input in `submit` and again in the worker. The handler receives the schema's output, which stays the
+   * same from the first step on. With a codec, it
    * validates the decoded input. Unlike a codec's schema, it also types the input.
    */
   readonly schema: StandardSchema<In, Parsed>;
@@ -94,6 +114,8 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   attempts: is.countLimit,
   retry: handlerRetry,
   runMs: is.positiveLimit,
+  deadlineMs: addedLater(is.orInfinity(period)),
+  errors: addedLater(is.arrayOf(is.callback)),
   startMs: is.positiveLimit,
   heartbeatMs: is.positiveLimit,
   perKey: nested(KEY_LIMITS),

@@ -33,7 +33,7 @@ import {
 } from "../../../kv/codec.ts";
 import { MAX_PAYLOAD_BYTES } from "../../chunks.ts";
 import { notStoredHead } from "../state/large-value.ts";
-import { checkSize, encodeJson, type Job, MAX_VALUE_BYTES } from "../state/record.ts";
+import { encodeJson, type Job, MAX_VALUE_BYTES } from "../state/record.ts";
 import type { ValidatedTaskOptions } from "./options.ts";
 
 const TEXT = "$quorate.text";
@@ -128,7 +128,6 @@ export class TaskCodec {
     const encoded = this.#encode(value, name);
     if (typeof encoded !== "string")
       throw invalidArgument(`${name} ${encoded.problem}: return a value that can be stored`);
-    checkSize(encoded.length, name);
     return encoded;
   }
 

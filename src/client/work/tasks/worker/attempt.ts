@@ -5,59 +5,65 @@
  *        ├──────throws, times out─▶ retried later, or failed
  *        ├──────snoozes───────────▶ runs again later, not counted
  *        ├──────waits─────────────▶ suspended until a wait ends, not counted
+ *        ├──────continues─────────▶ runs again with a new input, and all its attempts
  *        ├──────is interrupted────▶ handed back, not counted; `../../shutdown.ts` has the exception
- *        ├──────is cancelled──────▶ cancelled
+ *        ├──────is cancelled──────▶ cancelled, after a run for its cleanup steps if it has any
  *        └──────(session lost)────▶ another worker resumes from the last checkpoint
  */
 
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
-import { resultNotStored } from "../../../../shared/arguments/result.ts";
-import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { HoldScope } from "../../../context/hold-scope.ts";
 import { byteStringOf, type Encoded } from "../../../kv/codec.ts";
 import { deleteOp, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { Effects } from "../state/effects.ts";
-import { stepAbandoned, taskCancelled, taskSuspended, taskTimeout } from "../state/errors.ts";
-import { cancels, parseCheckpoint } from "../state/format.ts";
-import type { TaskKeys } from "../state/keys.ts";
-import { notStoredOf } from "../state/large-value.ts";
+import {
+  deadlinePassed,
+  stepAbandoned,
+  taskCancelled,
+  taskHandedOver,
+  taskSuspended,
+  taskTimeout,
+} from "../state/errors.ts";
+import { cancels } from "../state/format.ts";
 import { checkSize, type Job, type Suspension } from "../state/record.ts";
+import { PATHS } from "../state/step-format.ts";
 import type { TaskGuard } from "../steps/attempt-context.ts";
-import type { DurableContext } from "../steps/context.ts";
-import type { StepHost, StepRunnerParts } from "../steps/run-parts.ts";
+import { type ParsedInput, parseOnce } from "../steps/parsed-input.ts";
+import type { StepHost } from "../steps/run-parts.ts";
+import { StepMethods } from "../steps/step-methods.ts";
 import { StepRunner } from "../steps/step-runner.ts";
+import { warnReleasedHold } from "../steps/step-warnings.ts";
+import type { WorkflowContext } from "../steps/workflow-context.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
 import type { TaskCodec } from "../store/task-codec.ts";
+import type { ClaimedTask } from "./claimed-task.ts";
+import { SavedState } from "./saved-state.ts";
+import type { AttemptLimits, TaskWorkerParts } from "./worker-parts.ts";
 
-/** The timeouts of an attempt, in ms on the worker's clock. */
-export interface AttemptLimits {
-  readonly runMs: number;
-  /** Maximum time until the first heartbeat, or null to use `heartbeatMs`. */
-  readonly startMs: number | null;
-  /** Maximum time between heartbeats. */
-  readonly heartbeatMs: number;
+export type Handler = (input: never, context: WorkflowContext<never>) => unknown;
+
+/** What a run returns if its handler has called `continueWith`. */
+export class Continuation {
+  readonly input: unknown;
+
+  constructor(input: unknown) {
+    this.input = input;
+  }
 }
 
 /** The constructor arguments of `Attempt`. */
-export interface AttemptParts {
-  readonly codec: TaskCodec;
-  readonly delivery: Delivery<Job>;
-  readonly keys: TaskKeys;
-  readonly clock: Clock;
-  readonly limits: AttemptLimits;
+export interface AttemptParts extends Pick<StepHost, "isOutOfTime"> {
+  readonly worker: TaskWorkerParts;
+  readonly task: ClaimedTask;
   /** The last checkpoint as it was encoded, or null if there is none. */
   readonly checkpoint: ByteString | null;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
-  readonly task: {
-    readonly isLastAttempt: boolean;
-    savingOps(type: "checkpoint" | "progress", value: ByteString): readonly (readonly RequestOp[])[];
-    /** Called when the handler first uses a step. */
-    stepParts(): StepRunnerParts;
-  };
 }
 
-export class Attempt<State> implements DurableContext<State>, StepHost, Disposable {
+export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposable {
   readonly id: string;
   readonly attempt: number;
   readonly fence: bigint;
@@ -65,39 +71,46 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   readonly effectList: Effects = new Effects();
   readonly #codec: TaskCodec;
   readonly #delivery: Delivery<Job>;
-  readonly #keys: TaskKeys;
   readonly #clock: Clock;
   readonly #limits: AttemptLimits;
   /** Created lazily, because most handlers never use the signal. */
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
   #onAbort: ((reason: QuorateError) => void) | null = null;
-  #state: State | null = null;
-  /** The checkpoint of an earlier attempt, until it is decoded. It remains if it was not stored. */
-  #loaded: ByteString | null;
-  #hasCheckpoints = false;
-  #hasSavedState = false;
+  readonly #saved: SavedState<State>;
   #isInterrupted = false;
   /** Whether the handler has returned or thrown. */
   #hasEnded = false;
   /** Whether the outcome is decided. A handler that ignores its signal may still be running. */
   #isOver = false;
-  #lastWrite: Promise<void> = Promise.resolve();
   #runTimer: Scheduled | null = null;
   #heartbeatTimer: Scheduled | null = null;
-  readonly #task: AttemptParts["task"];
+  readonly #worker: TaskWorkerParts;
+  readonly #task: ClaimedTask;
+  readonly #holds: HoldScope;
+  #isPastDeadline = false;
+  #onReturn: ((result: unknown) => void) | null = null;
+  #inputMarkerOf: ParsedInput["markerOf"] = null;
+  #methods: StepMethods | null = null;
   #steps: StepRunner | null = null;
   #suspension: Suspension | null = null;
   #hasNotice = false;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
+  readonly isOutOfTime: StepHost["isOutOfTime"];
 
-  constructor({ codec, delivery, keys, clock, limits, checkpoint, dependencies, task }: AttemptParts) {
+  constructor({ worker, task, checkpoint, dependencies, isOutOfTime }: AttemptParts) {
+    const { delivery, remainingMs } = task;
+    const { limits, typeContext, deadlineMs } = worker;
+    const { codec, type } = typeContext;
+    const { clock } = typeContext.store;
+    this.#worker = worker;
+    this.#holds = holdScopeFor(type);
+    this.isOutOfTime = isOutOfTime;
     this.#codec = codec;
     this.#delivery = delivery;
-    this.#keys = keys;
     this.#clock = clock;
     this.#limits = limits;
-    this.#loaded = checkpoint;
+    this.#saved = new SavedState(typeContext, task, this, checkpoint);
     this.#task = task;
     this.dependencies = () => this.#tracked(dependencies());
     this.id = delivery.value.id;
@@ -110,7 +123,12 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     };
     delivery.onLost((reason) => this.abort(reason));
     const { runMs } = limits;
-    if (runMs !== Number.POSITIVE_INFINITY) {
+    if (remainingMs < runMs) {
+      this.#runTimer = clock.after(remainingMs, () => {
+        this.#isPastDeadline = true;
+        this.abort(deadlinePassed(deadlineMs));
+      });
+    } else if (runMs !== Number.POSITIVE_INFINITY) {
       this.#runTimer = clock.after(runMs, () => this.abort(taskTimeout("run", runMs)));
     }
     const { startMs } = limits;
@@ -132,17 +150,47 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     return this.#delivery;
   }
 
-  get step(): DurableContext["step"] {
-    return this.#stepRunner.step as DurableContext["step"];
+  get step(): WorkflowContext["step"] {
+    return this.#stepMethods.step as WorkflowContext["step"];
   }
-  get sleep(): DurableContext["sleep"] {
-    return this.#stepRunner.sleep as DurableContext["sleep"];
+  get sleep(): WorkflowContext["sleep"] {
+    return this.#stepMethods.sleep as WorkflowContext["sleep"];
   }
-  get receive(): DurableContext["receive"] {
-    return this.#stepRunner.receive;
+  get receive(): WorkflowContext["receive"] {
+    return this.#stepMethods.receive;
   }
-  get call(): DurableContext["call"] {
-    return this.#stepRunner.call as DurableContext["call"];
+  get call(): WorkflowContext["call"] {
+    return this.#stepMethods.call as WorkflowContext["call"];
+  }
+  get spawn(): WorkflowContext["spawn"] {
+    return this.#stepMethods.spawn as WorkflowContext["spawn"];
+  }
+  get race(): WorkflowContext["race"] {
+    return this.#stepMethods.race as WorkflowContext["race"];
+  }
+  get onCancel(): WorkflowContext["onCancel"] {
+    return this.#stepMethods.onCancel;
+  }
+  get patched(): WorkflowContext["patched"] {
+    return this.#stepMethods.patched;
+  }
+  get publish(): WorkflowContext["publish"] {
+    return this.#stepMethods.publish as WorkflowContext["publish"];
+  }
+  get append(): WorkflowContext["append"] {
+    return this.#stepMethods.append as WorkflowContext["append"];
+  }
+  get continueWith(): WorkflowContext["continueWith"] {
+    return (input) => {
+      this.#stepRunner.refuseInStep("continueWith");
+      this.#onReturn?.(new Continuation(input));
+      return this.#stepRunner.untilEnd();
+    };
+  }
+
+  get #stepMethods(): StepMethods {
+    this.#methods ??= new StepMethods(this.#stepRunner);
+    return this.#methods;
   }
 
   /** Null unless the handler has used a step. */
@@ -153,8 +201,8 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   get #stepRunner(): StepRunner {
     if (this.#steps !== null) return this.#steps;
     this.#steps = new StepRunner(this.#task.stepParts(), this);
-    if (this.#isOver) void this.#steps.close();
-    if (this.#hasSavedState) this.#steps.scheduler.track(this.#lastWrite);
+    if (this.#isOver) void this.#endSteps(this.#steps);
+    if (this.#saved.flushed !== null) this.#steps.scheduler.track(this.#saved.flushed);
     if (this.#hasNotice) this.#steps.scheduler.notify();
     return this.#steps;
   }
@@ -179,6 +227,21 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   suspend(suspension: Suspension): void {
     if (this.#reason === null) this.#suspension = suspension;
     this.abort(taskSuspended(this.id));
+    this.releaseHolds();
+  }
+
+  releaseHolds(): void {
+    if (this.#suspension !== null && this.#reason !== null) this.#holds.release(this.#reason);
+  }
+
+  takeInputMarker(): ByteString | undefined {
+    const marker = this.#inputMarkerOf?.();
+    this.#inputMarkerOf = null;
+    return marker;
+  }
+
+  get isPastDeadline(): boolean {
+    return this.#isPastDeadline;
   }
 
   /** Why the attempt was aborted, or null if it was not. */
@@ -187,23 +250,62 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   }
 
   /** Returns the handler's result, or rejects as soon as the attempt is aborted. */
-  run(handler: () => unknown): Promise<unknown> {
+  run(handler: Handler): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (this.#reason !== null) return reject(this.#reason);
       this.#onAbort = reject;
+      const call = (): unknown => this.#call(handler as (input: unknown, context: WorkflowContext<State>) => unknown);
+      if (this.#task.isCleaningUp) {
+        const onReplayed = (): Error => this.#abortSignal(taskCancelled(this.id));
+        return void this.#stepMethods.cleanups.run(call, onReplayed).then(resolve, reject);
+      }
+      // The replay begins before the first call.
+      if (this.#task.hasStoredSteps) void this.#stepRunner;
       const onReturn = (result: unknown): void => {
+        if (this.#hasEnded) return;
         this.#hasEnded = true;
         if (this.#steps === null) resolve(result);
         else this.#steps.onReturn().then(() => resolve(result), reject);
       };
       const onThrow = (error: unknown): void => {
+        if (this.#hasEnded) return;
         this.#hasEnded = true;
         // `closeSteps` has already run for a suspended task.
         if (this.#suspension !== null) void this.#steps?.onThrow();
         reject(error);
       };
-      Promise.resolve(handler()).then(onReturn, onThrow);
+      this.#onReturn = onReturn;
+      Promise.resolve(call()).then(onReturn, onThrow);
     });
+  }
+
+  #call(handler: (input: unknown, context: WorkflowContext<State>) => unknown): unknown {
+    const { typeContext, schema } = this.#worker;
+    this.#saved.decode();
+    const input = this.#codec.revive(this.#delivery.value.input, "the input");
+    if (schema === undefined) return this.#holds.run(() => handler(input, this));
+    const inputOf = (): unknown => this.#codec.revive(this.#task.storedInput, "the input");
+    const marker = this.#task.marker(PATHS.input);
+    return parseOnce(typeContext, schema, { input, inputOf, marker }).then(({ value, markerOf }) => {
+      if (this.#reason !== null) throw this.#reason;
+      this.#inputMarkerOf = markerOf;
+      return this.#holds.run(() => handler(value, this));
+    });
+  }
+
+  /** The promises of a suspended handler stay pending, because it could catch an error. */
+  #endSteps(steps: StepRunner): Promise<void> {
+    const closing = steps.close();
+    const reasonOf = (): QuorateError => this.#reason ?? stepAbandoned(this.id);
+    if (steps.functions.isAnyRunning) steps.functions.abort(this.#abortSignal(reasonOf()));
+    if (this.#suspension === null) steps.pending.rejectAll(reasonOf);
+    return closing;
+  }
+
+  #abortSignal(reason: QuorateError): QuorateError {
+    this.#controller ??= new AbortController();
+    this.#controller.abort(reason);
+    return reason;
   }
 
   /** Ends the handler's use of steps. Returns a promise only if it has used any. */
@@ -211,14 +313,7 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     const steps = this.#steps;
     this.#isOver = true;
     if (steps === null) return undefined;
-    const close = (): Promise<void> => {
-      const closing = steps.close();
-      if (steps.functions.isAnyRunning) {
-        this.#controller ??= new AbortController();
-        this.#controller.abort(this.#reason ?? stepAbandoned(this.id));
-      }
-      return closing;
-    };
+    const close = (): Promise<void> => this.#endSteps(steps);
     if (!hasThrown || this.#reason !== null) return close();
     return new Promise((resolve) => {
       this.#onAbort = resolve;
@@ -226,22 +321,8 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     }).then(close);
   }
 
-  /**
-   * Decodes the checkpoint into `state`, and returns the decoded input. Call it once, before the handler.
-   * @throws QuorateError `INVALID_VALUE`
-   */
-  decode(): unknown {
-    if (this.#loaded !== null && notStoredOf(this.#loaded) === null) {
-      const stored = parseCheckpoint(this.#keys.checkpoint(this.id), this.#loaded);
-      [this.#state, this.#loaded] = [this.#codec.revive(stored, "the checkpoint") as State | null, null];
-    }
-    return this.#codec.revive(this.#delivery.value.input, "the input");
-  }
-
   get state(): State | null {
-    const notStored = notStoredOf(this.#loaded ?? "");
-    if (notStored !== null) throw resultNotStored(`the last checkpoint of task ${this.id}`, notStored);
-    return this.#state;
+    return this.#saved.state;
   }
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the effects are too large */
@@ -251,35 +332,16 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   }
 
   readonly checkpoint = (state: State): Promise<void> => {
-    this.#hasCheckpoints = true;
-    const put = this.#save(this.#task.savingOps("checkpoint", this.#codec.encodeOutput(state, "a checkpoint")));
-    return suppressUnhandledRejection(
-      put.then(() => {
-        [this.#state, this.#loaded] = [state, null];
-      }),
-    );
+    this.heartbeat();
+    return suppressUnhandledRejection(this.#tracked(this.#saved.checkpoint(state)));
   };
 
   readonly progress = (value: unknown): Promise<void> => {
-    const encoded = this.#codec.encodeProgress(value);
-    return suppressUnhandledRejection(this.#save(encoded === null ? [] : this.#task.savingOps("progress", encoded)));
-  };
-
-  /** Writes in order even if the handler does not await, so that an older checkpoint never overwrites a newer one. */
-  async #save(requests: readonly (readonly RequestOp[])[]): Promise<void> {
+    // An earlier run has reported this, and possibly more.
+    const isRepeated = this.#steps?.replay.isActive === true && this.#steps.functions.scope === undefined;
     this.heartbeat();
-    if (requests.length === 0) return;
-    this.#hasSavedState = true;
-    const previous = this.#lastWrite;
-    this.#lastWrite = (async () => {
-      await previous.catch(() => undefined);
-      for (const operations of requests) {
-        if (this.#reason !== null) throw this.#reason;
-        await this.#delivery.write(operations);
-      }
-    })();
-    await this.#tracked(this.#lastWrite);
-  }
+    return isRepeated ? Promise.resolve() : suppressUnhandledRejection(this.#tracked(this.#saved.progress(value)));
+  };
 
   readonly heartbeat = (): void => {
     const { heartbeatMs } = this.#limits;
@@ -289,14 +351,16 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
   };
 
   readonly effect = (key: string, value: Encoded): void => {
+    const scope = this.#steps?.functions.scope;
+    if (scope?.isOver === true) return;
     const effect = this.effectList.add(key, value);
     // Later runs skip the function of a step, so its effects are stored with it.
-    this.#steps?.functions.scope?.effects.push(effect);
+    scope?.effects.push(effect);
   };
 
   /** Resolves when the checkpoints and progress reports so far are written or have failed. */
   async flush(): Promise<void> {
-    await this.#lastWrite.catch(() => undefined);
+    await this.#saved.flushed;
   }
 
   get isLastAttempt(): boolean {
@@ -305,7 +369,7 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
 
   /** Whether the handler can notice an abort, through its signal or a checkpoint or step that fails. */
   get isAbortable(): boolean {
-    return this.#controller !== null || this.#hasCheckpoints || this.#steps !== null;
+    return this.#controller !== null || this.#saved.hasCheckpoints || this.#steps !== null;
   }
 
   /** Whether `interrupt` ended the attempt. */
@@ -320,9 +384,14 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     this.abort(reason);
   }
 
+  handOver(): void {
+    this.#isInterrupted ||= this.#reason === null;
+    this.abort(taskHandedOver(this.id));
+  }
+
   /** Aborts the attempt, unless the cancellation request is for an earlier task with the same ID. */
   cancel(request: string): void {
-    if (cancels(request, this.#delivery.messageId)) this.abort(taskCancelled(this.id));
+    if (!this.#task.isCleaningUp && cancels(request, this.#delivery.messageId)) this.abort(taskCancelled(this.id));
   }
 
   abort(reason: QuorateError): void {
@@ -330,7 +399,7 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
       this.#reason = reason;
       this.#isOver = true;
       // Before the signal, whose listeners must not start a step.
-      void this.#steps?.close();
+      if (this.#steps !== null) void this.#endSteps(this.#steps);
       this.#controller?.abort(reason);
       this.#onAbort?.(reason);
     }
@@ -341,6 +410,11 @@ export class Attempt<State> implements DurableContext<State>, StepHost, Disposab
     this.#runTimer?.cancel();
     this.#heartbeatTimer?.cancel();
   }
+}
+
+/** Separate, so that the scope does not retain the attempt. */
+function holdScopeFor(type: string): HoldScope {
+  return new HoldScope((description) => warnReleasedHold(type, description));
 }
 
 /** Prevents an unhandled rejection, which would crash the process, if the handler does not await `promise`. */

@@ -2,6 +2,7 @@
 
 import { assert } from "../../../../errors.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { byKey } from "../../../kv/multi-read.ts";
 import { getOp, rangeRequest } from "../../../kv/requests.ts";
@@ -9,6 +10,9 @@ import type { AttemptRules } from "../../queue/attempt-count.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { encodeStored, type Stored } from "../../queue/envelope.ts";
 import { hiddenPartition, isHidden } from "../../queue/layout.ts";
+import { cancelChildrenIn } from "../changes/cancel.ts";
+import { encodeCleanups } from "../state/cleanup-marker.ts";
+import type { Effects } from "../state/effects.ts";
 import type { Change, Finishing, TaskEvent } from "../state/events.ts";
 import { attemptsOf, cancels, decodeRecord, locationOf, parseCheckpoint } from "../state/format.ts";
 import { notStoredOf } from "../state/large-value.ts";
@@ -23,7 +27,9 @@ import {
   type TaskReference,
 } from "../state/record.ts";
 import type { OptionalKey, Task } from "../state/stage.ts";
+import { PATHS } from "../state/step-format.ts";
 import { toTaskError, withFailure } from "../state/task-error.ts";
+import { prepareContinuation } from "../steps/carry-over.ts";
 import type { StepRunnerParts } from "../steps/run-parts.ts";
 import { StepLog } from "../steps/step-log.ts";
 import { joinValue } from "../store/outcome.ts";
@@ -31,6 +37,10 @@ import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import type { Resumer } from "./resumer.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
+
+/** A cancelled task may have used its attempts, and must still clean up. */
+const CLEANUP_ATTEMPTS = 3;
 
 /** Returns how a task's attempts are recorded. `job` is null if another program stored that as a message. */
 export function attemptRulesOf(job: Job | null, defaultAttempts: number): AttemptRules {
@@ -56,7 +66,8 @@ class HeldMessage {
 
 export class ClaimedTask {
   readonly delivery: Delivery<Job>;
-  readonly maxAttempts: number;
+  readonly #attempts: number;
+  readonly #parts: TaskWorkerParts;
   readonly #typeContext: TaskTypeContext;
   readonly #resumer: Resumer;
   /** Why the previous attempt failed. Valid after `load`. */
@@ -66,6 +77,8 @@ export class ClaimedTask {
   #resumedAt = 0;
   /** Whether `load` has found a cancellation request. It looks only if the task has steps. */
   isCancelled = false;
+  /** Whether this run only replays the handler of a cancelled task, and runs its cleanup steps. */
+  isCleaningUp = false;
   /** Whether the handler has been called. */
   hasRun = false;
   /** Which of its keys the task may have. */
@@ -73,11 +86,12 @@ export class ClaimedTask {
   #checkpoints = 0;
   #history: { -readonly [Name in keyof History]: History[Name] };
 
-  constructor(typeContext: TaskTypeContext, delivery: Delivery<Job>, defaultAttempts: number, resumer: Resumer) {
-    this.#typeContext = typeContext;
+  constructor(parts: TaskWorkerParts, delivery: Delivery<Job>, resumer: Resumer) {
+    this.#parts = parts;
+    this.#typeContext = parts.typeContext;
     this.#resumer = resumer;
     this.delivery = delivery;
-    this.maxAttempts = attemptsOf(delivery.value) ?? defaultAttempts;
+    this.#attempts = attemptsOf(delivery.value) ?? parts.attempts;
     const { hasRunBefore, value, stored } = delivery;
     this.#mayHave = {
       // Version 0.1 handed back a task's only attempt without a trace.
@@ -124,12 +138,65 @@ export class ClaimedTask {
     return this.delivery.attempt + 1 - (this.#log?.lastProgress ?? 1);
   }
 
+  get maxAttempts(): number {
+    return this.#attempts + (this.isCleaningUp ? CLEANUP_ATTEMPTS : 0);
+  }
+
+  marker(path: ByteString): ByteString | undefined {
+    return this.#log?.data.get(path);
+  }
+
+  get hasCleanups(): boolean {
+    return this.marker(PATHS.cleanups) !== undefined;
+  }
+
+  get hasStoredSteps(): boolean {
+    return this.#log !== null && this.#log.loaded.length > 0;
+  }
+
+  /** The input as it was submitted, whatever the handler has done to its copy. */
+  get storedInput(): unknown {
+    const { input = "" } = this.#history;
+    return input === "" ? undefined : JSON.parse(input);
+  }
+
+  get keepsSlot(): boolean {
+    const { concurrency, holdWhileWaiting = false } = this.#parts.perKey;
+    return holdWhileWaiting && concurrency !== undefined;
+  }
+
+  get #deadlineAt(): number {
+    const startedAt = this.isCleaningUp ? undefined : this.marker(PATHS.firstStart);
+    return startedAt === undefined ? Number.POSITIVE_INFINITY : Math.ceil(Number(startedAt) + this.#parts.deadlineMs);
+  }
+
+  /** The time until the task's `deadlineMs` ends. */
+  get remainingMs(): number {
+    const deadlineAt = this.#deadlineAt;
+    if (deadlineAt === Number.POSITIVE_INFINITY) return deadlineAt;
+    return Math.max(0, deadlineAt - Math.max(this.#typeContext.store.clock.wallClock(), this.#resumedAt));
+  }
+
+  /** Writes what must precede the handler. Returns a promise only if there is something. */
+  prepare(): Promise<void> | undefined {
+    if (this.isCleaningUp) return this.#cancelChildren();
+    if (this.#parts.deadlineMs === Number.POSITIVE_INFINITY || this.marker(PATHS.firstStart) !== undefined)
+      return undefined;
+    return this.#stepLog.put(new Map([[PATHS.firstStart, String(this.#typeContext.store.clock.wallClock())]]));
+  }
+
+  async #cancelChildren(): Promise<void> {
+    using ctx = new OperationContext(this.#typeContext.store.clock, { signal: this.delivery.signal });
+    await cancelChildrenIn(this.#typeContext, this.#stepLog.data, ctx);
+  }
+
   get isLastAttempt(): boolean {
     return this.attemptsUsed >= this.maxAttempts;
   }
 
   stepParts(): StepRunnerParts {
-    return { typeContext: this.#typeContext, delivery: this.delivery, log: this.#stepLog, resumedAt: this.#resumedAt };
+    const { typeContext, errorClasses } = this.#parts;
+    return { typeContext, errorClasses, delivery: this.delivery, log: this.#stepLog, resumedAt: this.#resumedAt };
   }
 
   get #stepLog(): StepLog {
@@ -240,15 +307,37 @@ export class ClaimedTask {
     event: Extract<TaskEvent, { readonly type: "retry" | "snooze" | "defer" }>,
     reason?: string,
   ): Promise<void> {
+    if (event.type !== "defer") event = { ...event, delayMs: Math.min(event.delayMs, this.remainingMs) };
+    if (event.type === "snooze") event = { keepsSlot: this.keepsSlot, ...event };
     await this.delivery.settleWith(this.#changeOf(event, this.#taskWith(reason ?? this.#lastReason)));
   }
 
-  async suspend(suspension: Suspension): Promise<void> {
-    const { delivery } = this;
+  /** @param input in its stored form */
+  async continueWith(input: unknown, { operations: effects }: Effects): Promise<void> {
+    const { delivery, keepsSlot } = this;
+    const log = this.#stepLog;
+    await log.write();
+    const carried = new Map(await prepareContinuation(log));
+    // A cancellation before the next run has registered its cleanup steps must not skip them.
+    if (this.hasCleanups) carried.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
+    const job = { ...delivery.value, input, run: `${delivery.messageId}-${delivery.fence.toString(36)}` };
+    await delivery.settleWith(this.#changeOf({ type: "continue", job, carried, effects, keepsSlot }));
+  }
+
+  async suspend({ dueMs, waits }: Suspension): Promise<void> {
+    const { delivery, keepsSlot, isCleaningUp } = this;
+    const suspension = { dueMs: Math.min(dueMs, this.#deadlineAt), waits };
     const log = this.#stepLog;
     const hasNotices = this.#resumer.hasNotices(delivery.value.id);
     const task = this.#taskWith(log.lastProgress < delivery.attempt ? this.#lastReason : undefined);
-    const event = { type: "suspend", suspension, seenRevision: log.seenRevision ?? 0, hasNotices } as const;
+    const event = {
+      type: "suspend",
+      suspension,
+      seenRevision: log.seenRevision ?? 0,
+      hasNotices,
+      keepsSlot,
+      isCleaningUp,
+    } as const;
     await delivery.settleWith(this.#changeOf(event, task));
   }
 

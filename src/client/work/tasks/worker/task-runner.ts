@@ -10,25 +10,24 @@ import type { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { AttemptFilter } from "../../shutdown.ts";
 import { StartLimiter } from "../limits/start-limiter.ts";
-import { taskFailed, taskTimeout } from "../state/errors.ts";
+import { deadlinePassed, taskFailed, taskTimeout } from "../state/errors.ts";
 import { cancels } from "../state/format.ts";
-import type { Job } from "../state/record.ts";
-import type { DurableContext } from "../steps/context.ts";
+import { checkSize, encodeJson, type Job } from "../state/record.ts";
 import { outcomesOf, type TaskOutcome } from "../store/dependencies.ts";
-import { Attempt } from "./attempt.ts";
+import { Attempt, Continuation, type Handler } from "./attempt.ts";
 import { ClaimedTask } from "./claimed-task.ts";
 import type { Resumer } from "./resumer.ts";
 import { StartTimes } from "./start-times.ts";
 import type { Outcome, TaskSettler } from "./task-settler.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
-export type Handler = (input: never, context: DurableContext<never>) => unknown;
-
 /**
  * With a rate limit, the most starts that wait at once for start writes that are sent one at a time. A longer wait
  * would move a start out of the rate window that has counted it.
  */
 const MAX_SINGLE_STARTS = 4;
+/** How often a task that keeps its slot looks for capacity in its key's rate window. */
+const RATE_RECHECK_MS = 1_000;
 
 export class TaskRunner {
   readonly #parts: TaskWorkerParts;
@@ -43,6 +42,7 @@ export class TaskRunner {
   readonly #cancellations = new Map<string, string>();
   /** The latest starts that `MAX_SINGLE_STARTS` limits, oldest first. */
   readonly #singleStarts: Promise<unknown>[] = [];
+  #drain = { endsAt: Number.POSITIVE_INFINITY, timeoutMs: 0 };
 
   constructor(
     parts: TaskWorkerParts,
@@ -86,6 +86,18 @@ export class TaskRunner {
     for (const attempt of this.#running.values()) if (isSelected(attempt, true)) attempt.interrupt(reason);
   }
 
+  /** Called when a drain with a timeout begins. */
+  stopWithin(timeoutMs: number): void {
+    const endsAt = this.#parts.typeContext.store.clock.now() + timeoutMs;
+    if (endsAt < this.#drain.endsAt) this.#drain = { endsAt, timeoutMs };
+  }
+
+  /** Tasks get most of a drain's time to finish on this worker. The rest is reserved for the steps that are running. */
+  readonly #isOutOfTime = (longestStepMs: number): boolean => {
+    const { endsAt, timeoutMs } = this.#drain;
+    return endsAt - this.#parts.typeContext.store.clock.now() < Math.max(timeoutMs / 4, 1.5 * longestStepMs);
+  };
+
   close(): void {
     this.#starts.close();
   }
@@ -94,7 +106,7 @@ export class TaskRunner {
   async process(delivery: Delivery<Job>, onHandled: () => void): Promise<void> {
     let task: ClaimedTask | null = null;
     try {
-      task = new ClaimedTask(this.#parts.typeContext, delivery, this.#parts.attempts, this.#resumer);
+      task = new ClaimedTask(this.#parts, delivery, this.#resumer);
       await this.#work(task, onHandled);
     } catch (error) {
       if (task === null) throw error;
@@ -106,19 +118,27 @@ export class TaskRunner {
   }
 
   async #work(task: ClaimedTask, onHandled: () => void): Promise<void> {
-    const { delivery, maxAttempts } = task;
+    const { delivery } = task;
     const { id, queueMs } = delivery.value;
-    const { typeContext, limits } = this.#parts;
-    const { store, keys } = typeContext;
     const isLate = !delivery.hasRunBefore && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const checkpoint = await task.load();
-    const { attemptsUsed } = task;
-    const willStart = !this.#isCancelled(task) && !isLate && attemptsUsed <= maxAttempts;
+    task.isCleaningUp = task.hasCleanups && this.#isCancelled(task);
+    const { attemptsUsed, maxAttempts, isCleaningUp } = task;
+    const isCancelled = (): boolean => !isCleaningUp && this.#isCancelled(task);
+    const isPastDeadline = task.remainingMs === 0;
+    const willStart = !isCancelled() && !isLate && !isPastDeadline && attemptsUsed <= maxAttempts;
     const starting = willStart ? this.#start(task) : undefined;
     // Only a start that the rate limit denies resolves to false.
     if (starting !== undefined && (await starting) === false) return await this.#settler.applyCancellation(id);
+    const preparing = willStart && !this.#parts.consumer.closing ? task.prepare() : undefined;
+    if (preparing !== undefined) await preparing;
     // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
-    if (this.#isCancelled(task)) return await this.#settler.finish(task, { state: "cancelled" });
+    if (isCancelled()) return await this.#settler.cancel(task);
+    if (isPastDeadline) {
+      const error = deadlinePassed(this.#parts.deadlineMs);
+      task.recordFailure(error);
+      return await this.#settler.fail(task, error.message, delivery.attempt, error);
+    }
     if (isLate) {
       const reason = taskTimeout("queue", queueMs).message;
       return await this.#settler.fail(task, reason, 0, taskFailed(id, reason));
@@ -134,16 +154,12 @@ export class TaskRunner {
     // starts now.
     if (this.#parts.consumer.closing) return await delivery.unused();
     const dependencies = (): Promise<readonly TaskOutcome[]> => this.#dependencies(task);
-    const { clock } = store;
     const attempt = new Attempt<unknown>({
-      codec: typeContext.codec,
-      delivery,
-      keys,
-      clock,
-      limits,
+      worker: this.#parts,
+      task,
       checkpoint,
       dependencies,
-      task,
+      isOutOfTime: this.#isOutOfTime,
     });
     this.#running.set(id, attempt);
     // It may have arrived after the steps were loaded.
@@ -173,7 +189,8 @@ export class TaskRunner {
     const startWithinRate = async (): Promise<boolean> => {
       if (isClosing()) return true;
       if (this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery, task.task))) {
-        await task.release({ type: "defer" });
+        const keepsSlot = task.keepsSlot && delivery.hasRunBefore;
+        await task.release(keepsSlot ? { type: "snooze", delayMs: RATE_RECHECK_MS } : { type: "defer" });
         return false;
       }
       await start();
@@ -190,18 +207,25 @@ export class TaskRunner {
   async #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>): Promise<Outcome> {
     const ended = this.#prefetch.startHandler();
     try {
-      const handler = this.#handler as (input: unknown, context: DurableContext) => unknown;
       const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
       const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
       return await traceProcess<Outcome>(destination, message, async () => {
         let result: unknown;
         try {
-          result = await attempt.run(() => handler(attempt.decode(), attempt));
+          result = await attempt.run(this.#handler);
         } catch (error) {
           if (attempt.suspension === null) throw error;
           return { type: "suspended", suspension: attempt.suspension };
         }
         if (snoozeDelayOf(result) !== undefined) throw result;
+        if (result instanceof Continuation) {
+          const input = await this.#parts.storeInput(result.input, "task.continueWith");
+          checkSize(
+            encodeJson(input).length + attempt.effectList.bytes,
+            "task.continueWith: the input, with the effects,",
+          );
+          return { type: "continued", input };
+        }
         return { type: "done", result: attempt.encodeResult(result), returned: result };
       });
     } catch (error) {

@@ -10,22 +10,27 @@ import { rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import { handlerRetryDelayMs } from "../../handler-retry.ts";
-import { CLOSED_IN_LAST_ATTEMPT } from "../../shutdown.ts";
+import { CLOSED_IN_LAST_ATTEMPT, endsWithin } from "../../shutdown.ts";
 import { completeCancellations } from "../changes/cancel.ts";
 import { isNonRetryable } from "../state/errors.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import type { FinishedRecord } from "../state/record.ts";
 import { MAX_INLINE_BYTES, type Suspension } from "../state/record.ts";
+import { warnCleanupFailed } from "../steps/step-warnings.ts";
 import type { Attempt } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import type { FinishOptions } from "./finish.ts";
 import type { WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
+/** How long the cleanup of a cancelled task waits for steps that ignore their signal. */
+const ABORTED_STEPS_MS = 30_000;
+
 /** The outcome of an attempt. */
 export type Outcome =
   | { readonly type: "done"; readonly result: ByteString; readonly returned: unknown }
   | { readonly type: "suspended"; readonly suspension: Suspension }
+  | { readonly type: "continued"; readonly input: unknown }
   | { readonly type: "failed"; readonly thrown: unknown };
 
 export class TaskSettler {
@@ -41,7 +46,13 @@ export class TaskSettler {
   async settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
     const { delivery } = task;
     if (!delivery.held) return;
+    if (outcome.type === "continued") {
+      await attempt.flush();
+      await task.continueWith(outcome.input, attempt.effectList);
+      return await this.applyCancellation(attempt.id);
+    }
     if (outcome.type === "done") {
+      if (task.isCleaningUp) return await this.finish(task, { state: "cancelled" });
       await this.#complete(task, outcome.result, attempt);
       const { type } = this.#parts.typeContext;
       return this.#events.emit("completed", {
@@ -57,7 +68,7 @@ export class TaskSettler {
     }
     // Check the abort reason, not the thrown error: a handler that awaits other tasks can throw the same error codes.
     const { reason } = attempt;
-    if (hasCode(reason, "TASK_CANCELLED")) return await this.finish(task, { state: "cancelled" });
+    if (hasCode(reason, "TASK_CANCELLED")) return await this.cancel(task, attempt);
     if (attempt.isInterrupted) {
       if (!task.isLastAttempt || !hasCode(reason, "SESSION_CLOSED")) return await delivery.unused();
       task.recordFailure(reason);
@@ -71,12 +82,25 @@ export class TaskSettler {
       return await this.applyCancellation(attempt.id);
     }
     task.recordFailure(thrown);
-    if (isNonRetryable(thrown) || attempt.steps?.isStoredFailure(thrown) === true || task.isLastAttempt) {
-      attempt.steps?.recordFailure(thrown);
+    const isRetryable = !isNonRetryable(thrown) && !task.isLastAttempt && !attempt.isPastDeadline;
+    if (!isRetryable || attempt.steps?.isStoredFailure(thrown) === true) {
+      attempt.steps?.recordFailure(thrown, isRetryable);
       return await this.fail(task, reasonOf(thrown), delivery.attempt, thrown);
     }
     this.counts.retried += 1;
     await this.#retryLater(task, thrown);
+  }
+
+  /** Finishes a cancelled task, or releases it for a run of its cleanup steps. */
+  async cancel(task: ClaimedTask, attempt?: Attempt<unknown>): Promise<void> {
+    if (!task.hasCleanups) return await this.finish(task, { state: "cancelled" });
+    const { delivery } = task;
+    const running = Promise.all(attempt?.steps?.functions.running.values() ?? []);
+    await endsWithin(this.#parts.typeContext.store.clock, running, {
+      timeoutMs: ABORTED_STEPS_MS,
+      signal: delivery.signal,
+    });
+    if (delivery.held) await delivery.unused();
   }
 
   async #retryLater(task: ClaimedTask, error: unknown): Promise<void> {
@@ -113,8 +137,12 @@ export class TaskSettler {
   }
 
   async fail(task: ClaimedTask, reason: string, attempt: number, error: unknown): Promise<void> {
-    await this.finish(task, { state: "failed", reason, attempts: attempt });
     const { type } = this.#parts.typeContext;
+    if (task.isCleaningUp) {
+      warnCleanupFailed(type, task.delivery.value.id, reason);
+      return await this.finish(task, { state: "cancelled" });
+    }
+    await this.finish(task, { state: "failed", reason, attempts: attempt });
     this.#events.emit("failed", { type, id: task.delivery.value.id, attempt, reason, error, willRetry: false });
   }
 

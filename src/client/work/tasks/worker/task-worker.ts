@@ -18,11 +18,12 @@ import { KeyLimiter } from "../limits/key-limiter.ts";
 import { KeyedPromoter } from "../limits/keyed-promoter.ts";
 import { taskFailed } from "../state/errors.ts";
 import type { Job } from "../state/record.ts";
+import type { Handler } from "./attempt.ts";
 import { watchControlKeys } from "./control-watch.ts";
 import { DependencyResolver } from "./dependency-resolver.ts";
 import { reportOldWorkers } from "./old-workers.ts";
 import { Resumer } from "./resumer.ts";
-import { type Handler, TaskRunner } from "./task-runner.ts";
+import { TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
 import { type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
@@ -119,7 +120,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   }
 
   /**
-   * Shuts down gracefully: stops claiming tasks and waits for the running ones to finish.
+   * Shuts down gracefully: stops claiming tasks and waits for the running ones to finish. Near the end of `timeoutMs`, a
+   * task goes to another worker instead of starting its next step.
    * @throws QuorateError `TIMEOUT`, `ABORTED`; the handlers are then aborted and their tasks go to other workers. A last
    * attempt continues if its handler uses neither its signal, checkpoints nor steps.
    */
@@ -127,6 +129,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     options = checkOptions("worker.drain", options, type.CALL);
     const { consumer, typeContext } = this.#parts;
     using ctx = new OperationContext(typeContext.store.clock, options);
+    if (options.timeoutMs !== undefined) this.#runner.stopWithin(options.timeoutMs);
     try {
       await ctx.race(Promise.all([consumer.close(), this.ended]));
     } catch (error) {

@@ -1,10 +1,21 @@
 /** The consumer and settings that a task worker shares with its runner and settler. */
+
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { Consumer } from "../../queue/consumer.ts";
 import type { Job } from "../state/record.ts";
+import type { ErrorClasses } from "../steps/error-classes.ts";
 import type { KeyLimits } from "../store/options.ts";
+import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import type { AttemptLimits } from "./attempt.ts";
+
+/** The timeouts of an attempt, in ms on the worker's clock. */
+export interface AttemptLimits {
+  readonly runMs: number;
+  /** Maximum time until the first heartbeat, or null to use `heartbeatMs`. */
+  readonly startMs: number | null;
+  /** Maximum time between heartbeats. */
+  readonly heartbeatMs: number;
+}
 
 export interface TaskWorkerParts {
   readonly typeContext: TaskTypeContext;
@@ -13,4 +24,9 @@ export interface TaskWorkerParts {
   readonly perKey: KeyLimits;
   readonly attempts: number;
   readonly retry: HandlerRetry;
+  readonly deadlineMs: number;
+  readonly errorClasses: ErrorClasses;
+  readonly schema: StandardSchema | undefined;
+  /** Validates an input, and returns its stored form. */
+  readonly storeInput: (input: unknown, call: string) => Promise<unknown>;
 }

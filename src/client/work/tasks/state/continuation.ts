@@ -1,0 +1,39 @@
+/** What a continuation replaces: the job in the task's message, and the keys of its last run. */
+import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import { deleteOp, deletePrefixOp, prefixEnd, putOp } from "../../../kv/requests.ts";
+import { splitPayload } from "../../chunks.ts";
+import { resetCountOp } from "../../queue/attempt-count.ts";
+import { decodeStored, encodeStored } from "../../queue/envelope.ts";
+import type { Continuing } from "./events.ts";
+import { encodeJson } from "./record.ts";
+import type { KeySpace } from "./stage.ts";
+import { PATHS } from "./step-format.ts";
+
+const OF_ONE_RUN = [PATHS.steps, PATHS.delays, PATHS.outcomes, PATHS.largeResults, PATHS.patch("")];
+
+/** Returns the new value of the message, and the other writes. */
+export function continuation(
+  { keys, layout }: KeySpace,
+  messageId: ByteString,
+  message: Pick<KeyValue, "key" | "value">,
+  { job, carried, effects }: Continuing,
+): { readonly value: ByteString; readonly writes: readonly RequestOp[] } {
+  const root = keys.steps(job.id);
+  const payload = encodeJson(job);
+  const chunks = splitPayload(payload);
+  const { c: _, ...envelope } = decodeStored(message.key, message.value).envelope;
+  const stored =
+    chunks.length === 0 ? { envelope, payload } : { envelope: { ...envelope, c: chunks.length }, payload: "" };
+  const writes = [
+    ...chunks.map((chunk, at) => putOp(layout.chunk(messageId, at), chunk)),
+    deleteOp(layout.chunk(messageId, chunks.length), prefixEnd(layout.chunks(messageId))),
+    resetCountOp(layout.attempts(messageId)),
+    deleteOp(keys.checkpoint(job.id)),
+    deletePrefixOp(keys.checkpointChunks(job.id)),
+    deleteOp(root + PATHS.input),
+    ...OF_ONE_RUN.map((path) => deletePrefixOp(root + path)),
+    ...[...carried].map(([path, value]) => (value === null ? deleteOp(root + path) : putOp(root + path, value))),
+    ...effects,
+  ];
+  return { value: encodeStored(stored), writes };
+}

@@ -1,0 +1,118 @@
+/** Implements `call` and `spawn`. A spawned child is a call that is not awaited yet, and a step that waits for its submission. */
+import { checkOptions } from "../../../../shared/arguments/check.ts";
+import { hasCode } from "../../../context/operation-context.ts";
+import { clusterContext } from "../../../session/cluster-context.ts";
+import { isRefusal } from "../../../session/errors.ts";
+import { cancelChildren } from "../changes/cancel.ts";
+import { sendMessage } from "../changes/mailbox.ts";
+import type { TaskReference } from "../state/record.ts";
+import type { Step } from "../state/step-format.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import { CHILD, type ChildType, childTypeOf, startChild } from "./children.ts";
+import type { ChildOptions, TaskStepContext } from "./context.ts";
+import type { Actions, Call } from "./run-parts.ts";
+import { runAttempts } from "./step-retries.ts";
+import type { StepRunner } from "./step-runner.ts";
+import type { ChildHandle } from "./workflow-context.ts";
+
+interface ChildArguments {
+  readonly name: string;
+  readonly type: unknown;
+  readonly input: unknown;
+  readonly options: ChildOptions | undefined;
+}
+
+/** @param onSubmitted gets undefined if the submission was refused */
+export function callChild(
+  runner: StepRunner,
+  { name, type: given, input, options }: ChildArguments,
+  onSubmitted?: (child: TaskReference | undefined) => void,
+): Promise<unknown> {
+  const method = onSubmitted === undefined ? "call" : "spawn";
+  let type: ChildType;
+  const start = async (step: Step, call: Call): Promise<void> => {
+    const starting = startChild(runner.parts, step, { type, input, options: options ?? {} });
+    runner.submissions.add(starting);
+    try {
+      const { step: started, ending } = await starting;
+      if (ending === null) runner.wait(started, call);
+      else runner.finish(started, call, ending);
+      onSubmitted?.(started.child);
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      // An earlier run has a handle to a restored child, and its result is queued before this one.
+      onSubmitted?.(step.child);
+      runner.results.fail(step, call, error);
+    } finally {
+      runner.submissions.delete(starting);
+    }
+  };
+  const actions: Actions = {
+    check: () => {
+      type = childTypeOf(given);
+      options = checkOptions(`task.${method}`, options, CHILD);
+    },
+    decode: (stored) => type.typeContext.codec.read(stored, `the result of the call ${JSON.stringify(name)}`),
+    start,
+    onStored: ({ child }) => onSubmitted?.(child),
+  };
+  const promise = runner.call("call", name, actions, method);
+  if (onSubmitted !== undefined) promise.whenSettled(() => onSubmitted(undefined));
+  return promise;
+}
+
+export function spawnChild(runner: StepRunner, given: ChildArguments): Promise<unknown> {
+  const submitted = Promise.withResolvers<TaskReference | undefined>();
+  const result = callChild(runner, given, submitted.resolve);
+  const actions: Actions = {
+    check: () => undefined,
+    start: async (step, call) => {
+      try {
+        if ((await submitted.promise) === undefined) await result;
+      } catch (error) {
+        return runner.results.fail(step, call, error);
+      }
+      await runner.scheduler.admit(() => runner.finish(step, call, { fields: { state: "done" }, consumed: [] }));
+    },
+    // The ID is not stored with this step, because `retry()` can replace the child.
+    decode: async () => handleOf(runner, given, (await submitted.promise) ?? ((await result) as never), result),
+  };
+  return runner.call("step", given.name, actions, "spawn");
+}
+
+function handleOf(
+  runner: StepRunner,
+  { name, type }: ChildArguments,
+  child: TaskReference,
+  result: Promise<unknown>,
+): ChildHandle<unknown> {
+  const given = childTypeOf(type).typeContext;
+  const typeContext: TaskTypeContext = given.type === child.type ? given : given.otherType(child.type);
+  const stepOf = (method: string, act: (step: TaskStepContext) => Promise<unknown>): Promise<void> => {
+    const run = async (step: TaskStepContext): Promise<void> => {
+      try {
+        await act(step);
+      } catch (error) {
+        // The handler must not take an unknown outcome for a failure. The next run repeats the step with the same key.
+        if (!isRefusal(error) && !hasCode(error, "TASK_FINISHED", "TASK_UNKNOWN") && !runner.isClosed)
+          runner.onError(error);
+        throw error;
+      }
+    };
+    const start: Actions["start"] = (step, call) => runAttempts(runner, step, call, { run, attempts: 1 });
+    return runner.call("step", name, { check: () => undefined, start }, method) as Promise<void>;
+  };
+  return {
+    ...child,
+    result: () => result,
+    send: (message, value) =>
+      stepOf("send", ({ key, signal }) =>
+        sendMessage(typeContext, child.id, { name: message, value, options: { id: key, signal } }, (_, run) => run()),
+      ),
+    cancel: () =>
+      stepOf("cancel", async ({ signal }) => {
+        using ctx = clusterContext(typeContext.store, { signal });
+        await cancelChildren(typeContext, [child], ctx);
+      }),
+  };
+}

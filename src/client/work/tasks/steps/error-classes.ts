@@ -1,0 +1,41 @@
+/** Gives the copy of a stored error its application's class again, so that `instanceof` holds in a replay. */
+import type { Step } from "../state/step-format.ts";
+import type { ErrorClass } from "../store/options.ts";
+
+const MAX_SEEN = 256;
+
+export function subclassesOf({ thrown }: Step): readonly string[] {
+  return (thrown !== undefined && "className" in thrown && thrown.subclasses) || [];
+}
+
+/** The classes that one worker knows: those of the option `errors`, and those that its steps have thrown. */
+export class ErrorClasses {
+  readonly #declared: ReadonlyMap<string, object>;
+  /** Undefined if several classes have the name. */
+  readonly #seen = new Map<string, object | undefined>();
+
+  constructor(declared: readonly ErrorClass[]) {
+    this.#declared = new Map(declared.map(({ name, prototype }) => [name, prototype]));
+  }
+
+  remember(step: Step, thrown: unknown): void {
+    const [name] = subclassesOf(step);
+    if (name === undefined || this.#seen.size >= MAX_SEEN) return;
+    const prototype: object = Object.getPrototypeOf(thrown);
+    this.#seen.set(name, !this.#seen.has(name) || this.#seen.get(name) === prototype ? prototype : undefined);
+  }
+
+  restore(step: Step, copy: unknown): unknown {
+    for (const name of subclassesOf(step)) {
+      const prototype = this.#declared.get(name) ?? this.#seen.get(name);
+      if (prototype !== undefined) return Object.setPrototypeOf(copy, prototype);
+    }
+    return copy;
+  }
+
+  /** Returns the name of the error's class if its copy may lack it. A handler may define a class in each run. */
+  undeclared(step: Step): string | undefined {
+    const [name] = subclassesOf(step);
+    return name === undefined || this.#declared.has(name) ? undefined : name;
+  }
+}

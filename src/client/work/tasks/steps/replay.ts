@@ -1,0 +1,98 @@
+/** Matches the calls of one run of a handler with the steps that earlier runs have stored. */
+import type { QuorateError } from "../../../../errors.ts";
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { StepKind } from "../state/record.ts";
+import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
+import type { StepRunnerParts } from "./run-parts.ts";
+import { warnChangedPath } from "./step-warnings.ts";
+
+/** A handler that reaches no stored step for this long is doing new work. */
+const STALLED_MS = 10_000;
+
+export class Replay {
+  readonly #parts: StepRunnerParts;
+  readonly #occurrences = new Map<string, number>();
+  /** In the order of their starts. */
+  readonly #uncalled: Map<ByteString, Step>;
+  /** The stored results that the handler has not got, and the stored waits that it has not reached. */
+  readonly #remaining: Set<Step>;
+  /** The last result that the handler has got, if it was stored by an earlier run. */
+  #lastReplayed: Step | null = null;
+  #hasMovedOn = false;
+  #advancedAt: number;
+
+  constructor(parts: StepRunnerParts) {
+    const { loaded } = parts.log;
+    this.#parts = parts;
+    this.#uncalled = new Map(loaded.map((step) => [PATHS.step(step), step]));
+    this.#remaining = new Set(loaded.filter(({ state }) => state !== "reset"));
+    this.#advancedAt = this.#now;
+  }
+
+  /** Whether an earlier run got further than this one has. */
+  get isBehind(): boolean {
+    return this.#remaining.size > 0;
+  }
+
+  /** Whether the handler is repeating what an earlier run did. */
+  get isActive(): boolean {
+    return this.isBehind && !this.#hasMovedOn && this.#now - this.#advancedAt < STALLED_MS;
+  }
+
+  /** Numbers a call, and returns its stored step. */
+  match(kind: StepKind, name: string): { readonly identity: StepIdentity; readonly found: Step | undefined } {
+    const occurrence = (this.#occurrences.get(`${kind} ${name}`) ?? 0) + 1;
+    this.#occurrences.set(`${kind} ${name}`, occurrence);
+    const identity = { run: this.#parts.log.run, kind, name, occurrence };
+    const path = PATHS.step(identity);
+    const found = this.#uncalled.get(path);
+    this.#uncalled.delete(path);
+    if (found !== undefined && found.finished === undefined) this.#remaining.delete(found);
+    return { identity, found };
+  }
+
+  /** Leaves out steps that the handler does not call. */
+  ignore(isIgnored: (step: Step) => boolean): void {
+    for (const step of this.#remaining) if (isIgnored(step)) this.#remaining.delete(step);
+  }
+
+  /** Called just before the handler gets a result. */
+  onResult(step: Step): void {
+    this.#lastReplayed = this.#remaining.delete(step) ? step : null;
+    if (this.#lastReplayed === null) this.moveOn();
+    else this.#advancedAt = this.#now;
+  }
+
+  /** Called when the handler gets a new result, is suspended or returns. By then it should have reached every stored step. */
+  moveOn(): void {
+    if (this.#hasMovedOn) return;
+    this.#hasMovedOn = true;
+    this.#lastReplayed = null;
+    const skipped = this.skippedAfter(0);
+    if (skipped !== undefined) warnChangedPath(this.#parts.typeContext.type, this.#parts.delivery.value.id, skipped);
+  }
+
+  /** Returns the first stored step after this position that the handler has not called. */
+  skippedAfter(position: number): Step | undefined {
+    return [...this.#uncalled.values()].find((step) => this.#remaining.has(step) && step.started > position);
+  }
+
+  /** Returns an error if a new step would be the second branch that the task takes for one caught error. */
+  secondBranch(name: string): QuorateError | null {
+    const { errorClasses, log } = this.#parts;
+    const failed = this.#lastReplayed;
+    const className = failed?.state === "failed" ? errorClasses.undeclared(failed) : undefined;
+    if (failed === null || className === undefined) return null;
+    const next = log.loaded.find(({ started }) => started > (failed.finished ?? 0));
+    const wasDiscarded = next?.state === "reset" && next.generation !== undefined;
+    if (next === undefined || wasDiscarded || !this.#uncalled.has(PATHS.step(next))) return null;
+    return invalidArgument(
+      `the step ${JSON.stringify(name)} cannot start: after the error of ${JSON.stringify(failed.name)}, an earlier run continued with ${JSON.stringify(next.name)}. A replay gets a copy of that error, for which instanceof ${className} may be false; add the class to the task type's option errors, then retry() the task`,
+    );
+  }
+
+  get #now(): number {
+    return this.#parts.typeContext.store.clock.now();
+  }
+}

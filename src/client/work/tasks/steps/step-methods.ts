@@ -1,0 +1,169 @@
+/** The methods of `WorkflowContext` that are steps or markers, for one run of a handler. */
+import { badValue, checkOptions, invalidArgument, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import { delay } from "../../../../shared/arguments/times.ts";
+import { stepAbandoned } from "../state/errors.ts";
+import { PATHS, stepName, totalsOf } from "../state/step-format.ts";
+import { callChild, spawnChild } from "./child-calls.ts";
+import { Cleanups } from "./cleanups.ts";
+import type { ChildOptions, TaskReceiveOptions } from "./context.ts";
+import { Outputs } from "./outputs.ts";
+import type { StepFunction } from "./step-functions.ts";
+import { StepPromise } from "./step-promise.ts";
+import { runAttempts, STEP } from "./step-retries.ts";
+import type { StepRunner } from "./step-runner.ts";
+import type { StepScope } from "./step-scope.ts";
+import type { TaskStepOptions } from "./workflow-context.ts";
+
+const MAX_PATCHES = 1_000;
+
+/** A duration that is computed from a time in the past is over at once. */
+const duration: typeof delay = (ms, call, name) =>
+  delay(Number.isFinite(ms) ? Math.max(0, ms as number) : ms, call, name) as typeof ms;
+
+/** Strict, because a receive whose timeout is ignored would wait for ever. */
+const RECEIVE: Spec<TaskReceiveOptions> = { timeoutMs: is.orInfinity(duration), [STRICT]: true };
+
+type OutputKind = "publish" | "append";
+
+export class StepMethods {
+  readonly cleanups: Cleanups;
+  readonly #runner: StepRunner;
+  readonly #outputs: Outputs;
+  readonly #patches = new Map<string, boolean>();
+
+  constructor(runner: StepRunner) {
+    this.#runner = runner;
+    this.#outputs = new Outputs(runner.parts);
+    this.cleanups = new Cleanups(runner);
+  }
+
+  readonly step = (name: string, run: StepFunction["run"], options?: TaskStepOptions): Promise<unknown> =>
+    this.#runner.call("step", name, {
+      check: () => {
+        is.callback(run, "task.step", "run");
+        options = checkOptions("task.step", options, STEP);
+      },
+      start: (step, call) => runAttempts(this.#runner, step, call, { ...options, run }),
+    });
+
+  readonly sleep = (name: string, ms: number): Promise<unknown> =>
+    this.#runner.call("sleep", name, {
+      check: () => (ms = duration(ms, "task.sleep", "ms")),
+      start: (step, call) => this.#runner.storeWait({ ...step, dueAt: step.startedAt + ms }, call),
+    });
+
+  readonly receive = (name: string, options?: TaskReceiveOptions): Promise<unknown> =>
+    this.#runner.call("receive", name, {
+      check: () => (options = checkOptions("task.receive", options, RECEIVE)),
+      start: async (step, call) => {
+        const { scheduler, parts } = this.#runner;
+        const { timeoutMs = Number.POSITIVE_INFINITY } = options ?? {};
+        if (timeoutMs === Number.POSITIVE_INFINITY) return await this.#runner.storeWait(step, call);
+        // Otherwise a loop over a backlog would read all of it for each message.
+        if (!scheduler.hasMessage(name)) await scheduler.readInbox();
+        const seen = totalsOf(parts.log.data.get(PATHS.totals)).messages;
+        await this.#runner.storeWait({ ...step, dueAt: step.startedAt + timeoutMs, seen }, call);
+      },
+    });
+
+  readonly call = (name: string, type: unknown, input: unknown, options?: ChildOptions): Promise<unknown> =>
+    callChild(this.#runner, { name, type, input, options });
+
+  readonly spawn = (name: string, type: unknown, input: unknown, options?: ChildOptions): Promise<unknown> =>
+    spawnChild(this.#runner, { name, type, input, options });
+
+  readonly race = (given: unknown): Promise<unknown> => {
+    const entries = typeof given === "object" && given !== null ? Object.entries(given) : [];
+    if (entries.length === 0) {
+      return Promise.reject(
+        badValue(given, "task.race", "members", "give an array or an object with at least one step or wait"),
+      );
+    }
+    const other = entries.find(([, member]) => !(member instanceof StepPromise));
+    if (other !== undefined) {
+      const remedy =
+        "pass what a method of the context returns, and move a branch with several steps into a child task";
+      return Promise.reject(
+        invalidArgument(`task.race: the member ${JSON.stringify(other[0])} is not a step or a wait: ${remedy}`),
+      );
+    }
+    return StepPromise.first(
+      entries.map(([, member]) => member),
+      (index, value) => (Array.isArray(given) ? value : { winner: entries[index]?.[0], value }),
+    );
+  };
+
+  readonly onCancel = (name: string, run: StepFunction["run"], options?: TaskStepOptions): void => {
+    this.#runner.refuseInStep("onCancel");
+    stepName(name, "task.onCancel", "name");
+    is.callback(run, "task.onCancel", "run");
+    this.cleanups.register({ ...checkOptions("task.onCancel", options, STEP), name, run });
+  };
+
+  readonly patched = (name: string): boolean => {
+    const runner = this.#runner;
+    runner.refuseInStep("patched");
+    const path = PATHS.patch(stepName(name, "task.patched", "name"));
+    const known = this.#patches.get(name);
+    if (known !== undefined) return known;
+    if (this.#patches.size >= MAX_PATCHES) {
+      const error = invalidArgument(
+        `task.patched: ${JSON.stringify(name)} exceeds the limit of ${MAX_PATCHES} patches; use one fixed name for each change`,
+      );
+      runner.onError(error);
+      throw error;
+    }
+    const stored = runner.parts.log.data.get(path);
+    const isPatched = stored === undefined ? !runner.replay.isBehind : stored === "true";
+    if (stored === undefined) runner.mark(path, String(isPatched));
+    this.#patches.set(name, isPatched);
+    return isPatched;
+  };
+
+  readonly publish = (name: string, value: unknown): Promise<unknown> => this.#output("publish", name, value);
+  readonly append = (name: string, value: unknown): Promise<unknown> => this.#output("append", name, value);
+
+  #output(kind: OutputKind, name: string, value: unknown): Promise<unknown> {
+    const runner = this.#runner;
+    const { scope } = runner.functions;
+    if (scope !== undefined) {
+      const writing = this.#outputInStep(scope, kind, name, value);
+      runner.scheduler.track(writing);
+      return writing;
+    }
+    let writesOf: ReturnType<Outputs["prepare"]>;
+    return runner.call(
+      "step",
+      name,
+      {
+        check: () => (writesOf = this.#outputs.prepare(kind, name, value)),
+        start: async (step, call) => {
+          await this.#outputs.checkKeys(kind, name);
+          await runner.scheduler.admit(() =>
+            runner.finish(step, call, { fields: { state: "done" }, consumed: [], writes: writesOf(null) }),
+          );
+        },
+      },
+      kind,
+    );
+  }
+
+  /** An error ends the attempt, because the step's function need not await this. */
+  async #outputInStep(scope: StepScope, kind: OutputKind, name: string, value: unknown): Promise<void> {
+    const runner = this.#runner;
+    const { log, delivery } = runner.parts;
+    const isOver = (): boolean => scope.isOver || runner.isClosed;
+    try {
+      const writesOf = this.#outputs.prepare(kind, stepName(name, `task.${kind}`, "name"), value);
+      const checking = this.#outputs.checkKeys(kind, name);
+      if (checking !== undefined) await checking;
+      if (isOver()) throw stepAbandoned(delivery.value.id);
+      runner.host.heartbeat();
+      await log.put(writesOf(scope.source));
+    } catch (error) {
+      if (!isOver()) runner.onError(error);
+      throw error;
+    }
+  }
+}

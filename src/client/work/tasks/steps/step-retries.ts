@@ -1,0 +1,68 @@
+/** Takes a step through its own attempts. Between them it is stored as `waiting`, with its failures and its due time. */
+import { MISPLACED, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import { snoozeDelayOf } from "../../../context/snooze.ts";
+import { handlerRetry, handlerRetryDelayMs } from "../../handler-retry.ts";
+import { isNonRetryable } from "../state/errors.ts";
+import type { Step } from "../state/step-format.ts";
+import { toTaskError } from "../state/task-error.ts";
+import type { Call } from "./run-parts.ts";
+import type { StepFunction } from "./step-functions.ts";
+import type { StepRunner } from "./step-runner.ts";
+import type { TaskStepOptions } from "./workflow-context.ts";
+
+export const DEFAULT_STEP_ATTEMPTS = 5;
+/** Up to 10,000 steps can be between attempts, and the limit on results does not cover their errors. */
+const MAX_SHOWN_LENGTH = 256;
+
+/** Strict, because an ignored option would leave a step without its retries or its timeout. */
+export const STEP: Spec<TaskStepOptions> = {
+  attempts: is.countLimit,
+  retry: handlerRetry,
+  timeoutMs: is.positiveLimit,
+  [MISPLACED]: { runms: "use timeoutMs", backoff: "use retry" },
+  [STRICT]: true,
+};
+
+export async function runAttempts(
+  runner: StepRunner,
+  started: Step,
+  call: Call,
+  given: StepFunction & TaskStepOptions,
+): Promise<void> {
+  const { scheduler, results, functions, parts } = runner;
+  const { clock, random } = parts.typeContext.store;
+  const { retry, attempts = retry === undefined ? undefined : DEFAULT_STEP_ATTEMPTS } = given;
+  // The stored results may show that this step has lost a race, and was compensated.
+  let dueAt = started.dueAt ?? (runner.replay.isBehind ? started.startedAt : undefined);
+  for (let step = { ...started, dueAt: undefined, error: undefined }; ; ) {
+    if (dueAt !== undefined && runner.mayStart) await scheduler.pause({ ...step, dueAt }, call);
+    if (!runner.mayStart) return;
+    if (runner.leavesToNextWorker()) return;
+    const outcome = await functions.run(step, call.promise, given, runner.tracer).catch((error: unknown) => {
+      // A step that its handler has left behind has nothing to store.
+      if (runner.isClosed) return { thrown: error };
+      results.fail(step, call, error);
+      throw error;
+    });
+    if (!("thrown" in outcome)) return await scheduler.admit(() => runner.finish(step, call, outcome));
+    const { thrown } = outcome;
+    if (attempts === undefined || snoozeDelayOf(thrown) !== undefined) {
+      return await scheduler.admit(() => results.fail(step, call, thrown));
+    }
+    const failures = (step.failures ?? 0) + 1;
+    step = { ...step, failures };
+    if (failures >= attempts || isNonRetryable(thrown)) {
+      return await scheduler.admit(() => runner.isClosed || results.failFinally(step, call, thrown));
+    }
+    if (runner.isClosed) return;
+    dueAt = clock.wallClock() + handlerRetryDelayMs(retry ?? {}, failures, thrown, random);
+    const { name, message } = toTaskError(thrown);
+    const error = {
+      name,
+      message: message.length > MAX_SHOWN_LENGTH ? `${message.slice(0, MAX_SHOWN_LENGTH)}…` : message,
+    };
+    runner.host.heartbeat();
+    await parts.log.write({ step: { ...step, dueAt, error } });
+  }
+}
