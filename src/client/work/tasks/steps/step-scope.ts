@@ -7,8 +7,8 @@ export interface StepScope {
   readonly owner: symbol;
   readonly name: string;
   readonly effects: Effect[];
-  readonly source?: { readonly step: string; readonly occurrence: number; readonly execution: string };
-  isOver?: boolean;
+  readonly source: { readonly step: string; readonly occurrence: number; readonly execution: string };
+  isOver: boolean;
 }
 
 const current = new AsyncVariable<StepScope>();
