@@ -262,7 +262,7 @@ export {
   Schedules,
 } from "./client/work/schedules/schedules.ts";
 export type { CancelAllOptions, FailedTasksOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
-export type { TaskMessageOptions, TaskMessageSent } from "./client/work/tasks/changes/mailbox.ts";
+export type { TaskMessageOptions, TaskMessageSent, TaskStartOptions } from "./client/work/tasks/changes/mailbox.ts";
 export type { TaskRemoveOptions } from "./client/work/tasks/changes/remove.ts";
 export type { RescheduleOptions } from "./client/work/tasks/changes/reschedule.ts";
 export type { StepSelector } from "./client/work/tasks/changes/restore.ts";
@@ -270,10 +270,16 @@ export type { TaskRetryOptions } from "./client/work/tasks/changes/retry.ts";
 export { TaskHandle } from "./client/work/tasks/handle.ts";
 export type { TaskStages, TaskStagesOptions } from "./client/work/tasks/listing/counts.ts";
 export type { TaskListOptions, TaskSummary } from "./client/work/tasks/listing/list.ts";
+export type {
+  TaskPublishedOptions,
+  TaskStreamEntry,
+  TaskStreamOptions,
+} from "./client/work/tasks/listing/output-reader.ts";
 export type { TaskPage, TaskPageOptions } from "./client/work/tasks/listing/page.ts";
 export type { TaskPageEntry } from "./client/work/tasks/listing/page-details.ts";
 export type { TaskDetails, TaskHolder, TaskStatus } from "./client/work/tasks/listing/status.ts";
 export type { PendingMessage, TaskStep, TaskTimeline } from "./client/work/tasks/listing/timeline.ts";
+export type { OutputSource } from "./client/work/tasks/state/output-format.ts";
 export type { Join, StepKind, TaskReference, TaskWait } from "./client/work/tasks/state/record.ts";
 export type { TaskStage, TaskState } from "./client/work/tasks/state/stage.ts";
 export type { AttemptFailure, TaskError } from "./client/work/tasks/state/task-error.ts";
@@ -285,6 +291,13 @@ export type {
   TaskReceiveOptions,
   TaskStepContext,
 } from "./client/work/tasks/steps/context.ts";
+export type {
+  ChildHandle,
+  RaceResult,
+  TaskStepAttempt,
+  TaskStepOptions,
+  WorkflowContext,
+} from "./client/work/tasks/steps/workflow-context.ts";
 export type { TaskOutcome } from "./client/work/tasks/store/dependencies.ts";
 export type {
   KeyLimits,

@@ -15,10 +15,19 @@ import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "./ch
 import { REMOVE, removeTask, type TaskRemoveOptions } from "./changes/remove.ts";
 import { type RescheduleOptions, rescheduleTask } from "./changes/reschedule.ts";
 import { RETRY, retryTask, type TaskRetryOptions } from "./changes/retry.ts";
+import {
+  OutputReader,
+  PUBLISHED,
+  STREAM,
+  type TaskPublishedOptions,
+  type TaskStreamEntry,
+  type TaskStreamOptions,
+} from "./listing/output-reader.ts";
 import { addDetails, readStatus, type TaskDetails, type TaskStatus } from "./listing/status.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "./state/errors.ts";
 import { decodeRecord } from "./state/format.ts";
 import type { TaskRecord, TaskReference } from "./state/record.ts";
+import { stepName } from "./state/step-format.ts";
 import { readHistory } from "./store/history.ts";
 import { readResult } from "./store/outcome.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
@@ -108,12 +117,51 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
   /**
    * Sends a message that the handler takes with `receive(name)`. It is kept until then, or until the task finishes. An
    * `id` that the task has already been sent, under any name, is ignored and gives `{ duplicate: true }`. The task must
-   * have been submitted.
+   * have been submitted, unless `start` is given.
    * @throws QuorateError `TASK_UNKNOWN`, `TASK_FINISHED`; `INVALID_ARGUMENT` if a limit is exceeded; `OUTCOME_UNKNOWN`,
    * after which you should send it again with the same `id`
    */
   send(name: string, value?: unknown, options?: TaskMessageOptions): Promise<TaskMessageSent> {
     return sendMessage(this.#typeContext, this.id, { name, value, options }, (ctx, run) => this.#orFromInbox(ctx, run));
+  }
+
+  /**
+   * Waits until the handler has published a value that satisfies `until`, and returns it.
+   * @throws QuorateError `TASK_UNKNOWN`; `TASK_FINISHED`, `TASK_FAILED` or `TASK_CANCELLED` if the task ends without one
+   */
+  published<T = unknown>(
+    name: string,
+    options: CallOptions & { readonly until: true | ((value: T) => boolean) },
+  ): Promise<T>;
+  /**
+   * Returns the value that the handler last gave to `publish(name)`, or undefined. A finished task keeps it for `keepMs`.
+   * @throws QuorateError `TASK_UNKNOWN`
+   */
+  published<T = unknown>(name: string, options?: TaskPublishedOptions<T>): Promise<T | undefined>;
+  async published<T>(name: string, options?: TaskPublishedOptions<T>): Promise<T | undefined> {
+    stepName(name, "task.published", "name");
+    const { until, ...call } = checkOptions("task.published", options, PUBLISHED);
+    using ctx = new OperationContext(this.#typeContext.store.clock, tryOnceIfZeroTimeout(call));
+    using reader = new OutputReader(this.#typeContext, this.id, ctx);
+    return await this.#orFromInbox(ctx, () => reader.published(name, until));
+  }
+
+  /**
+   * Yields the values that the handler gives to `append(name)`, in order and each once. Ends only when the task is done.
+   * @throws QuorateError `TASK_FAILED` or `TASK_CANCELLED` after the last entry; `TASK_UNKNOWN`, `ABORTED`; `COMPACTED`
+   * if a continuation has dropped the next entry
+   */
+  async *stream<T = unknown>(
+    name: string,
+    options?: TaskStreamOptions,
+  ): AsyncGenerator<TaskStreamEntry<T>, void, undefined> {
+    stepName(name, "task.stream", "name");
+    const { after, ...call } = checkOptions("task.stream", options, STREAM);
+    // The task may still be in the store's inbox.
+    await this.#read(call);
+    using ctx = new OperationContext(this.#typeContext.store.clock, call);
+    using reader = new OutputReader(this.#typeContext, this.id, ctx);
+    yield* reader.stream<T>(name, after);
   }
 
   /**

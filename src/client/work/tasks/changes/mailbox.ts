@@ -4,9 +4,9 @@
  */
 
 import type { QuorateError } from "../../../../errors.ts";
-import { checkOptions, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
+import { checkOptions, invalidArgument, nested, type Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
-import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
 import type { CallOptions } from "../../../connection/store.ts";
@@ -31,14 +31,22 @@ import {
   totalsOf,
 } from "../state/step-format.ts";
 import { readFinishedHistory } from "../store/history.ts";
+import { SUBMIT, type SubmitOptions } from "../store/options.ts";
 import { readArchive } from "../store/read-steps.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { checkMessageKeys } from "./key-check.ts";
+
+/** The task that `TaskHandle.send` submits if its ID is unused. */
+export interface TaskStartOptions extends Omit<SubmitOptions, keyof CallOptions | "id" | "debounce"> {
+  readonly input?: unknown;
+}
 
 /** Options of `TaskHandle.send`. */
 export interface TaskMessageOptions extends CallOptions {
   /** The message's ID. Further messages to this task with the same ID are ignored; default: a generated ID. */
   readonly id?: string;
+  /** If no task has the handle's ID, submits this one atomically with the message. */
+  readonly start?: TaskStartOptions;
 }
 
 /** The result of `TaskHandle.send`. */
@@ -47,6 +55,12 @@ export interface TaskMessageSent {
   readonly duplicate: boolean;
 }
 
+/** Validates the input of `start`, and returns a function that submits it. That returns false if the ID is in use. */
+export type Starter = (input: unknown) => Promise<(options: SubmitOptions, success: RequestOp[]) => Promise<boolean>>;
+
+/** Each type's submitter registers here. It depends on the handles, so they cannot import it. */
+export const starters: WeakMap<TaskTypeContext, Starter> = new WeakMap();
+
 interface Outgoing {
   readonly taskId: string;
   readonly name: string;
@@ -54,10 +68,22 @@ interface Outgoing {
   readonly value: ByteString;
 }
 
-/** How long a send waits for a task that is failing. Its worker may have crashed. */
+/** How long a send waits for a task that is finishing. Its worker may have crashed. */
 const MAX_FAILING_MS = 3_000;
 const CALL = "task.send";
-const SEND: Spec<TaskMessageOptions> = { ...is.CALL, id: identifier };
+const { attempts, priority, delayMs, queueMs, affinity, key, after, join } = SUBMIT;
+const START: Spec<TaskStartOptions> = {
+  input: is.anything,
+  attempts,
+  priority,
+  delayMs,
+  queueMs,
+  affinity,
+  key,
+  after,
+  join,
+};
+const SEND: Spec<TaskMessageOptions> = { ...is.CALL, id: identifier, start: nested(START) };
 
 /** The last send to each task. A client's sends take turns, which keeps their order and avoids conflicts. */
 const lastSends = new SharedState<Map<string, Promise<unknown>>>();
@@ -71,7 +97,7 @@ export async function sendMessage(
 ): Promise<TaskMessageSent> {
   const { store, type, codec } = typeContext;
   const name = stepName(given.name, CALL, "name");
-  const { id = store.random.uint64().toString(36), ...call } = checkOptions(CALL, given.options, SEND);
+  const { id = store.random.uint64().toString(36), start, ...call } = checkOptions(CALL, given.options, SEND);
   const stored = codec.storeInput(given.value, CALL, false, "value");
   const value = stored === undefined ? "" : encodeJson(stored);
   if (value.length > MAX_MESSAGE_BYTES) {
@@ -83,9 +109,22 @@ export async function sendMessage(
   const last = lastSends.get(store, type, () => new Map());
   const previous = last.get(taskId);
   const sending = (async () => {
+    const { input, ...submitOptions } = start ?? {};
+    const submit = start && (await starters.get(typeContext)?.(input));
     if (previous !== undefined) await ctx.race(previous);
     await checkMessageKeys(typeContext, taskId, { name, id }, ctx);
-    return await findTask(ctx, () => send(typeContext, { taskId, name, id, value }, ctx));
+    const message = { taskId, name, id, value };
+    for (;;) {
+      try {
+        return await findTask(ctx, () => send(typeContext, message, ctx));
+      } catch (error) {
+        if (submit === undefined || !hasCode(error, "TASK_UNKNOWN")) throw error;
+      }
+      // As in `submit()`, only a caller that has given a timeout or a signal waits on a full queue.
+      const limits = (call.timeoutMs ?? 0) === 0 ? call : ctx.callOptions();
+      const writes = messageOps(typeContext, message, { messages: 1, bytes: value.length });
+      if (await submit({ ...submitOptions, ...limits, id: taskId }, writes)) return { duplicate: false };
+    }
   })();
   const settled = Promise.allSettled([previous, sending]).then(() => {
     if (last.get(taskId) === settled) last.delete(taskId);
@@ -127,11 +166,12 @@ async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: Operat
 
 async function trySend(
   typeContext: TaskTypeContext,
-  { taskId, name, id, value }: Outgoing,
+  message: Outgoing,
   { waitsIfFailing, noSpace }: { readonly waitsIfFailing: boolean; readonly noSpace: QuorateError | null },
   ctx: OperationContext,
 ): Promise<"sent" | "duplicate" | "conflict"> {
   const { store, keys } = typeContext;
+  const { taskId, id, value } = message;
   const root = keys.steps(taskId);
   const [totalsKey, idKey, failingKey] = [root + PATHS.totals, root + PATHS.messageId(id), root + PATHS.failing];
   const found = await readKeys(store, [keys.record(taskId), totalsKey, idKey, failingKey, root + PATHS.received], ctx);
@@ -159,16 +199,28 @@ async function trySend(
     comparison(totalsKey, { modRevision: totalsKv?.modRevision ?? 0 }),
   ];
   const success = [
-    putOp(root + PATHS.message(name, messages), encodeItem({ id, sentAt: store.clock.wallClock(), value })),
-    putOp(idKey, String(messages)),
-    putOp(totalsKey, encodeJson(totals)),
-    putOp(keys.messageNotice(taskId, name), ""),
+    ...messageOps(typeContext, message, totals),
     ...(found.has(failingKey) ? [deleteOp(failingKey)] : []),
   ];
   const request = { compare, success, failure: [] };
   return (await ctx.raceWrite("the message", () => store.txn(request, ctx.callOptions()))).succeeded
     ? "sent"
     : "conflict";
+}
+
+/** @param totals include this message */
+function messageOps(
+  { store, keys }: TaskTypeContext,
+  { taskId, name, id, value }: Outgoing,
+  totals: Totals,
+): RequestOp[] {
+  const [root, number] = [keys.steps(taskId), totals.messages - 1];
+  return [
+    putOp(root + PATHS.message(name, number), encodeItem({ id, sentAt: store.clock.wallClock(), value })),
+    putOp(root + PATHS.messageId(id), String(number)),
+    putOp(root + PATHS.totals, encodeJson(totals)),
+    putOp(keys.messageNotice(taskId, name), ""),
+  ];
 }
 
 function checkTotals(taskId: string, totals: Totals): void {

@@ -17,6 +17,7 @@ import { readInput } from "../store/history.ts";
 import { readArchive } from "../store/read-steps.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { cancelChildren } from "./cancel.ts";
+import { checkParent } from "./parent-check.ts";
 import { prepareRetry, restoreSteps, type StepSelector, stepSelector } from "./restore.ts";
 
 export interface FailedTask {
@@ -88,13 +89,20 @@ export async function resubmit(
   // Require the dependencies to succeed only if one of them caused this task's failure. Otherwise they were already
   // satisfied, and they may have expired or been retried since.
   const join = blocked ? "all" : "settled";
-  const enqueue = ({ compare, success }: Required<Pick<ExtraOps, "compare" | "success">>): Promise<boolean> => {
+  const warn =
+    parent === undefined || parentClaim !== undefined ? null : await checkParent(typeContext, id, parent, ctx);
+  const enqueue = async ({ compare, success }: Required<Pick<ExtraOps, "compare" | "success">>): Promise<boolean> => {
     // If the caller gave no timeout, pass its options unchanged. `ctx.callOptions()` would add a signal, which makes the
     // sender wait on a full queue instead of failing with `QUEUE_FULL`.
     const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
     const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
     const fence = parentClaim === undefined ? [] : [parentClaim.condition];
-    return typeContext.enqueue(job, options, { task: stored, extraOps: { compare: [...compare, ...fence], success } });
+    const isRetried = await typeContext.enqueue(job, options, {
+      task: stored,
+      extraOps: { compare: [...compare, ...fence], success },
+    });
+    if (isRetried) warn?.();
+    return isRetried;
   };
   if (data.size === 0) return await enqueue({ compare: [], success: [] });
   const plan = encodeJson([modRevision, from]);

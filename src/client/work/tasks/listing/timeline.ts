@@ -3,9 +3,8 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import type { History, StepKind, TaskRecord, TaskReference } from "../state/record.ts";
 import { MAX_SHOWN_BYTES } from "../state/step-archive.ts";
 import {
-  decodeItem,
-  type Message,
-  PATHS,
+  type PendingMessage,
+  pendingIn,
   type Step,
   type StepData,
   sizeOf,
@@ -15,6 +14,7 @@ import {
 import type { TaskError } from "../state/task-error.ts";
 import { readArchive, readerFor, readSteps } from "../store/read-steps.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import { readLateMessages } from "../store/unreceived.ts";
 
 /** A step in the timeline of a task. Times are Unix milliseconds by the worker's clock. */
 export interface TaskStep {
@@ -34,13 +34,7 @@ export interface TaskStep {
   readonly error?: TaskError;
 }
 
-/** A message that its task has not received. */
-export interface PendingMessage {
-  readonly name: string;
-  readonly id: string;
-  /** In Unix milliseconds by the sender's clock. */
-  readonly sentAt: number;
-}
+export type { PendingMessage };
 
 /** Each field is absent if it would be empty. */
 export interface TaskTimeline {
@@ -49,7 +43,7 @@ export interface TaskTimeline {
    * omitted. The steps are kept for `keepMs`.
    */
   readonly steps?: readonly TaskStep[];
-  /** The messages that an unfinished or failed task has not received, oldest first. */
+  /** The messages that the task has not received, oldest first. */
   readonly pendingMessages?: readonly PendingMessage[];
   /** The task that has called this one. */
   readonly parent?: TaskReference;
@@ -68,13 +62,8 @@ export async function readTimeline(
     : ((await readArchive(typeContext, id, history, ctx)) ?? new Map());
   const shown = stepsIn(data, { skipsDamaged: true }).filter(({ state }) => state !== "reset");
   const steps = await Promise.all(shown.map((step) => describe(typeContext, step, isOpen)));
-  const pendingMessages = [...data]
-    .filter(([path]) => path.startsWith(PATHS.allMessages))
-    .sort(([a], [b]) => PATHS.numberOf(a) - PATHS.numberOf(b))
-    .map(([path, stored]) => {
-      const { id: messageId, sentAt } = decodeItem<Message>(path, stored);
-      return { name: decodeURIComponent(path.split("/")[2] ?? ""), id: messageId, sentAt };
-    });
+  const late = isOpen || record.state === "failed" ? [] : await readLateMessages(typeContext, id, ctx);
+  const pendingMessages = [...new Map([...pendingIn(data), ...late].map((message) => [message.id, message])).values()];
   const parent = isOpen ? record.parent : history.parent;
   return {
     ...(steps.length > 0 && { steps }),

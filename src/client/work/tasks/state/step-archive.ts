@@ -3,13 +3,14 @@
  * into chunks on that lease, and the transaction that finishes the task deletes the originals.
  */
 
-import type { ByteString, Compare, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { CHUNK_BYTES } from "../../chunks.ts";
 import type { TaskKeys } from "./keys.ts";
 import { isOutput } from "./output-format.ts";
-import { PATHS, type StepData } from "./step-format.ts";
+import { encodeJson } from "./record.ts";
+import { PATHS, type PendingMessage, type StepData } from "./step-format.ts";
 
 /** An archive up to this size is written together with the final record. */
 const MAX_INLINE_BYTES = 32 << 10;
@@ -18,13 +19,23 @@ export const MAX_SHOWN_BYTES = 4_096;
 /** A few deletions of single keys batch better than that of a range. But a child may have left keys that were not read. */
 const MAX_SINGLE_DELETIONS = 8;
 
+export const MAX_LATE_MESSAGES = 1_000;
+const MAX_LATE_BYTES = 256 << 10;
+
+/** The messages that the finish of a task did not see; see `../store/unreceived.ts`. */
+export interface LateMessages {
+  /** That of the final record. The list may outlast a task that is removed, until its lease expires. */
+  readonly revision: number;
+  readonly messages: readonly PendingMessage[];
+}
+
 export interface ArchiveWrites {
   /** For `History.stepBytes`. */
   readonly stepBytes: number | undefined;
   /** Must be written before `commit`, each in its own request. */
   readonly chunks: readonly RequestOp[];
   readonly commit: readonly RequestOp[];
-  /** Holds unless a message has arrived that a failed task would lose. */
+  /** Holds unless a message has arrived that the archive lacks. */
   readonly unchanged: readonly Compare[];
 }
 
@@ -33,13 +44,15 @@ export interface ArchiveOptions {
   readonly lease: LeaseId;
   /** Whether the task may have notices, and keys that `data` lacks. */
   readonly mayHaveNotices: boolean;
+  /** Unless this holds, the original keys are left to the resumer, which reports the late messages. */
+  readonly discardsIf?: Compare | undefined;
 }
 
 export function archiveWrites(
   keys: TaskKeys,
   id: string,
   data: StepData,
-  { isFailed, lease, mayHaveNotices }: ArchiveOptions,
+  { isFailed, lease, mayHaveNotices, discardsIf }: ArchiveOptions,
 ): Omit<ArchiveWrites, "unchanged"> {
   let packed = "";
   for (const [path, stored] of data) {
@@ -52,11 +65,15 @@ export function archiveWrites(
     puts.push(putOp(`${prefix}${hex(puts.length, 4)}`, packed.slice(at, at + CHUNK_BYTES), lease));
   }
   const root = keys.steps(id);
-  const deletions = mayHaveNotices
+  let deletions = mayHaveNotices
     ? discardOps(keys, id)
     : data.size > MAX_SINGLE_DELETIONS || [...data.keys()].some((path) => path.includes(":call:") || isOutput(path))
       ? [deletePrefixOp(root)]
       : [...data.keys()].map((path) => deleteOp(root + path));
+  if (discardsIf !== undefined) {
+    const request = { compare: [discardsIf], success: deletions, failure: [putOp(keys.resumeNotice(id), "")] };
+    deletions = [{ type: "txn", request }];
+  }
   const isInline = packed.length <= MAX_INLINE_BYTES;
   return {
     stepBytes: packed.length === 0 ? undefined : packed.length,
@@ -65,7 +82,24 @@ export function archiveWrites(
   };
 }
 
-/** Returns the write that lets a task fail during a stream of messages, each of which invalidates its archive. */
+export function lateMessagesKey(keys: TaskKeys, id: string): ByteString {
+  return `${keys.archive(id)}late`;
+}
+
+/** Returns the write that lists late messages for as long as the final record exists. */
+export function lateMessagesOp(
+  keys: TaskKeys,
+  id: string,
+  record: KeyValue,
+  all: readonly PendingMessage[],
+): RequestOp {
+  let bytes = 0;
+  const messages = all.filter((message) => (bytes += encodeJson(message).length) <= MAX_LATE_BYTES);
+  const list: LateMessages = { revision: record.modRevision, messages };
+  return putOp(lateMessagesKey(keys, id), encodeJson(list), record.lease);
+}
+
+/** Returns the write that lets a task finish during a stream of messages, each of which invalidates its archive. */
 export function delaySendersOp(keys: TaskKeys, id: string): RequestOp {
   return putOp(keys.steps(id) + PATHS.failing, "");
 }

@@ -88,6 +88,8 @@ export const PATHS = {
   firstStart: "first-start",
   delays: "w/",
   delay: (run: string, calls: number): ByteString => `w/${run}:${calls}`,
+  /** The step that has submitted a child, whose ID may end with a generation. */
+  callOf: (childId: string): ByteString => `s/${childId.replace(/(:call:[^:]+:\d+):\d+$/, "$1")}`,
   step: (step: StepIdentity): ByteString => `s/${idOf(step)}`,
 } as const;
 

@@ -5,7 +5,7 @@
 
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { malformed } from "../../../kv/errors.ts";
-import { deleteOp, putOp } from "../../../kv/requests.ts";
+import { deleteOp, isAbsent, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import { generationOf, splitValue } from "../state/large-value.ts";
@@ -159,10 +159,10 @@ export class StepLog {
 
   async archive(options: ArchiveOptions): Promise<ArchiveWrites> {
     const { claim, value } = this.#delivery;
-    const mailbox = options.isFailed ? await guardMailbox((range) => claim.read(range), this.#root) : null;
-    const isEmpty = mailbox === null ? !options.mayHaveNotices && !this.data.has(PATHS.totals) : mailbox.isEmpty;
-    if (!isEmpty || (options.isFailed && this.data.size > 0)) await this.read(PATHS.incoming);
-    const unchanged = mailbox === null ? [] : [mailbox.unchanged];
+    const mayHaveMessages = options.isFailed || options.mayHaveNotices || this.data.has(PATHS.totals);
+    const mailbox = mayHaveMessages ? await guardMailbox((range) => claim.read(range), this.#root) : null;
+    if (mailbox?.isEmpty === false || (options.isFailed && this.data.size > 0)) await this.read(PATHS.incoming);
+    const unchanged = [mailbox?.unchanged ?? isAbsent(this.#root + PATHS.totals)];
     await this.flush();
     const entries = await this.readEntries();
     return { ...archiveWrites(this.#keys, value.id, new Map([...this.data, ...entries]), options), unchanged };

@@ -8,8 +8,9 @@ import { CHUNK_BYTES, type ReadRange, readChunks } from "../../chunks.ts";
 import { OUTPUTS } from "../state/output-format.ts";
 import type { History } from "../state/record.ts";
 import { type ArchiveWrites, archiveChunks, archiveWrites } from "../state/step-archive.ts";
-import { PATHS, type StepData } from "../state/step-format.ts";
+import { PATHS, pendingIn, type StepData } from "../state/step-format.ts";
 import type { TaskTypeContext } from "./type-context.ts";
+import { warnUnreceived } from "./unreceived.ts";
 
 /** The limits of a task bound the size of a page, because it has no large results of children. */
 const PAGE = 1_000;
@@ -70,10 +71,13 @@ export async function archiveUnclaimed(
 ): Promise<ArchiveWrites & { readonly data: StepData }> {
   const { keys } = typeContext;
   const [read, root] = [readerFor(typeContext, ctx), keys.steps(id)];
-  const unchanged = isFailed ? [(await guardMailbox(read, root)).unchanged] : [];
+  const mailbox = await guardMailbox(read, root);
+  // A stream of messages must not delay a cancellation.
+  const [unchanged, discardsIf] = isFailed ? [[mailbox.unchanged]] : [[], mailbox.unchanged];
   const { data } = await readSteps(read, root);
   for (const [path, entry] of await readEntries(read, root, data)) data.set(path, entry);
-  return { ...archiveWrites(keys, id, data, { isFailed, lease, mayHaveNotices: true }), unchanged, data };
+  if (!isFailed) warnUnreceived(typeContext, id, pendingIn(data));
+  return { ...archiveWrites(keys, id, data, { isFailed, lease, mayHaveNotices: true, discardsIf }), unchanged, data };
 }
 
 /** Returns null if the archive was deleted meanwhile. */

@@ -9,8 +9,10 @@ import { cancelChildrenIn } from "../changes/cancel.ts";
 import type { Change, Finishing } from "../state/events.ts";
 import type { FinishedRecord, History, Job } from "../state/record.ts";
 import { delaySendersOp } from "../state/step-archive.ts";
+import { pendingIn } from "../state/step-format.ts";
 import type { StepLog } from "../steps/step-log.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import { warnUnreceived } from "../store/unreceived.ts";
 
 /** Additional writes that are committed with a task's final record. */
 export type FinishOptions = Pick<Finishing, "effects" | "result">;
@@ -41,7 +43,8 @@ export async function finishTask(task: FinishingTask, record: FinishedRecord, op
     } catch (error) {
       if (hasCode(error, "CONFLICT")) {
         // Either the task's or its parent's inbox has changed, or the claim is lost and this write throws.
-        await delivery.write(record.state === "failed" ? [delaySendersOp(keys, delivery.value.id)] : []);
+        await delivery.write(log === null ? [] : [delaySendersOp(keys, delivery.value.id)]);
+        task = { ...task, hasNotices: true };
       } else if (hasCode(error, "PERMISSION_DENIED") && parent !== undefined && record.state !== "done") {
         // Otherwise the task could never finish, and would stop every worker. A retry reports its next outcome.
         parent = undefined;
@@ -53,6 +56,7 @@ export async function finishTask(task: FinishingTask, record: FinishedRecord, op
       }
     }
   }
+  if (log !== null && record.state !== "failed") warnUnreceived(typeContext, delivery.value.id, pendingIn(log.data));
   if (parent !== delivery.value.parent) warnAboutParent(typeContext, delivery.value);
 }
 

@@ -5,7 +5,7 @@
  *     the task is   suspended ─▶ resume it, if it waits for what has arrived
  *                   running ───▶ leave the notice: its holder reads the inbox, and cannot suspend past a notice
  *                   waiting ───▶ delete the notice, because its next holder reads the inbox
- *                   finished ──▶ delete what has arrived
+ *                   finished ──▶ delete what has arrived, and report the messages
  *
  * It also completes a cancellation whose client or holder has stopped, and deletes the steps of a retry that was abandoned.
  */
@@ -19,11 +19,12 @@ import { keysOf } from "../state/child-outcome.ts";
 import type { Change } from "../state/events.ts";
 import { MAX_LISTED_WAITS, type OpenRecord } from "../state/record.ts";
 import { absentTask, type StoredTask } from "../state/stage.ts";
-import { discardOps } from "../state/step-archive.ts";
+import { discardOps, lateMessagesOp } from "../state/step-archive.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import { awaitedNotices } from "../store/current-waits.ts";
 import { changeOf, commit, readTasks } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import { readLateMessages, warnUnreceived } from "../store/unreceived.ts";
 
 /** Workers act this far apart, in the order of their rank for the task. */
 const STAGGER_MS = 100;
@@ -117,7 +118,10 @@ export class Resumer {
       wakeKeys: [],
     });
     if (task?.record.state !== "open") {
-      change = task?.state === "failed" ? only(this.#discardUnlessRetried(id)) : only(...discardOps(keys, id));
+      change =
+        task?.state === "failed"
+          ? only(this.#discardUnlessRetried(id))
+          : only(...(await this.#reportLate(task, ctx)), ...discardOps(keys, id));
     } else if (task.cancellation !== undefined) {
       await this.#cancel(task, task.record, ctx);
       return false;
@@ -130,6 +134,13 @@ export class Resumer {
       change = dismissal === null ? changeOf(typeContext, task, { type: "resume" }) : only(dismissal);
     }
     return change !== null && !(await commit(typeContext, [change], ctx));
+  }
+
+  async #reportLate(task: StoredTask | undefined, ctx: OperationContext): Promise<RequestOp[]> {
+    if (task === undefined) return [];
+    const messages = await readLateMessages(this.#typeContext, task.id, ctx);
+    warnUnreceived(this.#typeContext, task.id, messages);
+    return messages.length === 0 ? [] : [lateMessagesOp(this.#typeContext.keys, task.id, task.recordKv, messages)];
   }
 
   /** The holder may finish the task without having seen a notice, and then stop. */

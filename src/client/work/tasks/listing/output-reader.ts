@@ -1,0 +1,192 @@
+/**
+ * Reads the published values and streams of a task. Each read takes the record and the data at one revision, from the
+ * steps of an open task or else from its archive. Watches only prompt the next read, so missed events lose nothing.
+ */
+import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { invalidArgument, rule, type Spec } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
+import { Backoff } from "../../../connection/backoff.ts";
+import type { CallOptions } from "../../../connection/store.ts";
+import { isRetryable, type OperationContext } from "../../../context/operation-context.ts";
+import { malformed } from "../../../kv/errors.ts";
+import { listAndWatch } from "../../../kv/list-and-watch.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
+import { getOp } from "../../../kv/requests.ts";
+import { taskCancelled, taskFailed, taskUnknown } from "../state/errors.ts";
+import { decodeRecord } from "../state/format.ts";
+import { headOf, OUTPUTS, type OutputSource, type StoredEntry } from "../state/output-format.ts";
+import type { TaskRecord } from "../state/record.ts";
+import { decodeItem, valueOf } from "../state/step-format.ts";
+import { readFinishedHistory } from "../store/history.ts";
+import { readArchive } from "../store/read-steps.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+
+/** Options of `TaskHandle.published`. */
+export interface TaskPublishedOptions<T = unknown> extends CallOptions {
+  /** Waits until the value exists (`true`), or satisfies a predicate. A value that is soon replaced may be skipped. */
+  readonly until?: boolean | ((value: T) => boolean);
+}
+
+/** Options of `TaskHandle.stream`. */
+export interface TaskStreamOptions extends Pick<CallOptions, "signal"> {
+  /** The offset of the last entry that the reader has, or 0; default: start at the oldest retained entry. */
+  readonly after?: number;
+}
+
+/** An entry of a task's stream. */
+export interface TaskStreamEntry<T = unknown> {
+  /** Counts the entries of this stream, from 1. */
+  readonly offset: number;
+  readonly value: T;
+  /** Absent if it was appended outside a step. */
+  readonly source?: OutputSource;
+}
+
+export const PUBLISHED: Spec<TaskPublishedOptions> = {
+  ...is.CALL,
+  until: rule("true, false or a function", (value) => typeof value === "boolean" || typeof value === "function"),
+};
+export const STREAM: Spec<TaskStreamOptions> = { ...is.SIGNAL, after: is.integer(0) };
+
+const PAGE = 256;
+
+interface Snapshot {
+  readonly record: TaskRecord;
+  readonly get: (path: ByteString) => ByteString | undefined;
+}
+
+/** Serves one call. */
+export class OutputReader implements Disposable {
+  readonly #typeContext: TaskTypeContext;
+  readonly #id: string;
+  readonly #root: ByteString;
+  readonly #ctx: OperationContext;
+  /** Tells the task from a later one with its ID. */
+  #createRevision: number | null = null;
+  #watches: AbortController | null = null;
+  #watchFailure: { readonly error: unknown } | null = null;
+  /** Resolved by any change since the last read began. */
+  #changed = Promise.withResolvers<void>();
+
+  constructor(typeContext: TaskTypeContext, id: string, ctx: OperationContext) {
+    this.#typeContext = typeContext;
+    this.#id = id;
+    this.#root = typeContext.keys.steps(id);
+    this.#ctx = ctx;
+  }
+
+  [Symbol.dispose](): void {
+    this.#watches?.abort();
+  }
+
+  async published<T>(name: string, until: TaskPublishedOptions<T>["until"] = false): Promise<T | undefined> {
+    const path = OUTPUTS.published(name);
+    const description = `the value ${JSON.stringify(name)} of task ${this.#id}`;
+    for (; ; await this.#waitForChange(path)) {
+      const { record, get } = await this.#read([getOp(this.#root + path)]);
+      const stored = get(path);
+      if (stored !== undefined) {
+        const value = (await this.#typeContext.codec.read(valueOf({ value: stored }), description)) as T;
+        // An async predicate would otherwise always be satisfied.
+        if (typeof until === "boolean" || (await this.#ctx.race(Promise.resolve(until(value))))) return value;
+      }
+      if (until === false) return undefined;
+      if (!this.#isDone(record)) continue;
+      const problem = stored === undefined ? "does not exist" : "does not satisfy until";
+      const message = `${description} ${problem}, and the task is done; check the name, or omit until to read the last value`;
+      throw new QuorateError("TASK_FINISHED", GrpcStatus.failedPrecondition, message);
+    }
+  }
+
+  async *stream<T>(name: string, after: number | undefined): AsyncGenerator<TaskStreamEntry<T>, void, undefined> {
+    const head = OUTPUTS.head(name);
+    const description = `the stream ${JSON.stringify(name)} of task ${this.#id}`;
+    const keyAt = (offset: number): ByteString => this.#root + OUTPUTS.entry(name, offset);
+    for (;;) {
+      const from = (after ?? 0) + 1;
+      const { record, get } = await this.#read([
+        getOp(this.#root + head),
+        getOp(keyAt(from), { rangeEnd: keyAt(from + PAGE) }),
+      ]);
+      const { dropped, last } = headOf(get(head));
+      after ??= dropped;
+      if (after < dropped) {
+        const message = `${description} no longer has the entries ${after + 1} to ${dropped}, which continueWith() has dropped; omit after to start at the oldest retained entry`;
+        throw new QuorateError("COMPACTED", GrpcStatus.outOfRange, message);
+      }
+      if (after > last) {
+        throw invalidArgument(
+          `task.stream: after is ${after}, but ${description} ends at ${last}; give an offset that this stream has yielded`,
+        );
+      }
+      for (const end = record.state === "open" ? Math.min(last, from + PAGE - 1) : last; after < end; ) {
+        this.#ctx.throwIfDone();
+        const path = OUTPUTS.entry(name, ++after);
+        const entry = decodeItem<StoredEntry>(path, get(path) ?? "");
+        const value = (await this.#typeContext.codec.read(valueOf(entry), `an entry of ${description}`)) as T;
+        yield { offset: after, value, ...(entry.source && { source: entry.source }) };
+      }
+      if (this.#isDone(record)) return;
+      if (after === last) await this.#waitForChange(head);
+    }
+  }
+
+  /** @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED` */
+  #isDone(record: TaskRecord): boolean {
+    if (record.state === "failed") throw taskFailed(this.#id, record.reason);
+    if (record.state === "cancelled") throw taskCancelled(this.#id);
+    return record.state === "done";
+  }
+
+  /** Once the reader has waited, it outlasts an outage, as its watches do. */
+  async #read(reads: readonly RequestOp[]): Promise<Snapshot> {
+    for (const backoff = new Backoff(this.#typeContext.store.random); ; await this.#ctx.sleep(backoff.next())) {
+      this.#changed = Promise.withResolvers();
+      try {
+        const snapshot = await this.#tryRead(reads);
+        if (snapshot !== null) return snapshot;
+      } catch (error) {
+        if (this.#watches === null || this.#ctx.isDone || !isRetryable(error)) throw error;
+      }
+    }
+  }
+
+  /** Returns null if the task was retried or removed while its archive was read. */
+  async #tryRead(reads: readonly RequestOp[]): Promise<Snapshot | null> {
+    const [typeContext, id, ctx] = [this.#typeContext, this.#id, this.#ctx];
+    const key = typeContext.keys.record(id);
+    const found = await readKeys(typeContext.store, [getOp(key), ...reads], ctx);
+    const kv = found.get(key);
+    if (kv === undefined || kv.createRevision !== (this.#createRevision ??= kv.createRevision)) throw taskUnknown(id);
+    const record = decodeRecord(key, kv.value);
+    if (record.state === "open") return { record, get: (path) => found.get(this.#root + path)?.value };
+    const archive = await readArchive(typeContext, id, await readFinishedHistory(typeContext, id, record, ctx), ctx);
+    if ((await readKeys(typeContext.store, [key], ctx)).get(key)?.modRevision !== kv.modRevision) return null;
+    if (archive === null) throw malformed(`the archive of the task ${id}, which lacks a chunk,`);
+    return { record, get: (path) => archive.get(path) };
+  }
+
+  async #waitForChange(path: ByteString): Promise<void> {
+    this.#ctx.beforeBlocking();
+    if (this.#watchFailure !== null) throw this.#watchFailure.error;
+    if (this.#watches === null) {
+      const watches = (this.#watches = new AbortController());
+      this.#ctx.signal.addEventListener("abort", () => watches.abort(), { once: true });
+      for (const key of [this.#root + path, this.#typeContext.keys.record(this.#id)])
+        void this.#watch(key, watches.signal);
+    }
+    await this.#ctx.race(this.#changed.promise);
+  }
+
+  async #watch(key: ByteString, signal: AbortSignal): Promise<void> {
+    try {
+      for await (const _ of listAndWatch(this.#typeContext.store, { key, rangeEnd: "" }, { signal }))
+        this.#changed.resolve();
+    } catch (error) {
+      this.#watchFailure = { error };
+    }
+    // If the client was closed, the next read reports that.
+    this.#changed.resolve();
+  }
+}
