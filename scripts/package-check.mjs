@@ -137,6 +137,8 @@ for (const [version, path] of [
     assert.equal(app.run(path, ["shared.mjs"]), "done"));
   test(`Node ${version}: certificates and JWT logins work`, () =>
     assert.equal(app.run(path, ["security.mjs"]), "done"));
+  test(`Node ${version}: races, locks and detached branches work in a workflow`, () =>
+    assert.equal(app.run(path, ["workflows.mjs"]), "done"));
   test(`Node ${version}: the CLI works`, () => checkCli(app, path));
 }
 

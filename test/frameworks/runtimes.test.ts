@@ -1,5 +1,6 @@
 /** A smoke test of the package on Bun and Deno. */
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { start } from "../../src/index.ts";
 import { within } from "../support/eventually.ts";
@@ -49,5 +50,17 @@ for (const [name, program, args] of [
       const run = app.run([...args, "main.js", endpoints, listen], env, app.path(`node_modules/${program}`));
       assert.equal(await within("the program exits", 20_000, run), `${visits} 42\n${visits}\n${visits} 42\n`);
     }
+  });
+
+  test(`${name}: races, locks and detached branches work in a workflow`, { skip }, async (t) => {
+    const app = new Application(t, RUNTIMES);
+    app.write("package.json", { type: "module", dependencies: { quorate: "*" } });
+    app.write("main.js", readFileSync(new URL("../../scripts/package/app/workflows.mjs", import.meta.url), "utf8"));
+    const env = { DENO_DIR: app.path(".deno"), BUN_RUNTIME_TRANSPILER_CACHE_PATH: "0" };
+    const path = app.path(`node_modules/${program}`);
+    assert.equal(await within("the program exits", 60_000, app.run([...args, "main.js"], env, path)), "done\n");
+    const crashing = app.start([...args, "main.js", "crash"], env, path);
+    assert.equal(await within("the program crashes", 60_000, crashing.ended), 1);
+    assert.match(crashing.output, /a rejection of the application/);
   });
 }
