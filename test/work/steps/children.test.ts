@@ -79,7 +79,7 @@ test("a parent gets the result of a child that has expired meanwhile, whatever i
   await assertClean("parent");
 });
 
-test("calls fail once the results of their children exceed the limit, and those results are not read", async () => {
+test("a task fails once the results of its children exceed the limit, whatever it catches", async () => {
   const { world, q, run, assertClean } = setUp();
   const child = q.tasks.define("child", () => "x".repeat(1_290_000));
   const parent = q.tasks.define("parent", async (_, { call }) => {
@@ -93,9 +93,7 @@ test("calls fail once the results of their children exceed the limit, and those 
   child.start();
   await world.advance(1_000);
   parent.start();
-  const errors = await run(task.result());
-  assert.equal(errors.length, 1);
-  assert.match(errors[0], /^INVALID_ARGUMENT .* limit is 16777216/);
+  await assert.rejects(run(task.result()), /does not fit: .* limit is 16777216/);
   await assertClean("parent");
 });
 

@@ -52,8 +52,9 @@ test("a stored error omits properties that are large, circular or not plain data
 test("a handler that recognizes its own error class only in the first run is warned", async () => {
   const { resultOf, warnings } = setUpHandler();
   const handler = async (_, { step, sleep }) => {
-    await step("charge", () => Promise.reject(new Declined("declined"))).catch((error) => {
-      if (!(error instanceof Declined)) throw error;
+    class OfThisRun extends Error {}
+    await step("charge", () => Promise.reject(new OfThisRun("declined"))).catch((error) => {
+      if (!(error instanceof OfThisRun)) throw error;
     });
     await sleep("pause", 1_000);
   };
@@ -73,7 +74,10 @@ test("an error that is rethrown after a compensating step fails the task at once
   await assert.rejects(run(task.result()), /no courier/);
   assert.equal((await run(task.status())).attempts, 1);
   assert.deepEqual(await timeline(task), ["ship failed", "refund done"]);
-  assert.deepEqual(warnings(), []);
+  assert.deepEqual(
+    warnings().map((warning) => warning.split(" ")[0]),
+    ["QUORATE_STEP_NOT_RETRIED"],
+  );
 });
 
 test("a step under a concurrency limiter is retried, although the limiter has started the next one", async () => {

@@ -160,3 +160,14 @@ for (const [timeoutMs, isFinished] of [
     assert.equal(runs, 14);
   });
 }
+
+test("a child that needs its parent's only slot causes a warning", async () => {
+  const { define, run, world, warnings } = setUpHandler();
+  const type = define((_, { call }) => call("c", type, null, { key: "k" }), {
+    perKey: { concurrency: 1, holdWhileWaiting: true },
+  });
+  type.start();
+  await run(type.submit(null, { key: "k" }));
+  await world.advance(1_000);
+  assert.match(warnings().join(), /QUORATE_HELD_ACROSS_WAIT.*child "c"/);
+});

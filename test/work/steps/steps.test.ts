@@ -202,11 +202,11 @@ test("a suspended task frees the slot of its key", async () => {
   await assertClean("job");
 });
 
-test("options of a step are refused before it runs", async () => {
+test("unknown options of a step are refused before it runs", async () => {
   const { q, run } = setUp();
-  const type = q.tasks.define("job", (_, task) => task.step("charge", () => assert.fail("ran"), { attempts: 3 }));
+  const type = q.tasks.define("job", (_, task) => task.step("charge", () => assert.fail("ran"), { maximumTries: 3 }));
   type.start();
-  await assert.rejects(run((await run(type.submit(null))).result()), /a step has none; set attempts/);
+  await assert.rejects(run((await run(type.submit(null))).result()), /unknown option "maximumTries"/);
 });
 
 for (const kind of ["step", "call"]) {

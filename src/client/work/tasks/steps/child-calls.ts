@@ -1,4 +1,5 @@
 /** Implements `call` and `spawn`. A spawned child is a call that is not awaited yet, and a step that waits for its submission. */
+
 import { checkOptions } from "../../../../shared/arguments/check.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
@@ -13,6 +14,7 @@ import type { ChildOptions, TaskStepContext } from "./context.ts";
 import type { Actions, Call } from "./run-parts.ts";
 import { runAttempts } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
+import { warnChildNeedsSlot } from "./step-warnings.ts";
 import type { ChildHandle } from "./workflow-context.ts";
 
 interface ChildArguments {
@@ -31,6 +33,9 @@ export function callChild(
   const method = onSubmitted === undefined ? "call" : "spawn";
   let type: ChildType;
   const start = async (step: Step, call: Call): Promise<void> => {
+    const { heldKey, typeContext } = runner.parts;
+    if (heldKey !== undefined && options?.key === heldKey && type.typeContext.type === typeContext.type)
+      warnChildNeedsSlot(typeContext.type, name);
     const starting = startChild(runner.parts, step, { type, input, options: options ?? {} });
     runner.submissions.add(starting);
     try {

@@ -59,8 +59,8 @@ export interface DurableContext<State = unknown> extends TaskContext<State> {
   receive<T = unknown>(this: void, name: string, options: TaskReceiveOptions): Promise<T | null>;
   /**
    * Submits a child task exactly once and waits for its result, without occupying the worker. The child's `keepMs`
-   * matters only if it finishes while this task is `failed`. The call fails if the child's result would exceed this
-   * task's limit on results.
+   * matters only if it finishes while this task is `failed`. This task fails if the child's result would exceed its
+   * limit on results.
    * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`; `TASK_UNKNOWN` if the child was purged
    */
   call<In, Out>(

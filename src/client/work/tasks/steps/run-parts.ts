@@ -36,6 +36,8 @@ export interface StepRunnerParts {
   readonly log: StepLog;
   /** See `SchedulerParts`. */
   readonly resumedAt: number;
+  /** The limit key whose only slot the task keeps while it waits. */
+  readonly heldKey: string | undefined;
   readonly errorClasses: ErrorClasses;
 }
 

@@ -35,7 +35,8 @@ export class StepRunner {
   /** The writes of failures and markers, which must precede the side effects of later steps. */
   #storing: Promise<unknown> | null = null;
   #calls = 0;
-  #onLateWork: (() => void) | null = null;
+  /** Set by a suspension. Reports that the handler has continued nevertheless. */
+  onLateWork: (() => void) | null = null;
   #onIdle: (() => void) | null = null;
   #isHandingOver = false;
   /**
@@ -94,7 +95,7 @@ export class StepRunner {
    * that may have lost a race.
    */
   async onReturn(): Promise<void> {
-    this.#onLateWork?.();
+    this.onLateWork?.();
     if (this.#state !== "running") return;
     this.#state = "returned";
     this.replay.moveOn();
@@ -105,7 +106,7 @@ export class StepRunner {
 
   /** Like `onReturn`. It also waits for the other branches, so that the next attempt neither overlaps nor repeats them. */
   async onThrow(): Promise<void> {
-    this.#onLateWork?.();
+    this.onLateWork?.();
     if (this.#state === "closed") return;
     this.#state = "thrown";
     this.#onIdle = null;
@@ -171,7 +172,7 @@ export class StepRunner {
     const promise = this.#newPromise();
     try {
       this.refuseInStep(method);
-      this.#onLateWork?.();
+      this.onLateWork?.();
       if (this.#state === "running" || this.#state === "replaying") {
         stepName(name, `task.${method}`, "name");
         this.#match(kind, kind === "step" && method !== kind ? `${method}: ${name}` : name, actions, promise);
@@ -309,7 +310,9 @@ export class StepRunner {
 
   finish(step: Step, call: Call, finish: Finish): void {
     if (this.#state === "closed") return;
-    const { message, value } = finish.fields;
+    const { message, value, error } = finish.fields;
+    // The child has succeeded, but its result exceeds this task's limit.
+    if (error?.code === "INVALID_ARGUMENT") return this.onError(invalidArgument(error.message));
     if (message !== undefined && value === "null" && step.dueAt !== undefined) {
       warnNullMessage(this.parts.typeContext.type, step.name);
     }
@@ -321,7 +324,7 @@ export class StepRunner {
     if (!this.#isActive) return;
     if (this.#state === "running") {
       const report = watchSuspension(this.parts, { calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
-      this.#onLateWork = () => {
+      this.onLateWork = () => {
         this.host.releaseHolds();
         report();
       };

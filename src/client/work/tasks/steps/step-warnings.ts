@@ -41,6 +41,11 @@ export function warnReleasedHold(type: string, description: string): void {
   warn(type, "QUORATE_HELD_ACROSS_WAIT", "released hold", problem);
 }
 
+export function warnChildNeedsSlot(type: string, name: string): void {
+  const problem = `its child ${JSON.stringify(name)} has the same type and key, so it cannot start until the parent, which holds the only slot, has finished; give the child another key`;
+  warn(type, "QUORATE_HELD_ACROSS_WAIT", "child needs slot", problem);
+}
+
 export function warnEndlessHandler(type: string): void {
   const problem =
     "its handler keeps calling steps after its run has ended, so they no longer settle; leave the loop if task.signal is aborted";

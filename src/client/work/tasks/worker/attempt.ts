@@ -104,7 +104,10 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     const { codec, type } = typeContext;
     const { clock } = typeContext.store;
     this.#worker = worker;
-    this.#holds = holdScopeFor(type);
+    this.#holds = new HoldScope(
+      (description) => warnReleasedHold(type, description),
+      () => this.#steps?.onLateWork?.(),
+    );
     this.isOutOfTime = isOutOfTime;
     this.#codec = codec;
     this.#delivery = delivery;
@@ -410,11 +413,6 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     this.#runTimer?.cancel();
     this.#heartbeatTimer?.cancel();
   }
-}
-
-/** Separate, so that the scope does not retain the attempt. */
-function holdScopeFor(type: string): HoldScope {
-  return new HoldScope((description) => warnReleasedHold(type, description));
 }
 
 /** Prevents an unhandled rejection, which would crash the process, if the handler does not await `promise`. */

@@ -195,8 +195,16 @@ export class ClaimedTask {
   }
 
   stepParts(): StepRunnerParts {
-    const { typeContext, errorClasses } = this.#parts;
-    return { typeContext, errorClasses, delivery: this.delivery, log: this.#stepLog, resumedAt: this.#resumedAt };
+    const { typeContext, errorClasses, perKey } = this.#parts;
+    const heldKey = this.keepsSlot && perKey.concurrency === 1 ? this.delivery.value.key : undefined;
+    return {
+      typeContext,
+      heldKey,
+      errorClasses,
+      delivery: this.delivery,
+      log: this.#stepLog,
+      resumedAt: this.#resumedAt,
+    };
   }
 
   get #stepLog(): StepLog {
