@@ -87,7 +87,7 @@ test("a lock that is released before the wait causes no warning", async () => {
   assert.deepEqual(warnings(), []);
 });
 
-for (const combinator of ["all"]) {
+for (const combinator of ["all", "allSettled"]) {
   test(`Promise.${combinator}: an acquisition that is pending at the suspension resumes the task`, async () => {
     const { q, run, world, start, name } = setUpHandler();
     const blocker = await run(q.lock("a").acquire());

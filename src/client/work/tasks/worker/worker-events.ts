@@ -6,6 +6,7 @@ import type { Clock } from "../../../../environment.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../../context/error-message.ts";
+import { outsideHoldScope } from "../../../context/hold-scope.ts";
 import { describeNamed } from "../../../kv/names.ts";
 import { logFailure } from "../../failure-log.ts";
 
@@ -63,7 +64,7 @@ export class WorkerEvents {
     if ("willRetry" in event && !event.willRetry && this.#listeners.failed.size === 0)
       logFailure(this.#clock, describeNamed("task type", event.type), "task", event);
     for (const listener of Array.from(this.#listeners[name])) {
-      (async () => await listener(event))().catch((error: unknown) => {
+      (async () => await outsideHoldScope(() => listener(event)))().catch((error: unknown) => {
         warnOnce(`a task worker's "${name}" listener threw ${reasonOf(error)}`, "QUORATE_LISTENER_ERROR");
       });
     }
