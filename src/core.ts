@@ -315,6 +315,7 @@ export {
   type TaskHandler,
   Tasks,
   TaskType,
+  type WorkflowHandler,
 } from "./client/work/tasks/tasks.ts";
 export { TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
 export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/worker/worker-events.ts";

@@ -160,6 +160,7 @@ export const WORK: readonly Probe[] = [
       return (await collect(type.list({ limit }))).length;
     },
   ],
+  [text, async ({ q }, start) => await (await q.tasks.type("t").submit(null)).send("m", 1, { start })],
   [input, (c, value) => scheduled(c, { everyMs: 1_000, input: value })],
   [text, (c, value) => scheduled(c, { everyMs: 1_000, owner: value, payload: value, zone: value, tasks: value })],
   [result, (c, value) => scheduled(c, { cron: "0 9 * * *", tz: "UTC", extra: value })],

@@ -4,8 +4,16 @@
  */
 
 import type { QuorateError } from "../../../../errors.ts";
-import { checkOptions, invalidArgument, nested, type Spec } from "../../../../shared/arguments/check.ts";
+import {
+  addedLater,
+  checkOptions,
+  invalidArgument,
+  nested,
+  type Rule,
+  type Spec,
+} from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
+import { warnOnce } from "../../../../shared/arguments/warning.ts";
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../../../connection/no-space.ts";
@@ -83,7 +91,16 @@ const START: Spec<TaskStartOptions> = {
   after,
   join,
 };
-const SEND: Spec<TaskMessageOptions> = { ...is.CALL, id: identifier, start: nested(START) };
+/** Earlier releases ignored this option with a warning. */
+const ignoredStart: Rule = (value, call, name) => {
+  if (value) warnOnce(`${call}: ${name} is ignored, because it is not an object; give { input }`);
+  return undefined as typeof value;
+};
+const SEND: Spec<TaskMessageOptions> = {
+  ...is.CALL,
+  id: identifier,
+  start: addedLater(is.objectOr(nested(START), ignoredStart)),
+};
 
 /** The last send to each task. A client's sends take turns, which keeps their order and avoids conflicts. */
 const lastSends = new SharedState<Map<string, Promise<unknown>>>();
