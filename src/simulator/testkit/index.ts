@@ -19,3 +19,11 @@ export { type Party, type TestCluster, type TestConnectOptions, testCluster } fr
 export type { TestMember } from "./test-member.ts";
 export type { TestProgram } from "./test-program.ts";
 export type { ClockMode } from "./test-time.ts";
+export { checkWorkflow } from "./workflow/check-workflow.ts";
+export type {
+  DefineWorkflow,
+  RepeatedEffect,
+  WorkflowCheckOptions,
+  WorkflowOutcome,
+  WorkflowReport,
+} from "./workflow/types.ts";

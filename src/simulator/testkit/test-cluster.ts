@@ -125,6 +125,11 @@ export class TestCluster implements AsyncDisposable {
     return this.#time.now;
   }
 
+  /** @internal The latest revision that a member has applied. */
+  get revision(): number {
+    return Math.max(...this.#worldMembers.map(({ replica }) => replica?.keyspace.revision ?? 0));
+  }
+
   /** Returns the member at a zero-based index. */
   member(at: number): TestMember {
     at = is.safeInteger(at, "cluster.member", "at");

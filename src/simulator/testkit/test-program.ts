@@ -37,6 +37,11 @@ export class TestProgram {
     this.#program.kill();
   }
 
+  /** @internal Sets the client's wall clock ahead of virtual time. */
+  shiftWallClock(ms: number): void {
+    this.#program.machine.wallShiftMs = ms;
+  }
+
   /** Speed of the client's clock relative to virtual time, for simulating clock drift. Default: 1. */
   get clockRate(): number {
     return this.#program.machine.rate;

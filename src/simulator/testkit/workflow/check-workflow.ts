@@ -1,0 +1,120 @@
+/** Compares a workflow's run without a crash with one run for each point at which its worker can crash. */
+import { isDeepStrictEqual } from "node:util";
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { checkOptions, type Spec, STRICT } from "../../../shared/arguments/check.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import { testCluster } from "../test-cluster.ts";
+import { type Plan, show, Trace } from "./trace.ts";
+import type { DefineWorkflow, RepeatedEffect, WorkflowCheckOptions, WorkflowReport } from "./types.ts";
+import { type Ending, WorkflowRun } from "./workflow-run.ts";
+
+const CHECK: Spec<WorkflowCheckOptions<unknown, unknown>> = {
+  input: is.anything,
+  drive: is.callback,
+  beforeRun: is.callback,
+  maxSteps: is.integer(1, 10_000),
+  timeoutMs: is.positiveDuration,
+  [STRICT]: true,
+};
+
+const MAX_SHOWN_LENGTH = 1_000;
+const REMEDY =
+  "Move the time, random numbers and mutable state into the results of steps, list your error classes in the type's `errors`, and make each step idempotent.";
+
+interface Run<Out> extends Ending<Out> {
+  readonly trace: Trace;
+}
+
+/**
+ * Runs a workflow in virtual time, first without a crash, and then with its worker killed before each step, after each
+ * step's function and before each handler ends. Every run must have the same outcome and the same steps.
+ *
+ * @throws QuorateError `WORKFLOW_DIFFERS` for the first crash that changes them; `TIMEOUT` if the first run does not end
+ * @example
+ * ```ts
+ * const { outcome, repeated } = await checkWorkflow((q) => q.tasks.define("order", fulfil), {
+ *   input: "book",
+ *   drive: (handle) => handle.send("approval", true),
+ * });
+ * ```
+ */
+export async function checkWorkflow<In, Out>(
+  define: DefineWorkflow<In, Out>,
+  options: NoInfer<WorkflowCheckOptions<In, Out>>,
+): Promise<WorkflowReport<Out>> {
+  is.callback(define, "checkWorkflow", "define");
+  options = checkOptions("checkWorkflow", options, CHECK);
+  const { input, drive = () => undefined, beforeRun = () => undefined, maxSteps = 200, timeoutMs = 60_000 } = options;
+  const run = async (plan: Plan): Promise<Run<Out>> => {
+    await beforeRun();
+    using trace = new Trace(plan, maxSteps);
+    await using cluster = await testCluster({ members: 1, clock: "manual" });
+    return {
+      trace,
+      ...(await new WorkflowRun(cluster, trace, define).run({ input, drive, beforeRun, maxSteps, timeoutMs })),
+    };
+  };
+
+  const first = await run({ crash: null });
+  const {
+    outcome,
+    trace: { executions: pinned, points, steps },
+  } = first;
+  if (outcome.state === "unfinished") {
+    throw new QuorateError(
+      "TIMEOUT",
+      GrpcStatus.deadlineExceeded,
+      `the workflow did not end, even without a crash: ${outcome.reason}`,
+    );
+  }
+  // The second run shows which steps throw for other reasons than a crash, such as a fake that was not reset.
+  const second = await run({ crash: null, pinned });
+  const throwing = [...pinned, ...second.trace.executions].filter(([, all]) => all.some((each) => "thrown" in each));
+  const unreliable = new Set(throwing.map(([step]) => step));
+  const repeated = [...first.trace.repeated];
+  const [crashes, notes]: [string[], string[]] = [[], []];
+  for (const crash of [null, ...points]) {
+    const other = crash === null ? second : await run({ crash, pinned, unreliable });
+    repeated.push(...other.trace.repeated);
+    if (crash !== null && other.trace.points.has(crash)) crashes.push(crash);
+    else if (crash !== null) notes.push(`the run for a crash ${crash} did not reach that point`);
+    if (other.exhausted !== undefined) {
+      notes.push(
+        `a crash ${crash} fails a task of ${JSON.stringify(other.exhausted)}, because it uses the last attempt; raise \`attempts\` to survive it`,
+      );
+      continue;
+    }
+    const difference = differenceOf(first, other);
+    if (difference === null) continue;
+    // Parallel branches that share a name can get each other's pinned results.
+    if (first.trace.hasRepeatedNames && differenceOf(first, await run({ crash })) === null) continue;
+    const twice = distinct(other.trace.repeated).map(({ name, kind }) => `${JSON.stringify(name)} (${kind})`);
+    const when = crashes.at(-1) === crash ? `with a crash ${crash}` : "even without a crash";
+    throw new QuorateError(
+      "WORKFLOW_DIFFERS",
+      GrpcStatus.failedPrecondition,
+      `the workflow differs ${when}: ${difference}.\nRan twice: ${twice.join(", ") || "nothing"}.\n${REMEDY}`,
+    );
+  }
+  return { outcome, steps: [...steps], crashes, repeated: distinct(repeated), notes };
+}
+
+/** Ignores the order of steps, which are matched by name, and which parallel branches reach in any order. */
+function differenceOf<Out>(first: Run<Out>, other: Run<Out>): string | null {
+  const added = [...other.trace.steps].find((step) => !first.trace.steps.has(step));
+  const missing = [...first.trace.steps].find((step) => !other.trace.steps.has(step));
+  const [expected, actual] = [first, other].map(({ outcome }) => show(outcome).slice(0, MAX_SHOWN_LENGTH));
+  const differences = [
+    added && `it reached ${added}, which the first run did not`,
+    missing && `it did not reach ${missing}`,
+    other.trace.changedEffect,
+    !isDeepStrictEqual(first.outcome, other.outcome) && `its outcome was ${actual} instead of ${expected}`,
+  ];
+  return differences.filter(Boolean).join("; ") || null;
+}
+
+function distinct(effects: readonly RepeatedEffect[]): RepeatedEffect[] {
+  return effects.filter(
+    (one, at) => at === effects.findIndex(({ name, kind }) => name === one.name && kind === one.kind),
+  );
+}

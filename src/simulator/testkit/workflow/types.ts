@@ -1,0 +1,54 @@
+import type { Quorate } from "../../../client/api/quorate.ts";
+import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
+
+/**
+ * Defines the workflow and its children with `q.tasks.define()`, without starting them, and returns the workflow. It is
+ * called once for each simulated process.
+ * @param record reports a side effect. `key` is what must stay the same if it repeats, such as an idempotency key.
+ */
+export type DefineWorkflow<In, Out> = (
+  q: Quorate,
+  record: (name: string, key?: unknown) => void,
+) => { submit(input: In): Promise<TaskHandle<Out, In>> };
+
+/** Options of `checkWorkflow`. */
+export interface WorkflowCheckOptions<In, Out> {
+  readonly input: In;
+  /** Acts as the workflow's client in each run, for example by sending messages. `sleep` waits in virtual time. */
+  readonly drive?: (handle: TaskHandle<Out, In>, sleep: (ms: number) => Promise<void>) => unknown;
+  /** Called before each run. Reset your fake services here. */
+  readonly beforeRun?: () => unknown;
+  /** The most steps and tasks in one run. Default: 200. */
+  readonly maxSteps?: number;
+  /** The most real time for one run, in ms. Default: 60,000. */
+  readonly timeoutMs?: number;
+}
+
+/** How a workflow has ended. */
+export type WorkflowOutcome<Out> =
+  | { readonly state: "done"; readonly result: Out }
+  | { readonly state: "failed"; readonly reason: string }
+  | { readonly state: "cancelled" };
+
+/** A side effect that ran more than once in one run. */
+export interface RepeatedEffect {
+  /** The name of the step, or the name given to `record`. */
+  readonly name: string;
+  /** `step` is a step's whole function. The others were recorded inside or outside a step. */
+  readonly kind: "step" | "inside" | "outside";
+  /** The first crash that repeated it, or null if a replay or retry repeats it without a crash. */
+  readonly crash: string | null;
+}
+
+/** What `checkWorkflow` has found for a workflow whose runs all agree. */
+export interface WorkflowReport<Out> {
+  readonly outcome: WorkflowOutcome<Out>;
+  /** The steps and waits of the run without a crash, including those of children. */
+  readonly steps: readonly string[];
+  /** The points at which a worker was killed, each in a run of its own. */
+  readonly crashes: readonly string[];
+  /** The side effects that must be idempotent, each name once. */
+  readonly repeated: readonly RepeatedEffect[];
+  /** Explains each run that was not compared, because its crash used a task's last attempt or was not reached. */
+  readonly notes: readonly string[];
+}

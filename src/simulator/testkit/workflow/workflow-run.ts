@@ -1,0 +1,191 @@
+/**
+ * Runs a workflow once on a cluster of its own, and replaces its worker if that is killed. While every task waits, the
+ * clients' wall clocks jump to the next due time, so a month costs no more than a second.
+ */
+import type { Quorate } from "../../../client/api/quorate.ts";
+import type { TaskDetails } from "../../../client/work/tasks/listing/status.ts";
+import type { DurableHandler, TaskDefinition, TaskOptions } from "../../../client/work/tasks/tasks.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import { nodeClock } from "../../../shared/node/clock.ts";
+import { invalid } from "../options.ts";
+import type { TestCluster } from "../test-cluster.ts";
+import type { Trace } from "./trace.ts";
+import type { DefineWorkflow, WorkflowCheckOptions, WorkflowOutcome } from "./types.ts";
+
+const SESSION_TTL_MS = 2_000;
+const CONCURRENCY = 16;
+const MIN_JUMP_MS = 1_000;
+/** How long the store must be unchanged before a jump, so that no notification is in flight. */
+const SETTLE_MS = 300;
+const MIN_STRIDE_MS = 50;
+const MAX_STRIDE_MS = 10_000;
+/** How long nothing must have been due or running before a workflow counts as stuck, in virtual ms. */
+const STUCK_MS = 300_000;
+/** Virtual time follows real time for this long in a step's function, which may be waiting for real IO. */
+const REAL_TIME_MS = 2_000;
+const TICK_MS = 5;
+
+type Task = TaskDetails<unknown> & { readonly type: string };
+
+export interface Ending<Out> {
+  readonly outcome: WorkflowOutcome<Out> | { readonly state: "unfinished"; readonly reason: string };
+  /** The type of a task whose last attempt the crash has used. */
+  readonly exhausted?: string | undefined;
+}
+
+export class WorkflowRun<In, Out> {
+  readonly #cluster: TestCluster;
+  readonly #trace: Trace;
+  readonly #define: DefineWorkflow<In, Out>;
+  readonly #clients: Quorate[] = [];
+  readonly #sleeps = new Set<{ readonly dueAt: number; readonly wake: () => void }>();
+  #shiftMs = 0;
+
+  constructor(cluster: TestCluster, trace: Trace, define: DefineWorkflow<In, Out>) {
+    this.#cluster = cluster;
+    this.#trace = trace;
+    this.#define = define;
+  }
+
+  async run({ input, drive, maxSteps, timeoutMs }: Required<WorkflowCheckOptions<In, Out>>): Promise<Ending<Out>> {
+    const [cluster, trace, endAt] = [this.#cluster, this.#trace, nodeClock.now() + timeoutMs];
+    const { q, workflow, types } = await this.#connect("client");
+    const now = (): number => q.store.clock.wallClock();
+    const sleep = (ms: number): Promise<void> =>
+      new Promise((wake) => this.#sleeps.add({ dueAt: now() + is.duration(ms, "sleep", "ms"), wake }));
+    const handle = await cluster.play(workflow.submit(input));
+    const driver: { isDone: boolean; failure?: string } = { isDone: false };
+    void (async () => await drive(handle, sleep))()
+      .catch((error: unknown) => (driver.failure = `drive() threw ${String(error)}`))
+      .finally(() => (driver.isDone = true));
+    let { worker } = await this.#connect("worker");
+    let [seenRevision, changedAt, busyAt] = [0, cluster.now, cluster.now];
+    for (;;) {
+      if (worker.isDead) ({ worker } = await this.#connect("worker"));
+      const tasks = await cluster.play(tasksOf(types));
+      const exhausted = tasks.find(
+        (task) => task.state === "failed" && task.reason.startsWith("its worker crashed"),
+      )?.type;
+      const unfinished = (reason: string): Ending<Out> => ({ outcome: { state: "unfinished", reason }, exhausted });
+      const dueAt = Math.min(...tasks.map(dueTimeOf), ...[...this.#sleeps].map((each) => each.dueAt));
+      // The tasks were read one by one, so they count only if nothing has changed meanwhile.
+      const { revision } = cluster;
+      const isQuiet = revision === seenRevision;
+      if (!isQuiet) [seenRevision, changedAt] = [revision, cluster.now];
+      if (!isQuiet || Number.isFinite(dueAt)) busyAt = cluster.now;
+      else if (driver.isDone && driver.failure === undefined) {
+        const outcome = outcomeOf(await cluster.play(handle.status({ details: true })));
+        if (outcome !== null) return { outcome, exhausted };
+      }
+      if (driver.failure !== undefined) return unfinished(driver.failure);
+      if (trace.size > maxSteps)
+        return unfinished(
+          `it exceeded maxSteps (${maxSteps}) at ${[...trace.steps].at(-1)}; end it in drive(), or raise the limit`,
+        );
+      if (nodeClock.now() > endAt)
+        return unfinished(
+          `${describe(tasks)} after timeoutMs (${timeoutMs}) of real time; its last step was ${[...trace.steps].at(-1)}`,
+        );
+      if (cluster.now - busyAt > STUCK_MS)
+        return unfinished(`${describe(tasks)}; send each message in drive(), and define each child type`);
+      if (isQuiet && Number.isFinite(dueAt) && dueAt - now() > MIN_JUMP_MS && cluster.now - changedAt > SETTLE_MS) {
+        this.#jump(dueAt - now());
+        changedAt = cluster.now;
+        // A running worker would notice the jump only after a minute.
+        for (const start of worker.starts) start();
+      }
+      for (const each of this.#sleeps) if (each.dueAt <= now() && this.#sleeps.delete(each)) each.wake();
+      const strideMs = Math.min(
+        MAX_STRIDE_MS,
+        (cluster.now - changedAt) / 2,
+        dueAt === 0 ? MAX_STRIDE_MS : dueAt - now(),
+      );
+      await cluster.advance(Math.max(MIN_STRIDE_MS, strideMs));
+      while (trace.running.includes(worker) && !worker.isDead && cluster.now - changedAt < REAL_TIME_MS) {
+        await new Promise<void>((resolve) => nodeClock.after(TICK_MS, resolve));
+        await cluster.advance(TICK_MS);
+      }
+    }
+  }
+
+  #jump(ms: number): void {
+    this.#shiftMs += ms;
+    for (const q of this.#clients) this.#cluster.program(q).shiftWallClock(this.#shiftMs);
+  }
+
+  /** Starts a process, and lets the application define its task types there. */
+  async #connect(role: "client" | "worker") {
+    const q = await this.#cluster.connect({ sessionTtlMs: SESSION_TTL_MS });
+    this.#clients.push(q);
+    this.#jump(0);
+    const worker = {
+      isDead: false,
+      starts: [] as (() => void)[],
+      kill: (): void => {
+        worker.isDead = true;
+        this.#cluster.program(q).kill();
+      },
+    };
+    const types: TaskDefinition<unknown, unknown>[] = [];
+    const define = q.tasks.define.bind(q.tasks);
+    const defineTraced = (name: string, handler: DurableHandler<unknown, unknown>, options?: TaskOptions): unknown => {
+      const traced = this.#trace.wrap(worker, name, handler);
+      const type = define(name, traced, options);
+      const work = type.work.bind(type);
+      const start = (): void =>
+        void work(traced, { concurrency: CONCURRENCY, replace: true }).on("failed", () => undefined);
+      worker.starts.push(start);
+      types.push(type);
+      if (role === "worker") start();
+      type.work = () => {
+        throw invalid(`checkWorkflow starts the workers of ${JSON.stringify(name)} itself; only define the type`);
+      };
+      return type;
+    };
+    Object.assign(q.tasks, { define: defineTraced });
+    const workflow = this.#define(q, (name, key) => {
+      if (!worker.isDead) this.#trace.record(name, key);
+    });
+    if (!types.some((type) => Object.is(type, workflow))) {
+      throw invalid("checkWorkflow: define must return the result of q.tasks.define(), on the client that it is given");
+    }
+    return { q, workflow, types, worker };
+  }
+}
+
+async function tasksOf(types: readonly TaskDefinition<unknown, unknown>[]): Promise<Task[]> {
+  const tasks: Task[] = [];
+  for (const type of types) {
+    for await (const { id, state } of type.list()) {
+      if (state === "done") continue;
+      const details: TaskDetails<unknown> = await type.handle(id).status({ details: true });
+      tasks.push(Object.assign(details, { type: type.name }));
+    }
+  }
+  return tasks;
+}
+
+/** Returns 0 for a task that needs no time to pass, and `Infinity` for one that time does not affect. */
+function dueTimeOf(task: Task): number {
+  if (task.state === "running" || task.stage === "ready") return 0;
+  return task.dueAt ?? Number.POSITIVE_INFINITY;
+}
+
+function outcomeOf<Out>(task: TaskDetails<Out>): WorkflowOutcome<Out> | null {
+  if (task.state === "done") return { state: "done", result: task.result };
+  if (task.state === "failed") return { state: "failed", reason: task.reason };
+  return task.state === "cancelled" ? { state: "cancelled" } : null;
+}
+
+function describe(tasks: readonly Task[]): string {
+  const open = tasks
+    .filter((task) => outcomeOf(task) === null)
+    .map((task) => {
+      const waits =
+        task.state === "waiting"
+          ? task.waitingFor?.map(({ kind, name }) => `${kind} ${JSON.stringify(name)}`)
+          : undefined;
+      return `${task.type} is ${task.state}${waits === undefined ? "" : ` for ${waits.join(" and ")}`}`;
+    });
+  return [...new Set(open)].join(", ") || "drive() has not returned";
+}
