@@ -27,7 +27,7 @@ export const CONTENTS = [
       {
         label: "Background jobs",
         items: [
-          ...guides("tasks", "steps", "managing-tasks", "workers", "schedules"),
+          ...guides("tasks", "steps", "workflow-state", "workflow-lifecycle", "managing-tasks", "workers", "schedules"),
           ["Codecs", "docs/guide/codecs.md"],
         ],
       },

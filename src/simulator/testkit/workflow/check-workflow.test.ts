@@ -128,3 +128,30 @@ test("refuses a definition that it cannot trace", async () => {
     /only define the type/,
   );
 });
+
+test("passes instanceof on a listed class", async () => {
+  const { steps } = await check(branchOnClass, {}, { errors: [Declined] });
+  assert.equal(steps.at(-1), 'step "notify" of job(1)');
+});
+
+test("passes a step with retries and a long backoff in a race", async () => {
+  let calls = 0;
+  const handler = (task) =>
+    task.race([
+      task.receive("stop"),
+      task.step("flaky", () => (++calls < 2 ? decline() : calls), { retry: () => DAY }),
+    ]);
+  const { outcome, notes } = await check(handler, { beforeRun: () => (calls = 0) });
+  assert.deepEqual([outcome.result, notes], [2, []]);
+});
+
+test("crashes around a continuation and a cleanup step", async () => {
+  const handler = async (round, task) => {
+    if (round === 1) await task.continueWith(2);
+    task.onCancel("undo", () => undefined);
+    await task.receive("never");
+  };
+  const drive = (handle, sleep) => sleep(DAY).then(() => handle.cancel());
+  const { outcome, repeated, notes } = await checkWorkflow((q) => q.tasks.define("job", handler), { input: 1, drive });
+  assert.deepEqual([outcome.state, repeated.map(({ name }) => name), notes], ["cancelled", ["undo"], []]);
+});
