@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { checkWorkflow } from "../index.ts";
@@ -154,4 +155,10 @@ test("crashes around a continuation and a cleanup step", async () => {
   const drive = (handle, sleep) => sleep(DAY).then(() => handle.cancel());
   const { outcome, repeated, notes } = await checkWorkflow((q) => q.tasks.define("job", handler), { input: 1, drive });
   assert.deepEqual([outcome.state, repeated.map(({ name }) => name), notes], ["cancelled", ["undo"], []]);
+});
+
+test("keeps the process alive while a step waits for its timeout", async () => {
+  const hang = ({ signal }) => once(signal, "abort");
+  const { outcome } = await check((task) => task.step("a", hang, { timeoutMs: 200 }).catch(({ code }) => code));
+  assert.equal(outcome.result, "TIMEOUT");
 });

@@ -102,7 +102,7 @@ export class WorkflowRun<In, Out> {
       );
       await cluster.advance(Math.max(MIN_STRIDE_MS, strideMs));
       while (trace.running.includes(worker) && !worker.isDead && cluster.now - changedAt < REAL_TIME_MS) {
-        await new Promise<void>((resolve) => nodeClock.after(TICK_MS, resolve));
+        await new Promise<void>((resolve) => nodeClock.after(TICK_MS, resolve, true));
         await cluster.advance(TICK_MS);
       }
     }
