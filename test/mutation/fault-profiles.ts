@@ -17,6 +17,7 @@ import {
   type RecipeName,
   type RecipePlan,
 } from "../../src/simulator/cluster/plan/recipe-plan.ts";
+import { SCENARIOS, type ScenarioName } from "../../src/simulator/cluster/plan/steps-plan.ts";
 import type { TransactionName } from "../../src/simulator/cluster/plan/transaction-plan.ts";
 import type { WorkName } from "../../src/simulator/cluster/plan/work-plan.ts";
 import type { OperationMix, WorkloadPlan } from "../../src/simulator/cluster/plan/workload-plan.ts";
@@ -62,6 +63,7 @@ export type ProfileName =
   | "busy sagas"
   | "three-phase"
   | "steps"
+  | `scenario ${ScenarioName}`
   | "paused workflows"
   | "task features"
   | "cancelled workflows"
@@ -433,7 +435,11 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "busy transfers": busyTransactionProfile("transfers"),
   "busy sagas": busyTransactionProfile("sagas"),
   "three-phase": { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, threePhase: true }) },
-  steps: { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, steps: true }) },
+  steps: stepsProfile([]),
+  ...(Object.fromEntries(SCENARIOS.map((name) => [`scenario ${name}`, stepsProfile([name])])) as Record<
+    `scenario ${ScenarioName}`,
+    FaultProfile
+  >),
 
   /** Clients mostly debounce, purge, schedule and transactionally submit tasks. */
   "task features": {
@@ -451,7 +457,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       const plan = drawPlan(seed, { engine: cluster.engine, steps: true, members: 1, faults: [] });
       if (plan.recipes?.steps === undefined) return plan;
       const steps = { ...plan.recipes.steps, atOnce: 5, cancelling: 1, waitMs: 2_000 };
-      return { ...plan, recipes: { ...plan.recipes, thinkMs: 150, steps, faults: [] } };
+      return { ...plan, recipes: { ...plan.recipes, recipes: ["workflows"], thinkMs: 150, steps, faults: [] } };
     },
   },
 
@@ -470,7 +476,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
           amount: 0,
         }),
       );
-      return { ...plan, recipes: { ...plan.recipes, ttlMs: 2_000, holdMs: 600, faults } };
+      return { ...plan, recipes: { ...plan.recipes, recipes: ["workflows"], ttlMs: 2_000, holdMs: 600, faults } };
     },
   },
 
@@ -520,6 +526,18 @@ function migratedLeaders(members: number): FaultProfile {
           patienceMs: 400,
         },
       };
+    },
+  };
+}
+
+/** Returns a profile in which every seed of `--steps` runs these scenarios, or random scripts if there are none. */
+function stepsProfile(scenarios: readonly ScenarioName[]): FaultProfile {
+  return {
+    shape: ({ seed, cluster }) => {
+      const plan = drawPlan(seed, { engine: cluster.engine, steps: true });
+      if (plan.recipes?.steps === undefined) return plan;
+      const recipes = [scenarios.length === 0 ? "workflows" : "scenarios"] as const;
+      return { ...plan, recipes: { ...plan.recipes, recipes, steps: { ...plan.recipes.steps, scenarios } } };
     },
   };
 }

@@ -1,5 +1,6 @@
 /** Tests durable steps on simulated clusters, with fixed seeds. */
 import { test } from "node:test";
+import { SCENARIOS } from "../../src/simulator/cluster/plan/steps-plan.ts";
 import { assertReached, simulate } from "./simulate.ts";
 
 test("durable steps violate no guarantee in a fixed batch of seeds", () => {
@@ -15,5 +16,6 @@ test("durable steps violate no guarantee in a fixed batch of seeds", () => {
     "steps: workflow purged",
     "tasks: debounced input replaced",
     "tasks: transaction committed",
+    ...SCENARIOS.map((name) => `steps: scenario ${name}`),
   ]);
 });

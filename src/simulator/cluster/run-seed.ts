@@ -48,6 +48,9 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
   const workload = new Workload(world);
   const nemesis = new Nemesis(world);
   const recipes = plan.recipes === null ? null : new RecipeRun(world, plan.recipes);
+  const { stackTraceLimit } = Error;
+  // The library stores the stacks of its timeouts, and their paths would make a seed's run depend on the directory.
+  if (plan.recipes?.recipes.includes("scenarios") === true) Error.stackTraceLimit = 0;
   try {
     workload.start();
     nemesis.start();
@@ -67,6 +70,8 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
     if (world.violation === null && recipes === null) checkHistory(world);
   } catch (error) {
     world.violated("no exception", isError(error) ? (error.stack ?? error.message) : String(error));
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
   }
   const { observer } = world;
   const { calls } = observer.recorder;

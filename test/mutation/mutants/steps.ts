@@ -1,4 +1,4 @@
-/** Mutants of durable steps: fencing, replay, messages, children and suspension. */
+/** Mutants of durable steps: fencing, replay, messages, children, suspension and each scenario. */
 import type { Mutant } from "../mutant.ts";
 
 const tasks = "src/client/work/tasks";
@@ -144,6 +144,147 @@ export const steps: readonly Mutant[] = [
         text: '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request })),',
         replacement:
           '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request: request.success.some((op) => op.type === "put") ? request : { ...request, success: request.success.filter((op) => op.type !== "txn") } })),',
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "step-failures-not-stored",
+    description: "A step's failures are not stored, so its attempts start again after a suspension.",
+    source: "the documentation of TaskStepOptions.attempts",
+    profile: "scenario retries",
+    patches: [
+      {
+        file: `${tasks}/steps/step-retries.ts`,
+        text: "{ ...step, dueAt, error }",
+        replacement: "{ ...step, failures: undefined, dueAt, error }",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "step-timeout-only-aborts",
+    description: "A step's timeout only aborts its signal, so a function that ignores the signal is not retried.",
+    source: "the documentation of TaskStepOptions.timeoutMs",
+    profile: "scenario retries",
+    patches: [{ file: `${tasks}/steps/step-functions.ts`, text: "      reject(error);\n", replacement: "" }],
+  },
+  {
+    ...common,
+    name: "suspension-outlasts-deadline",
+    description: "A suspended task is not resumed at its deadline, so it waits forever.",
+    source: "the documentation of TaskOptions.deadlineMs",
+    profile: "scenario deadline",
+    patches: [
+      { file: `${tasks}/worker/claimed-task.ts`, text: "Math.min(dueMs, this.#deadlineAt)", replacement: "dueMs" },
+    ],
+  },
+  {
+    ...common,
+    name: "suspended-task-skips-cleanup",
+    description: "A suspended task is cancelled without a worker, so its cleanup steps never run.",
+    source: "the documentation of WorkflowContext.onCancel",
+    profile: "scenario cleanup",
+    patches: [
+      { file: `${tasks}/changes/cancel.ts`, text: "  if (marker !== undefined) {", replacement: "  if (false) {" },
+    ],
+  },
+  {
+    ...common,
+    name: "continuation-forgets-message-ids",
+    description: "A continuation deletes the IDs of received messages, so a repeated send delivers one twice.",
+    source: "the documentation of WorkflowContext.continueWith",
+    profile: "scenario continuation",
+    patches: [
+      {
+        file: `${tasks}/steps/carry-over.ts`,
+        text: "received.messages - KEPT_MESSAGE_IDS",
+        replacement: "received.messages",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "start-drops-message",
+    description: "A send that starts its task does not write the message, which is acknowledged and lost.",
+    source: "the documentation of TaskMessageOptions.start",
+    profile: "scenario continuation",
+    patches: [{ file: `${tasks}/changes/mailbox.ts`, text: "id: taskId }, writes)", replacement: "id: taskId }, [])" }],
+  },
+  {
+    ...common,
+    name: "continuation-drops-published",
+    description: "A continuation deletes the published values, so a reader sees a value disappear.",
+    source: "the documentation of WorkflowContext.publish",
+    profile: "scenario publish",
+    patches: [
+      {
+        file: `${tasks}/steps/carry-over.ts`,
+        text: "  await trimStreams(log);\n",
+        replacement:
+          "  await trimStreams(log);\n  for (const path of [...log.data.keys()]) if (path.startsWith(OUTPUTS.allPublished)) await log.put(new Map([[path, null]]));\n",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "stream-restarts-offsets",
+    description: "A resumed task ignores the stored end of its stream, and overwrites earlier entries.",
+    source: "the documentation of WorkflowContext.append",
+    profile: "scenario stream",
+    patches: [{ file: `${tasks}/steps/outputs.ts`, text: "headsIn(this.#parts.log.data)", replacement: "new Map()" }],
+  },
+  {
+    ...common,
+    name: "patch-not-stored",
+    description: "A patch marker is not stored, so the replay of a new task takes the old branch.",
+    source: "the documentation of WorkflowContext.patched",
+    profile: "scenario patch",
+    patches: [
+      {
+        file: `${tasks}/steps/step-methods.ts`,
+        text: "    if (stored === undefined) runner.mark(path, String(isPatched));\n",
+        replacement: "",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "child-messages-share-id",
+    description: "A child's handle uses a message's name as its ID, so later messages are dropped as duplicates.",
+    source: "the documentation of ChildHandle.send",
+    profile: "scenario spawn",
+    patches: [
+      { file: `${tasks}/steps/child-calls.ts`, text: "{ id: key, signal }", replacement: "{ id: message, signal }" },
+    ],
+  },
+  {
+    ...common,
+    name: "continuation-frees-held-slot",
+    description:
+      "A continuation gives up its slot despite holdWhileWaiting, so another task of the key runs in between.",
+    source: "the documentation of KeyLimits.holdWhileWaiting",
+    profile: "scenario heldSlot",
+    patches: [
+      {
+        file: `${tasks}/worker/claimed-task.ts`,
+        text: "carried, effects, keepsSlot }",
+        replacement: "carried, effects }",
+      },
+    ],
+  },
+  {
+    ...common,
+    name: "race-loser-runs-again",
+    description:
+      "A replay starts an unfinished step before it knows that the step has lost a race and was compensated.",
+    source: "the documentation of WorkflowContext.race",
+    profile: "scenario race",
+    patches: [
+      {
+        file: `${tasks}/steps/step-retries.ts`,
+        text: "runner.replay.isBehind ? started.startedAt : undefined",
+        replacement: "undefined",
       },
     ],
   },

@@ -3,10 +3,12 @@ import { SeededRandom } from "../../../server/consensus/random.ts";
 import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
 import { pick } from "./pick.ts";
 import type { Plan } from "./plan.ts";
-import type { StepsPlan } from "./steps-plan.ts";
+import { SCENARIOS, type StepsPlan } from "./steps-plan.ts";
 
 /** Larger than the 32 KiB above which an archive or a child's result is written in a separate request. */
 const LARGE_BYTES = 34_000;
+/** Every third seed runs two scenarios instead of random scripts, so any 15 consecutive seeds run them all. */
+const SCENARIO_PERIOD = 3;
 
 /** Steps use only the `Store` interface, so most runs save time with a single member. */
 export function stepsDefaults(seed: number): { readonly members: number; readonly durationMs: number } {
@@ -19,7 +21,10 @@ export function withSteps(plan: Plan): Plan {
   const random = new SeededRandom(plan.seed ^ 0x7374_6570);
   const drawn = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: ["workflows"], maxClients: 3 });
   const maxShiftMs = pick(random, [0, 50, 1_000]);
+  const first = (2 * Math.floor(plan.seed / SCENARIO_PERIOD)) % SCENARIOS.length;
+  const recipes = [plan.seed % SCENARIO_PERIOD === 0 ? "scenarios" : "workflows"] as const;
   const steps: StepsPlan = {
+    scenarios: SCENARIOS.slice(first, first + 2),
     atOnce: pick(random, [2, 3, 5]),
     capacity: pick(random, [1, 2, 4]),
     attempts: pick(random, [1, 2, 4]),
@@ -32,5 +37,8 @@ export function withSteps(plan: Plan): Plan {
     wallShiftsMs: Array.from({ length: drawn.programs }, () => random.between(-1, 1) * maxShiftMs),
   };
   const pace = { thinkMs: pick(random, [150, 300]), holdMs: pick(random, [2, 30, 200]) };
-  return withClientProcesses({ ...plan, cluster: { ...plan.cluster, chunking: false } }, { ...drawn, ...pace, steps });
+  return withClientProcesses(
+    { ...plan, cluster: { ...plan.cluster, chunking: false } },
+    { ...drawn, ...pace, recipes, steps },
+  );
 }

@@ -1,6 +1,23 @@
 /** The plan of the workload for durable steps (`quorate simulate --steps`). */
 
+export const SCENARIOS = [
+  "retries",
+  "deadline",
+  "cleanup",
+  "patch",
+  "heldSlot",
+  "race",
+  "continuation",
+  "spawn",
+  "publish",
+  "stream",
+] as const;
+
+export type ScenarioName = (typeof SCENARIOS)[number];
+
 export interface StepsPlan {
+  /** The fixed workflows that run if the plan has the operation `scenarios`. */
+  readonly scenarios: readonly ScenarioName[];
   /** The most workflows that are unfinished at a time, not counting their children. */
   readonly atOnce: number;
   /** The number of tasks of each type that a worker runs concurrently. */

@@ -1,5 +1,6 @@
 /** Maps the operation names in a plan to their implementations. */
 import type { OperationName } from "../plan/recipe-plan.ts";
+import { useScenarios, workOnScenarios } from "../steps/scenarios/operations.ts";
 import { TASK_TYPES } from "../steps/script.ts";
 import { useWorkflows, workOnWorkflows } from "../steps/workflow-operations.ts";
 import { resumeSagas, useSagas } from "../transactions/saga-operations.ts";
@@ -50,6 +51,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
   transfers: useTransfers,
   sagas: useSagas,
   workflows: useWorkflows,
+  scenarios: useScenarios,
 };
 
 /** The background jobs that run alongside each operation, for as long as the client's incarnation. */
@@ -61,5 +63,6 @@ export const backgroundJobs: { readonly [name in OperationName]?: readonly Backg
   schedules: [runSchedules, workOnTicks],
   transfers: [registerParticipants],
   sagas: [resumeSagas],
+  scenarios: [workOnScenarios],
   workflows: [...TASK_TYPES.map(workOnWorkflows), runSchedules, recoverSubmissions],
 };

@@ -9,6 +9,7 @@ import { transactionCheckers } from "../checkers/transactions/index.ts";
 import { countFeatures, featureCheckers, workCheckers } from "../checkers/work/index.ts";
 import { describeStall } from "../describe-stall.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
+import { checkScenarios } from "../steps/scenarios/operations.ts";
 import { beginOutage, countOutcomes } from "../transactions/majority.ts";
 import { countHandoffs } from "../work/handoffs.ts";
 import type { World } from "../world/world.ts";
@@ -60,7 +61,7 @@ export class RecipeRun {
     await this.#expectEventually("every client makes progress", () => workload.waiting());
     if (this.#world.violation === null && workload.plan.steps !== undefined) {
       await this.#expectEventually("every workflow finishes", () =>
-        workload.steps.unfinished.length === 0 ? [] : ["a workflow is unfinished", ...workload.leftBehind()],
+        workload.steps.isFinished ? [] : ["a workflow is unfinished", ...workload.leftBehind()],
       );
     }
     if (this.#world.violation !== null) return;
@@ -76,6 +77,7 @@ export class RecipeRun {
     if (plan.work !== null || plan.steps !== undefined) countFeatures(work, reference, world.observer.coverage);
     if (plan.steps !== undefined) {
       let violation = checkSteps(this.workload.steps, reference, world.observer.coverage);
+      violation ??= checkScenarios(this.workload.steps.instances, plan.steps, world.observer.coverage);
       for (const checker of featureCheckers) violation ??= checker.check(work, reference);
       return violation === null ? undefined : world.violated(violation.property, violation.message);
     }

@@ -47,7 +47,7 @@ const NESTED_WAIT_QUEUE_KEY = /^(semaphore\/[^/]+\/\/line|double-barrier\/[^/]+\
 /** The keys of messages, their claims and their metadata. None may remain after all work is done. */
 const PENDING_WORK_KEY = /^(queue|task)\/[^/]+\/\/[mkdcsahpz]\//;
 /** The steps, mailboxes, notices, cancellation requests, slots and waiting messages of unfinished workflows. */
-const WORKFLOW_KEY = /^task\/(flow|child)\/\/(steps|g\/[wzl]|[lv])\//;
+const WORKFLOW_KEY = /^task\/(flow|child|scenario-\w+)\/\/(steps|g\/[wzl]|[lv])\//;
 /** The keys of task records. The value shows whether the task has ended. */
 const TASK_RECORD_KEY = /^task\/[^/]+\/\/t\//;
 /**

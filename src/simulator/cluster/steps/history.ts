@@ -1,5 +1,6 @@
 /** The history of the workload for durable steps: what handlers executed and saw, and what clients asked for. */
 import type { EventTime } from "../history.ts";
+import type { ScenarioName } from "../plan/steps-plan.ts";
 import type { WriteOutcome } from "../recipes/history.ts";
 import type { Script, TypeName } from "./script.ts";
 
@@ -100,8 +101,34 @@ export interface Workflow {
   state: "new" | "submitted" | "finished";
 }
 
+export interface Note {
+  readonly text: string;
+  readonly fence: number;
+  /** Virtual time, in ms. */
+  readonly at: number;
+}
+
+/** One top-level task of a scenario. Any client may act on it, so that it finishes although clients crash. */
+export interface Instance {
+  readonly index: number;
+  readonly name: ScenarioName;
+  /** A random number below 12, which selects among the forms of the workflow. */
+  readonly variant: number;
+  readonly createdAt: number;
+  /** Sorted by fencing token, so a paused former holder's notes precede those of its successor. */
+  readonly notes: Note[];
+  /** What clients have seen that the scenario forbids. */
+  readonly problems: string[];
+  /** The scenario's own counter, such as the last message or stream entry that is known to be stored. */
+  position: number;
+  isSubmitted: boolean;
+  /** The result as JSON, or the code and message of the error, and when a client first saw it. */
+  outcome: { readonly text: string; readonly at: number } | null;
+}
+
 export class StepsHistory {
   readonly workflows: Workflow[] = [];
+  readonly instances: Instance[] = [];
   readonly runs: HandlerRun[] = [];
   readonly executions: Execution[] = [];
   /** The names of the incarnations whose clock has been stopped. */
@@ -110,6 +137,10 @@ export class StepsHistory {
 
   constructor(timestamp: () => EventTime) {
     this.timestamp = timestamp;
+  }
+
+  get isFinished(): boolean {
+    return this.unfinished.length === 0 && this.instances.every(({ outcome }) => outcome !== null);
   }
 
   get unfinished(): Workflow[] {

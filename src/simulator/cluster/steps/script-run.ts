@@ -44,7 +44,8 @@ export class ScriptRun {
       await this.#sequence(script);
     } catch (error) {
       const { shared, incarnation } = this.#ctx;
-      if (failureOf(error) === null) shared.reportUnexpected(incarnation, `the handler of ${this.#run.id}`, error);
+      if (failureOf(error) === null && !endsRun(this.#task, error))
+        shared.reportUnexpected(incarnation, `the handler of ${this.#run.id}`, error);
       throw withoutPaths(error);
     }
     return this.#result(this.#run.index);
@@ -66,7 +67,7 @@ export class ScriptRun {
       return await (instruction.kind === "step" ? this.#step(instruction) : this.#call(instruction));
     } catch (error) {
       const failure = failureOf(error);
-      if (instruction.recovery === null || failure === null) throw error;
+      if (instruction.recovery === null || failure === null || endsRun(this.#task, error)) throw error;
       await this.#perform(instruction.recovery);
       return failure;
     }
@@ -107,6 +108,12 @@ export class ScriptRun {
   #result(index: number): FlowResult {
     return { index, ballast: this.#ctx.random.bernoulli(0.15) ? "x".repeat(stepsPlanOf(this.#ctx).ballast) : "" };
   }
+}
+
+/** Whether a call was rejected because the handler's run has ended. */
+export function endsRun({ signal }: Pick<DurableContext, "signal">, error: unknown): boolean {
+  if (!(error instanceof QuorateError) || hasCode(error, "INVALID_ARGUMENT", "MALFORMED")) return false;
+  return error.code === "ABORTED" || hasCode(signal.reason, error.code);
 }
 
 /** A stack is stored, and its paths would make a seed's run depend on the directory. */

@@ -140,20 +140,22 @@ async function retry(ctx: ClientContext, handle: TaskHandle<FlowResult>, { retri
   }
 }
 
-/** Runs a worker. It is replaced only while there are faults, because a new worker could make up for a lost wake-up. */
 export function workOnWorkflows(name: TypeName): BackgroundJob {
-  return async (ctx) => {
-    const { random, shared, incarnation } = ctx;
-    for (;;) {
-      const worker = typesOf(ctx)[name].start({ concurrency: stepsPlanOf(ctx).capacity });
-      // Tasks fail on purpose here. The listener keeps them out of the output.
-      worker.on("failed", () => undefined);
-      worker.ended.catch((error: unknown) => shared.reportUnexpected(incarnation, `the worker of ${name}`, error));
-      await ctx.sleep(MAX_WORKER_LIFETIME_MS);
-      if (shared.faultsEnded) return;
-      await worker.drain({ timeoutMs: random.between(1, MAX_DRAIN_TIMEOUT_MS) }).catch((error: unknown) => {
-        if (!hasCode(error, "TIMEOUT")) throw error;
-      });
-    }
-  };
+  return (ctx) => runWorkers(ctx, typesOf(ctx)[name]);
+}
+
+/** Runs a worker. It is replaced only while there are faults, because a new worker could make up for a lost wake-up. */
+export async function runWorkers<In, Out>(ctx: ClientContext, type: TaskDefinition<In, Out>): Promise<void> {
+  const { random, shared, incarnation } = ctx;
+  for (;;) {
+    const worker = type.start({ concurrency: stepsPlanOf(ctx).capacity });
+    // Tasks fail on purpose here. The listener keeps them out of the output.
+    worker.on("failed", () => undefined);
+    worker.ended.catch((error: unknown) => shared.reportUnexpected(incarnation, `the worker of ${type.name}`, error));
+    await ctx.sleep(MAX_WORKER_LIFETIME_MS);
+    if (shared.faultsEnded) return;
+    await worker.drain({ timeoutMs: random.between(1, MAX_DRAIN_TIMEOUT_MS) }).catch((error: unknown) => {
+      if (!hasCode(error, "TIMEOUT")) throw error;
+    });
+  }
 }
