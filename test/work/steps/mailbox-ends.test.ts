@@ -88,3 +88,12 @@ test("retrying a child warns if its parent has its failure, or is done", async (
   assert.equal(await run(child.retryFailed()), 1);
   assert.match(warnings(), /its parent is done/);
 });
+
+test("a task that is cancelled before it starts lists its messages", async () => {
+  const { q, run, assertClean } = setUp();
+  const handle = await run(q.tasks.type("unserved").submit(null));
+  await run(handle.send("m", 1, { id: "first" }));
+  await run(handle.cancel());
+  assert.equal((await run(handle.status({ details: true }))).pendingMessages[0].id, "first");
+  await assertClean("unserved");
+});

@@ -17,7 +17,6 @@ import type { Queue } from "../queue/queue.ts";
 import type { ExtraOps, MessageLocation, OwnerSendOptions } from "../queue/sender.ts";
 import { submitDebounced } from "./changes/debounced-submit.ts";
 import { namesItself, requireDuplicate, warnAboutCycle } from "./changes/dependency-cycles.ts";
-import { starters } from "./changes/mailbox.ts";
 import { type QueueTimeouts, queueTimeoutsOf } from "./changes/queue-timeouts.ts";
 import { TaskHandle } from "./handle.ts";
 import { locationOf, TASK_HEADER } from "./state/format.ts";
@@ -61,10 +60,11 @@ export class Submitter<In, Out> {
     this.#destination = { system: "quorate", kind: "task", name: type };
     this.#orderedIds = sharedOrderedIds.get(store, type, () => new OrderedIds(store));
     this.#queueTimeouts = queueTimeoutsOf(typeContext);
-    starters.set(typeContext, async (input) => {
-      const stored = await this.storeInput(input as In, "task.send: start");
-      return async (given, success) => !(await this.#submitStored(stored, given, { success })).duplicate;
-    });
+  }
+
+  async prepareSubmit(input: In): ReturnType<TaskTypeContext["prepareSubmit"]> {
+    const stored = await this.storeInput(input, "task.send: start");
+    return async (given, success) => !(await this.#submitStored(stored, given, { success })).duplicate;
   }
 
   async submit(input: In, options: SubmitOptions, extraOps: CommitWith): Promise<TaskHandle<Out, In>> {

@@ -114,6 +114,7 @@ export class TaskType<In, Out, Parsed = In> {
       resultLeases,
       completionWatcherFor,
       otherType: (type) => typeContexts.get(type) ?? new TaskType(services, type, {}).#typeContext,
+      prepareSubmit: (input) => this.#submitter.prepareSubmit(input as In),
       enqueue: (job, submitOptions, submitting) => this.#submitter.enqueue(job, submitOptions, submitting),
     };
     this.#submitter = new Submitter(this.#typeContext, this.#queue, options);

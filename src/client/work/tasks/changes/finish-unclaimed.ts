@@ -26,7 +26,10 @@ export async function finishUnclaimed(
   const lease = await typeContext.resultLeases.lease(ctx);
   const read = await readOpenHistory(typeContext, id, open, ctx, { skipLargeInput: !isFailed });
   // A failed task keeps its messages for a retry, even if it has no steps.
-  const archive = isFailed || open.hasSteps ? await archiveUnclaimed(typeContext, id, isFailed, lease, ctx) : null;
+  const archive =
+    isFailed || open.hasSteps || task.hasMailbox === true
+      ? await archiveUnclaimed(typeContext, id, isFailed, lease, ctx)
+      : null;
   if (archive !== null) await withSteps?.(archive.data);
   const { parent } = open;
   const history: History = { ...read, ...(isFailed ? { blocked: true } : { parent }) };

@@ -63,12 +63,6 @@ export interface TaskMessageSent {
   readonly duplicate: boolean;
 }
 
-/** Validates the input of `start`, and returns a function that submits it. That returns false if the ID is in use. */
-export type Starter = (input: unknown) => Promise<(options: SubmitOptions, success: RequestOp[]) => Promise<boolean>>;
-
-/** Each type's submitter registers here. It depends on the handles, so they cannot import it. */
-export const starters: WeakMap<TaskTypeContext, Starter> = new WeakMap();
-
 interface Outgoing {
   readonly taskId: string;
   readonly name: string;
@@ -127,7 +121,7 @@ export async function sendMessage(
   const previous = last.get(taskId);
   const sending = (async () => {
     const { input, ...submitOptions } = start ?? {};
-    const submit = start && (await starters.get(typeContext)?.(input));
+    const submit = start && (await typeContext.prepareSubmit(input));
     if (previous !== undefined) await ctx.race(previous);
     await checkMessageKeys(typeContext, taskId, { name, id }, ctx);
     const message = { taskId, name, id, value };

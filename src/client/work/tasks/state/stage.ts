@@ -8,6 +8,7 @@ import { DEFAULT_PRIORITY } from "../../queue/sender.ts";
 import { decodeRecord, storedPartition } from "./format.ts";
 import { encodeLimitKey, type TaskKeys } from "./keys.ts";
 import type { OpenRecord, TaskLocation, TaskRecord } from "./record.ts";
+import { PATHS } from "./step-format.ts";
 
 /** The state of a task. */
 export type TaskState = "blocked" | "waiting" | "running" | "done" | "failed" | "cancelled";
@@ -70,6 +71,8 @@ export interface Task {
   readonly blocked?: KeyValue | undefined;
   readonly slot?: KeyValue | undefined;
   readonly cancellation?: KeyValue | undefined;
+  /** Whether it has been sent messages. */
+  readonly hasMailbox?: boolean;
   /** The history of a failed task. */
   readonly history?: KeyValue | undefined;
   /** Comparisons that hold as long as all this is true. A holder needs none besides its claim. */
@@ -145,13 +148,13 @@ export function stageOf(space: KeySpace, id: string, record: TaskRecord, found: 
   return record.reason !== undefined && count !== undefined && !wasHandedBack(count) ? "backingOff" : "delayed";
 }
 
-/** Returns the keys that `storedTask` needs besides the record, at most 11. */
+/** Returns the keys that `storedTask` needs besides the record, at most 12. */
 export function storedKeys(space: KeySpace, id: string, record: TaskRecord): readonly ByteString[] {
   const { keys } = space;
   if (record.state !== "open") return record.state === "failed" ? [keys.history("failed", id)] : [];
   const slot = record.key === undefined ? [] : [keys.slot(encodeLimitKey(record.key), id)];
   const others = [keys.cancellation(id), keys.blocked(id), ...slot, ...messageKeys(space, id, record).keys()];
-  return [...new Set([...stageKeys(space, id, record), ...others])];
+  return [...new Set([...stageKeys(space, id, record), ...others, keys.steps(id) + PATHS.totals])];
 }
 
 /**
@@ -177,6 +180,7 @@ export function storedTask(space: KeySpace, id: string, recordKv: KeyValue, foun
     message: found.get(key ?? ""),
     blocked: found.get(keys.blocked(id)),
     slot: record.key === undefined ? undefined : found.get(keys.slot(encodeLimitKey(record.key), id)),
+    hasMailbox: found.has(keys.steps(id) + PATHS.totals),
     cancellation: found.get(keys.cancellation(id)),
     unchanged,
   };

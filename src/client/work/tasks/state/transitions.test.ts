@@ -110,7 +110,7 @@ function read({ kvs, now }) {
   if (kv === undefined) return absentTask(space, ID);
   const { record } = storedTask(space, ID, kv, new Map(), now);
   const wanted = storedKeys(space, ID, record);
-  assert.ok(wanted.length <= 11);
+  assert.ok(wanted.length <= 12);
   return storedTask(space, ID, kv, new Map([...kvs].filter(([key]) => wanted.includes(key))), now);
 }
 

@@ -13,8 +13,8 @@ import type { TaskTypeContext } from "./type-context.ts";
 
 /** The most tasks that `changeTasks` accepts. Their records fit in one response. */
 export const TASKS_PER_CHANGE = 64;
-/** A task takes up to 12 reads, and etcd allows 128 operations in a transaction. */
-const TASKS_PER_READ = 10;
+/** A task takes up to 13 reads, and etcd allows 128 operations in a transaction. */
+const TASKS_PER_READ = 9;
 
 /** Returns how to change a task, or null to leave it as it is. */
 export type TaskChange = (task: StoredTask) => Promise<Change | null> | Change | null;

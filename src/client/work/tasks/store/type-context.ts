@@ -23,6 +23,10 @@ export interface TaskTypeContext {
   readonly completionWatcherFor: (type: string) => CompletionWatcher;
   /** Returns the context of any task type, with the options that this client has given it. */
   readonly otherType: (type: string) => TaskTypeContext;
+  /** Validates an input. The returned function submits it with other writes, or returns false if its ID is in use. */
+  readonly prepareSubmit: (
+    input: unknown,
+  ) => Promise<(options: SubmitOptions, success: ExtraOps["success"]) => Promise<boolean>>;
   /** Writes a task's message and open record. Returns false if a comparison failed. */
   readonly enqueue: (job: Job, options: SubmitOptions, submitting: Submitting) => Promise<boolean>;
 }
