@@ -18,7 +18,7 @@ import type { TaskOptions } from "../work/tasks/tasks.ts";
 import type { TaskWorkerOptions } from "../work/tasks/worker/task-worker.ts";
 import type { Quorate } from "./quorate.ts";
 
-/** A task handler with any input, result and checkpoint type. To use steps, declare its context as `DurableContext`. */
+/** A task handler with any input, result and checkpoint type. To use steps, declare its context as `WorkflowContext`. */
 export type AnyTaskHandler = {
   // A method's parameters are bivariant, so a handler may ask for more, and programs can still call one with a `TaskContext`.
   // oxlint-disable-next-line typescript/no-explicit-any -- only `any` is compatible with every checkpoint type in both directions

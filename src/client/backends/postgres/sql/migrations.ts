@@ -31,6 +31,21 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
   ],
   // Adds the steps `insert` and `deleteKey`, and avoids full scans. Clients of version 1 can use these functions too.
   [readFunctions, writeFunctions, guardFunctions, finishVersion2],
+  // Clients of versions 1 and 2 keep running during and after this migration.
+  [
+    // Commits.
+
+    // Notifications.
+
+    // Bounded writes.
+
+    // The application's transactions.
+
+    // Views.
+
+    // Last, because it covers the objects above.
+    finishVersion3,
+  ],
 ];
 
 function finishVersion2({ id: s }: Schema): string {
@@ -38,6 +53,12 @@ function finishVersion2({ id: s }: Schema): string {
 -- The first caller on a connection decides the plan for all others, and not every caller pins its plans.
 ALTER FUNCTION ${s}.head SET enable_seqscan = off;
 UPDATE ${s}.meta SET version = 2 WHERE true;
+`;
+}
+
+function finishVersion3({ id: s }: Schema): string {
+  return `
+UPDATE ${s}.meta SET version = 3 WHERE true;
 `;
 }
 
