@@ -10,7 +10,7 @@ export const BESIDE_QUICK = [
   "src/server/{consensus/failover,persistence/crash,replica/replica,state-machine/watch-hub}.test.ts",
   "src/server/member/access/{passwords,revocation,tokens}.test.ts",
   "src/simulator/cluster/{checkers/linearizability,recipes/run,regressions}.test.ts",
-  "src/simulator/testkit/{idle-time,test-cluster}.test.ts",
+  "src/simulator/testkit/{idle-time,test-cluster,workflow/check-workflow}.test.ts",
   "test/{dashboard/work-routes,examples/snippets,interop/etcd3-npm,nestjs/handlers}.test.ts",
   "test/{embedded/cluster,embedded/fake-timers,embedded/missing-directory,storage/real-disk,telemetry/telemetry}.test.ts",
   "test/work/{attempts,closing,large-results,queue-fairness,queue-options,task-management,task-model/task-model,topic-fairness,topics}.test.ts",

@@ -74,6 +74,7 @@ export const CONTENTS = [
     items: [
       ["Overview", "docs/backends.md"],
       "docs/backends/postgres.md",
+      "docs/backends/postgres-exactly-once.md",
       "docs/backends/postgres-enqueueing.md",
       "docs/backends/postgres-orms.md",
       "docs/backends/redis.md",

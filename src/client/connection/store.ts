@@ -226,6 +226,11 @@ export interface DatabaseServer {
   readonly keyLimit: KeyLimit;
   /** Set by the client, whose task types it needs. */
   inbox?: TaskInbox;
+  /**
+   * Whether an application's transaction has committed the completion at `key`. Returns null if one is still open and
+   * `waits` is false.
+   */
+  hasCommitted?: (key: string, waits: boolean, options: CallOptions) => Promise<boolean | null>;
   /** Like `Store.txn`, but throws `BlockedError` where that would wait for a transaction outside the store. */
   readonly tryTxn: (request: TxnRequest, options?: CallOptions) => Promise<Reply<TxnResult>>;
   status(options?: CallOptions): Promise<DatabaseStatus>;

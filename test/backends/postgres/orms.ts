@@ -46,6 +46,13 @@ export function adapterChecks(transaction) {
     await assert.rejects(q.inTransaction(sqlClient(db)).guard(unlocked), { code: "FAILED_PRECONDITION" });
     await q.kv.delete(unlocked.key);
     await assert.rejects(inTransaction((tx) => tx.guard(unlocked)), { code: "FENCED" });
+    const paying = q.tasks.define("paying", async (_, task) => {
+      const first = await task.step("pay", (step) => inTransaction((tx) => tx.complete(step, "'$1 é")));
+      await inTransaction((tx) => tx.complete(task, [first]));
+      throw new Error("after the commit");
+    });
+    paying.start();
+    assert.deepEqual(await (await paying.submit(null)).result(), ["'$1 é"]);
     const send = () => inTransaction((tx) => tx.send(q.queue("audit"), "'$1 é", { id: "'$1 é" }));
     assert.deepEqual([(await send()).duplicate, (await send()).duplicate], [false, true]);
     assert.equal((await q.queue("audit").consumer().receive())[0].value, "'$1 é");`;

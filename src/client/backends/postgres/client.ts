@@ -1,6 +1,7 @@
 import { Quorate, type QuorateOptions } from "../../api/quorate.ts";
 import { type Capabilities, storeCapabilities } from "../../coordination/capabilities.ts";
 import { DEFAULT_TTL_MS } from "../../session/session.ts";
+import { CompletionTable } from "./completions.ts";
 import { followDurability } from "./connection/durability.ts";
 import { InTransaction } from "./in-transaction.ts";
 import { Enqueuer } from "./inbox/enqueuer.ts";
@@ -30,6 +31,7 @@ export class PostgresQuorate extends Quorate {
     const table = new InboxTable(store.database);
     const mover = new Mover({ store, table, tasks: this.tasks, lifetime: store.lifetime, pollMs: store.pollMs });
     store.databaseServer.inbox = mover;
+    store.databaseServer.hasCommitted = new CompletionTable(store).hasCommitted;
     this.#mover = mover;
     this.#enqueuer = new Enqueuer(store, table, mover);
     this.capabilities = {

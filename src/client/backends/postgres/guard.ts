@@ -25,10 +25,21 @@ const EXPECTED =
 type HeldKey = Pick<Hold, "what" | "key" | "fence" | "session" | "held">;
 
 /** See `InTransaction.guard`. */
-export async function guard(store: PostgresStore, client: SqlClient, held: readonly unknown[]): Promise<void> {
-  try {
+export function guard(store: PostgresStore, client: SqlClient, held: readonly unknown[]): Promise<void> {
+  return failingTransaction(store, client, async () => {
     if (held.length === 0) throw invalidArgument(`tx.guard: an empty guard would allow every write: pass ${EXPECTED}`);
     await lockAndCheck(store, client, held.flatMap(keysOf));
+  });
+}
+
+/** Runs `work`, and keeps the transaction from committing if that throws. */
+export async function failingTransaction(
+  store: PostgresStore,
+  client: SqlClient,
+  work: () => Promise<void>,
+): Promise<void> {
+  try {
+    await work();
   } catch (error) {
     // After any error, COMMIT rolls back. So the transaction is safe even if the application catches this one.
     try {

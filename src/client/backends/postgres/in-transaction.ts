@@ -1,4 +1,5 @@
 /** Operations that take part in the application's own SQL transaction. */
+
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import type { Hold } from "../../coordination/hold.ts";
 import type { MultiHold } from "../../coordination/multi-lock.ts";
@@ -7,8 +8,10 @@ import type { Queue } from "../../work/queue/queue.ts";
 import type { SendOptions, Sent } from "../../work/queue/sender.ts";
 import type { TaskHandle } from "../../work/tasks/handle.ts";
 import type { TaskContext } from "../../work/tasks/steps/attempt-context.ts";
+import type { TaskStepContext } from "../../work/tasks/steps/context.ts";
 import type { SubmitOptions } from "../../work/tasks/store/options.ts";
 import type { TaskType } from "../../work/tasks/task-type.ts";
+import { complete } from "./completions.ts";
 import { guard } from "./guard.ts";
 import type { Enqueuer } from "./inbox/enqueuer.ts";
 import type { SqlClient } from "./sql-client.ts";
@@ -47,6 +50,19 @@ export class InTransaction {
    */
   guard(...held: readonly Guardable[]): Promise<void> {
     return guard(this.#store, this.#client, held);
+  }
+
+  /**
+   * Completes a task or a step with `result` if and only if the transaction commits, so that its SQL takes effect exactly
+   * once. Await it, commit, and then return. After the commit, the function's own return value or error is ignored, and
+   * so are later effects. If this call fails, the transaction cannot commit.
+   * @param context a task handler's context, or the argument of a step's function
+   * @returns `result`
+   * @throws QuorateError the errors of `guard`; `INVALID_ARGUMENT` for a result over 1.3 MB, or a second completion
+   */
+  async complete<Result = undefined>(context: TaskContext | TaskStepContext, result?: Result): Promise<Result> {
+    await complete(this.#store, this.#client, context, result);
+    return result as Result;
   }
 
   /**

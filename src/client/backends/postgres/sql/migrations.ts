@@ -14,6 +14,7 @@ import type { Schema } from "./schema.ts";
 import { smallWriteProcedure } from "./small-write.ts";
 import { sharedFunctions, tables } from "./tables.ts";
 import { readFunctions } from "./transactions.ts";
+import { completionSql } from "./v3/completions.ts";
 import { writeFunctions } from "./writes.ts";
 
 /** Entry n upgrades version n to n + 1, and records that in the table `meta`. */
@@ -40,6 +41,7 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
     // Bounded writes.
 
     // The application's transactions.
+    completionSql,
 
     // Views.
 

@@ -6,11 +6,12 @@
  * A task with steps always gets a request first, because its children are cancelled in other transactions. If the client
  * stops in between, a worker does the rest (`../worker/resumer.ts`), as it does if the holder of a task has died.
  *
- * A task with cleanup steps is not finished here. It returns to the queue, and its next holder does the rest.
+ * A task with cleanup steps, or with an SQL transaction that may have committed, is not finished here.
+ * It returns to the queue, and its next holder does the rest.
  */
 
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
-import { readKeys } from "../../../kv/multi-read.ts";
+import { getPrefixOp, readKeys } from "../../../kv/multi-read.ts";
 import { describeNamed } from "../../../kv/names.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../session/errors.ts";
@@ -138,11 +139,16 @@ async function finishCancelled(
   task: Task,
   ctx: OperationContext,
 ): Promise<Change | null> {
-  const key = typeContext.keys.steps(task.id) + PATHS.cleanups;
-  const mayCleanUp = task.record?.state === "open" && task.record.hasSteps && task.message !== undefined;
-  const marker = mayCleanUp ? (await readKeys(typeContext.store, [key], ctx)).get(key) : undefined;
-  if (marker !== undefined) {
-    if (task.position !== "delay" || decodeCleanups(marker.value).startedAfter !== undefined) return null;
+  const root = typeContext.keys.steps(task.id);
+  const reads = [
+    root + PATHS.cleanups,
+    getPrefixOp(root + PATHS.completions, { keysOnly: true, limit: 1, maxCount: 0 }),
+  ];
+  const mayNeedWorker = task.record?.state === "open" && task.record.hasSteps && task.message !== undefined;
+  const found = mayNeedWorker ? await readKeys(typeContext.store, reads, ctx) : null;
+  if (found !== null && found.size > 0) {
+    const marker = found.get(root + PATHS.cleanups);
+    if (task.position !== "delay" || decodeCleanups(marker?.value).startedAfter !== undefined) return null;
     const [whole] = await readTasks(typeContext, [task.id], true, ctx);
     return whole?.cancellation === undefined ? null : changeOf(typeContext, whole, { type: "wakeForCleanup" });
   }

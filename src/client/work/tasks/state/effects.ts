@@ -11,6 +11,10 @@ export type Effect = readonly [key: ByteString, value: ByteString];
 export class Effects {
   #all: readonly Effect[] = [];
 
+  get all(): readonly Effect[] {
+    return this.#all;
+  }
+
   get operations(): readonly RequestOp[] {
     return this.#all.map(([key, value]) => putOp(key, value));
   }

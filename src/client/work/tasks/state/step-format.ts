@@ -10,6 +10,7 @@
  *     in/c/<child ID>        the outcome of a child, until its step has finished
  *     k/<name>               a marker: what later runs of the handler must know, besides the steps
  *     w/<run>:<calls>        how long to delay a suspension; see `late-work.ts`
+ *     x/<number>             a result that holds if an SQL transaction commits; see `completions.ts`
  *     z/<child ID>           that child's result, if it is large; read only on demand
  *     z/<child ID>/…         its chunks (`../large-value.ts`); they stay when its step finishes with the head as its value
  *
@@ -78,7 +79,7 @@ export const PATHS = {
   largeResults: "z/",
   largeResult: (childId: string): ByteString => `z/${encodeURIComponent(childId)}`,
   childOf: (outcomePath: ByteString): string => decodeURIComponent(outcomePath.slice("in/c/".length)),
-  markers: "k/",
+  completions: "x/",
   /** The output of the schema; see `parsed-input.ts`. */
   input: "k/input",
   /** The number of registered cleanup steps. */
@@ -151,6 +152,17 @@ export interface Message {
   readonly value: ByteString;
 }
 
+/** The result of a step or of its task, pending the commit of the application's transaction. */
+export interface Completion {
+  /** Absent for the task's own result. */
+  readonly step?: Step | undefined;
+  readonly attempt: number;
+  readonly effects: readonly Effect[];
+  /** Only in the archive of a task whose result the store has refused. The database forgets the commit. */
+  readonly isCommitted?: true;
+  readonly value: ByteString;
+}
+
 export interface Totals {
   readonly messages: number;
   readonly bytes: number;
@@ -173,12 +185,12 @@ export function idempotencyKey(step: StepIdentity & Pick<Step, "generation">): s
   return step.generation === undefined ? idOf(step) : `${idOf(step)}:${step.generation}`;
 }
 
-export function encodeItem({ value, ...header }: Step | Message | ChildOutcome | StoredEntry): ByteString {
+export function encodeItem({ value, ...header }: Step | Completion | Message | ChildOutcome | StoredEntry): ByteString {
   return `${encodeJson(header)}\n${value}`;
 }
 
 /** @throws QuorateError `MALFORMED` */
-export function decodeItem<Item extends Step | Message | ChildOutcome | StoredEntry>(
+export function decodeItem<Item extends Step | Completion | Message | ChildOutcome | StoredEntry>(
   path: ByteString,
   stored: ByteString,
 ): Item {

@@ -7,6 +7,7 @@ import type { Effects } from "../state/effects.ts";
 import type { Job, Suspension } from "../state/record.ts";
 import type { Step } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import type { Completions } from "./completions.ts";
 import type { ErrorClasses } from "./error-classes.ts";
 import type { StepLog } from "./step-log.ts";
 import type { StepPromise } from "./step-promise.ts";
@@ -34,6 +35,7 @@ export interface StepRunnerParts {
   readonly typeContext: TaskTypeContext;
   readonly delivery: Delivery<Job>;
   readonly log: StepLog;
+  readonly completions: Completions;
   /** See `SchedulerParts`. */
   readonly resumedAt: number;
   /** The limit key whose only slot the task keeps while it waits. */

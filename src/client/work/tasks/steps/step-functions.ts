@@ -7,6 +7,7 @@ import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { stepTimeout } from "../state/errors.ts";
 import { checkSize } from "../state/record.ts";
 import { idempotencyKey, type Step } from "../state/step-format.ts";
+import { COMPLETE, type Completable, notCommitted } from "./completions.ts";
 import type { StepHost, StepRunnerParts } from "./run-parts.ts";
 import type { StepPromise } from "./step-promise.ts";
 import { bytesOf, type Finish, type StepResults } from "./step-results.ts";
@@ -56,7 +57,7 @@ export class StepFunctions {
     given: StepFunction,
     tracer: StepTracer | null,
   ): Promise<Finish | { readonly thrown: unknown }> {
-    const { typeContext, delivery } = this.#parts;
+    const { typeContext, delivery, completions } = this.#parts;
     const { clock } = typeContext.store;
     const source = {
       step: step.name,
@@ -67,21 +68,44 @@ export class StepFunctions {
     const description = `the result of the step ${JSON.stringify(step.name)}`;
     const [startedAt, ended] = [clock.now(), Promise.withResolvers<void>()];
     this.running.set(promise, ended.promise);
-    let value: Step["value"];
+    let outcome: { readonly value: Step["value"] } | { readonly thrown: unknown } | null = null;
+    const complete: Completable[typeof COMPLETE] = async (result, record) => {
+      const completion = {
+        step,
+        value: typeContext.codec.encodeStep(result, description),
+        effects: scope.effects.slice(),
+      };
+      this.#results.reserve(step.name, bytesOf(completion));
+      await completions.prepare(
+        completion,
+        () => outcome !== null,
+        (key) => record(key, this.#host),
+      );
+    };
     try {
-      const call = (): unknown => this.#call(step, scope, given);
+      const call = (): unknown => this.#call(step, scope, given, complete);
       const result = await (tracer?.run(step, call) ?? call());
       if (snoozeDelayOf(result) !== undefined) throw result;
-      value = typeContext.codec.encodeStep(result, description);
+      outcome = completions.has(step)
+        ? { thrown: notCommitted(step) }
+        : { value: typeContext.codec.encodeStep(result, description) };
     } catch (thrown) {
-      scope.isOver = true;
-      this.#host.effectList.remove(scope.effects);
-      return { thrown };
-    } finally {
-      this.longestMs = Math.max(this.longestMs, clock.now() - startedAt);
-      this.running.delete(promise);
-      ended.resolve();
+      outcome = { thrown };
     }
+    this.longestMs = Math.max(this.longestMs, clock.now() - startedAt);
+    this.running.delete(promise);
+    ended.resolve();
+    if ("thrown" in outcome) {
+      scope.isOver = true;
+      const committed = completions.has(step) ? await completions.resolve(step) : null;
+      this.#host.effectList.remove(scope.effects.slice(committed?.effects.length ?? 0));
+      if (committed === null) return outcome;
+      return {
+        fields: { state: "done", value: committed.value, effects: committed.effects },
+        consumed: [committed.path],
+      };
+    }
+    const { value } = outcome;
     const effects = scope.effects.length === 0 ? undefined : scope.effects.slice();
     const bytes = bytesOf({ value, effects });
     checkSize(bytes, effects === undefined ? description : `${description}, with its effects,`);
@@ -89,11 +113,17 @@ export class StepFunctions {
     return { fields: { state: "done", value, effects }, consumed: [] };
   }
 
-  #call(step: Step, scope: StepScope, { run, timeoutMs = Number.POSITIVE_INFINITY, isCleanup }: StepFunction): unknown {
+  #call(
+    step: Step,
+    scope: StepScope,
+    { run, timeoutMs = Number.POSITIVE_INFINITY, isCleanup }: StepFunction,
+    complete: Completable[typeof COMPLETE],
+  ): unknown {
     const hasTimeout = timeoutMs !== Number.POSITIVE_INFINITY;
     const controller = hasTimeout || isCleanup === true ? new AbortController() : null;
     const owner = controller ?? this.#host;
     const context = {
+      [COMPLETE]: complete,
       key: idempotencyKey(step),
       attempt: (step.failures ?? 0) + 1,
       get signal() {

@@ -120,6 +120,7 @@ export class StepRunner {
   async close(): Promise<void> {
     this.scheduler.stop();
     this.#state = "closed";
+    this.parts.completions.close();
     await Promise.allSettled(this.submissions);
     await this.parts.log.flush();
   }

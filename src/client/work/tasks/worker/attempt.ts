@@ -13,6 +13,7 @@
 
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { HoldScope } from "../../../context/hold-scope.ts";
 import { byteStringOf, type Encoded } from "../../../kv/codec.ts";
@@ -31,6 +32,7 @@ import { cancels } from "../state/format.ts";
 import { checkSize, type Job, type Suspension } from "../state/record.ts";
 import { PATHS } from "../state/step-format.ts";
 import type { TaskGuard } from "../steps/attempt-context.ts";
+import { type RecordCompletion } from "../steps/completions.ts";
 import { type ParsedInput, parseOnce } from "../steps/parsed-input.ts";
 import type { StepHost } from "../steps/run-parts.ts";
 import { StepMethods } from "../steps/step-methods.ts";
@@ -332,6 +334,20 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   encodeResult(value: unknown): ByteString {
     checkSize(this.effectList.bytes, "the set of a task's effects");
     return this.#codec.encodeOutput(value, "the result");
+  }
+
+  /** Like `Completable`, for the task. */
+  async complete(result: unknown, record: RecordCompletion): Promise<void> {
+    if (this.#steps?.functions.scope !== undefined) {
+      throw invalidArgument(
+        "tx.complete: a task cannot be completed inside a step; pass the argument of the step's function",
+      );
+    }
+    const value = this.#codec.encodeStep(result ?? null, "tx.complete: the result");
+    const hasEnded = (): boolean => this.#isOver || this.#task.isCleaningUp;
+    await this.#tracked(
+      this.#task.completions.prepare({ value, effects: this.effectList.all }, hasEnded, (key) => record(key, this)),
+    );
   }
 
   readonly checkpoint = (state: State): Promise<void> => {

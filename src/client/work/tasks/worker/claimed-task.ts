@@ -30,6 +30,7 @@ import type { OptionalKey, Task } from "../state/stage.ts";
 import { PATHS } from "../state/step-format.ts";
 import { toTaskError, withFailure } from "../state/task-error.ts";
 import { prepareContinuation } from "../steps/carry-over.ts";
+import { Completions } from "../steps/completions.ts";
 import type { StepRunnerParts } from "../steps/run-parts.ts";
 import { StepLog } from "../steps/step-log.ts";
 import { joinValue } from "../store/outcome.ts";
@@ -74,6 +75,7 @@ export class ClaimedTask {
   #lastReason: string | undefined;
   /** Null until the task's steps are loaded or used. */
   #log: StepLog | null = null;
+  #completions: Completions | null = null;
   #resumedAt = 0;
   /** Whether `load` has found a cancellation request. It looks only if the task has steps. */
   isCancelled = false;
@@ -194,12 +196,27 @@ export class ClaimedTask {
     return this.attemptsUsed >= this.maxAttempts;
   }
 
+  get completions(): Completions {
+    this.#completions ??= new Completions({
+      typeContext: this.#typeContext,
+      delivery: this.delivery,
+      log: this.#stepLog,
+    });
+    return this.#completions;
+  }
+
+  /** Whether a result depends on an SQL transaction of the application. */
+  get hasCompletions(): boolean {
+    return this.#log !== null && !this.completions.isEmpty;
+  }
+
   stepParts(): StepRunnerParts {
     const { typeContext, errorClasses, perKey } = this.#parts;
     const heldKey = this.keepsSlot && perKey.concurrency === 1 ? this.delivery.value.key : undefined;
     return {
       typeContext,
       heldKey,
+      completions: this.completions,
       errorClasses,
       delivery: this.delivery,
       log: this.#stepLog,

@@ -122,6 +122,7 @@ export class TaskRunner {
     const { id, queueMs } = delivery.value;
     const isLate = !delivery.hasRunBefore && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const checkpoint = await task.load();
+    if (task.hasCompletions && (await this.#settler.completeIfCommitted(task))) return;
     task.isCleaningUp = task.hasCleanups && this.#isCancelled(task);
     const { attemptsUsed, maxAttempts, isCleaningUp } = task;
     const isCancelled = (): boolean => !isCleaningUp && this.#isCancelled(task);

@@ -12,10 +12,13 @@ import { isRefusal } from "../../../session/errors.ts";
 import { handlerRetryDelayMs } from "../../handler-retry.ts";
 import { CLOSED_IN_LAST_ATTEMPT, endsWithin } from "../../shutdown.ts";
 import { completeCancellations } from "../changes/cancel.ts";
+import { Effects } from "../state/effects.ts";
 import { isNonRetryable } from "../state/errors.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import type { FinishedRecord } from "../state/record.ts";
 import { MAX_INLINE_BYTES, type Suspension } from "../state/record.ts";
+import { valueOf } from "../state/step-format.ts";
+import { notCommitted } from "../steps/completions.ts";
 import { warnCleanupFailed } from "../steps/step-warnings.ts";
 import type { Attempt } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
@@ -46,6 +49,10 @@ export class TaskSettler {
   async settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
     const { delivery } = task;
     if (!delivery.held) return;
+    if (task.hasCompletions) {
+      if (outcome.type === "done" && task.completions.has()) outcome = { type: "failed", thrown: notCommitted() };
+      if (await this.completeIfCommitted(task)) return;
+    }
     if (outcome.type === "continued") {
       await attempt.flush();
       await task.continueWith(outcome.input, attempt.effectList);
@@ -53,7 +60,7 @@ export class TaskSettler {
     }
     if (outcome.type === "done") {
       if (task.isCleaningUp) return await this.finish(task, { state: "cancelled" });
-      await this.#complete(task, outcome.result, attempt);
+      await this.#complete(task, outcome.result, attempt.effectList);
       const { type } = this.#parts.typeContext;
       return this.#events.emit("completed", {
         type,
@@ -91,6 +98,20 @@ export class TaskSettler {
     await this.#retryLater(task, thrown);
   }
 
+  /** Resolves the task's completions. Returns true if the application's transaction has completed the task itself. */
+  async completeIfCommitted(task: ClaimedTask): Promise<boolean> {
+    const completion = await task.completions.resolveAll();
+    if (completion === null) return false;
+    const { type, codec } = this.#parts.typeContext;
+    const { attempt, value } = completion;
+    const effects = new Effects();
+    effects.restore(completion.effects);
+    await this.#complete(task, value, effects, attempt);
+    const result = await codec.inspect(valueOf(completion));
+    this.#events.emit("completed", { type, id: task.delivery.value.id, attempt, result });
+    return true;
+  }
+
   /** Finishes a cancelled task, or releases it for a run of its cleanup steps. */
   async cancel(task: ClaimedTask, attempt?: Attempt<unknown>): Promise<void> {
     if (!task.hasCleanups) return await this.finish(task, { state: "cancelled" });
@@ -126,8 +147,8 @@ export class TaskSettler {
     await completeCancellations(typeContext, [id], ctx);
   }
 
-  #complete(task: ClaimedTask, result: ByteString, { effectList: effects }: Attempt<unknown>): Promise<void> {
-    const { attempt, value } = task.delivery;
+  #complete(task: ClaimedTask, result: ByteString, effects: Effects, attempt = task.delivery.attempt): Promise<void> {
+    const { value } = task.delivery;
     if (result.length <= MAX_INLINE_BYTES && notStoredOf(result) === null) {
       const record = { state: "done", result: decodeJson(value.id, result), attempts: attempt } as const;
       return this.finish(task, record, { effects });

@@ -1,0 +1,84 @@
+/** Records completions in the user's transactions, and finds out whether those have committed. */
+import { badValue } from "../../../shared/arguments/check.ts";
+import { Backoff } from "../../connection/backoff.ts";
+import type { CallOptions } from "../../connection/store.ts";
+import { OperationContext } from "../../context/operation-context.ts";
+import { warnIfLasting } from "../../work/retried-errors.ts";
+import { COMPLETE, type Completable, type RecordCompletion } from "../../work/tasks/steps/completions.ts";
+import { Attempt } from "../../work/tasks/worker/attempt.ts";
+import type { Statement } from "./connection/database.ts";
+import { failingTransaction, guard } from "./guard.ts";
+import { COMPLETION, COMPLETIONS_PER_SWEEP } from "./sql/v3/completions.ts";
+import type { SqlClient } from "./sql-client.ts";
+import { guardedKey } from "./store/guards.ts";
+import type { PostgresStore } from "./store/postgres-store.ts";
+
+const STATE: Statement = { name: "completion_state", isProcedure: true, isWrite: false };
+const SWEEP: Statement = { name: "sweep_completions", isProcedure: true, isWrite: false };
+const SWEEP_INTERVAL_MS = 5_000;
+
+/** See `InTransaction.complete`. */
+export function complete(store: PostgresStore, client: SqlClient, context: unknown, result: unknown): Promise<void> {
+  const record: RecordCompletion = async (key, task) => {
+    await guard(store, client, [task]);
+    await client.query(`SELECT ${store.database.schema.id}.complete($1)`, [hexOf(key)]);
+  };
+  return failingTransaction(store, client, async () => {
+    if (context instanceof Attempt) return await context.complete(result, record);
+    if (COMPLETE in Object(context)) return await (context as Completable)[COMPLETE](result, record);
+    throw badValue(
+      context,
+      "tx.complete",
+      "context",
+      "give a task handler's context, or the argument of a step's function",
+    );
+  });
+}
+
+export class CompletionTable {
+  readonly #store: PostgresStore;
+  #isSweeping = false;
+  #hasNewRows = false;
+
+  constructor(store: PostgresStore) {
+    this.#store = store;
+  }
+
+  /** See `DatabaseServer.hasCommitted`. It ends a transaction that stays open for `guardTimeoutMs`. */
+  readonly hasCommitted = async (key: string, waits: boolean, options: CallOptions): Promise<boolean | null> => {
+    const { clock, random, lifetime, guards } = this.#store;
+    using ctx = new OperationContext(clock, options, lifetime);
+    for (const backoff = new Backoff(random, 5, 200); ; await ctx.sleep(backoff.next())) {
+      const state = (await this.#store.call("check of a completion", STATE, [hexOf(key)], options)).body.int();
+      if (state === COMPLETION.committed) void this.#sweep();
+      if (state !== COMPLETION.open) return state === COMPLETION.committed;
+      if (!waits) return null;
+      await guards.onRefused(guardedKey(key, 0), 0, ctx);
+    }
+  };
+
+  /** Deletes the rows of stored results, also those of other clients. It begins at once, so that short-lived workers take part. */
+  async #sweep(): Promise<void> {
+    this.#hasNewRows = true;
+    if (this.#isSweeping) return;
+    this.#isSweeping = true;
+    using idle = new OperationContext(this.#store.clock, {}, this.#store.lifetime);
+    try {
+      for (;;) {
+        const { body } = await this.#store.call("deletion of completions", SWEEP, []);
+        if (body.int() === COMPLETIONS_PER_SWEEP) continue;
+        if (!this.#hasNewRows) return;
+        this.#hasNewRows = false;
+        await idle.sleep(SWEEP_INTERVAL_MS, { background: true });
+      }
+    } catch (error) {
+      warnIfLasting("the PostgreSQL store", "delete the rows of completed transactions", error);
+    } finally {
+      this.#isSweeping = false;
+    }
+  }
+}
+
+function hexOf(key: string): string {
+  return Buffer.from(key, "latin1").toString("hex");
+}

@@ -1,0 +1,125 @@
+/** `tx.complete`: the SQL and the result of a task or a step commit together. */
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { eventually } from "../../support/eventually.ts";
+import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
+import { missing } from "../../support/programs.ts";
+import { application, LEVELS, LIMIT } from "./guard-support.ts";
+
+const never = () => new Promise(() => undefined);
+
+async function completing(app, context, value, level = undefined) {
+  const tx = await app.begin(level);
+  await tx.insert(value);
+  await app.q.inTransaction(tx.client).complete(context, value);
+  return tx;
+}
+
+describe("tx.complete", { skip: missing(POSTGRES), concurrency: 3, timeout: 240_000 }, () => {
+  let server;
+  before(async () => (server = await PostgresServer.start()));
+  after(() => server?.stop());
+
+  for (const kind of ["task", "step"]) {
+    const submit = (q, work, options = {}) => {
+      const handler = (_, task) => (kind === "task" ? work(task, task) : task.step("s", (step) => work(step, task)));
+      const type = q.tasks.define("job", handler, { retry: () => 0, ...options });
+      type.start().on("failed", () => undefined);
+      return type.submit(null, { id: "a" });
+    };
+
+    for (const level of LEVELS) {
+      test(`at ${level}, a ${kind} that throws after its commit is done`, async () => {
+        await using app = await application(server.connectionString);
+        const handle = await submit(app.q, async (context, task) => {
+          task.effect("effect", "x");
+          const tx = await completing(app, context, "paid", level);
+          await app.q.kv.put("unrelated", "is not blocked");
+          await tx.commit();
+          throw new Error("the response was lost");
+        });
+        assert.deepEqual([await handle.result(LIMIT), await app.rows()], ["paid", ["paid"]]);
+        assert.notEqual(await app.q.kv.get("effect"), null);
+        const rows = () => app.pool.query(`SELECT FROM "${app.schema}".completion`);
+        if (level === LEVELS[0])
+          await eventually("the row is deleted", async () => assert.equal((await rows()).rowCount, 0), {
+            withinMs: 30_000,
+          });
+      });
+    }
+
+    test(`a ${kind} that returns without a commit runs again`, async () => {
+      await using app = await application(server.connectionString, { guardTimeoutMs: 1_000 });
+      const handle = await submit(app.q, async (context, { attempt }) => {
+        const tx = await app.begin();
+        await tx.client.query("SAVEPOINT s");
+        await tx.insert(`attempt ${attempt}`);
+        await app.q.inTransaction(tx.client).complete(context, attempt);
+        if (attempt === 1) await tx.client.query("ROLLBACK TO s");
+        if (attempt === 2) await assert.rejects(tx.client.query("SELECT 1 / 0"));
+        if (attempt !== 3) await tx.commit();
+      });
+      assert.deepEqual([await handle.result(LIMIT), await app.rows()], [4, ["attempt 4"]]);
+    });
+
+    test(`a ${kind} can be completed again after a rollback, but not after a commit or its end`, async () => {
+      await using app = await application(server.connectionString);
+      const refusals = [];
+      const refuse = async (context, value) => {
+        const tx = await app.begin();
+        const error = await app.q
+          .inTransaction(tx.client)
+          .complete(context, value)
+          .catch((thrown) => thrown);
+        refusals.push(`${error.code} ${await tx.commit()}`);
+      };
+      let ended;
+      const handle = await submit(app.q, async (context) => {
+        ended = context;
+        await refuse({ key: "not a context" }, 1);
+        await refuse(context, "x".repeat(1_400_000));
+        await (await completing(app, context, "first")).client.query("ROLLBACK");
+        await (await completing(app, context, "second")).commit();
+        await refuse(context, "third");
+      });
+      assert.deepEqual([await handle.result(LIMIT), await app.rows()], ["second", ["second"]]);
+      await refuse(ended, "late");
+      assert.deepEqual(refusals, [...Array(3).fill("INVALID_ARGUMENT ROLLBACK"), "FENCED ROLLBACK"]);
+    });
+
+    for (const isLost of [false, true]) {
+      test(`a cancellation finds the commit of a ${kind} whose worker ${isLost ? "has lost it" : "hangs"}`, async () => {
+        await using app = await application(server.connectionString);
+        const committed = Promise.withResolvers();
+        const handle = await submit(
+          app.q,
+          async (context) => {
+            committed.resolve(await (await completing(app, context, "paid")).commit());
+            await never();
+          },
+          { attempts: 1 },
+        );
+        await committed.promise;
+        await using other = await connect(server.connectionString, {
+          schema: app.schema,
+          connectTimeoutMs: 60_000,
+          ...LIMIT,
+        });
+        if (isLost) {
+          await other.tasks.type("job").pause();
+          for await (const { key } of other.kv.range({ prefix: "task/job//c/" })) await other.kv.delete(key);
+        }
+        await handle.cancel();
+        await submit(other, () => assert.fail("ran again"), { attempts: 1 });
+        await other.tasks.type("job").resume();
+        const outcome = await handle.result(LIMIT).catch(({ code }) => code);
+        const { steps = [] } = await handle.status({ details: true });
+        assert.deepEqual(
+          [outcome, ...steps.map(({ result }) => result)],
+          kind === "task" ? ["paid"] : ["TASK_CANCELLED", "paid"],
+        );
+      });
+    }
+  }
+});
