@@ -233,6 +233,8 @@ export interface DatabaseServer {
   hasCommitted?: (key: string, waits: boolean, options: CallOptions) => Promise<boolean | null>;
   /** Like `Store.txn`, but throws `BlockedError` where that would wait for a transaction outside the store. */
   readonly tryTxn: (request: TxnRequest, options?: CallOptions) => Promise<Reply<TxnResult>>;
+  /** Like `Store.txn`, but has no effect and returns null if it would delete or overwrite enough to delay other writers. */
+  readonly txnIfLight: (request: TxnRequest, options?: CallOptions) => Promise<Reply<TxnResult> | null>;
   status(options?: CallOptions): Promise<DatabaseStatus>;
 }
 

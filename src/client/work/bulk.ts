@@ -86,18 +86,24 @@ export async function* commitEach<Write extends ConditionalWrite>(
   writes: readonly Write[],
   ctx: OperationContext,
 ): AsyncGenerator<readonly [Write, boolean], void, undefined> {
-  for (let from = 0; from < writes.length; ) {
-    const batch = fittingWrites(writes.slice(from, from + WRITES_PER_TXN));
-    from += batch.length;
+  for (let from = 0, size = WRITES_PER_TXN; from < writes.length; ) {
+    const batch = fittingWrites(writes.slice(from, from + size));
     const success = [
       ...batch.map(({ request }): RequestOp => ({ type: "txn", request })),
       ...[...new Set(batch.flatMap(({ wakeKeys = [] }) => wakeKeys))].map((key) => putOp(key, "")),
     ];
-    const { responses } = await ctx.raceWrite("the change", () =>
-      store.txn({ compare: [], success, failure: [] }, ctx.callOptions()),
+    const txn = (batch.length > 1 ? store.databaseServer?.txnIfLight : undefined) ?? store.txn.bind(store);
+    const reply = await ctx.raceWrite("the change", () =>
+      txn({ compare: [], success, failure: [] }, ctx.callOptions()),
     );
+    if (reply === null) {
+      size = Math.ceil(batch.length / 2);
+      continue;
+    }
+    from += batch.length;
+    size = Math.min(WRITES_PER_TXN, size + 1);
     for (const [at, write] of batch.entries()) {
-      const response = responses[at];
+      const response = reply.responses[at];
       yield [write, response?.type === "txn" && response.result.succeeded];
     }
   }

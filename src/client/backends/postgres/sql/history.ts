@@ -5,8 +5,8 @@ import { MAX_PREFIX_BYTES } from "./tables.ts";
 /** `changes` stops at the first revision after this many bytes. */
 const MAX_CHANGES_BYTES = 2 << 20;
 /** Automatic compaction keeps at least this many revisions, and deletes at most this many rows at a time. */
-const MIN_REVISIONS_KEPT = 1_000;
-const MAX_ROWS_COMPACTED = 5_000;
+export const MIN_REVISIONS_KEPT = 1_000;
+export const MAX_ROWS_COMPACTED = 5_000;
 /** Far more than the revisions that an asynchronous standby can miss. */
 const REVISION_BUMP = 1_000_000_000;
 const REVISIONS_PER_SECOND = 100_000;

@@ -2,8 +2,8 @@
 import { PINNED_PLANS, RAISED, type Schema, USE_READ_COMMITTED } from "./schema.ts";
 
 /** One call of `expire_leases` holds the write lock for at most this many leases, and stops after this many keys. */
-const MAX_EXPIRED_LEASES = 64;
-const MAX_EXPIRED_KEYS = 2_000;
+export const MAX_EXPIRED_LEASES = 64;
+export const MAX_EXPIRED_KEYS = 2_000;
 
 export function leaseFunctions({ id: s, writeLock }: Schema): string {
   // Lease responses carry no revision, so they need not wait for other clients' writes to be flushed.

@@ -15,6 +15,9 @@ import { smallWriteProcedure } from "./small-write.ts";
 import { sharedFunctions, tables } from "./tables.ts";
 import { readFunctions } from "./transactions.ts";
 import { completionSql } from "./v3/completions.ts";
+import { boundedDeletions } from "./v3/deletions.ts";
+import { boundedLog } from "./v3/log.ts";
+import { oldSnapshotFunction } from "./v3/old-snapshots.ts";
 import { writeFunctions } from "./writes.ts";
 
 /** Entry n upgrades version n to n + 1, and records that in the table `meta`. */
@@ -39,6 +42,9 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
     // Notifications.
 
     // Bounded writes.
+    boundedLog,
+    boundedDeletions,
+    oldSnapshotFunction,
 
     // The application's transactions.
     completionSql,

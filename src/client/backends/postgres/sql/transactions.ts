@@ -87,8 +87,8 @@ export function readSteps(s: string): string {
 }
 
 export function readFunctions({ id: s }: Schema): string {
-  const encoded = (flags: string): string => `${s}.encode_kv(key, create_revision, mod_revision, version, lease,
-    CASE WHEN ${flags} & ${FLAG.keysOnly} = 0 THEN value ELSE '' END)`;
+  const readUndo = `SELECT coalesce(string_agg(events, '' ORDER BY revision), ''), coalesce(sum(event_count), 0) INTO undo, changed
+    FROM ${s}.log WHERE revision > options[2] AND ${s}.may_contain(prefix, start, range_end);`;
   return `
 -- "test" is 4 * target + operator, with etcd's numbers. A comparison of a missing key's value never holds.
 CREATE OR REPLACE FUNCTION ${s}.holds(test int, number bigint, val bytea, created bigint, modified bigint, version bigint,
@@ -131,56 +131,13 @@ BEGIN
           LIMIT nullif(r.flags >> ${FLAG_BITS}, 0)) counted) END)
       || int4send(page.size::int) || page.kvs, ''), '')
     FROM unnest(branches, keys, ends, flags, limits) WITH ORDINALITY r(branch, start, range_end, flags, max_rows, i),
-    LATERAL (SELECT count(*) AS size, coalesce(string_agg(${encoded("r.flags")}, ''), '') AS kvs
+    LATERAL (SELECT count(*) AS size, coalesce(string_agg(${encoded(s, "r.flags")}, ''), '') AS kvs
       FROM (SELECT * FROM ${s}.kv WHERE key >= r.start AND key < r.range_end ORDER BY key
         LIMIT nullif(r.max_rows, -1)) listed) page
     WHERE taken[r.branch]);
 END $$;
 
--- Reads one range in another order, with filters or at a past revision. The options are the limit, the revision, the
--- sort target, the direction, and the bounds of the modification and create revisions. For a past revision it also
--- returns the later events, which the client undoes, and one more row for each.
-CREATE OR REPLACE FUNCTION ${s}.read_special(i int, start bytea, range_end bytea, flags int, current bigint, options bigint[])
-RETURNS bytea LANGUAGE plpgsql STABLE AS $$
-DECLARE
-  undo bytea := '';
-  changed bigint := 0;
-  max_rows bigint := nullif(options[1], -1);
-  leased bytea[];
-  size int;
-  kvs bytea;
-BEGIN
-  IF options[2] > current THEN
-    RAISE 'future revision' USING ERRCODE = '${RAISED.futureRevision}';
-  ELSIF options[2] > 0 THEN
-    IF options[2] < (SELECT compacted FROM ${s}.meta) THEN RAISE 'compacted' USING ERRCODE = '${RAISED.compacted}'; END IF;
-    SELECT coalesce(string_agg(events, '' ORDER BY revision), ''), coalesce(sum(event_count), 0) INTO undo, changed
-    FROM ${s}.log WHERE revision > options[2] AND ${s}.may_contain(prefix, start, range_end);
-    IF max_rows > 0 THEN max_rows := max_rows + changed; END IF;
-  END IF;
-  IF flags & ${FLAG.leasedOnly} <> 0 THEN leased := ${s}.leased_keys(start, range_end, options[4], max_rows); END IF;
-  IF leased IS NOT NULL THEN
-    SELECT count(*), string_agg(${encoded("flags")}, '' ORDER BY key) INTO size, kvs FROM ${s}.kv WHERE key = ANY (leased);
-  ELSIF options[3] = 0 AND options[4] = 1 THEN
-    SELECT count(*), string_agg(${encoded("flags")}, '') INTO size, kvs
-    FROM (SELECT * FROM ${s}.kv WHERE key >= start AND key < range_end AND mod_revision BETWEEN options[5] AND options[6]
-      AND create_revision BETWEEN options[7] AND options[8] ORDER BY key LIMIT max_rows) listed;
-  ELSIF options[3] = 0 THEN
-    SELECT count(*), string_agg(${encoded("flags")}, '') INTO size, kvs
-    FROM (SELECT * FROM ${s}.kv WHERE key >= start AND key < range_end AND mod_revision BETWEEN options[5] AND options[6]
-      AND create_revision BETWEEN options[7] AND options[8] ORDER BY key DESC LIMIT max_rows) listed;
-  ELSE
-    SELECT count(*), string_agg(${encoded("flags")}, '') INTO size, kvs
-    FROM (SELECT * FROM ${s}.kv WHERE key >= start AND key < range_end AND mod_revision BETWEEN options[5] AND options[6]
-      AND create_revision BETWEEN options[7] AND options[8]
-      ORDER BY options[4] * CASE options[3] WHEN 1 THEN version WHEN 2 THEN create_revision ELSE mod_revision END, key
-      LIMIT max_rows) listed;
-  END IF;
-  RETURN 'R'::bytea || int4send(i)
-    || int8send((SELECT count(*) FROM (SELECT FROM ${s}.kv WHERE key >= start AND key < range_end
-      LIMIT nullif(flags >> ${FLAG_BITS}, 0) + changed) counted))
-    || int4send(size) || coalesce(kvs, '') || 'U'::bytea || int4send(i) || int4send(length(undo)) || undo;
-END $$;
+${readSpecialFunction(s, readUndo)}
 
 -- Stable, so that all its statements share one snapshot. It takes no lock.
 CREATE OR REPLACE FUNCTION ${s}.read(${PARAMETERS})
@@ -202,4 +159,56 @@ BEGIN
   RETURN ${s}.header(head.cluster_id, head.revision, seen) || substring(array_send(taken) FROM 21) || result;
 END $$;
 `;
+}
+
+function encoded(s: string, flags: string): string {
+  return `${s}.encode_kv(key, create_revision, mod_revision, version, lease,
+    CASE WHEN ${flags} & ${FLAG.keysOnly} = 0 THEN value ELSE '' END)`;
+}
+
+/** @param readUndo statements that set `undo` to the later events, and `changed` to their number */
+export function readSpecialFunction(s: string, readUndo: string): string {
+  return `-- Reads one range in another order, with filters or at a past revision. The options are the limit, the revision, the
+-- sort target, the direction, and the bounds of the modification and create revisions. For a past revision it also
+-- returns the later events, which the client undoes, and one more row for each.
+CREATE OR REPLACE FUNCTION ${s}.read_special(i int, start bytea, range_end bytea, flags int, current bigint, options bigint[])
+RETURNS bytea LANGUAGE plpgsql STABLE AS $$
+DECLARE
+  undo bytea := '';
+  changed bigint := 0;
+  max_rows bigint := nullif(options[1], -1);
+  leased bytea[];
+  size int;
+  kvs bytea;
+BEGIN
+  IF options[2] > current THEN
+    RAISE 'future revision' USING ERRCODE = '${RAISED.futureRevision}';
+  ELSIF options[2] > 0 THEN
+    IF options[2] < (SELECT compacted FROM ${s}.meta) THEN RAISE 'compacted' USING ERRCODE = '${RAISED.compacted}'; END IF;
+    ${readUndo}
+    IF max_rows > 0 THEN max_rows := max_rows + changed; END IF;
+  END IF;
+  IF flags & ${FLAG.leasedOnly} <> 0 THEN leased := ${s}.leased_keys(start, range_end, options[4], max_rows); END IF;
+  IF leased IS NOT NULL THEN
+    SELECT count(*), string_agg(${encoded(s, "flags")}, '' ORDER BY key) INTO size, kvs FROM ${s}.kv WHERE key = ANY (leased);
+  ELSIF options[3] = 0 AND options[4] = 1 THEN
+    SELECT count(*), string_agg(${encoded(s, "flags")}, '') INTO size, kvs
+    FROM (SELECT * FROM ${s}.kv WHERE key >= start AND key < range_end AND mod_revision BETWEEN options[5] AND options[6]
+      AND create_revision BETWEEN options[7] AND options[8] ORDER BY key LIMIT max_rows) listed;
+  ELSIF options[3] = 0 THEN
+    SELECT count(*), string_agg(${encoded(s, "flags")}, '') INTO size, kvs
+    FROM (SELECT * FROM ${s}.kv WHERE key >= start AND key < range_end AND mod_revision BETWEEN options[5] AND options[6]
+      AND create_revision BETWEEN options[7] AND options[8] ORDER BY key DESC LIMIT max_rows) listed;
+  ELSE
+    SELECT count(*), string_agg(${encoded(s, "flags")}, '') INTO size, kvs
+    FROM (SELECT * FROM ${s}.kv WHERE key >= start AND key < range_end AND mod_revision BETWEEN options[5] AND options[6]
+      AND create_revision BETWEEN options[7] AND options[8]
+      ORDER BY options[4] * CASE options[3] WHEN 1 THEN version WHEN 2 THEN create_revision ELSE mod_revision END, key
+      LIMIT max_rows) listed;
+  END IF;
+  RETURN 'R'::bytea || int4send(i)
+    || int8send((SELECT count(*) FROM (SELECT FROM ${s}.kv WHERE key >= start AND key < range_end
+      LIMIT nullif(flags >> ${FLAG_BITS}, 0) + changed) counted))
+    || int4send(size) || coalesce(kvs, '') || 'U'::bytea || int4send(i) || int4send(length(undo)) || undo;
+END $$;`;
 }

@@ -46,6 +46,16 @@ function checkedOpsSize(ops: readonly RequestOp[], call: string): number {
   return size;
 }
 
+/** A write collects its events in one array, which PostgreSQL limits to 1 GiB. Each event has at least this overhead. */
+export const DELETION_LIMIT = { perKey: 88, total: 1_073_741_824 } as const;
+
+export function deletionTooLarge(call: string): QuorateError {
+  const limit = formatByteSize(DELETION_LIMIT.total);
+  return tooLarge(
+    `${call}: the range holds over ${limit}, the limit of one write on PostgreSQL; delete smaller ranges`,
+  );
+}
+
 function tooLarge(message: string): QuorateError {
   return new QuorateError("REQUEST_TOO_LARGE", GrpcStatus.invalidArgument, message);
 }

@@ -50,11 +50,13 @@ import { Lifetime } from "../../../session/lifetime.ts";
 import { Database, type Response, type Statement } from "../connection/database.ts";
 import type { Dialler } from "../connection/target.ts";
 import type { Schema } from "../sql/schema.ts";
-import { checkTxn } from "./check-txn.ts";
+import { KEY_WEIGHT, STEP_WEIGHT } from "../sql/v3/deletions.ts";
+import { checkTxn, DELETION_LIMIT, deletionTooLarge } from "./check-txn.ts";
 import { Guards } from "./guards.ts";
 import { keyLimitOf } from "./key-limit.ts";
 import { Maintenance } from "./maintenance.ts";
 import { Notifications } from "./notifications.ts";
+import { OldSnapshots } from "./old-snapshots.ts";
 import { planOf } from "./plan.ts";
 import { txnResult } from "./results.ts";
 import { smallWriteParameters, smallWriteResult } from "./small-write.ts";
@@ -64,6 +66,7 @@ import { Watches } from "./watches.ts";
 const READ: Statement = { name: "read", isWrite: false };
 const WRITE: Statement = { name: "write", isProcedure: true, isWrite: true };
 const WRITE_SMALL: Statement = { ...WRITE, name: "write_small" };
+const WRITE_WITHIN: Statement = { ...WRITE, name: "write_within" };
 const COMPACT: Statement = { name: "compact", isWrite: true };
 const GRANT: Statement = { name: "grant_lease", isWrite: true, isUrgent: true };
 /** If the store has chosen the ID, a lease from a lost response is never used, and expires. */
@@ -98,9 +101,12 @@ export class PostgresStore implements ObservedStore {
   readonly progress: ProgressMonitor;
   readonly database: Database;
   readonly guards: Guards;
+  readonly #oldSnapshots: OldSnapshots;
   readonly databaseServer: DatabaseServer = {
     keyLimit: keyLimitOf(this),
     tryTxn: (request, options) => this.#txn("transaction", request, options, false),
+    txnIfLight: (request, options) =>
+      this.#writeWithin({ perKey: KEY_WEIGHT, total: STEP_WEIGHT }, "transaction", request, options),
     status: (options) => readStatus(this, options),
   };
   readonly #settings: PostgresStoreSettings;
@@ -123,6 +129,7 @@ export class PostgresStore implements ObservedStore {
     this.database = new Database({ dialler, schema, clock, random, progress, maxConnections, onRetry });
     this.#notifications = new Notifications(this.database, settings, clock);
     this.#watches = new Watches(this.database, clock, this.#inFlight, this.#notifications);
+    this.#oldSnapshots = new OldSnapshots(this.database, clock);
     this.guards = new Guards(this.database, clock, random, settings.guardTimeoutMs);
     this.#maintenance = new Maintenance(this.database, this.guards, clock, random, settings.historyMs);
   }
@@ -146,8 +153,13 @@ export class PostgresStore implements ObservedStore {
     return this.#single(`put ${formatKey(request.key)}`, { type: "put", request }, options);
   }
 
-  deleteRange(request: DeleteRangeRequest, options?: CallOptions): Promise<Reply<DeleteRangeResult>> {
-    return this.#single(`delete ${formatKey(request.key)}`, { type: "deleteRange", request }, options);
+  async deleteRange(request: DeleteRangeRequest, options?: CallOptions): Promise<Reply<DeleteRangeResult>> {
+    const what = `delete ${formatKey(request.key)}`;
+    const op: RequestOp = { type: "deleteRange", request };
+    if (request.rangeEnd === "") return await this.#single(what, op, options);
+    const reply = await this.#writeWithin(DELETION_LIMIT, what, { compare: [], success: [op], failure: [] }, options);
+    if (reply === null) throw deletionTooLarge(what);
+    return { ...(reply.responses[0]?.result as DeleteRangeResult), header: reply.header };
   }
 
   txn(request: TxnRequest, options?: ReadOptions): Promise<Reply<TxnResult>> {
@@ -283,6 +295,21 @@ export class PostgresStore implements ObservedStore {
     return { ...(responses[0]?.result as Result), header };
   }
 
+  /** Returns null if the keys that it would delete or overwrite exceed `total` bytes, with `perKey` added for each. */
+  async #writeWithin(
+    { perKey, total }: { readonly perKey: number; readonly total: number },
+    what: string,
+    request: TxnRequest,
+    options: CallOptions | undefined,
+  ): Promise<Reply<TxnResult> | null> {
+    checkTxn(request, what, this.#settings.maxRequestBytes);
+    const plan = planOf(request, true);
+    const { header, body } = await this.call(what, WRITE_WITHIN, [perKey, total, ...plan.parameters], options);
+    if (header.revision === 0) return null;
+    this.#oldSnapshots.onWrite(plan.operations.length);
+    return { ...txnResult(plan, body, header.revision), header };
+  }
+
   async #txn(
     what: string,
     request: TxnRequest,
@@ -294,6 +321,7 @@ export class PostgresStore implements ObservedStore {
     const attempt = async (ctx: OperationContext): Promise<Reply<TxnResult>> => {
       if (small !== null) {
         const { header } = await this.database.call(WRITE_SMALL, small, ctx);
+        this.#oldSnapshots.onWrite(request.success.length);
         if (header.revision > 0) return { ...smallWriteResult(request, header.revision), header };
         small = null;
         ctx.throwIfDone();
@@ -301,6 +329,7 @@ export class PostgresStore implements ObservedStore {
       const isWrite = !isRead(request);
       const plan = planOf(request, isWrite);
       const { header, body } = await this.database.call(isWrite ? WRITE : READ, plan.parameters, ctx);
+      if (isWrite) this.#oldSnapshots.onWrite(plan.operations.length);
       return { ...txnResult(plan, body, header.revision), header };
     };
     return await this.#run(what, options, attempt, waitsForGuards);
