@@ -134,7 +134,10 @@ describe("bounded work on PostgreSQL", { skip: missing(POSTGRES) }, () => {
     await using q = await open(server.connectionString);
     const txnOf = (op) => ({ compare: [], success: Array.from({ length: 60 }, (_, n) => op(n)), failure: [] });
     const request = txnOf((a) => ({ type: "txn", request: txnOf((b) => deleteOp(`${a}/${b}`)) }));
-    const isWarned = async () => (await q.store.txn(request)).succeeded && warnings.messages.length > 0;
+    const isWarned = async () => {
+      await q.store.txn(request);
+      assert.equal(warnings.messages.length, 1);
+    };
     await eventually("the client warns", isWarned, { withinMs: 60_000, everyMs: 400 });
     assert.match(warnings.messages[0], new RegExp(`process ${report.processID} .*application 'report'`));
   });
