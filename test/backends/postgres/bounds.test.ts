@@ -97,6 +97,17 @@ describe("bounded work on PostgreSQL", { skip: missing(POSTGRES) }, () => {
     assert.equal(await count("b/"), 1_024);
   });
 
+  test("a watch receives a revision that takes longer to read than its first timeout", async () => {
+    const { connect, sql } = await newSchema();
+    await sql(`ALTER FUNCTION q.changes RENAME TO fast_changes;
+      CREATE FUNCTION q.changes(since bigint, keys bytea[], ends bytea[], seen bigint) RETURNS SETOF bytea
+      LANGUAGE sql AS 'SELECT pg_sleep(5.2) WHERE since = 1; SELECT q.fast_changes(since, keys, ends, seen)'`);
+    await using q = await connect();
+    await q.kv.put("a", "");
+    const [event] = await take(watchPrefix(q, "a", { startRevision: 2 }), 1);
+    assert.equal(event.kv.key, "a");
+  });
+
   test("a purge divides a batch of large messages", async () => {
     const { connect, number } = await newSchema();
     await using q = await connect();

@@ -88,7 +88,7 @@ export class Loader {
   }
 
   /**
-   * Everything but the commit. The log has no events for the loaded keys, so it is emptied, and the new cluster ID makes
+   * Everything but the commit. The log has no events for the loaded keys, so it is compacted, and the new cluster ID makes
    * running clients read the keys again.
    * @param revision above `this.revision`, and at least that of every loaded key
    */

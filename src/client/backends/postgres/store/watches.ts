@@ -12,7 +12,7 @@ import { Freshness } from "../../../connection/remote/freshness.ts";
 import type { InFlightCalls } from "../../../connection/remote/in-flight-calls.ts";
 import { RemoteWatch } from "../../../connection/remote/remote-watch.ts";
 import type { Watch, WatchCall, WatchRequest } from "../../../connection/store.ts";
-import { OperationContext } from "../../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { outlasts } from "../../../drivers/policy/failure-policy.ts";
 import type { Database, Response, Statement } from "../connection/database.ts";
 import type { Notifications } from "./notifications.ts";
@@ -21,6 +21,8 @@ import { byteaArray, bytesOf, decodeEvents, endOf, Reader } from "./wire.ts";
 const CHANGES: Statement = { name: "changes", isWrite: false };
 const BUFFER_BYTES = 4 << 20;
 const READ_TIMEOUT_MS = 5_000;
+/** A revision is read as a whole, and one that deletes a range can have 1 GiB. */
+const LARGE_READ_TIMEOUT_MS = 120_000;
 /** With more distinct ranges, filtering in SQL costs more than it saves. */
 const MAX_FILTERED_RANGES = 64;
 /** A watch lags if it is this many revisions behind the last read of the log. */
@@ -145,19 +147,30 @@ export class Watches {
       watches.map(({ request }) => [`${request.key.length} ${request.key}${request.rangeEnd}`, request]),
     );
     const filters = ranges.size > MAX_FILTERED_RANGES ? [] : [...ranges.values()];
-    const values = [since, byteaArray(filters.map(({ key }) => key)), byteaArray(filters.map(endOf))];
-    using ctx = OperationContext.forRequest(
-      this.#clock,
-      { label: "watch", timeoutMs: READ_TIMEOUT_MS },
-      () => undefined,
-    );
+    const bounds = [byteaArray(filters.map(({ key }) => key)), byteaArray(filters.map(endOf))];
     try {
-      this.#deliver(watches, await this.#database.call(CHANGES, values, ctx));
+      this.#deliver(watches, await this.#changes(since, bounds));
     } catch (error) {
       // The next poll retries.
       if (outlasts(error, true)) return;
       if (!(error instanceof QuorateError)) throw error;
       for (const watch of watches) end(watch, error);
+    }
+  }
+
+  /** Doubles the timeout while a read times out although the server responds to one without events. */
+  async #changes(since: number, bounds: readonly Buffer[]): Promise<Response> {
+    const read = async (after: number, timeoutMs: number): Promise<Response> => {
+      using ctx = OperationContext.forRequest(this.#clock, { label: "watch", timeoutMs }, () => undefined);
+      return await this.#database.call(CHANGES, [after, ...bounds], ctx);
+    };
+    for (let timeoutMs = READ_TIMEOUT_MS; ; timeoutMs = Math.min(2 * timeoutMs, LARGE_READ_TIMEOUT_MS)) {
+      try {
+        return await read(since, timeoutMs);
+      } catch (error) {
+        if (!hasCode(error, "TIMEOUT") || this.#watches.size === 0) throw error;
+        await read(Number.MAX_SAFE_INTEGER, READ_TIMEOUT_MS);
+      }
     }
   }
 

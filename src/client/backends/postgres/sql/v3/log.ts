@@ -4,7 +4,7 @@ import { PINNED_PLANS, RAISED, type Schema } from "../schema.ts";
 import { readSpecialFunction } from "../transactions.ts";
 
 /** A log row has at most this many bytes, plus one event. */
-export const LOG_ROW_BYTES: number = 1 << 20;
+const LOG_ROW_BYTES = 1 << 20;
 /** One step of compaction stops after this many stored bytes. */
 const MAX_BYTES_COMPACTED = 32 << 20;
 /** A longer value, in hex, exceeds the longest string of V8. */
