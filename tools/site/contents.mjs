@@ -77,6 +77,7 @@ export const CONTENTS = [
       "docs/backends/postgres-exactly-once.md",
       "docs/backends/postgres-enqueueing.md",
       "docs/backends/postgres-orms.md",
+      "docs/backends/postgres-views.md",
       "docs/backends/redis.md",
       "docs/backends/zookeeper.md",
       "docs/backends/consul.md",

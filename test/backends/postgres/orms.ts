@@ -53,6 +53,11 @@ export function adapterChecks(transaction) {
     });
     paying.start();
     assert.deepEqual(await (await paying.submit(null)).result(), ["'$1 é"]);
+    const many = [{ input: 1, id: "'$1 é" }, { input: 2, id: "b" }, { input: 3, id: "b" }];
+    const submitAll = () => inTransaction((tx) => tx.submitAll(q.tasks.type("many"), many));
+    const handles = [...(await submitAll()), ...(await submitAll())];
+    assert.deepEqual(handles.map(({ duplicate }) => duplicate), [false, false, true, true, true, true]);
+    assert.equal((await handles[0].status({ details: true })).input, 1);
     const send = () => inTransaction((tx) => tx.send(q.queue("audit"), "'$1 é", { id: "'$1 é" }));
     assert.deepEqual([(await send()).duplicate, (await send()).duplicate], [false, true]);
     assert.equal((await q.queue("audit").consumer().receive())[0].value, "'$1 é");`;

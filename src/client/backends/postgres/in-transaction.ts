@@ -1,6 +1,7 @@
 /** Operations that take part in the application's own SQL transaction. */
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
+import type { CallOptions } from "../../connection/store.ts";
 import type { Hold } from "../../coordination/hold.ts";
 import type { MultiHold } from "../../coordination/multi-lock.ts";
 import type { Delivery } from "../../work/queue/delivery.ts";
@@ -9,7 +10,7 @@ import type { SendOptions, Sent } from "../../work/queue/sender.ts";
 import type { TaskHandle } from "../../work/tasks/handle.ts";
 import type { TaskContext } from "../../work/tasks/steps/attempt-context.ts";
 import type { TaskStepContext } from "../../work/tasks/steps/context.ts";
-import type { SubmitOptions } from "../../work/tasks/store/options.ts";
+import type { SubmitOptions, TaskSubmission } from "../../work/tasks/store/options.ts";
 import type { TaskType } from "../../work/tasks/task-type.ts";
 import { complete } from "./completions.ts";
 import { guard } from "./guard.ts";
@@ -79,6 +80,19 @@ export class InTransaction {
     options?: SubmitOptions,
   ): Promise<TaskHandle<Out, In>> {
     return this.#enqueuer.submit(this.#client, taskType, input, options);
+  }
+
+  /**
+   * Like `submit` for each task, in at most three statements for up to 5,000 tasks or 4 MB. Returns the handles in order.
+   * If it rejects one task, or they do not all fit within `maxLength`, it submits none.
+   * @throws QuorateError the errors of `submit`
+   */
+  submitAll<In, Out, Parsed = In>(
+    taskType: TaskType<In, Out, Parsed>,
+    tasks: readonly TaskSubmission<NoInfer<In>>[],
+    options?: CallOptions,
+  ): Promise<TaskHandle<Out, In>[]> {
+    return this.#enqueuer.submitAll(this.#client, taskType, tasks, options);
   }
 
   /**

@@ -90,7 +90,11 @@ export class Submitter<In, Out> {
     return !(await this.#submit(stored, options, extraOps, { parent })).duplicate;
   }
 
-  async submitAll(tasks: readonly TaskSubmission<In>[], options?: CallOptions): Promise<TaskHandle<Out, In>[]> {
+  async submitAll(
+    tasks: readonly TaskSubmission<In>[],
+    options?: CallOptions,
+    staging?: Staging,
+  ): Promise<TaskHandle<Out, In>[]> {
     is.arrayOf(is.objectWith("an object { input, ...options }", "input"))(tasks, "tasks.submitAll", "tasks");
     options = checkOptions("tasks.submitAll", options, is.CALL);
     const checked: { readonly input: unknown; readonly own: SubmitOptions }[] = [];
@@ -106,7 +110,7 @@ export class Submitter<In, Out> {
     while (checked.length > 0) {
       const batch = checked
         .splice(0, SUBMIT_BATCH)
-        .map(({ input, own }) => this.#submit(input, { ...own, ...options }, { success: [] }));
+        .map(({ input, own }) => this.#submit(input, { ...own, ...options }, staging ?? { success: [] }));
       // Wait for the whole batch first, so that no submission is still in flight if the call rejects.
       await Promise.allSettled(batch);
       handles.push(...(await Promise.all(batch)));

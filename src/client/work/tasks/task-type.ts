@@ -157,6 +157,15 @@ export class TaskType<In, Out, Parsed = In> {
     return this.#submitter.submitAll(tasks, options);
   }
 
+  /** @internal Like `submitAll`, but adds the tasks to `staging`, in order. */
+  stageAll(
+    tasks: readonly TaskSubmission<In>[],
+    options: CallOptions | undefined,
+    staging: Staging,
+  ): Promise<TaskHandle<Out, NoInfer<In>>[]> {
+    return this.#submitter.submitAll(tasks, options, staging);
+  }
+
   /**
    * @internal Checks an input as `submit` does, and returns its stored form, which a type without a codec can submit.
    */

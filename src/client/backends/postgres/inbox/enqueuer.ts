@@ -1,12 +1,10 @@
 /** Inserts the writes of a `submit` or `send` into the inbox, through the user's connection. */
 
-import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../../connection/store.ts";
 import { type OperationContext, tryOnceIfZeroTimeout } from "../../../context/operation-context.ts";
-import { permissionDenied } from "../../../drivers/errors.ts";
 import { textOfPart } from "../../../kv/names.ts";
 import type { StagedWrite, Staging } from "../../../kv/staging.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
@@ -14,12 +12,13 @@ import { Queue } from "../../../work/queue/queue.ts";
 import type { SendOptions, Sent } from "../../../work/queue/sender.ts";
 import type { TaskHandle } from "../../../work/tasks/handle.ts";
 import { TaskKeys } from "../../../work/tasks/state/keys.ts";
-import type { SubmitOptions } from "../../../work/tasks/store/options.ts";
+import type { SubmitOptions, TaskSubmission } from "../../../work/tasks/store/options.ts";
 import { TaskType } from "../../../work/tasks/task-type.ts";
-import { firstValueOf, type SqlClient, sqlStateIn } from "../sql-client.ts";
+import type { SqlClient } from "../sql-client.ts";
 import type { PostgresStore } from "../store/postgres-store.ts";
 import type { Mover } from "./mover.ts";
 import { encodeWrites } from "./row-writes.ts";
+import { batchesOf, type Caller, callEach, callOnce, otherDatabase, unusable } from "./sql-calls.ts";
 import type { Destination, InboxTable } from "./table.ts";
 
 /** The result of the SQL function `inbox_transaction`. */
@@ -47,11 +46,24 @@ interface ConnectionState {
   inserted: Inserted | null;
 }
 
-/** One call of `tx.submit` or `tx.send`. */
-interface Call extends Destination {
-  readonly what: string;
-  readonly client: SqlClient;
+/** One call of `tx.submit`, `tx.submitAll` or `tx.send`. */
+interface Call extends Destination, Caller {
   readonly state: ConnectionState;
+}
+
+type Submission = Parameters<Staging["add"]>;
+
+interface InboxStaging extends Staging {
+  /** Like `add`, for submissions with the same destination and call options. If it rejects one, it adds none. */
+  addAll(submissions: readonly Submission[]): Promise<(ByteString | null)[]>;
+}
+
+interface Row {
+  readonly uniqueKey: ByteString | null;
+  readonly itemId: string;
+  readonly messageId: string;
+  /** In base64. */
+  readonly writes: string;
 }
 
 export class Enqueuer {
@@ -72,10 +84,29 @@ export class Enqueuer {
     input: In,
     options: SubmitOptions | undefined,
   ): Promise<TaskHandle<Out, In>> {
-    if (!(type instanceof TaskType)) {
-      throw invalidArgument(`tx.submit: taskType is ${describe(type)}: pass q.tasks.type(name) or q.tasks.define(…)`);
-    }
+    checkType("tx.submit", type);
     return await type.joinTransaction(this.#stagingFor("tx.submit", client, "task", type.name)).submit(input, options);
+  }
+
+  async submitAll<In, Out, Parsed>(
+    client: SqlClient,
+    type: TaskType<In, Out, Parsed>,
+    tasks: readonly TaskSubmission<In>[],
+    options: CallOptions | undefined,
+  ): Promise<TaskHandle<Out, In>[]> {
+    checkType("tx.submitAll", type);
+    const staging = this.#stagingFor("tx.submitAll", client, "task", type.name)(type.childType.typeContext.store);
+    const submissions: Submission[] = [];
+    const add: Staging["add"] = async (...submission) => {
+      submissions.push(submission);
+      return null;
+    };
+    const handles = await type.stageAll(tasks, options, { ...staging, add });
+    const earlier = (await staging.addAll(submissions)).values();
+    // A task that is already known to be a duplicate has no submission.
+    return handles.map((handle) =>
+      handle.duplicate || earlier.next().value === null ? handle : type.handle(handle.id),
+    );
   }
 
   async send<In, Out>(
@@ -91,10 +122,10 @@ export class Enqueuer {
     return await queue.joinTransaction(this.#stagingFor("tx.send", client, "queue", queue.name)).send(value, options);
   }
 
-  #stagingFor(what: string, client: SqlClient, kind: string, name: string): (store: Store) => Staging {
+  #stagingFor(what: string, client: SqlClient, kind: string, name: string): (store: Store) => InboxStaging {
     const state = this.#states.get(client) ?? { identifying: null, previous: Promise.resolve(), inserted: null };
     this.#states.set(client, state);
-    const call: Call = { what, client, state, kind, name };
+    const call: Call = { what, client, state, kind, name, schema: this.#store.database.schema.id };
     return (store) => {
       if ((store as Partial<PostgresStore>).database?.identity.id !== this.#store.database.identity.id) {
         throw invalidArgument(
@@ -106,63 +137,94 @@ export class Enqueuer {
       state.identifying ??= this.#identify(call).finally(() => (state.identifying = null));
       const transaction = state.identifying;
       transaction.catch(() => undefined);
+      const addAll: InboxStaging["addAll"] = (submissions) => {
+        const added = state.previous.then(async () => await this.#add(call, await transaction, submissions));
+        state.previous = added.catch(() => undefined);
+        return added;
+      };
       return {
         run: (run) => run(),
         flush: (ctx) => ctx.raceKeepingAlive(this.#mover.pass()),
-        add: (...args) => {
-          const added = state.previous.then(async () => await this.#add(call, await transaction, ...args));
-          state.previous = added.catch(() => undefined);
-          return added;
-        },
+        add: async (...submission) => (await addAll([submission]))[0] ?? null,
+        addAll,
       };
     };
   }
 
   async #identify(call: Call): Promise<Transaction> {
-    return (await this.#select(call, "inbox_transaction", [])) as Transaction;
+    return (await callOnce(call, "inbox_transaction", [])) as Transaction;
   }
 
-  async #add(
-    call: Call,
-    transaction: Transaction,
-    write: StagedWrite,
-    prefix: ByteString,
-    options: CallOptions,
-    admit: (staged: number, ctx: OperationContext) => Promise<void>,
-  ): Promise<ByteString | null> {
-    const { what, state, kind, name } = call;
-    const { uniqueKey } = write;
-    const writes = base64(encodeWrites(write, what));
-    const { itemId, messageId } = idsOf(call, write, prefix);
+  async #add(call: Call, transaction: Transaction, submissions: readonly Submission[]): Promise<(ByteString | null)[]> {
+    if (submissions[0] === undefined) return [];
+    const [, prefix, options, admit] = submissions[0];
+    const { state } = call;
+    const rows = submissions.map(([write], at): Row => {
+      const what = submissions.length === 1 ? call.what : `${call.what}: tasks[${at}]`;
+      const writes = base64(encodeWrites(write, what));
+      return { uniqueKey: write.uniqueKey, writes, ...idsOf({ ...call, what }, write, prefix) };
+    });
     using ctx = clusterContext(this.#store, tryOnceIfZeroTimeout(options));
     await this.#checkDatabase(call, transaction, ctx);
     if (state.inserted?.transactionId !== transaction.id) {
       state.inserted = { transactionId: transaction.id, counts: new Map(), unique: new Map() };
     }
     const { counts, unique } = state.inserted;
-    let repeated: string | null = null;
-    if (uniqueKey !== null) {
-      // An older snapshot could miss a task or show a removed one, and a serializable read would cause conflicts.
-      const values = [kind, name, itemId, base64(uniqueKey)];
-      const existing = transaction.isReadCommitted
-        ? ((await this.#select(call, "duplicate_of", values)) as string | null)
-        : await ctx.raceKeepingAlive(this.#table.duplicateOf(values, ctx));
-      if (existing !== null) return existing;
-      // The earlier row may have been rolled back to a savepoint, so this one is inserted too. Only one takes effect.
-      if (!transaction.isReadCommitted) repeated = unique.get(uniqueKey) ?? null;
-    }
-    const staged = counts.get(prefix) ?? 0;
-    if (repeated === null) await admit(staged, ctx);
+    const used = await this.#findDuplicates(call, transaction, rows, ctx);
+    const inserts: Row[] = [];
+    const earlier = rows.map((row) => {
+      const { uniqueKey, messageId } = row;
+      const existing = uniqueKey === null ? undefined : used.get(uniqueKey);
+      if (existing !== undefined) return existing;
+      inserts.push(row);
+      if (uniqueKey === null) return null;
+      used.set(uniqueKey, messageId);
+      // An earlier call's row may have been rolled back to a savepoint, so this one is inserted too. Only one takes effect.
+      return unique.get(uniqueKey) ?? null;
+    });
+    if (inserts.length === 0) return earlier;
+    const added = earlier.filter((each) => each === null).length;
+    const total = (counts.get(prefix) ?? 0) + added;
+    if (added > 0) await admit(total - 1, ctx);
+    // A timeout between two statements would leave some of the rows in the transaction, so this is the last check.
     ctx.throwIfDone();
-    if (!(await this.#select(call, "add_to_inbox", [transaction.id, kind, name, itemId, messageId, writes]))) {
-      const remedy = "run BEGIN first, and await the call before COMMIT or ROLLBACK";
-      throw unusable(what, "is not in a transaction, or it ended during the call", remedy);
+    await this.#insert(call, transaction, inserts);
+    counts.set(prefix, total);
+    for (const { uniqueKey, messageId } of transaction.isReadCommitted ? [] : inserts) {
+      if (uniqueKey !== null && !unique.has(uniqueKey)) unique.set(uniqueKey, messageId);
     }
-    this.#mover.onInsert();
-    if (repeated !== null) return repeated;
-    counts.set(prefix, staged + 1);
-    if (uniqueKey !== null && !transaction.isReadCommitted) unique.set(uniqueKey, messageId);
-    return null;
+    return earlier;
+  }
+
+  /** Returns the result of `duplicate_of` for each unique key that is in use. */
+  async #findDuplicates(
+    call: Call,
+    { isReadCommitted }: Transaction,
+    rows: readonly Row[],
+    ctx: OperationContext,
+  ): Promise<Map<ByteString, string>> {
+    const named = rows.flatMap(({ itemId, uniqueKey }) => (uniqueKey === null ? [] : [{ itemId, uniqueKey }]));
+    const found: unknown[] = [];
+    for (const batch of batchesOf(named.map(({ itemId, uniqueKey }) => [itemId, base64(uniqueKey)]))) {
+      // An older snapshot could miss a task or show a removed one, and a serializable read would cause conflicts.
+      const results = isReadCommitted
+        ? await callEach(call, "duplicate_of", [call.kind, call.name], batch)
+        : await ctx.raceKeepingAlive(this.#table.duplicatesOf(call, batch, ctx));
+      found.push(...results);
+    }
+    return new Map(
+      named.flatMap(({ uniqueKey }, at) => (found[at] === null ? [] : [[uniqueKey, found[at] as string]])),
+    );
+  }
+
+  async #insert(call: Call, { id }: Transaction, rows: readonly Row[]): Promise<void> {
+    for (const batch of batchesOf(rows.map(({ itemId, messageId, writes }) => [itemId, messageId, writes]))) {
+      if ((await callEach(call, "add_to_inbox", [id, call.kind, call.name], batch)).includes(false)) {
+        const remedy = "run BEGIN first, and await the call before COMMIT or ROLLBACK";
+        throw unusable(call.what, "is not in a transaction, or it ended during the call", remedy);
+      }
+      this.#mover.onInsert();
+    }
   }
 
   async #checkDatabase({ what }: Call, { clusterId }: Transaction, ctx: OperationContext): Promise<void> {
@@ -172,21 +234,11 @@ export class Enqueuer {
     await ctx.raceKeepingAlive(this.#table.routes(ctx));
     if (clusterId !== String(identity.id)) throw otherDatabase(what, schema.id);
   }
+}
 
-  /** Calls a SQL function on the user's connection. Parameters and result are text, which every driver leaves as it is. */
-  async #select({ what, client }: Call, name: string, values: string[]): Promise<unknown> {
-    const { id: schema } = this.#store.database.schema;
-    const parameters = values.map((_, at) => `$${at + 1}`).join(", ");
-    let result: unknown;
-    try {
-      result = await client.query(`SELECT coalesce(to_json(${schema}.${name}(${parameters}))::text, 'null')`, values);
-    } catch (error) {
-      throw explain(what, schema, error);
-    }
-    const json = firstValueOf(result);
-    if (typeof json === "string") return JSON.parse(json);
-    throw invalidArgument(`${what}: client.query() returned no rows: make it resolve to { rows }, or to the rows`);
-  }
+function checkType(what: string, type: unknown): void {
+  if (type instanceof TaskType) return;
+  throw invalidArgument(`${what}: taskType is ${describe(type)}: pass q.tasks.type(name) or q.tasks.define(…)`);
 }
 
 /** Returns the task ID or deduplication ID, and the ID of a message that has the latter. Each is empty if there is none. */
@@ -203,25 +255,6 @@ function idsOf(
     throw invalidArgument(`${what}: PostgreSQL cannot store the NUL character in ${describe(unstorable)}: remove it`);
   }
   return { itemId, messageId: kind === "task" ? "" : (put?.value ?? "") };
-}
-
-/** Other errors stay as they are, so that the application can recognize those after which it repeats a transaction. */
-function explain(what: string, schema: string, error: unknown): unknown {
-  const state = sqlStateIn(error);
-  if (state === "3F000" || state === "42883") return otherDatabase(what, schema, error);
-  if (state !== "42501") return error;
-  const remedy = "grant it USAGE, INSERT on inbox, and SELECT on inbox, kv and server_start";
-  return permissionDenied(`${what}: the connection's role may not use the schema ${schema}: ${remedy}`, error);
-}
-
-function otherDatabase(what: string, schema: string, cause?: unknown): QuorateError {
-  const problem = `is not to the database in which this client uses the schema ${schema}`;
-  return unusable(what, problem, "connect both to the same database", cause);
-}
-
-function unusable(what: string, problem: string, remedy: string, cause?: unknown): QuorateError {
-  const message = `${what}: the connection ${problem}: ${remedy}`;
-  return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message, { cause });
 }
 
 function base64(bytes: ByteString): string {

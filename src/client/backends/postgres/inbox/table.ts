@@ -9,6 +9,7 @@ import { sqlStateOf } from "../connection/errors.ts";
 import { planOf } from "../store/plan.ts";
 import { txnResult } from "../store/results.ts";
 import { numberArray, type Reader } from "../store/wire.ts";
+import type { Batch } from "./sql-calls.ts";
 
 const UNTRANSLATABLE_CHARACTER = "22P05";
 const MOVE: Statement = { name: "move_inbox", isProcedure: true, isWrite: true };
@@ -72,9 +73,9 @@ export class InboxTable {
     }
   }
 
-  /** Calls the function `duplicate_of` with a new snapshot. */
-  async duplicateOf(values: readonly string[], ctx: OperationContext): Promise<string | null> {
-    return jsonOf(await this.#call("find_duplicate", values, ctx)) as string | null;
+  /** Calls the function `duplicate_of` for each ID and unique key, with a new snapshot. */
+  async duplicatesOf({ kind, name }: Destination, batch: Batch, ctx: OperationContext): Promise<(string | null)[]> {
+    return jsonOf(await this.#call("find_duplicates", [kind, name, JSON.stringify(batch)], ctx)) as (string | null)[];
   }
 
   /** Records why a row cannot be moved, and skips it for a minute. */

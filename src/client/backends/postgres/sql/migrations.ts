@@ -16,8 +16,10 @@ import { sharedFunctions, tables } from "./tables.ts";
 import { readFunctions } from "./transactions.ts";
 import { completionSql } from "./v3/completions.ts";
 import { boundedDeletions } from "./v3/deletions.ts";
+import { findDuplicatesProcedure } from "./v3/inbox.ts";
 import { boundedLog } from "./v3/log.ts";
 import { oldSnapshotFunction } from "./v3/old-snapshots.ts";
+import { views } from "./v3/views.ts";
 import { writeFunctions } from "./writes.ts";
 
 /** Entry n upgrades version n to n + 1, and records that in the table `meta`. */
@@ -49,7 +51,9 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
     // The application's transactions.
     completionSql,
 
-    // Views.
+    // Views, and tx.submitAll.
+    views,
+    findDuplicatesProcedure,
 
     // Last, because it covers the objects above.
     finishVersion3,
