@@ -46,7 +46,7 @@ function tasksView({ id: s }: Schema): string {
   const notices = "k.prefix || 'g/w/' || k.part";
   const newline = "position(decode('0a', 'hex') IN stored.message)";
   return `
-CREATE VIEW ${s}.inspect_tasks AS
+CREATE VIEW ${s}.inspect_tasks WITH (security_barrier) AS
 SELECT ${s}.inspect_text(k.name) AS type, ${s}.inspect_text(${s}.inspect_decode(k.part)) AS id, stored.stage,
   CASE r.state WHEN 'open' THEN greatest((stored.stage = 'running')::int, ${at(
     countKey,
@@ -108,7 +108,7 @@ WHERE r.state IN ('open', 'done', 'failed', 'cancelled');
 
 function locksView({ id: s }: Schema): string {
   return `
-CREATE VIEW ${s}.inspect_locks AS
+CREATE VIEW ${s}.inspect_locks WITH (security_barrier) AS
 SELECT ${s}.inspect_text(name) AS name, mode,
   CASE mode WHEN 'read' THEN count(*) FILTER (WHERE mode = 'write') OVER queue = 0 ELSE row_number() OVER queue = 1 END AS holds,
   ${s}.inspect_text(value) AS label, create_revision AS fence, to_hex(lease) AS session,
@@ -121,7 +121,7 @@ WINDOW queue AS (PARTITION BY prefix ORDER BY create_revision);
 
 function workersView({ id: s }: Schema): string {
   return `
-CREATE VIEW ${s}.inspect_workers AS
+CREATE VIEW ${s}.inspect_workers WITH (security_barrier) AS
 SELECT k.kind, ${s}.inspect_text(k.name) AS name, to_hex(k.lease) AS session, ${text(s, "fields->'host'")} AS host,
   ${s}.inspect_number(fields->'pid') AS pid, concurrency, least(k.claims, concurrency) AS running,
   ${time(s, "fields->'startedAt'")} AS started_at,
