@@ -7,9 +7,18 @@ import { describe, test } from "node:test";
 import { missing, output } from "../../support/programs.ts";
 
 const MICROMAMBA = { name: "micromamba", advice: "put it on PATH", probe: ["micromamba", "--version"] } as const;
-const FILES = ["differential", "store", "environments", "recovery", "guard", "inbox", "upgrade", "query-plans"].map(
-  (name) => join(import.meta.dirname, `${name}.test.ts`),
-);
+const FILES = [
+  "differential",
+  "store",
+  "environments",
+  "recovery",
+  "guard",
+  "inbox",
+  "upgrade",
+  "query-plans",
+  "views",
+  "submit-all",
+].map((name) => join(import.meta.dirname, `${name}.test.ts`));
 const LIMIT = { timeoutMs: 420_000 };
 
 describe("other versions of PostgreSQL", { skip: missing(MICROMAMBA) }, () => {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 
 /** Checks a row of `inspect_tasks` against `status()`. */
-export async function assertAgrees(q, row, { id = row.id, hasPlainValues = true } = {}) {
-  const status = await q.tasks.type(row.type).handle(id).status({ details: true });
+export async function assertAgrees(q, row) {
+  const status = await q.tasks.type(row.type).handle(row.id).status({ details: true });
   const name = `${row.type} ${row.id}`;
   assert.deepEqual(
     [name, row.stage, row.attempts && Number(row.attempts), row.error, row.session],
@@ -15,7 +15,8 @@ export async function assertAgrees(q, row, { id = row.id, hasPlainValues = true 
       status.worker?.session ?? null,
     ],
   );
-  if (hasPlainValues)
+  // The view does not decode a codec's output.
+  if (!JSON.stringify([row.input, row.result]).includes('"$quorate.'))
     assert.deepEqual([name, row.input, row.result], [name, status.input ?? null, status.result ?? null]);
   const times = ["submitted", "due", "started", "finished"].map((what) => [row[`${what}_at`], status[`${what}At`]]);
   for (const [shown, ms] of [...times, [row.running_since, status.worker?.startedAt]]) {

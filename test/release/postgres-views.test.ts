@@ -1,0 +1,41 @@
+/** Checks that the view of tasks reads the keys that each release has written. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { prefixEnd, rangeRequest } from "../../src/client/kv/requests.ts";
+import { start } from "../../src/index.ts";
+import { open } from "../backends/postgres/clients.ts";
+import { assertAgrees } from "../backends/postgres/views-support.ts";
+import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
+import { missing } from "../support/programs.ts";
+import { CLIENT, openFixture } from "./fixture.ts";
+import { releases } from "./releases.ts";
+
+test("the view of tasks agrees with status()", { skip: missing(POSTGRES) }, async (t) => {
+  const server = await PostgresServer.start();
+  t.after(() => server.stop());
+  for (const release of releases()) {
+    await t.test(release, async () => {
+      const {
+        directory,
+        contents: { revision },
+      } = openFixture(release, "embedded");
+      await using source = await start({ ...CLIENT, dataDir: join(directory, "data") });
+      const { kvs } = await source.store.range(rangeRequest("task/", { rangeEnd: prefixEnd("task/"), revision }));
+      await using q = await open(server.connectionString, { schema: release });
+      // Without their leases, the keys stay as they are.
+      await server.query(
+        `INSERT INTO "${release}".kv SELECT unnest($1::bytea[]), 1, 1, unnest($2::bigint[]), 0, unnest($3::bytea[])`,
+        [
+          kvs.map(({ key }) => Buffer.from(key, "latin1")),
+          kvs.map(({ version }) => version),
+          kvs.map(({ value }) => Buffer.from(value, "latin1")),
+        ],
+      );
+      const rows = await server.query(`TABLE "${release}".inspect_tasks`);
+      assert.ok(rows.length > 0);
+      assert.equal(rows.length, kvs.filter(({ key }) => key.includes("//t/")).length);
+      for (const row of rows) await assertAgrees(q, row);
+    });
+  }
+});
