@@ -77,7 +77,7 @@ export class RecipeRun {
     if (plan.work !== null || plan.steps !== undefined) countFeatures(work, reference, world.observer.coverage);
     if (plan.steps !== undefined) {
       let violation = checkSteps(this.workload.steps, reference, world.observer.coverage);
-      violation ??= checkScenarios(this.workload.steps.instances, plan.steps, world.observer.coverage);
+      violation ??= checkScenarios(this.workload.steps.instances, plan, world.observer.coverage);
       for (const checker of featureCheckers) violation ??= checker.check(work, reference);
       return violation === null ? undefined : world.violated(violation.property, violation.message);
     }

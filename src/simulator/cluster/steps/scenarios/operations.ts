@@ -5,7 +5,8 @@ import { isError, QuorateError } from "../../../../errors.ts";
 import type { Coverage } from "../../coverage.ts";
 import type { Violation } from "../../history.ts";
 import { pick } from "../../plan/pick.ts";
-import type { ScenarioName, StepsPlan } from "../../plan/steps-plan.ts";
+import type { RecipePlan } from "../../plan/recipe-plan.ts";
+import type { ScenarioName } from "../../plan/steps-plan.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../../recipes/client-context.ts";
 import type { Instance } from "../history.ts";
 import { endsRun, LIMIT_KEY, stepsPlanOf } from "../script-run.ts";
@@ -107,8 +108,11 @@ export const workOnScenarios: BackgroundJob = async (ctx) => {
 };
 
 /** Returns the first violation, and counts the instances. They have all finished. */
-export function checkScenarios(instances: readonly Instance[], plan: StepsPlan, coverage: Coverage): Violation | null {
-  const skewMs = Math.max(...plan.wallShiftsMs) - Math.min(...plan.wallShiftsMs);
+export function checkScenarios(instances: readonly Instance[], plan: RecipePlan, coverage: Coverage): Violation | null {
+  const shifts = plan.steps?.wallShiftsMs ?? [0];
+  // A clock that was stopped stays behind.
+  const stoppedMs = plan.faults.reduce((sum, { kind, forMs }) => sum + (kind === "freeze" ? forMs : 0), 0);
+  const skewMs = Math.max(...shifts) - Math.min(...shifts) + stoppedMs;
   for (const [name, all] of Map.groupBy(instances, (instance) => instance.name)) {
     const scenario = scenarios[name];
     for (const instance of all) {
