@@ -185,9 +185,7 @@ export const steps: readonly Mutant[] = [
     description: "A suspended task is cancelled without a worker, so its cleanup steps never run.",
     source: "the documentation of WorkflowContext.onCancel",
     profile: "scenario cleanup",
-    patches: [
-      { file: `${tasks}/changes/cancel.ts`, text: "  if (marker !== undefined) {", replacement: "  if (false) {" },
-    ],
+    patches: [{ file: `${tasks}/changes/cancel.ts`, text: "    root + PATHS.cleanups,\n", replacement: "" }],
   },
   {
     ...common,
