@@ -3,7 +3,7 @@ import { join } from "node:path";
 import pg from "pg";
 import { eventually } from "./eventually.ts";
 import { freePort } from "./ports.ts";
-import type { PostgresServer } from "./postgres-server.ts";
+import { APP_ROLE, type PostgresServer } from "./postgres-server.ts";
 import type { Program } from "./programs.ts";
 import { ServerProcess } from "./server-process.ts";
 
@@ -43,7 +43,7 @@ export class Pgbouncer<Name extends string> {
     );
     const listener = ["listen_addr = 127.0.0.1", `listen_port = ${pooler.port}`, "unix_socket_dir ="];
     const login = ["auth_type = trust", `auth_file = ${users}`];
-    writeFileSync(users, `"${username}" ""\n`);
+    writeFileSync(users, `"${username}" ""\n"${APP_ROLE}" ""\n`);
     writeFileSync(
       config,
       ["[databases]", ...databases, "[pgbouncer]", ...listener, ...login, ...settings, ""].join("\n"),

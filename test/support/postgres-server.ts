@@ -21,6 +21,8 @@ export const POSTGRES: Program = {
 
 const READY_WITHIN_MS = 60_000;
 const USER = "quorate";
+/** The role that `harden` creates. */
+export const APP_ROLE = "application";
 
 export interface PostgresServerOptions {
   /** The maximum number of prepared transactions. Default 64. */
@@ -98,6 +100,25 @@ export class PostgresServer {
     } finally {
       await client.end().catch(() => undefined);
     }
+  }
+
+  /** Revokes the default privileges of PUBLIC, and creates `APP_ROLE`, which may only connect. Returns its URL. */
+  async harden(): Promise<string> {
+    await this.query(`
+      REVOKE ALL ON DATABASE postgres FROM PUBLIC;
+      REVOKE ALL ON SCHEMA public FROM PUBLIC;
+      REVOKE ALL ON LANGUAGE plpgsql, sql FROM PUBLIC;
+      ALTER DEFAULT PRIVILEGES REVOKE ALL ON ROUTINES FROM PUBLIC;
+      ALTER DEFAULT PRIVILEGES REVOKE ALL ON TYPES FROM PUBLIC;
+      CREATE ROLE ${APP_ROLE} LOGIN;
+      GRANT CONNECT ON DATABASE postgres TO ${APP_ROLE}`);
+    return this.connectionString.replace(USER, APP_ROLE);
+  }
+
+  /** Lets only superusers call `pg_logical_emit_message`, whose signatures depend on the server's version. */
+  async forbidLogicalMessages(): Promise<void> {
+    const found = await this.query("SELECT oid::regprocedure FROM pg_proc WHERE proname = 'pg_logical_emit_message'");
+    await this.query(`REVOKE ALL ON FUNCTION ${found.map(({ oid }) => oid).join(", ")} FROM PUBLIC`);
   }
 
   /** Changes a setting with `ALTER SYSTEM`, and waits until new sessions have it. */

@@ -1,6 +1,11 @@
-/** PostgreSQL for the suites that all backends share: direct, or behind PgBouncer in transaction mode. */
+/**
+ * PostgreSQL for the suites that all backends share: direct, or behind PgBouncer in transaction mode. The server is
+ * hardened, and the clients' role has only what `quorate migrate --grant` gives.
+ */
+import { DEFAULT_SCHEMA, schemaNamed } from "../../src/client/backends/postgres/sql/schema.ts";
+import { grantScript, migrationScript } from "../../src/client/backends/postgres/sql/script.ts";
 import { PGBOUNCER, Pgbouncer } from "./pgbouncer.ts";
-import { POSTGRES, PostgresServer, type PostgresServerOptions } from "./postgres-server.ts";
+import { APP_ROLE, POSTGRES, PostgresServer, type PostgresServerOptions } from "./postgres-server.ts";
 import { missing } from "./programs.ts";
 
 export type Route = "postgres" | "pgbouncer";
@@ -21,6 +26,10 @@ export async function startPostgres(route: Route, options: PostgresServerOptions
     settings: { max_connections: MAX_CONNECTIONS },
     ...options,
   });
+  const schema = schemaNamed(DEFAULT_SCHEMA);
+  await server.harden();
+  await server.forbidLogicalMessages();
+  await server.query(migrationScript(schema) + grantScript(schema, APP_ROLE));
   const pooler =
     route === "pgbouncer"
       ? await Pgbouncer.start(server, { postgres: { mode: "transaction", size: 10 } }, POOLER_SETTINGS)
@@ -29,7 +38,7 @@ export async function startPostgres(route: Route, options: PostgresServerOptions
   return {
     server,
     port,
-    address: (through: number) => ({ url: `postgres://quorate@127.0.0.1:${through}/postgres` }),
+    address: (through: number) => ({ url: `postgres://${APP_ROLE}@127.0.0.1:${through}/postgres` }),
     wrongCredentials: { url: `postgres://intruder:s3cret@127.0.0.1:${port}/postgres`, secret: "s3cret" },
     /** Kills PostgreSQL with SIGKILL, and starts it again. The pooler keeps running. */
     restart: async (): Promise<void> => {

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { SCHEMA_VERSION } from "../../../src/client/backends/postgres/sql/migrations.ts";
 import { createDashboard } from "../../../src/dashboard/index.ts";
 import { connect as connectCluster } from "../../../src/index.ts";
 import { quorate, RunningCommand } from "../../e2e/command.ts";
@@ -182,8 +183,8 @@ describe("the CLI on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_000, c
   test("migrate creates the schema once", async () => {
     const env = inSchema("migrated");
     await fails(2, /the role "absent" does not exist/, "migrate --grant absent", env);
-    assert.equal(await succeeds("migrate", env), 'schema "migrated" is at version 2 (created)\n');
-    assert.equal(await succeeds("migrate", env), 'schema "migrated" is at version 2 (up to date)\n');
+    assert.equal(await succeeds("migrate", env), `schema "migrated" is at version ${SCHEMA_VERSION} (created)\n`);
+    assert.equal(await succeeds("migrate", env), `schema "migrated" is at version ${SCHEMA_VERSION} (up to date)\n`);
     await pool.query("CREATE ROLE latecomer LOGIN");
     assert.match(await succeeds("migrate --grant latecomer", env), /granted access to "latecomer"/);
     await succeeds("put a 1 --user latecomer", env);
@@ -222,7 +223,7 @@ describe("the CLI on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_000, c
     await admin.query(script);
     assert.equal(await succeeds("get a", env), "a\n1\n");
     const { rows: withheld } = await admin.query(
-      `SELECT relname AS name FROM pg_class WHERE relnamespace = $2::text::regnamespace AND relkind = 'r'
+      `SELECT relname AS name FROM pg_class WHERE relnamespace = $2::text::regnamespace AND relkind IN ('r', 'v')
          AND NOT has_table_privilege($1, oid, 'SELECT')
        UNION ALL SELECT proname FROM pg_proc WHERE pronamespace = $2::text::regnamespace
          AND NOT has_function_privilege($1, oid, 'EXECUTE')`,

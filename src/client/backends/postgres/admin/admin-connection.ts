@@ -51,7 +51,7 @@ export class AdminConnection implements Disposable {
 
   /** Returns the schema's version, or 0 if it has not been created. */
   async version(): Promise<number> {
-    return Math.max(0, await this.#finish(versionOf(this.#connection, this.schema)));
+    return Math.max(0, (await this.#finish(versionOf(this.#connection, this.schema))) ?? 0);
   }
 
   /**

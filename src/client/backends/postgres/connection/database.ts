@@ -115,7 +115,8 @@ export class Database {
         if (sqlStateOf(cause) === TOO_MANY_CONNECTIONS) pool = pool === this.pool ? this.#leasePool : this.pool;
         const isOutage = hasCode(error, "UNAVAILABLE", "TIMEOUT", "NO_SPACE", "AUTH_FAILED", "PERMISSION_DENIED");
         if (isOutage && sqlStateOf(cause) !== RAISED.guarded) this.#outages.failed(statement.isWrite, error, startedAt);
-        const isUnknown = statement.isWrite && attempt.isInFlight && !hadNoEffect(cause);
+        const isUnknown =
+          statement.isWrite && attempt.isInFlight && !hadNoEffect(cause, statement.isProcedure === true);
         if (isUnknown && (statement.isRepeatable !== true || ctx.reason !== null)) {
           throw storeErrors.outcomeUnknown(ctx.what, error);
         }

@@ -4,7 +4,7 @@ import { etcdErrors } from "../../../../shared/wire/etcd-errors.ts";
 import { BlockedError } from "../../../connection/errors.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../../drivers/errors.ts";
-import { RAISED } from "../sql/schema.ts";
+import { FLUSH_DENIED, RAISED } from "../sql/schema.ts";
 import { MAX_KEY_BYTES } from "../store/wire.ts";
 
 /** Returns the SQLSTATE of an error that the server sent. */
@@ -27,18 +27,39 @@ const STORE_ERRORS: Readonly<Record<string, () => QuorateError>> = {
 };
 
 /**
- * The SQLSTATEs that can only occur before a write's first commit. A cancellation or a lost connection can also occur
- * after it.
+ * The SQLSTATEs that roll back the current transaction. A cancellation, a transaction timeout (25P04) or a lost
+ * connection can also follow its commit, and 40003 says that the outcome is unknown.
  */
-const BEFORE_COMMIT = /^(QR|0A|22|23|25|2D|3F|40|42|54|55|53100|57P05)/;
+const ROLLED_BACK = /^(?!25P04|40003)(0A|22|23|25|2D|3F|40|42|54|55|53100)/;
+const IDLE_SESSION_TIMEOUT = "57P05";
 
 /** PgBouncer's messages for a statement that never got a server connection. */
 const NOT_FORWARDED = /^(server login has been failing|pgbouncer cannot connect to server|query_wait_timeout)/;
 
-/** Whether a statement that was sent, and failed with `error`, certainly had no effect. */
-export function hadNoEffect(error: unknown): boolean {
+/**
+ * Whether a statement that was sent, and failed with `error`, certainly had no effect.
+ * @param isProcedure a procedure commits its write and then continues, so the SQLSTATE alone proves nothing
+ */
+export function hadNoEffect(error: unknown, isProcedure: boolean): boolean {
   const state = sqlStateOf(error) ?? "";
-  return BEFORE_COMMIT.test(state) || (state === "08P01" && NOT_FORWARDED.test(messageOf(error)));
+  if (state.startsWith("QR") || state === IDLE_SESSION_TIMEOUT) return true;
+  if (state === "08P01") return NOT_FORWARDED.test(messageOf(error));
+  return ROLLED_BACK.test(state) && (!isProcedure || precededCommit(error));
+}
+
+/**
+ * Whether the error's call stack proves that the procedure had not committed. After its commit, a procedure only calls
+ * `header` (`sql/migrations.test.ts` checks that), so any other nested call or SQL statement precedes it. The stack has
+ * a line per frame, in the server's language, so this relies only on names.
+ */
+function precededCommit(error: unknown): boolean {
+  const { where, internalQuery, position } = error as Readonly<Record<string, string | undefined>>;
+  // Without a stack, either the CALL itself was refused, or the final commit failed.
+  if (where === undefined) return position !== undefined || routineOf(error) === "aclcheck_error";
+  const frames = internalQuery === undefined ? where : `${internalQuery}\n${where}`;
+  // If one procedure calls another, the inner one commits.
+  const [stack = ""] = frames.split(/\n?^.*\bCALL /m);
+  return stack.includes("\n") && !/\bheader\b(?!"?\.)/.test(stack);
 }
 
 /** Whether the error says that the database, the schema or a part of it does not exist. */
@@ -83,7 +104,7 @@ export function classify(error: unknown, server: string): QuorateError {
     const remedy = "end that transaction, or wait for longer than guardTimeoutMs";
     return new BlockedError(`an open SQL transaction guards a key that this would delete; ${remedy}`, error);
   }
-  if (state === "42501")
+  if (state === "42501" || state === FLUSH_DENIED)
     return permissionDenied(
       `${message}; grant this role access to Quorate's schema with quorate migrate --grant`,
       error,

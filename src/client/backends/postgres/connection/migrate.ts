@@ -1,5 +1,6 @@
 /** Creates or upgrades the schema on first use. */
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { incompleteSchema, initializeEmptyTables } from "../sql/empty-tables.ts";
 import { SCHEMA_VERSION, upgradeSql } from "../sql/migrations.ts";
 import type { Schema } from "../sql/schema.ts";
 import { sqlStateOf } from "./errors.ts";
@@ -7,11 +8,11 @@ import type { Connection } from "./pg.ts";
 
 /**
  * Brings the schema to this client's version. Concurrent callers wait for the first.
- * @throws QuorateError `PERMISSION_DENIED`, or `FAILED_PRECONDITION` if the schema belongs to another program or is too new
+ * @throws QuorateError `PERMISSION_DENIED`, or `FAILED_PRECONDITION` if the schema belongs to another program, is incomplete or is too new
  */
 export async function ensureSchema(connection: Connection, schema: Schema): Promise<void> {
   const found = await versionOf(connection, schema);
-  if (found >= SCHEMA_VERSION) return;
+  if (found !== null && found >= SCHEMA_VERSION) return;
   await connection.query("BEGIN ISOLATION LEVEL READ COMMITTED");
   try {
     // The application's timeouts are not meant for this. A paused client must not keep the others waiting.
@@ -19,19 +20,27 @@ export async function ensureSchema(connection: Connection, schema: Schema): Prom
       "SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = '30s'",
     );
     await connection.query("SELECT pg_advisory_xact_lock($1)", [schema.writeLock]);
-    const version = await versionOf(connection, schema);
+    const version = (await versionOf(connection, schema)) ?? (await initialize(connection, schema));
     // `CREATE SCHEMA IF NOT EXISTS` needs the privilege even if the schema exists.
     if (version < 0) await connection.query(`CREATE SCHEMA ${schema.id}`);
     if (version < SCHEMA_VERSION) await connection.query(upgradeSql(schema, Math.max(0, version)));
     await connection.query("COMMIT");
   } catch (error) {
     await connection.query("ROLLBACK").catch(() => undefined);
-    throw explain(error, schema, found);
+    throw explain(error, schema, found ?? 0);
   }
 }
 
-/** Returns the schema's version: 0 if it has no tables of Quorate, and -1 if it does not exist. */
-export async function versionOf(connection: Connection, schema: Schema): Promise<number> {
+/** Returns the version of a schema whose `meta` was empty. */
+async function initialize(connection: Connection, schema: Schema): Promise<number> {
+  await connection.query(initializeEmptyTables(schema));
+  const version = await versionOf(connection, schema);
+  if (version !== null) return version;
+  throw new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, incompleteSchema(schema));
+}
+
+/** Returns the schema's version: 0 if it has no tables of Quorate, -1 if it does not exist, and null if `meta` is empty. */
+export async function versionOf(connection: Connection, schema: Schema): Promise<number | null> {
   const [found] = await connection.query(
     `SELECT (SELECT count(*) FROM pg_class WHERE relnamespace = n.oid AND relname IN ('meta', 'server_start'))
      FROM pg_namespace n WHERE nspname = $1`,
@@ -44,7 +53,7 @@ export async function versionOf(connection: Connection, schema: Schema): Promise
     const problem = `the schema ${schema.id} has version ${version}, but this client knows only version ${SCHEMA_VERSION}`;
     throw new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, `${problem}: upgrade quorate`);
   }
-  return Number(version);
+  return version === undefined ? null : Number(version);
 }
 
 function explain(error: unknown, { id }: Schema, version: number): unknown {

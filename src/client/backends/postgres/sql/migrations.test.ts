@@ -4,7 +4,7 @@ import { globSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { SCHEMA_VERSION, upgradeSql } from "./migrations.ts";
-import { schemaNamed } from "./schema.ts";
+import { schemaNamed, USE_READ_COMMITTED } from "./schema.ts";
 
 const FIXTURES = join(import.meta.dirname, "../../../../../test/release/fixtures");
 
@@ -31,4 +31,12 @@ test("the table of format versions lists every version of the schema", () => {
     listed,
     Array.from({ length: SCHEMA_VERSION }, (_, at) => at + 1),
   );
+});
+
+test("after its commit, a procedure only calls header, which hadNoEffect relies on", () => {
+  const sql = upgradeSql(schemaNamed("quorate"), 0).replaceAll(USE_READ_COMMITTED, "").replaceAll(/--.*/g, "");
+  const endings = Array.from(sql.matchAll(/\bCOMMIT\b(.*?)\$\$/gs), ([, rest]) => rest.replaceAll(/\s+/g, " "));
+  assert.ok(endings.length >= 4);
+  for (const ending of endings) assert.match(ending, /^; (response :=|PERFORM) "quorate"\.header\([^;"]*; END $/);
+  for (const [, rest] of sql.matchAll(/\bCALL [^;]*;(.*?)\$\$/gs)) assert.match(rest, /^(\s*END IF;)*\s*END $/);
 });

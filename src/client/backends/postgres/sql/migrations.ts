@@ -10,12 +10,14 @@ import { inboxSql } from "./inbox.ts";
 import { keyLimitFunctions } from "./key-limit.ts";
 import { leasedKeyFunctions } from "./leased-keys.ts";
 import { leaseFunctions } from "./leases.ts";
+import { inheritPrivileges } from "./privileges.ts";
 import type { Schema } from "./schema.ts";
 import { smallWriteProcedure } from "./small-write.ts";
 import { sharedFunctions, tables } from "./tables.ts";
 import { readFunctions } from "./transactions.ts";
 import { completionSql } from "./v3/completions.ts";
 import { boundedDeletions } from "./v3/deletions.ts";
+import { flushSql } from "./v3/flush.ts";
 import { findDuplicatesProcedure } from "./v3/inbox.ts";
 import { boundedLog } from "./v3/log.ts";
 import { oldSnapshotFunction } from "./v3/old-snapshots.ts";
@@ -40,6 +42,7 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
   // Clients of versions 1 and 2 keep running during and after this migration.
   [
     // Commits.
+    flushSql,
 
     // Notifications.
 
@@ -68,8 +71,16 @@ UPDATE ${s}.meta SET version = 2 WHERE true;
 `;
 }
 
-function finishVersion3({ id: s }: Schema): string {
-  return `
+function finishVersion3(schema: Schema): string {
+  const { id: s } = schema;
+  const versions = ({ id }: Schema): string => `
+-- Repeats two columns of "meta", for a copy of the schema that has no rows. Each migration replaces it.
+CREATE FUNCTION ${id}.versions(OUT version int, OUT oldest_client int) LANGUAGE sql AS 'SELECT 3, 1';
+`;
+  const parts = [...(MIGRATIONS[2] ?? []).filter((part) => part !== finishVersion3), versions];
+  const earlier = (named: Schema): string => upgradeSql(named, 0, 2);
+  const added = (named: Schema): string => parts.map((part) => part(named)).join("");
+  return `${versions(schema)}${inheritPrivileges(schema, earlier, added)}
 UPDATE ${s}.meta SET version = 3 WHERE true;
 `;
 }

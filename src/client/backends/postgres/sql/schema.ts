@@ -45,6 +45,9 @@ export const RAISED = {
   futureRevision: "QR007",
 } as const;
 
+/** The SQLSTATE of a role that may not wait for a flush. Its write has already committed. */
+export const FLUSH_DENIED = "QF001";
+
 /**
  * Function settings that force index scans and nested loops. The statistics of a queue are always out of date, so the
  * planner would choose sequential scans for tables that were empty a moment ago.

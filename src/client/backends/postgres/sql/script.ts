@@ -1,6 +1,9 @@
 /** The SQL that `quorate migrate --print` gives to an administrator. */
+
+import { incompleteSchema, initializeEmptyTables } from "./empty-tables.ts";
 import { SCHEMA_VERSION, upgradeSql } from "./migrations.ts";
-import { DEFAULT_SCHEMA, type Schema, schemaNamed } from "./schema.ts";
+import { createdBy, type ObjectKind } from "./privileges.ts";
+import type { Schema } from "./schema.ts";
 
 /**
  * Returns one statement that brings the schema from any version to the current one. It is atomic without `BEGIN`, so it
@@ -20,7 +23,11 @@ PERFORM pg_advisory_xact_lock(${schema.writeLock});
 IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = $name$${schema.name}$name$) THEN
   CREATE SCHEMA ${schema.id};
 ELSIF to_regclass($name$${schema.id}.server_start$name$) IS NOT NULL THEN
+  IF NOT EXISTS (SELECT FROM ${schema.id}.meta) THEN
+    ${initializeEmptyTables(schema)};
+  END IF;
   SELECT version INTO installed FROM ${schema.id}.meta;
+  IF NOT FOUND THEN RAISE USING MESSAGE = $name$${incompleteSchema(schema)}$name$; END IF;
 END IF;
 ${upgrades.join("\n")}
 END $quorate_migrate$;
@@ -29,14 +36,16 @@ END $quorate_migrate$;
 
 /** Returns the statements that let `role` use the store. They name each object, because the schema may have others. */
 export function grantScript({ id }: Schema, role: string): string {
-  const sql = upgradeSql(schemaNamed(DEFAULT_SCHEMA), 0);
-  const created = (kinds: string): string => {
-    const matches = sql.matchAll(new RegExp(`CREATE (?:OR REPLACE )?(?:${kinds}) "${DEFAULT_SCHEMA}"\\.(\\w+)`, "g"));
-    return [...new Set(Array.from(matches, ([, name]) => `\n  ${id}.${name}`))].join(",");
+  const to = `TO "${role.replaceAll('"', '""')}";\n`;
+  const grant = (privileges: string, kind: ObjectKind): string => {
+    const names = createdBy((schema) => upgradeSql(schema, 0), kind).map((name) => `\n  ${id}.${name}`);
+    return names.length === 0 ? "" : `GRANT ${privileges}${names.join(",")}\n${to}`;
   };
-  const to = `TO "${role.replaceAll('"', '""')}"`;
-  return `GRANT USAGE ON SCHEMA ${id} ${to};
-GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE${created("TABLE|UNLOGGED TABLE")}\n${to};
-GRANT EXECUTE ON ROUTINE${created("FUNCTION|PROCEDURE")}\n${to};
-`;
+  return [
+    `GRANT USAGE ON SCHEMA ${id} ${to}`,
+    grant("SELECT, INSERT, UPDATE, DELETE ON TABLE", "TABLE"),
+    grant("SELECT ON TABLE", "VIEW"),
+    grant("SELECT, UPDATE ON SEQUENCE", "SEQUENCE"),
+    grant("EXECUTE ON ROUTINE", "FUNCTION|PROCEDURE"),
+  ].join("");
 }
