@@ -205,7 +205,7 @@ const CALLS: readonly (readonly [Call, string])[] = [
   ],
   [
     (o) => connectPostgres(`postgres://${url.host}/app`, o),
-    "timeoutMs connectTimeoutMs maxConnections maxRequestBytes pollMs historyMs guardTimeoutMs sessionTtlMs",
+    "timeoutMs connectTimeoutMs maxConnections maxRequestBytes pollMs idleTimeoutMs historyMs guardTimeoutMs sessionTtlMs",
   ],
   [(o) => api.connect(plus(o, { endpoints: [url] })), "timeoutMs"],
   [(o) => api.start(plus(o, { dataDir })), "timeoutMs electionMs leaseReads sessionTtlMs"],

@@ -139,6 +139,7 @@ export class Quorate implements AsyncDisposable {
     this.kv = Kv.on(store);
     this.#session = new SharedSession(store, sessionTtlMs === undefined ? {} : { ttlMs: sessionTtlMs });
     this.#writers = new SharedSession(store, { ttlMs: WRITER_TTL_MS });
+    store.databaseServer?.activity.onIdle(() => this.#writers.closeIfUnused());
     this.tasks = new Tasks(this.#session, this.#writers);
     this.schedules = new Schedules(this.#session, (name) => this.tasks.type(name));
     this.sagas = new Sagas(this.#session);

@@ -224,6 +224,7 @@ export interface Store extends AsyncDisposable {
 /** @internal The additional operations and limits of a store that is kept in a database server. */
 export interface DatabaseServer {
   readonly keyLimit: KeyLimit;
+  readonly activity: ClientActivity;
   /** Set by the client, whose task types it needs. */
   inbox?: TaskInbox;
   /**
@@ -236,6 +237,16 @@ export interface DatabaseServer {
   /** Like `Store.txn`, but has no effect and returns null if it would delete or overwrite enough to delay other writers. */
   readonly txnIfLight: (request: TxnRequest, options?: CallOptions) => Promise<Reply<TxnResult> | null>;
   status(options?: CallOptions): Promise<DatabaseStatus>;
+}
+
+/** @internal Tracks whether a client is in use. One that is not closes its connections. */
+export interface ClientActivity {
+  /** Records a use that may not have reached the store yet. */
+  touch(): void;
+  /** Keeps the connections that a session's renewals need, until the returned function is called. */
+  onSession(ttlMs: number): (() => void) | undefined;
+  /** Calls `listener` each time the client becomes idle. */
+  onIdle(listener: () => void): void;
 }
 
 /** @internal The limit on the length of a store's keys. */

@@ -86,6 +86,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   readonly #renewal: Renewal;
   readonly #unlisten: (() => void) | undefined;
   readonly #unlistenEnd: (() => void) | undefined;
+  readonly #releaseConnections: (() => void) | undefined;
   #lastNumber = 0;
   #closing: Promise<void> | null = null;
 
@@ -127,6 +128,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
       if (this.check()) this.#finish(sessionLost(this.id, reason.message, reason));
     });
     this.#unlistenEnd = store.privateSessions?.onEnd((cause) => this.gone(cause));
+    this.#releaseConnections = store.databaseServer?.activity.onSession(granted.ttlMs);
     publishDiagnostic(store, "quorate:session:opened", () => ({ store, lease: grant.id, error: null }));
   }
 
@@ -226,6 +228,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     assert(this.#lifetime.reason === null, "a session ended twice");
     this.#unlisten?.();
     this.#unlistenEnd?.();
+    this.#releaseConnections?.();
     this.#renewal.stop();
     this.#lifetime.end(reason);
     this.#controller.abort(reason);

@@ -40,6 +40,7 @@ export class SharedSession implements SessionSource, AsyncDisposable {
 
   async current(options?: CallOptions): Promise<Session> {
     if (this.#closed) throw clientClosed();
+    this.store.databaseServer?.activity.touch();
     if (this.#session?.check() === true) return this.#session;
     // Concurrent callers share one attempt to open the session. It continues even if a caller times out or aborts.
     this.#opening ??= this.#open().finally(() => {
@@ -64,6 +65,11 @@ export class SharedSession implements SessionSource, AsyncDisposable {
     const others = [...this.#byTtl.values()];
     for (const { timer } of others) timer?.cancel();
     await Promise.all([this.#closeOwn(options), ...others.map(({ shared }) => shared.close(options))]);
+  }
+
+  /** @internal Closes the current session unless something depends on it. The next use opens another. */
+  closeIfUnused(): void {
+    if (this.#session?.isInUse === false) void this.#session.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -14,7 +14,8 @@ import type { PostgresStore } from "./store/postgres-store.ts";
 /** The full `Quorate` client, on PostgreSQL. */
 export class PostgresQuorate extends Quorate {
   /**
-   * Two fields follow the server's settings, with a delay of up to 10 s. `fenceSurvivesRestart` is true if `fsync` is
+   * Two fields follow the server's settings, with a delay of up to 10 s, unless the client is idle.
+   * `fenceSurvivesRestart` is true if `fsync` is
    * on. `fenceSurvivesFailover` is true if commits also wait for every standby that is connected or named in
    * `synchronous_standby_names`. It is false with `ANY 1 (a, b)`, although a failover tool that promotes only an
    * up-to-date standby is safe.
@@ -32,6 +33,7 @@ export class PostgresQuorate extends Quorate {
     const mover = new Mover({ store, table, tasks: this.tasks, lifetime: store.lifetime, pollMs: store.pollMs });
     store.databaseServer.inbox = mover;
     store.databaseServer.hasCommitted = new CompletionTable(store).hasCommitted;
+    store.activity.afterCatchUp = () => mover.catchUp();
     this.#mover = mover;
     this.#enqueuer = new Enqueuer(store, table, mover);
     this.capabilities = {
@@ -39,7 +41,7 @@ export class PostgresQuorate extends Quorate {
       database: "postgres",
       ...durability,
     };
-    followDurability(store.database, store.clock, (found) => Object.assign(this.capabilities, found));
+    followDurability(store, (found) => Object.assign(this.capabilities, found));
   }
 
   /** @internal Moves what was committed while no client was connected, so that counts and lists include it. */

@@ -30,6 +30,7 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
     maxConnections: options.maxConnections ?? 4,
     maxRequestBytes: options.maxRequestBytes ?? DEFAULT_MAX_REQUEST_BYTES,
     pollMs: options.pollMs ?? 50,
+    idleTimeoutMs: options.idleTimeoutMs ?? 10_000,
     historyMs: options.historyMs ?? 300_000,
     guardTimeoutMs: options.guardTimeoutMs ?? 10_000,
   };
@@ -39,6 +40,7 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
       const durability = await store.database.pool.use(ctx, async (connection) => {
         await checkServer(connection, dialler.name);
         dialler.isDirect = await connection.isDirect();
+        if (dialler.isDirect) await connection.limitStalls();
         await ensureSchema(connection, settings.schema);
         return await readDurability(connection);
       });

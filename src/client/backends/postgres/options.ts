@@ -22,6 +22,11 @@ export interface PostgresOptions extends QuorateOptions, Omit<BackendOptions, "s
   readonly listenUrl?: string;
   /** How often watches poll if they cannot listen, as behind a pooler, in ms. Default 50. */
   readonly pollMs?: number;
+  /**
+   * How long a client without calls, watches, locks or workers keeps its connections and its background work, in ms. At
+   * least 1000. Default 10000.
+   */
+  readonly idleTimeoutMs?: number;
   /** How long past revisions are kept for watches and reads, in ms. The lowest setting of any client applies. Default 5 minutes. */
   readonly historyMs?: number;
   /**
@@ -41,6 +46,7 @@ export const POSTGRES_OPTIONS: Spec<PostgresOptions> = {
   maxRequestBytes: is.integer(1, 64 << 20),
   listenUrl: is.secret(is.nonEmptyText, "a postgres:// URL"),
   pollMs: timerDuration,
+  idleTimeoutMs: is.integer(1_000),
   historyMs: is.integer(1_000),
   guardTimeoutMs: timerDuration,
 };

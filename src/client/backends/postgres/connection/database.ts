@@ -130,6 +130,11 @@ export class Database {
     }
   }
 
+  keepConnections(keeps: boolean): void {
+    this.pool.keepConnections(keeps);
+    this.#leasePool.keepConnections(keeps);
+  }
+
   close(): void {
     this.pool.close();
     this.#leasePool.close();

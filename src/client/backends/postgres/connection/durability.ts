@@ -1,7 +1,6 @@
 /** Finds out which failures the server's settings let fencing tokens and locks survive. */
-import type { Clock } from "../../../../environment.ts";
-import { hasCode, OperationContext } from "../../../context/operation-context.ts";
-import type { Database } from "./database.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
+import type { PostgresStore } from "../store/postgres-store.ts";
 import { sqlStateOf } from "./errors.ts";
 import type { Connection } from "./pg.ts";
 
@@ -46,22 +45,16 @@ async function countStandbys(connection: Connection): Promise<number> {
   }
 }
 
-/** Reports the durability regularly and after a failover, until the database is closed. */
-export function followDurability(database: Database, clock: Clock, report: (found: Partial<Durability>) => void): void {
-  /** Returns false if the database is closed. */
-  const refresh = async (): Promise<boolean> => {
+/** Reports the durability regularly while the client is active, and after a failover. */
+export function followDurability(store: PostgresStore, report: (found: Partial<Durability>) => void): void {
+  const { database, clock } = store;
+  const refresh = async (): Promise<number> => {
     using ctx = new OperationContext(clock, { timeoutMs: REFRESH_MS });
-    try {
-      report(await database.pool.use(ctx, readDurability));
-      return true;
-    } catch (error) {
-      // The store reports outages.
-      return !hasCode(error, "CLOSED");
-    }
+    // The store reports outages.
+    await database.pool.use(ctx, readDurability).then(report, () => undefined);
+    return REFRESH_MS;
   };
-  const schedule = (): void =>
-    void clock.after(REFRESH_MS, () => void refresh().then((isOpen) => isOpen && schedule()));
-  schedule();
+  void store.maintenance.repeat("the check of durability", REFRESH_MS, refresh, REFRESH_MS);
   database.identity.onChange(() => {
     // A promoted server often has no standby yet.
     report({ fenceSurvivesFailover: false });

@@ -35,6 +35,8 @@ export type Row = readonly (string | null)[];
 const AS_TEXT = { getTypeParser: () => (text: string) => text };
 /** How long a connection stays open for a request to cancel its statement. */
 const CANCEL_MS = 1_000;
+/** How long the server waits for a client to accept data. */
+const STALL_MS = 20_000;
 
 export class Connection {
   readonly client: PgClient;
@@ -67,6 +69,16 @@ export class Connection {
   async isDirect(): Promise<boolean> {
     const [[pid] = []] = await this.query("SELECT pg_backend_pid()");
     return Number(pid) === this.client.processID;
+  }
+
+  /**
+   * Makes the server close the connection if this process stops reading. A blocked server process keeps its snapshot and
+   * its position in the queue of notifications. This changes the session, so it is not for a transaction pooler.
+   */
+  async limitStalls(): Promise<void> {
+    await this.query(
+      `SELECT set_config('tcp_user_timeout', '${STALL_MS}', false) WHERE current_setting('tcp_user_timeout') = '0'`,
+    );
   }
 
   /** Lets the process exit although the connection is open. */

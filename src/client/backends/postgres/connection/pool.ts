@@ -24,6 +24,7 @@ export class Pool {
   #free: number;
   #idleTimer: Scheduled | null = null;
   #isClosed = false;
+  #keepsConnections = true;
 
   constructor(dialler: Dialler, clock: Clock, size: number) {
     this.#dialler = dialler;
@@ -76,6 +77,12 @@ export class Pool {
     for (const connection of this.#all) this.#outdated.add(connection);
   }
 
+  /** While it is false, each connection is closed as soon as it has no work. */
+  keepConnections(keeps: boolean): void {
+    this.#keepsConnections = keeps;
+    if (!keeps) this.#closeIdle(Number.POSITIVE_INFINITY, 0);
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#idleTimer?.cancel();
@@ -118,7 +125,7 @@ export class Pool {
 
   #release(connection: Connection, isUsable: boolean): void {
     const isIntact = isUsable && connection.isOpen && !this.#isClosed;
-    if (isIntact && !this.#outdated.has(connection)) {
+    if (isIntact && this.#keepsConnections && !this.#outdated.has(connection)) {
       this.#idle.push({ connection, since: this.#clock.now() });
       if (this.#idle.length > 1) this.#scheduleIdleCheck();
     } else {

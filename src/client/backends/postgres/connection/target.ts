@@ -4,6 +4,7 @@ import { describe } from "../../../../shared/arguments/describe.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import type { TlsOptions } from "../../../connection/grpc/options.ts";
 import { redactUrl } from "../../../drivers/url.ts";
+import { sqlStateOf } from "./errors.ts";
 import { Connection, type PgClient } from "./pg.ts";
 import { sslSetting, withoutSslMode } from "./tls.ts";
 
@@ -32,6 +33,8 @@ export interface Dialler {
   readonly name: string;
   /** Set once a connection has shown that no pooler is in between. */
   isDirect?: boolean;
+  /** Whether the server refused the last connection because it has too many. */
+  isAtLimit?: boolean;
   /** Returns the connection at once, so that the caller can destroy it while it opens. */
   dial(): { readonly connection: Connection; readonly opened: Promise<void> };
 }
@@ -48,11 +51,15 @@ export async function diallerFor(target: PostgresTarget, tls?: TlsOptions): Prom
   }
   if (tls !== undefined) throw invalidArgument("connect: tls applies only to a URL: set ssl in the pool's options");
   const { options } = pool as PgPool;
-  // The clients of `pg.native` do not expose their sockets, which timeouts and idle connections need.
-  const Client = new pool.Client(options).connection === undefined ? await loadClient() : pool.Client;
   // The pool hides its password from enumeration, so the options are inherited rather than copied.
-  const config = Object.assign(Object.create(options) as object, options, { query_timeout: undefined });
+  const configWith = (more: object): object => Object.assign(Object.create(options) as object, options, more);
+  const config = configWith({ query_timeout: undefined });
+  // A client calls the `stream` factory when it is created, and that of a cloud connector opens a socket.
+  const sample = new pool.Client(configWith({ stream: undefined }));
+  // The clients of `pg.native` do not expose their sockets, which timeouts and idle connections need.
+  const Client = sample.connection === undefined ? await loadClient() : pool.Client;
   return diallerOf(
+    sample,
     () => new Client(config),
     async (client) => {
       await options.onConnect?.(client);
@@ -78,32 +85,41 @@ async function fromUrl(url: string, tls: TlsOptions | undefined): Promise<Dialle
   }
   const Client = await loadClient();
   const config = { ...DEFAULTS, connectionString: tls === undefined ? url : withoutSslMode(url, invalid) };
-  let host: string;
+  let sample: PgClient;
   try {
-    ({ host } = new Client(config));
+    sample = new Client(config);
   } catch (error) {
     // The parser's error may contain the password.
     const { code, path } = error as NodeJS.ErrnoException;
     throw invalid(path === undefined ? "is malformed" : `names the file ${path}, which cannot be read (${code})`);
   }
-  const ssl = tls === undefined ? undefined : sslSetting(tls, host);
-  return diallerOf(() => new Client({ ...config, ssl }));
+  const ssl = tls === undefined ? undefined : sslSetting(tls, sample.host);
+  return diallerOf(sample, () => new Client({ ...config, ssl }));
 }
 
-function diallerOf(create: () => PgClient, prepare?: (client: PgClient) => Promise<void>): Dialler {
-  const { host, port } = create();
-  return {
+function diallerOf(
+  { host, port }: PgClient,
+  create: () => PgClient,
+  prepare?: (client: PgClient) => Promise<void>,
+): Dialler {
+  const dialler: Dialler = {
     name: `PostgreSQL at ${host}:${port}`,
     dial() {
       const connection = new Connection(create);
       const open = async (): Promise<void> => {
         const connecting = connection.client.connect();
         connection.unref();
-        await connecting;
+        await connecting.catch((error: unknown) => {
+          dialler.isAtLimit = sqlStateOf(error) === "53300";
+          throw error;
+        });
+        dialler.isAtLimit = false;
         connection.unref();
         await prepare?.(connection.client);
+        if (dialler.isDirect === true) await connection.limitStalls();
       };
       return { connection, opened: open() };
     },
   };
+  return dialler;
 }

@@ -165,6 +165,8 @@ export class Enqueuer {
       return { uniqueKey: write.uniqueKey, writes, ...idsOf({ ...call, what }, write, prefix) };
     });
     using ctx = clusterContext(this.#store, tryOnceIfZeroTimeout(options));
+    // An expired ID must not count as a duplicate.
+    if (this.#store.activity.isBehind) await ctx.raceKeepingAlive(this.#store.activity.catchUp(ctx));
     await this.#checkDatabase(call, transaction, ctx);
     if (state.inserted?.transactionId !== transaction.id) {
       state.inserted = { transactionId: transaction.id, counts: new Map(), unique: new Map() };

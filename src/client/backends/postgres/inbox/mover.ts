@@ -1,12 +1,12 @@
 /**
- * Moves committed rows from the inbox into the store. Every client does this, so no daemon is needed.
+ * Moves committed rows from the inbox into the store. Every active client does this, so no daemon is needed.
  *
  * One SQL transaction applies the writes of a batch and deletes its rows, and does nothing if one of them is gone. A row
  * therefore takes effect exactly once, whichever client crashes or loses a response. Clients poll, because a `NOTIFY`
  * would serialize the commits of users' transactions.
  */
 import { warnOnce } from "../../../../shared/arguments/warning.ts";
-import type { CallOptions, Store, TaskInbox } from "../../../connection/store.ts";
+import type { CallOptions, TaskInbox } from "../../../connection/store.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { type EndSignal, hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { isTransient, outlasts } from "../../../drivers/policy/failure-policy.ts";
@@ -15,6 +15,7 @@ import { transactWith } from "../../../transactions/store/staged-writes.ts";
 import type { TaskType } from "../../../work/tasks/task-type.ts";
 import type { Tasks } from "../../../work/tasks/tasks.ts";
 import { ROW_VERSION } from "../sql/inbox.ts";
+import type { PostgresStore } from "../store/postgres-store.ts";
 import { type PreparedRow, prepare } from "./row-writes.ts";
 import type { Destination, InboxRow, InboxTable } from "./table.ts";
 
@@ -23,6 +24,8 @@ const BATCH_ROWS = 256;
 const IDLE_POLL_MS = 1_000;
 /** After its own insert, a client polls this soon, and then less and less often while the transaction stays open. */
 const MIN_POLL_MS = 4;
+/** For this long after a row or a new type, a client reads the inbox itself. Later it uses the `Poller`. */
+const BUSY_MS = 2_000;
 const CATCH_UP_MS = 1_000;
 const REPORT_MS = 30_000;
 const TIMEOUT_MS = 5_000;
@@ -31,7 +34,7 @@ const ANY_CLIENT = "";
 const NO_TXN = { compare: [], success: [], failure: [] };
 
 export interface MoverContext {
-  readonly store: Store;
+  readonly store: PostgresStore;
   readonly table: InboxTable;
   readonly tasks: Tasks;
   /** Ends when the store closes. */
@@ -46,7 +49,8 @@ export class Mover implements TaskInbox {
   readonly #maxLengths = new Map<string, number | undefined>();
   /** The reduced batch sizes of the task types that were full. */
   readonly #batchRows = new Map<string, number>();
-  #pollMs = IDLE_POLL_MS;
+  #hasConsumer = false;
+  #busyUntil = 0;
   #insertedAt = Number.NEGATIVE_INFINITY;
   #shortenSleep: (ms: number) => void = () => undefined;
   #lastPass: Promise<unknown> = Promise.resolve();
@@ -59,19 +63,19 @@ export class Mover implements TaskInbox {
   }
 
   define(type: string, maxLength: number | undefined): void {
-    if (!this.#maxLengths.has(type)) this.#shortenSleep(MIN_POLL_MS);
+    if (!this.#maxLengths.has(type)) this.#expectRows();
     this.#maxLengths.set(type, maxLength ?? this.#maxLengths.get(type));
   }
 
   onConsumer(): void {
-    this.#pollMs = this.#context.pollMs;
-    this.#shortenSleep(this.#pollMs);
+    if (!this.#hasConsumer) this.#shortenSleep(this.#context.pollMs);
+    this.#hasConsumer = true;
   }
 
   /** Call it after inserting a row, whose transaction will probably commit soon. */
   onInsert(): void {
     this.#insertedAt = this.#context.store.clock.now();
-    this.#shortenSleep(MIN_POLL_MS);
+    this.#expectRows();
   }
 
   /** Ignores `maxLength`, so that the handle of a task works while its type is full. */
@@ -115,25 +119,53 @@ export class Mover implements TaskInbox {
     while (!ctx.isDone && (await ctx.raceKeepingAlive(this.pass()).catch(() => false)));
   }
 
+  #expectRows(): void {
+    const { activity, clock } = this.#context.store;
+    activity.touch();
+    this.#busyUntil = clock.now() + BUSY_MS;
+    this.#shortenSleep(MIN_POLL_MS);
+  }
+
   async #run(): Promise<void> {
     const { store, lifetime } = this.#context;
     const { clock } = store;
     using running = new OperationContext(clock, {}, lifetime);
     for (let reportAt = clock.now() + IDLE_POLL_MS; !running.isDone; ) {
       try {
+        await store.activity.untilActive(running);
         if (clock.now() >= reportAt) {
           reportAt = clock.now() + REPORT_MS;
           await this.#reportOldRows();
         }
-        if (await this.pass()) continue;
+        const mayHaveRows = clock.now() < this.#busyUntil || (await this.#poll());
+        if (mayHaveRows && (await this.pass())) continue;
       } catch (error) {
         // The store reports outages.
         if (!running.isDone && !isTransient(error))
           warnOnce(`moving rows from the inbox failed, and is retried: ${messageOf(error)}`, "QUORATE_POSTGRES");
         await running.sleep(IDLE_POLL_MS, { background: true }).catch(() => undefined);
       }
-      await this.#sleep(Math.min(this.#pollMs, Math.max(MIN_POLL_MS, (clock.now() - this.#insertedAt) / 4)), running);
+      const pollMs = this.#hasConsumer ? this.#context.pollMs : IDLE_POLL_MS;
+      await this.#sleep(Math.min(pollMs, Math.max(MIN_POLL_MS, (clock.now() - this.#insertedAt) / 4)), running);
     }
+  }
+
+  /** Resolves to whether there may be rows for this client. Its own insert ends the wait. */
+  #poll(): Promise<boolean> {
+    const { store, pollMs } = this.#context;
+    const hasRows = async (): Promise<boolean> => {
+      using ctx = this.#operation();
+      const { routes } = await (this.#hasConsumer ? store.poller.wait(pollMs, ctx) : store.poller.poll(ctx));
+      return routes.some((route) => this.#canMove(route));
+    };
+    return new Promise((resolve, reject) => {
+      this.#shortenSleep = () => resolve(true);
+      hasRows().then(resolve, reject);
+    });
+  }
+
+  #canMove(route: string): boolean {
+    return route === ANY_CLIENT || this.#maxLengths.has(route);
   }
 
   async #sleep(ms: number, running: OperationContext): Promise<void> {
@@ -152,9 +184,13 @@ export class Mover implements TaskInbox {
 
   async #pass(): Promise<boolean> {
     using ctx = this.#operation();
+    const { clock, poller } = this.#context.store;
+    poller.forgetRoutes();
     let hasMore = false;
     for (const route of await this.#context.table.routes(ctx)) {
-      if (route === ANY_CLIENT || this.#maxLengths.has(route)) hasMore = (await this.#moveBatch(route)) || hasMore;
+      if (!this.#canMove(route)) continue;
+      this.#busyUntil = clock.now() + BUSY_MS;
+      hasMore = (await this.#moveBatch(route)) || hasMore;
     }
     return hasMore;
   }
@@ -163,6 +199,9 @@ export class Mover implements TaskInbox {
   async #moveBatch(route: string): Promise<boolean> {
     using ctx = this.#operation(6 * TIMEOUT_MS);
     const maxRows = this.#batchRows.get(route) ?? BATCH_ROWS;
+    // An expired ID must not make a row count as a duplicate.
+    const { activity, maintenance } = this.#context.store;
+    if (activity.isBehind) await maintenance.catchUp(TIMEOUT_MS, ctx);
     const rows = await this.#context.table.read(route, maxRows, ctx);
     const prepared = await this.#prepare(rows, ctx);
     const fitting = await fittingRows(prepared, ctx);

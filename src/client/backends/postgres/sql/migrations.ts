@@ -18,8 +18,10 @@ import { readFunctions } from "./transactions.ts";
 import { completionSql } from "./v3/completions.ts";
 import { boundedDeletions } from "./v3/deletions.ts";
 import { flushSql } from "./v3/flush.ts";
+import { idleFunctions } from "./v3/idle.ts";
 import { findDuplicatesProcedure } from "./v3/inbox.ts";
 import { boundedLog } from "./v3/log.ts";
+import { notificationFunctions } from "./v3/notifications.ts";
 import { oldSnapshotFunction } from "./v3/old-snapshots.ts";
 import { views } from "./v3/views.ts";
 import { writeFunctions } from "./writes.ts";
@@ -45,6 +47,8 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
     flushSql,
 
     // Notifications.
+    notificationFunctions,
+    idleFunctions,
 
     // Bounded writes.
     boundedLog,

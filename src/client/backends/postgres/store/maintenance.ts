@@ -1,14 +1,20 @@
-/** Expires leases and compacts the log. Every client does both, so no daemon is needed. */
-import type { Clock, Random } from "../../../../environment.ts";
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+/** Expires leases and compacts the log. Every active client does both, so no daemon is needed. */
+import { warn, warnOnce } from "../../../../shared/arguments/warning.ts";
 import { messageOf } from "../../../context/error-message.ts";
-import { type EndSignal, OperationContext } from "../../../context/operation-context.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
 import { isTransient } from "../../../drivers/policy/failure-policy.ts";
-import type { Database, Statement } from "../connection/database.ts";
-import type { Guards } from "./guards.ts";
+import type { Statement } from "../connection/database.ts";
+import type { PollResult } from "./poller.ts";
+import type { PostgresStore } from "./postgres-store.ts";
 
 const EXPIRE: Statement = { name: "expire_leases", isProcedure: true, isWrite: false };
 const COMPACT: Statement = { name: "compact_by_age", isWrite: false };
+const END_STALLED: Statement = { name: "end_stalled_clients", isWrite: false };
+/** As on a cluster with default settings. */
+export const MIN_TTL_SECONDS = 2;
+/** How long a client may take to read a response. Where `tcp_user_timeout` applies, it ends a stall earlier. */
+const STALLED_MS = 60_000;
+const STALL_CHECK_MS = 30_000;
 /** A client learns of other clients' new leases at least this often. */
 const EXPIRY_CHECK_MS = 1_000;
 /** How soon an expired lease is tried again while a transaction guards one of its keys. */
@@ -19,56 +25,103 @@ const BACKLOG_PAUSE_MS = 10;
 const TIMEOUT_MS = 5_000;
 
 export class Maintenance {
-  readonly #database: Database;
-  readonly #guards: Guards;
-  readonly #clock: Clock;
-  readonly #random: Random;
+  readonly #store: PostgresStore;
   readonly #historyMs: number;
+  /** A poll has shown that no lease expires before this time. */
+  #noExpiryUntil = 0;
+  /** Whether the last expiry left a lease that a transaction guards. */
+  #isGuarded = false;
 
-  constructor(database: Database, guards: Guards, clock: Clock, random: Random, historyMs: number) {
-    this.#database = database;
-    this.#guards = guards;
-    this.#clock = clock;
-    this.#random = random;
+  constructor(store: PostgresStore, historyMs: number) {
+    this.#store = store;
     this.#historyMs = historyMs;
+  }
+
+  onPoll({ expiryMs }: PollResult): void {
+    this.#noExpiryUntil = this.#store.clock.now() + Math.min(expiryMs, 1_000 * MIN_TTL_SECONDS);
+  }
+
+  /**
+   * Deletes the leases that expired while no client was active, or waits for the client that is deleting them. A large
+   * backlog must not fail the caller, so the background work continues with what remains after `limitMs`.
+   */
+  async catchUp(limitMs: number, ctx: OperationContext): Promise<void> {
+    const { clock, poller } = this.#store;
+    // The time that a suspended server takes to start does not count.
+    for (let stopAt: number | undefined; (await poller.poll(ctx)).expiryMs === 0; ) {
+      const isRepeat = stopAt !== undefined;
+      stopAt ??= clock.now() + Math.min(limitMs, ctx.remainingMs / 2);
+      const hasMore = (await this.expireLeases(ctx)) === 0;
+      if (clock.now() >= stopAt || (this.#isGuarded && !hasMore)) return;
+      if (isRepeat && !hasMore) await ctx.sleep(BACKLOG_PAUSE_MS);
+    }
   }
 
   /** Deletes some of the expired leases. Returns the time until more are due, in ms. */
   async expireLeases(ctx: OperationContext): Promise<number> {
-    const { body } = await this.#database.call(EXPIRE, [], ctx);
+    const { body } = await this.#store.database.call(EXPIRE, [], ctx);
     let dueMs = body.number();
+    this.#isGuarded = body.hasMore;
     while (body.hasMore) {
       dueMs = Math.min(dueMs, GUARDED_CHECK_MS);
       const overdueMs = body.number();
-      await this.#guards.onRefused(body.byteString(body.int()), overdueMs, ctx);
+      await this.#store.guards.onRefused(body.byteString(body.int()), overdueMs, ctx);
     }
     return dueMs;
   }
 
-  /** Runs until `lifetime` ends. It does not keep the process alive. */
-  start(lifetime: EndSignal): void {
-    void this.#repeat("lease expiry", EXPIRY_CHECK_MS, lifetime, (ctx) => this.expireLeases(ctx));
-    void this.#repeat("compaction", COMPACTION_CHECK_MS, lifetime, async (ctx) => {
-      const { body } = await this.#database.call(COMPACT, [Math.ceil(this.#historyMs)], ctx);
+  start(): void {
+    void this.repeat("lease expiry", EXPIRY_CHECK_MS, async (ctx) => {
+      const dueMs = this.#noExpiryUntil - this.#store.clock.now();
+      return dueMs > 0 ? dueMs : await this.expireLeases(ctx);
+    });
+    void this.repeat(
+      "the check for stalled clients",
+      STALL_CHECK_MS,
+      async (ctx) => {
+        await this.endStalledClients(STALLED_MS, ctx);
+        // A client that is busy with the inbox sends no other poll, and must also notice `set_notify`.
+        await this.#store.poller.poll(ctx);
+        return STALL_CHECK_MS;
+      },
+      STALL_CHECK_MS,
+    );
+    void this.repeat("compaction", COMPACTION_CHECK_MS, async (ctx) => {
+      const { body } = await this.#store.database.call(COMPACT, [Math.ceil(this.#historyMs)], ctx);
       return body.number() === 1 ? 0 : COMPACTION_CHECK_MS;
     });
   }
 
-  /** @param step returns the time until it is due again */
-  async #repeat(
+  async endStalledClients(stalledMs: number, ctx: OperationContext): Promise<void> {
+    const { body } = await this.#store.database.call(END_STALLED, [stalledMs], ctx);
+    while (body.hasMore) {
+      const problem = `backend ${body.int()} held back VACUUM, because its client had not read its data after ${stalledMs} ms`;
+      warn(`${problem}, and was terminated: look for a paused process or a slow network`, "QUORATE_POSTGRES");
+    }
+  }
+
+  /**
+   * Repeats a step while the client is active, until the store closes. It does not keep the process alive.
+   * @param step returns the time until it is due again
+   * @param dueMs by default the first step comes early, so that short-lived clients also compact
+   */
+  async repeat(
     label: string,
     intervalMs: number,
-    lifetime: EndSignal,
     step: (ctx: OperationContext) => Promise<number>,
+    dueMs = 0,
   ): Promise<void> {
-    using running = new OperationContext(this.#clock, {}, lifetime);
-    // The first step comes early, so that short-lived clients also compact.
-    for (let dueMs = 0; !running.isDone; ) {
-      const jitteredMs = intervalMs * (0.5 + this.#random.uint32() / 2 ** 33);
+    const { activity, lifetime } = this.#store;
+    using running = new OperationContext(this.#store.clock, {}, lifetime);
+    while (!running.isDone) {
+      const jitteredMs = intervalMs * (0.5 + this.#store.random.uint32() / 2 ** 33);
       try {
         await running.sleep(Math.max(BACKLOG_PAUSE_MS, Math.min(dueMs, jitteredMs)), { background: true });
+        // A backlog is finished first.
+        if (dueMs === 0) activity.touch();
+        await activity.untilActive(running);
         dueMs = intervalMs;
-        using ctx = OperationContext.forRequest(this.#clock, { label, timeoutMs: TIMEOUT_MS }, () => undefined);
+        using ctx = OperationContext.forRequest(this.#store.clock, { label, timeoutMs: TIMEOUT_MS }, () => undefined);
         dueMs = await step(ctx);
       } catch (error) {
         // The store reports outages.

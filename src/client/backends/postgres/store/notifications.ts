@@ -8,7 +8,7 @@ import { classify } from "../connection/errors.ts";
 import type { Connection } from "../connection/pg.ts";
 import type { Dialler } from "../connection/target.ts";
 
-const SAFETY_POLL_MS = 1_000;
+export const SAFETY_POLL_MS = 1_000;
 const RECONNECT_MS = 1_000;
 /** How often the connection is checked, and how long a check may take. */
 const CHECK_MS = 5_000;
@@ -39,6 +39,10 @@ export class Notifications {
   #connection: Connection | null = null;
   #timer: Scheduled | null = null;
   #failures = 0;
+  /** Identifies the attempt to connect that is still wanted. */
+  #attempt = 0;
+  /** False while the schema has `NOTIFY` turned off. */
+  isEnabled = true;
 
   constructor(database: Database, { dialler, listenDialler, pollMs }: NotificationSettings, clock: Clock) {
     this.#dialler = listenDialler;
@@ -56,52 +60,61 @@ export class Notifications {
 
   /** How long watches may wait for a notification before they read the log anyway. */
   get pollMs(): number {
+    if (!this.isEnabled) return this.#pollMs;
     return this.isListening || this.#state === "idle" ? Math.max(SAFETY_POLL_MS, this.#pollMs) : this.#pollMs;
   }
 
   /** Starts listening, unless it has already. A client that never watches needs no connection for it. */
   listen(): void {
-    if (this.#state === "idle") void this.#connect();
+    if (this.#state === "idle" && this.isEnabled) void this.#connect();
   }
 
   /** Stops listening until the next `listen`. */
   pause(): void {
-    if (!this.isListening) return;
+    if (this.#state === "unavailable") return;
     this.close();
     this.#state = "idle";
   }
 
   close(): void {
+    if (this.isListening) this.#connection?.end();
+    else this.#connection?.destroy();
+    this.#attempt++;
     this.#state = "unavailable";
     this.#timer?.cancel();
-    this.#connection?.end();
     this.#connection = null;
   }
 
   async #connect(): Promise<void> {
     this.#state = "connecting";
+    const attempt = ++this.#attempt;
     try {
       const { connection, opened } = this.#dialler.dial();
       this.#connection = connection;
       this.#after(CHECK_MS, () => connection.destroy());
       await opened;
       // A pooler in transaction mode would accept LISTEN, and deliver nothing.
-      if (!this.#hasOwnUrl && !(await connection.isDirect())) return this.close();
+      if (!this.#hasOwnUrl && !(await connection.isDirect())) {
+        connection.end();
+        this.#connection = null;
+        return this.close();
+      }
       connection.client.on("notification", ({ payload = "", processId }) => {
         this.onChange(
           payload === "" ? null : payload.split(" ").map((hex) => Buffer.from(hex, "hex").toString("latin1")),
           this.#database.pool.isConnectedTo(processId),
         );
       });
-      await connection.query(`LISTEN ${this.#database.schema.channel}`);
+      await this.#subscribe(connection);
       if (this.#hasOwnUrl) await this.#probe(connection);
-      if (this.#state !== "connecting") return;
+      if (attempt !== this.#attempt) return;
       this.#state = "listening";
       connection.client.on("end", () => this.#connection === connection && this.#reconnect());
       this.#failures = 0;
       this.#check(connection);
       this.onChange(null, false);
     } catch (error) {
+      if (attempt !== this.#attempt) return;
       this.#connection?.destroy();
       // The calls and the polls report an outage of the server itself.
       if (this.#hasOwnUrl && ++this.#failures === MAX_FAILURES) {
@@ -122,12 +135,19 @@ export class Notifications {
     // The server sends pending notifications before it ends a response.
     await connection.query("SELECT 1");
     if (received === 0) throw new Error("no notification arrives; give a direct URL of the same database");
+    await connection.limitStalls();
+    await this.#subscribe(connection);
+  }
+
+  /** It must be the connection's last statement, by which `end_stalled_clients` recognizes a listener. */
+  #subscribe(connection: Connection): Promise<unknown> {
+    return connection.query(`LISTEN ${this.#database.schema.channel}`);
   }
 
   #check(connection: Connection): void {
     this.#after(CHECK_MS, () => {
       this.#after(CHECK_MS, () => connection.destroy());
-      connection.query("SELECT 1").then(
+      this.#subscribe(connection).then(
         () => this.#connection === connection && this.#check(connection),
         () => connection.destroy(),
       );

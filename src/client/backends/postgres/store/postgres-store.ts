@@ -51,13 +51,15 @@ import { Database, type Response, type Statement } from "../connection/database.
 import type { Dialler } from "../connection/target.ts";
 import type { Schema } from "../sql/schema.ts";
 import { KEY_WEIGHT, STEP_WEIGHT } from "../sql/v3/deletions.ts";
+import { Activity } from "./activity.ts";
 import { checkTxn, DELETION_LIMIT, deletionTooLarge } from "./check-txn.ts";
 import { Guards } from "./guards.ts";
 import { keyLimitOf } from "./key-limit.ts";
-import { Maintenance } from "./maintenance.ts";
+import { Maintenance, MIN_TTL_SECONDS } from "./maintenance.ts";
 import { Notifications } from "./notifications.ts";
 import { OldSnapshots } from "./old-snapshots.ts";
 import { planOf } from "./plan.ts";
+import { Poller } from "./poller.ts";
 import { txnResult } from "./results.ts";
 import { smallWriteParameters, smallWriteResult } from "./small-write.ts";
 import { readStatus } from "./status.ts";
@@ -76,8 +78,6 @@ const REVOKE: Statement = { name: "revoke_lease", isProcedure: true, isWrite: tr
 const LEASE_STATE: Statement = { name: "lease_state", isWrite: false };
 
 const WATCH_CALL: Spec<WatchCall> = { ...is.SIGNAL, background: is.boolean };
-/** As on a cluster with default settings. */
-const MIN_TTL_SECONDS = 2;
 
 export interface PostgresStoreSettings {
   readonly dialler: Dialler;
@@ -88,6 +88,7 @@ export interface PostgresStoreSettings {
   readonly maxConnections: number;
   readonly maxRequestBytes: number;
   readonly pollMs: number;
+  readonly idleTimeoutMs: number;
   readonly historyMs: number;
   readonly guardTimeoutMs: number;
 }
@@ -102,19 +103,15 @@ export class PostgresStore implements ObservedStore {
   readonly database: Database;
   readonly guards: Guards;
   readonly #oldSnapshots: OldSnapshots;
-  readonly databaseServer: DatabaseServer = {
-    keyLimit: keyLimitOf(this),
-    tryTxn: (request, options) => this.#txn("transaction", request, options, false),
-    txnIfLight: (request, options) =>
-      this.#writeWithin({ perKey: KEY_WEIGHT, total: STEP_WEIGHT }, "transaction", request, options),
-    status: (options) => readStatus(this, options),
-  };
+  readonly activity: Activity;
+  readonly poller: Poller;
+  readonly maintenance: Maintenance;
+  readonly databaseServer: DatabaseServer;
   readonly #settings: PostgresStoreSettings;
   readonly #inFlight = new InFlightCalls(this.clock, holdProcess());
   readonly #lifetime = new Lifetime();
   readonly #notifications: Notifications;
   readonly #watches: Watches;
-  readonly #maintenance: Maintenance;
 
   constructor(settings: PostgresStoreSettings) {
     const { clock, random } = this;
@@ -131,18 +128,42 @@ export class PostgresStore implements ObservedStore {
     this.#watches = new Watches(this.database, clock, this.#inFlight, this.#notifications);
     this.#oldSnapshots = new OldSnapshots(this.database, clock);
     this.guards = new Guards(this.database, clock, random, settings.guardTimeoutMs);
-    this.#maintenance = new Maintenance(this.database, this.guards, clock, random, settings.historyMs);
+    this.maintenance = new Maintenance(this, settings.historyMs);
+    this.poller = new Poller(this.database, dialler, (result) => {
+      this.maintenance.onPoll(result);
+      this.#watches.onPoll(result);
+    });
+    this.activity = new Activity(clock, settings.idleTimeoutMs, {
+      isWatching: () => !this.#watches.isEmpty,
+      setIdle: (isIdle) => {
+        this.database.keepConnections(!isIdle);
+        if (isIdle) this.#notifications.pause();
+      },
+      catchUp: (ctx) =>
+        this.maintenance.catchUp(settings.timeoutMs / 2, ctx).catch((error: unknown) => {
+          // Reads must work on a full disk.
+          if (!hasCode(error, "NO_SPACE")) throw error;
+        }),
+    });
+    this.databaseServer = {
+      keyLimit: keyLimitOf(this),
+      activity: this.activity,
+      tryTxn: (request, options) => this.#txn("transaction", request, options, false),
+      txnIfLight: (request, options) =>
+        this.#writeWithin({ perKey: KEY_WEIGHT, total: STEP_WEIGHT }, "transaction", request, options),
+      status: (options) => readStatus(this, options),
+    };
   }
 
   /** Deletes the leases that expired while no client was connected, and starts the background work. */
   async start(ctx: OperationContext): Promise<void> {
     await this.guards.start(ctx);
-    // A large backlog must not fail the connection. The background work continues with it.
-    const stopAt = this.clock.now() + Math.min(ctx.remainingMs, this.#settings.timeoutMs) / 2;
-    while ((await this.#maintenance.expireLeases(ctx)) === 0 && this.clock.now() < stopAt);
-    // Lease expiry also serves as the connection check.
-    this.progress.pingWith((ping) => this.#maintenance.expireLeases(ping));
-    this.#maintenance.start(this.#lifetime);
+    await this.maintenance.catchUp(this.#settings.timeoutMs / 2, ctx);
+    this.progress.pingWith((ping) => {
+      this.activity.touch();
+      return this.poller.poll(ping);
+    });
+    this.maintenance.start();
   }
 
   range(request: RangeRequest, options?: ReadOptions): Promise<Reply<RangeResult>> {
@@ -211,6 +232,7 @@ export class PostgresStore implements ObservedStore {
   }
 
   watch(request: WatchRequest, options: WatchCall = {}): Watch {
+    this.activity.touch();
     return this.#watches.add(request, checkOptions("store.watch", options, WATCH_CALL));
   }
 
@@ -247,12 +269,15 @@ export class PostgresStore implements ObservedStore {
     options?: ReadOptions,
     onLate?: (response: Response) => void,
   ): Promise<Response> {
-    return this.#run(what, options, (ctx) => this.database.call(statement, values, ctx, onLate));
+    // A renewal must not wait, and the revocation of an idle client's session must not make it active.
+    const isUse = statement !== RENEW && statement !== REVOKE;
+    return this.#run(what, options, (ctx) => this.database.call(statement, values, ctx, onLate), true, isUse);
   }
 
   async close(): Promise<void> {
     this.#lifetime.end(clientClosed());
     this.#inFlight.close(null);
+    this.activity.close();
     this.#watches.close();
     this.#notifications.close();
     this.progress.close();
@@ -268,18 +293,22 @@ export class PostgresStore implements ObservedStore {
     given: ReadOptions = {},
     attempt: (ctx: OperationContext) => Promise<Result>,
     waitsForGuards = true,
+    isUse = true,
   ): Promise<Result> {
     const options = checkOptions("store", given, is.READ);
     const ctx = this.#inFlight.begin(what, options.timeoutMs ?? this.#settings.timeoutMs, options);
     const startedAt = this.clock.now();
     let error: unknown = null;
     const send = (): Promise<Result> => attempt(ctx);
+    if (isUse) this.activity.enter();
     try {
+      if (isUse && this.activity.isBehind) await this.activity.catchUp(ctx);
       return await send().catch((first: unknown) => this.guards.retry(first, send, ctx, waitsForGuards));
     } catch (caught) {
       error = caught;
       throw caught;
     } finally {
+      if (isUse) this.activity.leave();
       ctx.release();
       publishDiagnostic(this, "quorate:call", () => ({
         store: this,

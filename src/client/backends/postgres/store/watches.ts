@@ -15,7 +15,8 @@ import type { Watch, WatchCall, WatchRequest } from "../../../connection/store.t
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { outlasts } from "../../../drivers/policy/failure-policy.ts";
 import type { Database, Response, Statement } from "../connection/database.ts";
-import type { Notifications } from "./notifications.ts";
+import { type Notifications, SAFETY_POLL_MS } from "./notifications.ts";
+import { LONG_POLL_MS, type PollResult } from "./poller.ts";
 import { byteaArray, bytesOf, decodeEvents, endOf, Reader } from "./wire.ts";
 
 const CHANGES: Statement = { name: "changes", isWrite: false };
@@ -115,6 +116,25 @@ export class Watches {
     if ([...this.#watches.keys()].every(({ request }) => request.toleratesDelay === true)) this.#notifications.pause();
   }
 
+  get isEmpty(): boolean {
+    return this.#watches.size === 0;
+  }
+
+  /** A poll that finds no new revision takes the place of a regular read of the log. */
+  onPoll({ revision, notifies }: PollResult): void {
+    const notifications = this.#notifications;
+    if (notifications.isEnabled !== notifies) {
+      notifications.isEnabled = notifies;
+      if (!notifies) notifications.pause();
+      else if (!this.isEmpty) notifications.listen();
+    }
+    if (notifications.pollMs !== SAFETY_POLL_MS) return;
+    if ([...this.#watches.keys()].some(({ isPaused, nextRevision }) => !isPaused && nextRevision <= revision)) return;
+    this.#timer?.cancel();
+    this.#timer = null;
+    this.#schedulePoll(notifications.isListening ? 1.2 * LONG_POLL_MS : SAFETY_POLL_MS);
+  }
+
   close(): void {
     this.#timer?.cancel();
     for (const watch of this.#watches.keys()) watch.end(null, storeErrors.closed("watch"));
@@ -207,9 +227,9 @@ export class Watches {
     }
   }
 
-  #schedulePoll(): void {
+  #schedulePoll(delayMs = this.#notifications.pollMs): void {
     if (this.#timer !== null || this.#watches.size === 0) return;
-    this.#timer = this.#clock.after(this.#notifications.pollMs, () => {
+    this.#timer = this.#clock.after(delayMs, () => {
       this.#timer = null;
       this.#readAll();
     });

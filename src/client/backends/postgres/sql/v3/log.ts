@@ -2,6 +2,7 @@
 import { MAX_ROWS_COMPACTED, MIN_REVISIONS_KEPT } from "../history.ts";
 import { PINNED_PLANS, RAISED, type Schema } from "../schema.ts";
 import { readSpecialFunction } from "../transactions.ts";
+import { notify } from "./notifications.ts";
 
 /** A log row has at most this many bytes, plus one event. */
 const LOG_ROW_BYTES = 1 << 20;
@@ -42,7 +43,7 @@ BEGIN
   ELSE
     ${insertEvents("e.part", numbered, "e.prefix, e.part")}
   END IF;
-  ignored := pg_notify('${channel}', CASE WHEN length(payload) < 7000 THEN payload ELSE '' END);
+  ignored := ${notify(s, channel, "CASE WHEN length(payload) < 7000 THEN payload ELSE '' END")};
 END $$;
 
 ${readSpecialFunction(s, readUndo)}

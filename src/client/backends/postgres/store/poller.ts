@@ -1,0 +1,66 @@
+/** Checks the inbox, the log and the leases in one statement, so that an idle client needs no query for each. */
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import type { Database, Statement } from "../connection/database.ts";
+import type { Dialler } from "../connection/target.ts";
+
+const POLL: Statement = { name: "poll", isProcedure: true, isWrite: false };
+/** A statement that waits must not occupy one of the connections for calls. */
+const LONG_POLL: Statement = { ...POLL, isUrgent: true };
+/** It is less than the shortest TTL, so a client learns of each lease before it expires. */
+export const LONG_POLL_MS = 1_400;
+
+export interface PollResult {
+  /** It may not be durable yet. */
+  readonly revision: number;
+  /** Whether writes are announced with `NOTIFY`. */
+  readonly notifies: boolean;
+  /** The time until the next lease expires, or 0 if one has. */
+  readonly expiryMs: number;
+  /** The routes of the inbox that have rows to move. */
+  readonly routes: readonly string[];
+}
+
+export class Poller {
+  readonly #database: Database;
+  readonly #dialler: Dialler;
+  readonly #onResult: (result: PollResult) => void;
+  /** The routes that the last `wait` returned, as the server encodes them. */
+  #known: ByteString = "[]";
+
+  constructor(database: Database, dialler: Dialler, onResult: (result: PollResult) => void) {
+    this.#database = database;
+    this.#dialler = dialler;
+    this.#onResult = onResult;
+  }
+
+  poll(ctx: OperationContext): Promise<PollResult> {
+    return this.#call(POLL, 0, 0, ctx);
+  }
+
+  /**
+   * Like `poll`, but the server first checks every `stepMs` whether the inbox has a new route, for up to `LONG_POLL_MS`.
+   * It does not wait where connections are scarce: behind a pooler, or at the server's limit.
+   */
+  wait(stepMs: number, ctx: OperationContext): Promise<PollResult> {
+    const { isDirect = false, isAtLimit = false } = this.#dialler;
+    if (!isDirect || isAtLimit || 2 * stepMs > LONG_POLL_MS) return this.poll(ctx);
+    return this.#call(LONG_POLL, LONG_POLL_MS, Math.ceil(stepMs), ctx);
+  }
+
+  /** Call it after moving rows, so that the next row of the same route ends a `wait`. */
+  forgetRoutes(): void {
+    this.#known = "[]";
+  }
+
+  async #call(statement: Statement, waitMs: number, stepMs: number, ctx: OperationContext): Promise<PollResult> {
+    const { body } = await this.#database.call(statement, [Buffer.from(this.#known, "latin1"), waitMs, stepMs], ctx);
+    const [revision, notifies, expiryMs] = [body.number(), body.number() === 1, body.number()];
+    const encoded = body.byteString(body.int());
+    if (waitMs > 0) this.#known = encoded;
+    const routes = JSON.parse(Buffer.from(encoded, "latin1").toString()) as string[];
+    const result = { revision, notifies, expiryMs, routes };
+    this.#onResult(result);
+    return result;
+  }
+}
