@@ -13,6 +13,7 @@ import { OperationContext } from "../../../src/client/context/operation-context.
 import { directory } from "../../../src/client/files/node/directory.ts";
 import { putRequest, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { eventually } from "../../support/eventually.ts";
+import { FaultProxy } from "../../support/fault-proxy.ts";
 import { Pgbouncer } from "../../support/pgbouncer.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";
 import { missingPostgres } from "../../support/postgres-service.ts";
@@ -125,10 +126,16 @@ describe("idle PostgreSQL clients", { skip: missingPostgres("pgbouncer"), concur
     await until(async () => assert.equal((await pool.query(`SELECT FROM "${schema}".inbox`)).rowCount, 0));
   });
 
-  test("a client whose machine was suspended sees no expired key", async (t) => {
-    const { q, schema } = await observed(t);
+  test("a client whose machine was suspended sees no expired key, and uses no old connection", async (t) => {
+    using proxy = await FaultProxy.start(server.port);
+    const { q, schema } = await observed(
+      t,
+      {},
+      { connectionString: `postgres://quorate@127.0.0.1:${proxy.port}/postgres` },
+    );
     await q.store.put(putRequest("k", "v", (await q.store.grantLease(600)).id));
     await pool.query(`UPDATE "${schema}".lease SET expires = now()`);
+    proxy.killSilently();
     t.mock.method(q.store.clock, "wallClock", () => Date.now() + 600_000);
     assert.deepEqual((await q.store.range(rangeRequest("k"))).kvs, []);
   });

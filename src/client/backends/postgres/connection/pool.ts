@@ -8,6 +8,8 @@ import type { Dialler } from "./target.ts";
 
 /** Idle connections are closed after this long, except for one. */
 const IDLE_MS = 10_000;
+/** A connection that was unused for longer, as in a frozen process, may have been dropped without notice. */
+const MAX_UNUSED_MS = 120_000;
 /** How long a connection may take to open, or to finish a query whose caller has left. */
 const ABANDON_MS = 30_000;
 /** The SQLSTATEs after which a session is still a usable primary: Quorate's own, conflicts and the server's timeouts. */
@@ -23,6 +25,7 @@ export class Pool {
   readonly #waiting = new Set<() => void>();
   #free: number;
   #idleTimer: Scheduled | null = null;
+  #takenAt = 0;
   #isClosed = false;
   #keepsConnections = true;
 
@@ -109,6 +112,10 @@ export class Pool {
   }
 
   #take(): { readonly connection: Connection; readonly opened: Promise<void> | null } {
+    // The monotonic clock may stop while a virtual machine is suspended.
+    const now = this.#clock.wallClock();
+    if (now - this.#takenAt > MAX_UNUSED_MS) this.renew();
+    this.#takenAt = now;
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       if (idle.connection.isOpen) return { connection: idle.connection, opened: null };
       this.#all.delete(idle.connection);

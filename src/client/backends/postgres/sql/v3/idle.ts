@@ -48,7 +48,7 @@ BEGIN
     WHERE datname = current_database() AND wait_event = 'ClientWrite'
       AND state_change < clock_timestamp() - stalled_ms * interval '1ms'
       AND (query = 'LISTEN ${channel}' OR replace(query, $id$${s}.$id$, '@')
-        ~ '^(SELECT|CALL) @(read|changes|write|lease_state|read_inbox|read_inbox_tasks)[(]')
+        ~ '^(SELECT|CALL) @(read|changes|write|write_within|lease_state|read_inbox|read_inbox_tasks)[(]')
   LOOP
     BEGIN
       IF pg_terminate_backend(stalled) THEN response := response || int4send(stalled); END IF;
