@@ -1,11 +1,13 @@
 /** Expires leases and compacts the log. Every active client does both, so no daemon is needed. */
+import type { Clock, Random } from "../../../../environment.ts";
 import { warn, warnOnce } from "../../../../shared/arguments/warning.ts";
 import { messageOf } from "../../../context/error-message.ts";
-import { OperationContext } from "../../../context/operation-context.ts";
+import { type EndSignal, OperationContext } from "../../../context/operation-context.ts";
 import { isTransient } from "../../../drivers/policy/failure-policy.ts";
-import type { Statement } from "../connection/database.ts";
-import type { PollResult } from "./poller.ts";
-import type { PostgresStore } from "./postgres-store.ts";
+import type { Database, Statement } from "../connection/database.ts";
+import type { Activity } from "./activity.ts";
+import type { Guards } from "./guards.ts";
+import type { Poller, PollResult } from "./poller.ts";
 
 const EXPIRE: Statement = { name: "expire_leases", isProcedure: true, isWrite: false };
 const COMPACT: Statement = { name: "compact_by_age", isWrite: false };
@@ -24,15 +26,25 @@ const COMPACTION_CHECK_MS = 10_000;
 const BACKLOG_PAUSE_MS = 10;
 const TIMEOUT_MS = 5_000;
 
+export interface MaintainedStore {
+  readonly database: Database;
+  readonly guards: Guards;
+  readonly poller: Poller;
+  readonly activity: Activity;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly lifetime: EndSignal;
+}
+
 export class Maintenance {
-  readonly #store: PostgresStore;
+  readonly #store: MaintainedStore;
   readonly #historyMs: number;
   /** A poll has shown that no lease expires before this time. */
   #noExpiryUntil = 0;
   /** Whether the last expiry left a lease that a transaction guards. */
   #isGuarded = false;
 
-  constructor(store: PostgresStore, historyMs: number) {
+  constructor(store: MaintainedStore, historyMs: number) {
     this.#store = store;
     this.#historyMs = historyMs;
   }
