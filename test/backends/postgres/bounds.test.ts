@@ -79,6 +79,16 @@ describe("bounded work on PostgreSQL", { skip: missing(POSTGRES) }, () => {
     assert.equal(await count("b/"), 97);
   });
 
+  test("a lease whose deletion times out expires in steps", async () => {
+    const { connect, fill, count, expired, sql } = await newSchema();
+    await using _client = await connect();
+    await fill("a/", 20, { lease: 1 });
+    await sql(`CREATE FUNCTION q.slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); RETURN OLD; END';
+      CREATE TRIGGER slow BEFORE DELETE ON q.lease FOR EACH ROW WHEN (OLD.ttl_seconds > 0) EXECUTE FUNCTION q.slow()`);
+    await expired(1, 60);
+    await eventually("the keys expire", async () => assert.equal(await count("a/"), 0), { withinMs: 30_000 });
+  });
+
   test("a large range is deleted at one revision, in small log rows, and one over 1 GiB is refused", async () => {
     const { connect, fill, count, number } = await newSchema();
     await fill("a/shared-prefix/", 6);

@@ -12,6 +12,8 @@ export const KEY_WEIGHT = 1_024;
 export const STEP_WEIGHT: number = 8 << 20;
 /** A heavier lease expires in steps, because one statement would time out, and be repeated for ever. */
 const MAX_ATOMIC_WEIGHT = 128 << 20;
+/** An earlier cancellation does not show that a lease is too heavy for the server. */
+const MIN_ATOMIC_ATTEMPT = "interval '1s'";
 /** A step chooses among this many keys of its lease, and a call among this many expired leases. */
 const MAX_SORTED_KEYS = 50_000;
 const MAX_SORTED_LEASES = 5_000;
@@ -69,6 +71,7 @@ DECLARE
   lease_weight bigint;
   total_weight bigint := 0;
   is_divided bool;
+  began timestamptz;
 BEGIN
   FOR lease_id IN SELECT id
     FROM (SELECT * FROM ${s}.lease WHERE expires <= checked ORDER BY expires DESC LIMIT ${MAX_SORTED_LEASES}) due
@@ -83,7 +86,22 @@ BEGIN
       SELECT sum(weight) > ${MAX_ATOMIC_WEIGHT} OR bool_and(encode(key, 'escape') COLLATE "C" ~ '${FINISHED_TASK_KEY}')
       INTO is_divided FROM ${keysOf("lease_id", MAX_ATOMIC_WEIGHT / KEY_WEIGHT)};
     END IF;
-    IF is_divided THEN deleted := ${s}.shrink_lease(lease_id); ELSE deleted := ${s}.delete_lease(lease_id); END IF;
+    IF is_divided THEN
+      deleted := ${s}.shrink_lease(lease_id);
+    ELSIF lease_weight <= ${STEP_WEIGHT} THEN
+      deleted := ${s}.delete_lease(lease_id);
+    ELSE
+      -- A slow server would time out on every attempt, so the next call divides the lease.
+      PERFORM pg_advisory_xact_lock(${writeLock});
+      began := clock_timestamp();
+      BEGIN
+        deleted := ${s}.delete_lease(lease_id);
+      EXCEPTION WHEN query_canceled THEN
+        IF clock_timestamp() < began + ${MIN_ATOMIC_ATTEMPT} THEN RAISE; END IF;
+        UPDATE ${s}.lease SET ttl_seconds = 0 WHERE id = lease_id;
+        RETURN ${header} || int8send(0) || guarded;
+      END;
+    END IF;
     IF deleted.guarded IS NOT NULL THEN
       guarded := guarded || int8send(floor(1000 * extract(epoch FROM checked - expired.expires))::bigint)
         || int4send(length(deleted.guarded)) || convert_to(deleted.guarded, 'SQL_ASCII');
