@@ -103,6 +103,24 @@ describe("on a hardened server", { skip: missing(POSTGRES) }, () => {
     }
   });
 
+  test("a write that times out on the write lock is repeated", async (t) => {
+    await using q = await install("locked");
+    const pool = server.pool({ max: 1, idleTimeoutMillis: 0 });
+    t.after(() => pool.end());
+    await pool.query("SELECT pg_advisory_lock($1)", [schemaNamed("locked").writeLock]);
+    const attempts = new Set();
+    const unlock = async () => {
+      await until(async () => {
+        const { rows } = await pool.query("SELECT virtualtransaction AS id FROM pg_locks WHERE NOT granted");
+        for (const { id } of rows) attempts.add(id);
+        assert.ok(attempts.size >= 4);
+      });
+      await pool.query("SELECT pg_advisory_unlock_all()");
+    };
+    await Promise.all([q.kv.put("key", "value"), q.kv.delete("other"), unlock()]);
+    assert.equal((await q.kv.get("key")).version, 1);
+  });
+
   async function replaceWithDump(schema, flag) {
     const dump = await output(server.program("pg_dump"), [flag, `--schema=${schema}`, server.connectionString]);
     const input = `DROP SCHEMA ${schema} CASCADE;\n${dump}`;

@@ -12,6 +12,8 @@ export function notificationFunctions(schema: Schema): string {
   const notifies = `CREATE OR REPLACE FUNCTION ${s}.notifies() RETURNS bool LANGUAGE sql STABLE RETURN`;
   const writeSmall = smallWriteProcedure(schema)
     .replace("CREATE", "CREATE OR REPLACE")
+    // A statement appears in an error's call stack, which proves to `hadNoEffect` that a lock timeout preceded the commit.
+    .replace("ignored := pg_advisory_xact_lock", "PERFORM pg_advisory_xact_lock")
     .replace(`pg_notify('${channel}', payload)`, notify(s, channel, "payload"));
   return `
 ${notifies} true;
