@@ -33,8 +33,12 @@ test("the table of format versions lists every version of the schema", () => {
   );
 });
 
-test("after its commit, a procedure only calls header, which hadNoEffect relies on", () => {
-  const sql = upgradeSql(schemaNamed("quorate"), 0).replaceAll(USE_READ_COMMITTED, "").replaceAll(/--.*/g, "");
+test("after its commit, a procedure that writes only calls header, which hadNoEffect relies on", () => {
+  const sql = upgradeSql(schemaNamed("quorate"), 0)
+    .replaceAll(USE_READ_COMMITTED, "")
+    .replaceAll(/--.*/g, "")
+    // It is a read, so it can always be repeated.
+    .replace(/PROCEDURE "quorate"\.poll\(.*?END \$\$/s, "");
   const endings = Array.from(sql.matchAll(/\bCOMMIT\b(.*?)\$\$/gs), ([, rest]) => rest.replaceAll(/\s+/g, " "));
   assert.ok(endings.length >= 4);
   for (const ending of endings) assert.match(ending, /^; (response :=|PERFORM) "quorate"\.header\([^;"]*; END $/);
