@@ -6,7 +6,7 @@ import { Backoff } from "../../../connection/backoff.ts";
 import { BlockedError } from "../../../connection/errors.ts";
 import { formatKey } from "../../../connection/remote/remote-store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import type { Database, Statement } from "../connection/database.ts";
+import type { Database, Response, Statement } from "../connection/database.ts";
 
 const END_GUARDS: Statement = { name: "end_guards", isWrite: false };
 const WARN_AFTER_MS = 1_000;
@@ -122,7 +122,12 @@ export class Guards {
   }
 
   async #end(keys: readonly string[], ctx: OperationContext): Promise<void> {
-    const { body } = await this.#database.call(END_GUARDS, [keys.join(" ")], ctx);
+    // A termination is also reported if the caller has timed out meanwhile.
+    const report = (response: Response): void => this.#report(keys, response);
+    report(await this.#database.call(END_GUARDS, [keys.join(" ")], ctx, report));
+  }
+
+  #report(keys: readonly string[], { body }: Response): void {
     const problem = `has delayed the release or takeover of ${describe(keys)} for ${this.timeoutMs} ms (guardTimeoutMs)`;
     while (body.hasMore) {
       const [pid, isEnded] = [body.int(), body.int() === 1];
