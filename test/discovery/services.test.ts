@@ -129,6 +129,43 @@ describe("registration", () => {
     assert.equal(formatStates(await world.runUntil(watcher.services.instances("shop"))), "a=up");
   });
 
+  test("an operator's drain outlasts sessions, and is deleted a week later if its instance is gone", async (t) => {
+    const world = new DiscoveryWorld();
+    const [one, { services, store }] = [world.startProcess(), world.startProcess()];
+    const a = await world.runUntil(one.services.register(instanceSpec("a")));
+    const drain = () => services.drain("shop", "a");
+    for (const [during, state] of [
+      [drain, "draining"],
+      [async () => undefined, "draining"],
+      [() => services.resume("shop", "a"), "up"],
+      [drain, "draining"],
+    ]) {
+      one.store.faults.refuse(20_000);
+      await world.runUntil(during());
+      await world.advance(40_000);
+      assert.equal(formatStates(await world.runUntil(services.instances("shop", { states: "all" }))), `a=${state}`);
+    }
+    await world.runUntil(a.release());
+    await world.runUntil(one.services.register(instanceSpec("b")));
+    const now = store.clock.wallClock();
+    for (const days of [6, 8]) {
+      t.mock.method(store.clock, "wallClock", () => now + days * 86_400_000);
+      await world.runUntil(services.drain("shop", "b"));
+      assert.equal(world.keys().includes("service/shop//order/a"), days < 7);
+    }
+  });
+
+  test("drain() ends during an outage, and the instance returns as draining", async () => {
+    const world = new DiscoveryWorld();
+    const { services, store } = world.startProcess();
+    const a = await world.runUntil(services.register(instanceSpec("a")));
+    store.faults.refuse(60_000);
+    await world.runUntil(a.drain());
+    await assert.rejects(world.runUntil(a.drain("", { timeoutMs: 10_000 })), { code: "TIMEOUT" });
+    await world.advance(90_000);
+    assert.equal(formatStates(await world.runUntil(services.instances("shop", { states: "all" }))), "a=draining");
+  });
+
   test("an instance that is released at any point of its re-registration leaves no key", async () => {
     for (let delayMs = 0; delayMs < 30; delayMs++) {
       const world = new DiscoveryWorld();

@@ -75,7 +75,6 @@ export async function checkProxyFollowsInstances(proxy: ProxyUnderTest): Promise
   };
   const cleanups: (() => Promise<void> | void)[] = [];
   try {
-    const [a, b] = [await startInstance("a"), await startInstance("b")];
     const templateArgs = [
       "template",
       join(templates, proxy.template),
@@ -85,6 +84,9 @@ export async function checkProxyFollowsInstances(proxy: ProxyUnderTest): Promise
       "--timeout",
       "120s",
     ];
+    const empty = await quorate([...templateArgs, "--once"], { env });
+    assert.equal(empty.code, 0, `a service without instances must not block the file: ${empty.stderr}`);
+    const [a, b] = [await startInstance("a"), await startInstance("b")];
     const first = await quorate([...templateArgs, "--once"], { env });
     assert.deepEqual([first.code, first.stdout], [0, `${config} replaced\n`], first.stderr);
     const [file, ...args] = proxy.start(folder, config);

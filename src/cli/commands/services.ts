@@ -102,7 +102,7 @@ const STATE_COMMANDS: readonly StateCommand[] = [
   {
     subcommand: "drain",
     summary: "stop routing new requests to an instance",
-    description: "Stop routing new requests to an instance, until it registers again or is resumed.",
+    description: "Stop routing new requests to an instance, until it is restarted or resumed.",
     done: "draining",
     apply: (services, name, id, reason) => services.drain(name, id, reason),
   },

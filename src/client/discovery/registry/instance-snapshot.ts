@@ -9,14 +9,20 @@ import { parseServiceKey } from "./keys.ts";
  * key.
  */
 export type StateOverride =
-  /** Applies only to the registration with this fencing token. */
-  | { readonly state: "draining"; readonly reason: string; readonly fence: string }
+  /** Applies only to the registration with this fencing token, or this first one. Earlier releases store only `fence`. */
+  | {
+      readonly state: "draining";
+      readonly reason: string;
+      readonly fence: string;
+      readonly firstFence?: string;
+      readonly at?: number;
+    }
   /** Applies until `Services.resume` is called. */
   | { readonly state: "maintenance"; readonly reason: string };
 
 /** Decodes the instances in `kvs`, grouped by service and sorted by ID. Unrecognized keys and values are skipped. */
 export function instancesByService(kvs: Iterable<KeyValue>): ReadonlyMap<string, readonly Instance[]> {
-  const found: Instance[] = [];
+  const found: (readonly [Instance, KeyValue])[] = [];
   const overrides = new Map<string, StateOverride>();
   for (const kv of kvs) {
     const key = parseServiceKey(kv.key);
@@ -29,14 +35,14 @@ export function instancesByService(kvs: Iterable<KeyValue>): ReadonlyMap<string,
     }
     const record = decodeRecord(textOf(kv.value));
     if (record === null) continue;
-    found.push({ service, id, ...record, lease: kv.lease, fence: BigInt(kv.createRevision) });
+    found.push([{ service, id, ...record, lease: kv.lease, fence: BigInt(kv.createRevision) }, kv]);
   }
   const byService = new Map<string, Instance[]>();
-  for (const instance of found.sort(byId)) {
+  for (const [instance, kv] of found.sort(([a], [b]) => byId(a, b))) {
     const { service, id } = instance;
     const override = overrides.get(JSON.stringify([service, id]));
     const instances = byService.get(service) ?? [];
-    instances.push(override === undefined ? instance : { ...instance, ...effectiveState(instance, override) });
+    instances.push(override === undefined ? instance : { ...instance, ...effectiveState(instance, kv, override) });
     byService.set(service, instances);
   }
   return byService;
@@ -46,10 +52,24 @@ export function instancesByService(kvs: Iterable<KeyValue>): ReadonlyMap<string,
  * Returns the instance's state after applying an override. The override is ignored if it drained an earlier
  * registration, or if the instance has put itself into maintenance.
  */
-function effectiveState(instance: Instance, override: StateOverride): Pick<InstanceRecord, "state" | "reason"> {
+function effectiveState(
+  instance: Instance,
+  kv: KeyValue,
+  override: StateOverride,
+): Pick<InstanceRecord, "state" | "reason"> {
   const { state, reason } = override;
-  const isStale = override.state === "draining" && override.fence !== String(instance.fence);
+  const isStale =
+    override.state === "draining" &&
+    override.fence !== String(instance.fence) &&
+    override.firstFence !== firstFenceOf(kv);
   return isStale || instance.state === "maintenance" ? instance : { state, reason };
+}
+
+/** Identifies the registration that has written an instance's key, across its sessions. */
+export function firstFenceOf({ value, createRevision }: KeyValue): string {
+  const text = textOf(value);
+  const stored = decodeRecord(text) && (JSON.parse(text) as { readonly firstFence?: string });
+  return stored?.firstFence ?? String(createRevision);
 }
 
 export function encodeOverride(override: StateOverride): string {

@@ -105,9 +105,12 @@ export function isUsableAddress(address: string): boolean {
   );
 }
 
-/** @param number the record's version, which makes each write's value distinct. Stored as the JSON field `number`. */
-export function encodeRecord(record: InstanceRecord, number: number): string {
-  return JSON.stringify({ ...record, number });
+/**
+ * @param number the record's version, which makes each write's value distinct. Stored as the JSON field `number`.
+ * @param firstFence the registration's first fencing token, once it has had to register again
+ */
+export function encodeRecord(record: InstanceRecord, number: number, firstFence?: string): string {
+  return JSON.stringify({ ...record, number, firstFence });
 }
 
 /** Returns null if the text is not a valid instance record. */

@@ -2,8 +2,8 @@
  * The key layout of the service registry:
  *
  *     service/<name>//instance/<id>   the instance's record, attached to its session's lease
- *     service/<name>//order/<id>      a state override set by any client: draining (until the instance registers
- *                                     again) or maintenance (until it is resumed, even across restarts)
+ *     service/<name>//order/<id>      a state override set by any client: draining (for one registration, also
+ *                                     in later sessions) or maintenance (until it is resumed, even across restarts)
  *
  * The double slash terminates the name, so that the prefix of "shop" does not match the keys of "shop/cart".
  */

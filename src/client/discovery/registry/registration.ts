@@ -1,6 +1,8 @@
 /** The public handle of a registered instance, on any backend. A `Publisher` writes the instance to the backend. */
+
 import { checkOptions, MISPLACED, nested, pick, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { warnOnce } from "../../../shared/arguments/warning.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { released } from "./errors.ts";
@@ -30,6 +32,9 @@ export const REGISTER: Spec<RegisterOptions & { session: unknown }> = {
 
 /** How long disposal at the end of an `await using` block waits for an unresponsive store. */
 const DISPOSE_TIMEOUT_MS = 5_000;
+/** How long a change waits in silence for an instance that is no longer registered. */
+const UNREGISTERED_MS = 5_000;
+const CHECK_MS = 1_000;
 
 /** The handle of a registered instance. The registration lasts until `release()` or until the process exits. */
 export class Registration implements AsyncDisposable {
@@ -106,20 +111,23 @@ export class Registration implements AsyncDisposable {
   /**
    * Marks the instance as draining, and resolves when that is stored. Callers see the change slightly later, so keep
    * serving requests for a grace period before exiting.
+   *
+   * Without `timeoutMs`, it also resolves, with a warning, 5 s after an outage has ended the instance's session. If the
+   * instance registers again, it does so as draining.
    */
   async drain(reason = "", options?: CallOptions): Promise<void> {
     reason = is.remark(reason, "registration.drain", "reason");
     options = checkOptions("registration.drain", options, is.CALL);
     this.#local.mode = { state: "draining", reason };
-    return await this.#publishChange(options);
+    return await this.#publishChange(options, true);
   }
 
-  /** Puts the instance into maintenance. Resolves when the change is stored. */
+  /** Puts the instance into maintenance. Resolves like `drain`. */
   async maintenance(reason: string, options?: CallOptions): Promise<void> {
     reason = is.remark(reason, "registration.maintenance", "reason");
     options = checkOptions("registration.maintenance", options, is.CALL);
     this.#local.mode = { state: "maintenance", reason };
-    return await this.#publishChange(options);
+    return await this.#publishChange(options, true);
   }
 
   /** Undoes `drain` and `maintenance`, so that health checks determine the state again. */
@@ -146,12 +154,25 @@ export class Registration implements AsyncDisposable {
     }
   }
 
-  async #publishChange(options?: CallOptions): Promise<void> {
+  /** @param isWithdrawal whether the change takes traffic away, as the end of the session also does */
+  async #publishChange(options?: CallOptions, isWithdrawal = false): Promise<void> {
     const version = this.#local.markChanged();
     using ctx = new OperationContext(this.#local.clock, options);
+    const { clock, changes, label } = this.#local;
+    let registeredAt = clock.now();
     while (!(this.registered && this.#publisher.storedVersion >= version)) {
       if (this.#local.signal.aborted) throw this.#local.signal.reason;
-      await ctx.raceKeepingAlive(this.#local.changes.next);
+      if (this.registered) registeredAt = clock.now();
+      if (clock.now() - registeredAt >= UNREGISTERED_MS) {
+        warnOnce(
+          `${label} is not registered, so its change is stored only when the store is reachable again; callers that cannot reach it either keep their last list`,
+          "QUORATE_NOT_REGISTERED",
+        );
+        if (isWithdrawal && options?.timeoutMs === undefined) return;
+      }
+      const check = Promise.withResolvers<void>();
+      const timer = clock.after(CHECK_MS, check.resolve);
+      await ctx.raceKeepingAlive(Promise.race([changes.next, check.promise])).finally(() => timer.cancel());
     }
   }
 }

@@ -20,12 +20,12 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
-import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions, Store, WatchCall } from "../../connection/store.ts";
-import { OperationContext } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { readKeys } from "../../kv/multi-read.ts";
-import { comparison, deleteOp, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
+import { comparison, deleteOp, isAbsent, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import type { RegistrySessions } from "../../session/session.ts";
 import type { Caller, CallerOptions } from "./caller.ts";
 import {
@@ -39,11 +39,14 @@ import {
 } from "./discovery.ts";
 import { noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
-import { decodeOverride, encodeOverride, instancesByService } from "./instance-snapshot.ts";
-import { ALL_SERVICES, serviceKey, servicePrefix } from "./keys.ts";
+import { decodeOverride, encodeOverride, firstFenceOf, instancesByService } from "./instance-snapshot.ts";
+import { ALL_SERVICES, parseServiceKey, serviceKey, servicePrefix } from "./keys.ts";
 import { FILTER } from "./option-rules.ts";
 import { REGISTER, type RegisterOptions, Registration } from "./registration.ts";
 import { StorePublisher } from "./store-publisher.ts";
+
+const KEEP_DRAIN_MS = 7 * 86_400_000;
+const MAX_DELETED_DRAINS = 16;
 
 /**
  * Service discovery: registers, lists, watches and calls service instances.
@@ -124,7 +127,8 @@ export class Services implements ServiceDiscovery {
   }
 
   /**
-   * Marks an instance as draining until it registers again. The instance may belong to any process. Does nothing if
+   * Marks an instance as draining until `resume`, or until its registration ends. It survives the loss of the
+   * instance's session. The instance may belong to any process. Does nothing if
    * `Services.maintenance` already applies to it.
    * @throws QuorateError `NO_INSTANCE` if no instance has this ID
    */
@@ -134,6 +138,7 @@ export class Services implements ServiceDiscovery {
     const key = serviceKey({ service, kind: "instance", id });
     const overrideKey = serviceKey({ service, kind: "order", id });
     using ctx = new OperationContext(this.store.clock, options);
+    const deletions = await this.#abandonedDrains(service, id, ctx);
     for (;;) {
       const found = await readKeys(this.store, [key, overrideKey], ctx);
       const instanceKv = found.get(key);
@@ -141,19 +146,45 @@ export class Services implements ServiceDiscovery {
       const overrideKv = found.get(overrideKey);
       // Maintenance takes precedence over draining and lasts longer, so keep it.
       if (overrideKv !== undefined && decodeOverride(textOf(overrideKv.value))?.state === "maintenance") return;
-      const override = encodeOverride({ state: "draining", reason, fence: String(instanceKv.createRevision) });
+      const override = encodeOverride({
+        state: "draining",
+        reason,
+        fence: String(instanceKv.createRevision),
+        firstFence: firstFenceOf(instanceKv),
+        at: this.store.clock.wallClock(),
+      });
       const request = {
         compare: [
           isCreatedAt(key, instanceKv.createRevision),
           comparison(key, { lease: instanceKv.lease }),
           comparison(overrideKey, { modRevision: overrideKv?.modRevision ?? 0 }),
         ],
-        success: [putOp(overrideKey, byteStringOfText(override), instanceKv.lease)],
+        success: [putOp(overrideKey, byteStringOfText(override)), ...deletions],
         failure: [],
       };
       // If a comparison fails, the instance or its override changed concurrently, so read them again.
       if ((await ctx.raceWrite("services.drain", () => this.store.txn(request, ctx.callOptions()))).succeeded) return;
     }
+  }
+
+  /** Returns the deletions of some old drains whose instances are gone. A drain must outlast sessions, so it has no lease. */
+  async #abandonedDrains(service: string, exceptId: string, ctx: OperationContext): Promise<RequestOp[]> {
+    const kvs = await this.#read(servicePrefix(service), ctx.callOptions()).catch((error: unknown) => {
+      // A role may have access to one instance only.
+      if (hasCode(error, "PERMISSION_DENIED")) return [];
+      throw error;
+    });
+    const existing = new Set(kvs.map(({ key }) => key));
+    const before = this.store.clock.wallClock() - KEEP_DRAIN_MS;
+    const deletions = kvs.flatMap(({ key, value, modRevision }): RequestOp[] => {
+      const parsed = parseServiceKey(key);
+      if (parsed?.kind !== "order" || parsed.id === exceptId) return [];
+      const [override, instanceKey] = [decodeOverride(textOf(value)), serviceKey({ ...parsed, kind: "instance" })];
+      if (override?.state !== "draining" || (override.at ?? before) >= before || existing.has(instanceKey)) return [];
+      const compare = [isAbsent(instanceKey), comparison(key, { modRevision })];
+      return [{ type: "txn", request: { compare, success: [deleteOp(key)], failure: [] } }];
+    });
+    return deletions.slice(0, MAX_DELETED_DRAINS);
   }
 
   /** Puts an instance into maintenance until `resume`, even if it registers again. */

@@ -28,6 +28,8 @@ export class StorePublisher implements Publisher {
   readonly #local: LocalInstance;
   readonly #key: ByteString;
   #published: PublishedKey | null = null;
+  /** Set by the first re-registration. */
+  #firstFence: string | undefined;
 
   constructor(sessions: RegistrySessions, local: LocalInstance) {
     this.#sessions = sessions;
@@ -72,7 +74,10 @@ export class StorePublisher implements Publisher {
       const isOwn = found !== undefined && found.lease === previousLease;
       const keyCompare = isOwn ? isCreatedAt(this.#key, found?.createRevision ?? 0) : isAbsent(this.#key);
       const lease = isOwn ? [comparison(this.#key, { lease: previousLease ?? 0n })] : [];
-      const mark = { key: this.#key, value: byteStringOfText(encodeRecord(this.#local.record, version)) };
+      const mark = {
+        key: this.#key,
+        value: byteStringOfText(encodeRecord(this.#local.record, version, this.#firstFence)),
+      };
       const request = { compare: [keyCompare, ...lease], success: [], failure: [getOp(this.#key)] };
       const settled = await session.writes.take(request, mark, ctx);
       if (settled.applied) {
@@ -94,6 +99,7 @@ export class StorePublisher implements Publisher {
         await published.session.writes.discard(this.#key, published.fence);
         return;
       }
+      this.#firstFence = String(first.fence);
     }
   }
 
@@ -112,7 +118,10 @@ export class StorePublisher implements Publisher {
           await this.#local.changes.next;
           continue;
         }
-        const mark = { key: this.#key, value: byteStringOfText(encodeRecord(this.#local.record, version)) };
+        const mark = {
+          key: this.#key,
+          value: byteStringOfText(encodeRecord(this.#local.record, version, this.#firstFence)),
+        };
         const request = { compare: [isCreatedAt(this.#key, fence)], success: [], failure: [] };
         const settled = await session.writes.transact(request, mark);
         // The key was deleted while the instance is still registered. Return, so that `#maintain` creates it again.
