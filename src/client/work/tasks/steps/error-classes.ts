@@ -8,6 +8,21 @@ export function subclassesOf({ thrown }: Step): readonly string[] {
   return (thrown !== undefined && "className" in thrown && thrown.subclasses) || [];
 }
 
+/** A copy lacks private fields and large properties, so the getters and methods of its class may throw. */
+function worksOn(copy: unknown, prototype: object): boolean {
+  try {
+    const probe: object = Object.create(prototype, Object.getOwnPropertyDescriptors(copy));
+    for (let at = prototype; at !== null; at = Object.getPrototypeOf(at)) {
+      if (String(at.constructor).includes("this.#")) return false;
+      for (const name of Object.getOwnPropertyNames(at)) Reflect.get(probe, name);
+    }
+    JSON.stringify(probe);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** The classes that one worker knows: those of the option `errors`, and those that its steps have thrown. */
 export class ErrorClasses {
   readonly #declared: ReadonlyMap<string, object>;
@@ -28,7 +43,8 @@ export class ErrorClasses {
   restore(step: Step, copy: unknown): unknown {
     for (const name of subclassesOf(step)) {
       const prototype = this.#declared.get(name) ?? this.#seen.get(name);
-      if (prototype !== undefined) return Object.setPrototypeOf(copy, prototype);
+      if (prototype === undefined) continue;
+      if (this.#declared.has(name) || worksOn(copy, prototype)) return Object.setPrototypeOf(copy, prototype);
     }
     return copy;
   }

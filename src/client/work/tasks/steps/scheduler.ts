@@ -27,6 +27,10 @@ export interface SchedulerParts {
   readonly log: StepLog;
   /** The due time at which another worker's clock has resumed the task, or 0. This worker's may be behind. */
   readonly resumedAt: number;
+  /** See `StepHost`. */
+  readonly timeoutMs: number;
+  /** See `StepRunner`. */
+  readonly isFinishing: () => boolean;
   /** How long the handler must have been idle before it is suspended, in ms. */
   readonly suspensionDelayMs: () => number;
   /** Returns a write that must precede a suspension, if there is one. */
@@ -47,6 +51,8 @@ interface Result {
 export class Scheduler {
   /** The number of results that were handed over. */
   round = 0;
+  /** False once the messages belong to the task's next run. */
+  takesMessages = true;
   readonly #parts: SchedulerParts;
   readonly #waits = new Set<Wait>();
   /** The waits that the handler does not await, until it does. */
@@ -245,7 +251,7 @@ export class Scheduler {
 
   #checkWaits(): void {
     for (const wait of this.#waits) {
-      if (wait.step.kind === "step" ? !wait.call.promise.hasLost : wait.call.promise.isAwaited) continue;
+      if (this.#isLive(wait)) continue;
       this.#waits.delete(wait);
       this.#dormant.set(wait.call.promise, wait);
     }
@@ -267,8 +273,19 @@ export class Scheduler {
       wait.end(ending);
     }
     if (endings.length > 0 || (this.#hasNotice && isReadFresh)) this.#onChange();
-    else if (isIdle && isWorthSuspending(waits, now)) this.#suspend(waits);
+    else if (isIdle && this.#isWorthSuspending(waits, now)) this.#suspend(waits);
     else this.#checkAgain(waits, Number.POSITIVE_INFINITY);
+  }
+
+  #isLive({ step: { kind }, call: { promise } }: Wait): boolean {
+    if (kind === "step") return !promise.hasLost;
+    return promise.isAwaited && (kind !== "receive" || this.takesMessages);
+  }
+
+  #isWorthSuspending(waits: readonly Wait[], now: number): boolean {
+    const shortMs = Math.min(SHORT_BACKOFF_MS, this.#parts.timeoutMs / 2);
+    if (waits.some(({ step: { kind, dueAt = NEVER } }) => kind === "step" && dueAt - now <= shortMs)) return false;
+    return this.#parts.isFinishing() || waits.some(({ call }) => call.promise.isAwaited);
   }
 
   #suspend(waits: readonly Wait[]): void {
@@ -283,7 +300,7 @@ export class Scheduler {
       waits.map(({ step }) => step),
       isCertain,
     );
-    // A handler that has returned is not suspended, but its steps may have attempts left.
+    // The runner may decline, while steps have attempts left.
     if (!this.#isStopped) this.#checkAgain(waits, Number.POSITIVE_INFINITY);
   }
 
@@ -299,10 +316,4 @@ export class Scheduler {
     const delayMs = Math.max(0, Math.min(MAX_TIMER_MS, this.#nextDueAt - now, withinMs));
     this.#timer = this.#parts.clock.after(delayMs, this.#onChange);
   }
-}
-
-function isWorthSuspending(waits: readonly Wait[], now: number): boolean {
-  const retriesSoon = ({ step: { kind, dueAt = NEVER } }: Wait): boolean =>
-    kind === "step" && dueAt - now <= SHORT_BACKOFF_MS;
-  return waits.some(({ call }) => call.promise.isAwaited) && !waits.some(retriesSoon);
 }

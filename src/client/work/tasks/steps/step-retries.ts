@@ -33,6 +33,7 @@ export async function runAttempts(
   const { scheduler, results, functions, parts } = runner;
   const { clock, random } = parts.typeContext.store;
   const { retry, attempts = retry === undefined ? undefined : DEFAULT_STEP_ATTEMPTS } = given;
+  runner.hasBackedOff ||= started.dueAt !== undefined;
   // The stored results may show that this step has lost a race, and was compensated.
   let dueAt = started.dueAt ?? (runner.replay.isBehind ? started.startedAt : undefined);
   for (let step = { ...started, dueAt: undefined, error: undefined }; ; ) {
@@ -62,6 +63,7 @@ export async function runAttempts(
       name,
       message: message.length > MAX_SHOWN_LENGTH ? `${message.slice(0, MAX_SHOWN_LENGTH)}…` : message,
     };
+    runner.hasBackedOff = true;
     runner.host.heartbeat();
     await parts.log.write({ step: { ...step, dueAt, error } });
   }

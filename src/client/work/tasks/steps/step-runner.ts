@@ -39,6 +39,9 @@ export class StepRunner {
   onLateWork: (() => void) | null = null;
   #onIdle: (() => void) | null = null;
   #isHandingOver = false;
+  /** Whether a step has waited for another attempt in this run. */
+  hasBackedOff = false;
+  #awaitsSteps = false;
   /**
    * After a return, the steps that the handler has called may still start. After a throw, they may only finish. The
    * handler of a cancelled task is only `replaying`, and then `cleaning` runs the cleanup steps.
@@ -54,9 +57,13 @@ export class StepRunner {
       clock: typeContext.store.clock,
       log,
       resumedAt,
+      timeoutMs: host.timeoutMs,
+      isFinishing: () => this.isFinishing,
       suspensionDelayMs: () => suspensionDelayMs(log, this.#calls),
       prepareSuspension: () =>
-        this.#state === "running" && this.results.hasCaughtFailure ? this.results.storeFailures() : null,
+        (this.#state === "running" || this.isFinishing) && this.results.hasCaughtFailure
+          ? this.results.storeFailures()
+          : null,
       onSuspend: (waits, isCertain) => this.#suspend(waits, isCertain),
       onIdle: () => this.#onIdle?.(),
       onError: (error) => this.onError(error),
@@ -76,6 +83,11 @@ export class StepRunner {
   /** The claim may have been lost while the event loop was blocked. */
   get mayStart(): boolean {
     return this.parts.delivery.held && (this.#isActive || this.#state === "returned");
+  }
+
+  /** Whether the handler has returned, and its result may have to wait for the retries of steps that it has not awaited. */
+  get isFinishing(): boolean {
+    return this.#awaitsSteps && this.hasBackedOff;
   }
 
   get #isActive(): boolean {
@@ -99,7 +111,9 @@ export class StepRunner {
     if (this.#state !== "running") return;
     this.#state = "returned";
     this.replay.moveOn();
+    this.#awaitsSteps = true;
     await this.functions.settled(false);
+    this.#awaitsSteps = false;
     if (this.#isHandingOver) this.host.handOver();
     else this.results.recordReturn();
   }
@@ -322,7 +336,8 @@ export class StepRunner {
   }
 
   #suspend(waits: readonly Step[], isCertain: boolean): void {
-    if (!this.#isActive) return;
+    // A task that its own transaction has completed would not be resumed.
+    if (!this.#isActive && (!this.isFinishing || this.parts.completions.has())) return;
     if (this.#state === "running") {
       const report = watchSuspension(this.parts, { calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
       this.onLateWork = () => {

@@ -188,6 +188,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   get continueWith(): WorkflowContext["continueWith"] {
     return (input) => {
       this.#stepRunner.refuseInStep("continueWith");
+      this.#stepRunner.scheduler.takesMessages = false;
       this.#onReturn?.(new Continuation(input));
       return this.#stepRunner.untilEnd();
     };
@@ -398,7 +399,8 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
 
   /** Aborts the attempt because its worker is shutting down. An outcome that the handler has reached stands. */
   interrupt(reason: QuorateError): void {
-    if (this.#reason !== null || (this.#hasEnded && this.#steps?.functions.isAnyRunning !== true)) return;
+    const hasWorkLeft = this.#steps !== null && (this.#steps.functions.isAnyRunning || this.#steps.isFinishing);
+    if (this.#reason !== null || (this.#hasEnded && !hasWorkLeft)) return;
     this.#isInterrupted = true;
     this.abort(reason);
   }
