@@ -42,6 +42,8 @@ export class Lease implements EndSignal {
   #stopped = false;
   /** Identifies the latest renewal while it is in flight. */
   #lastUnanswered: object | null = null;
+  /** When the newest successful renewal was sent. */
+  #confirmedAt = Number.NEGATIVE_INFINITY;
   #onResponse: (validity: Validity | null) => void = ignore;
 
   /** @param terms without `renew`, the driver schedules renewals itself, and calls `extend` and `failed` */
@@ -160,6 +162,9 @@ export class Lease implements EndSignal {
     this.#lastUnanswered = request;
     try {
       const exists = await terms.renew(ctx, overdue);
+      // A later renewal has succeeded, so this response may be a deposed server's. The next renewal detects a real loss.
+      if (!exists && validity.sentAt < this.#confirmedAt) return;
+      this.#confirmedAt = Math.max(this.#confirmedAt, validity.sentAt);
       this.#progress.succeeded(this);
       if (!exists && !this.#stopped) this.lose("it expired or was removed on the server");
       const isAlive = this.check();

@@ -1,4 +1,5 @@
 /** Runs a real Redis server on loopback. Call `missing(REDIS)` first, which installs it. */
+import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +9,11 @@ import { fromConda, type Installable } from "../../support/install.ts";
 import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 
-export const REDIS: Installable = fromConda("Redis", ["redis-server=8.8.0"]);
+export const VALKEY: Installable = fromConda("Valkey", ["valkey-server=9.1.0"]);
+
+/** The server under test, which is Valkey with `QUORATE_TEST_REDIS=valkey`. */
+export const REDIS: Installable =
+  process.env["QUORATE_TEST_REDIS"] === "valkey" ? VALKEY : fromConda("Redis", ["redis-server=8.8.0"]);
 
 /** The oldest supported server. */
 export const OLDEST_REDIS: Installable = fromConda("Redis 6.2", ["redis-server=6.2.6"]);
@@ -69,6 +74,10 @@ export class RedisServer {
       { env: { ...process.env, REDISCLI_AUTH: this.#settings.password } },
     );
     return stdout.trim();
+  }
+
+  signal(signal: "SIGSTOP" | "SIGCONT"): void {
+    process.kill(this.process.pid ?? assert.fail("Redis is not running"), signal);
   }
 
   /** Kills the server with SIGKILL and keeps its data. */

@@ -139,6 +139,8 @@ export class QueueEntry implements Claim {
     if (await send([lock])) return true;
     // A sharding proxy routes a script by its first key. If it ignores hash tags, the lock is on the queue's server.
     if (!(await send(keys).catch(() => false))) return false;
+    // The two replies also differ if a failover came between them.
+    if (await send([lock])) return true;
     context.splitsLockKeys = true;
     warnOnce(
       `${context.connection.name} is a proxy that ignores hash tags, so locks do not exclude native clients. Enable hash tags, which is hash_tag: "{}" in twemproxy, while no lock is held.`,

@@ -13,6 +13,7 @@ type SlotRange = readonly [first: number, last: number, primary: ClusterNode, ..
 export async function discoverCluster(pool: LinkPool, seeds: readonly string[]): Promise<Topology> {
   const owners = Array.from<string | undefined>({ length: SLOT_COUNT });
   let nodes: readonly string[] = [];
+  let primaries = new Set<string>();
   let source = "";
 
   const lookUp = async (): Promise<void> => {
@@ -25,6 +26,7 @@ export async function discoverCluster(pool: LinkPool, seeds: readonly string[]):
     source = response.address;
     const addressOf = ([host, port]: ClusterNode): string => announcedAddress(host, port, source);
     nodes = response.ranges.flatMap(([, , ...members]) => members.map(addressOf));
+    primaries = new Set(response.ranges.map(([, , primary]) => addressOf(primary)));
     for (const [first, last, primary] of response.ranges) owners.fill(addressOf(primary), first, last + 1);
   };
 
@@ -33,6 +35,7 @@ export async function discoverCluster(pool: LinkPool, seeds: readonly string[]):
   return {
     pool,
     addressOf: (key) => (key === undefined ? source : (owners[slotOf(key)] ?? source)),
+    isPrimary: (address) => primaries.has(address),
     refresh,
     moved(slot, address) {
       owners[slot] = address;

@@ -52,13 +52,14 @@ export interface RedisConnection {
   /**
    * Runs a script at most once, on the primary of `keys`, which must share a hash slot in a Cluster. Rejects with a `QuorateError`:
    * - `UNAVAILABLE`: the script did not run, and a later attempt may succeed;
-   * - `OUTCOME_UNKNOWN`: it was sent, and the connection failed or went silent, or a proxy reported a failure;
+   * - `OUTCOME_UNKNOWN`: it was sent, and the connection failed or went silent, a proxy reported a failure, or the
+   *   server was deposed before it replied;
    * - any other code: Redis refused it (`PERMISSION_DENIED`, `AUTH_FAILED`, `NO_SPACE`, `MISMATCH`, `UNIMPLEMENTED`,
    *   `DATABASE_REFUSED`), or the connection is `CLOSED`.
    */
   run(script: Script, keys: readonly string[], args: readonly string[], renewal?: RenewalTerms): Promise<Reply>;
 
-  /** Resolves if the server is able to run scripts, whether or not this user may. */
+  /** Resolves if the server is able to run scripts, whether or not this user may. After a failure, it must accept writes. */
   ping(): Promise<void>;
 
   /** Subscribes to a `PUBLISH` channel in the background. A channel has one subscriber at a time. */

@@ -1,10 +1,10 @@
 import { hasCode } from "../../../context/operation-context.ts";
 import { authFailed } from "../../../drivers/errors.ts";
-import { isTransient } from "../../../drivers/policy/failure-policy.ts";
+import { outlasts } from "../../../drivers/policy/failure-policy.ts";
 import { announcedAddress } from "./cluster.ts";
 import type { RedisConnection, RenewalTerms, Reply, Script, Subscriber, Subscription } from "./connection.ts";
-import { CertificateError, replyOf } from "./errors.ts";
-import { probeScripts } from "./probe.ts";
+import { CertificateError, outcomeUnknown, replyOf } from "./errors.ts";
+import { PROBE_WRITE, probeKeyNear, probeScripts } from "./probe.ts";
 import { Subscriptions } from "./subscriptions.ts";
 import type { Topology } from "./topology.ts";
 
@@ -12,6 +12,8 @@ const MAX_ATTEMPTS = 6;
 /** A renewal is overdue after a sixth of its TTL, so each further attempt gets a new spare link. */
 const SPARES_PER_TTL = 8;
 const REDIRECTION = /^(MOVED|ASK) (\d+) (.*):(\d+)$/;
+/** Matches the refusals of a node that may have been replaced without knowing it. */
+const MAY_BE_DEPOSED = /^(?:CLUSTERDOWN|NOREPLICAS|BUSY|LOADING|MISCONF) /;
 
 /** Runs scripts on a topology. It repeats a script only after a reply that proves that the script did not run. */
 export class RoutedConnection implements RedisConnection {
@@ -19,6 +21,8 @@ export class RoutedConnection implements RedisConnection {
   readonly keyPrefix: string;
   readonly #topology: Topology;
   readonly #subscriptions: Subscriptions;
+  /** The key of the last script, if its node was unavailable or full. */
+  #failedKey: string | undefined;
 
   constructor(topology: Topology, name: string, keyPrefix: string) {
     this.name = name;
@@ -43,7 +47,13 @@ export class RoutedConnection implements RedisConnection {
       try {
         const body = cached ? script.sha : script.source;
         const command = [cached ? "EVALSHA" : "EVAL", body, String(keys.length), ...keys, ...args];
-        return await link.send(command, keys[0], renewal?.ctx);
+        const wasPrimary = topology.isPrimary?.(address);
+        const reply = await link.send(command, keys[0], renewal?.ctx);
+        // Neither a grant nor an expiry on a deposed primary says anything about the data of its successor.
+        if (wasPrimary && !topology.isPrimary?.(address))
+          throw outcomeUnknown(link.server, "it was replaced as the primary before it replied");
+        this.#failedKey = undefined;
+        return reply;
       } catch (error) {
         const reply = replyOf(error) ?? "";
         if (cached && reply.startsWith("NOSCRIPT ")) continue;
@@ -56,7 +66,10 @@ export class RoutedConnection implements RedisConnection {
         }
         // The server has become a replica. Close the link, so that the next connection resolves the host name again.
         if (/^(?:READONLY|MASTERDOWN) /.test(reply)) link.close(error);
-        if (!link.isOpen || reply.startsWith("CLUSTERDOWN ")) topology.refresh();
+        const isCurrent = asking || address === topology.addressOf(keys[0]);
+        if (isCurrent && (!link.isOpen || MAY_BE_DEPOSED.test(reply))) topology.refresh();
+        if (!outlasts(error, false)) this.#failedKey = undefined;
+        else if (script !== PROBE_WRITE) this.#failedKey = keys[0];
         // Like a password, a certificate that has never worked is a setup error, and one that stops working is not.
         const { message, cause } = error as Error;
         throw cause instanceof CertificateError ? authFailed(message, cause) : error;
@@ -67,10 +80,11 @@ export class RoutedConnection implements RedisConnection {
   async ping(): Promise<void> {
     const topology = this.#topology;
     try {
-      await probeScripts(topology.pool.get(topology.addressOf()), this.keyPrefix);
+      if (this.#failedKey === undefined) await probeScripts(topology.pool.get(topology.addressOf()), this.keyPrefix);
+      else await this.run(PROBE_WRITE, [probeKeyNear(this.#failedKey, this.keyPrefix)], []);
     } catch (error) {
-      if (!isTransient(error) && !hasCode(error, "CLOSED")) return;
-      topology.refresh();
+      if (!outlasts(error, false) && !hasCode(error, "CLOSED")) return;
+      if (this.#failedKey === undefined) topology.refresh();
       throw error;
     }
   }

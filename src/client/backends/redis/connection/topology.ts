@@ -18,6 +18,8 @@ export interface Topology {
    * last known to be reachable.
    */
   addressOf(key?: string): string;
+  /** Whether the server was a primary at the last lookup. Defined only if the topology follows failovers. */
+  isPrimary?(address: string): boolean;
   /** Refreshes the addresses of the primaries in the background. Called after a command has failed. */
   refresh(): void;
   /** Records that a slot has moved. Defined only if the topology follows redirections. */

@@ -1,0 +1,21 @@
+/** Runs the Redis tests on Valkey, each file in its own process. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import { missing } from "../../support/programs.ts";
+import { VALKEY } from "./server.ts";
+
+const FILES = "acl connection conformance drivers persistence refusals topologies broken-node.soak".split(" ");
+
+describe("Valkey", { skip: missing(VALKEY) }, () => {
+  for (const file of FILES) {
+    test(`passes ${file}.test.ts`, () => {
+      const args = ["--test", "--test-reporter=tap", join(import.meta.dirname, `${file}.test.ts`)];
+      const env = { ...process.env, NODE_TEST_CONTEXT: undefined, QUORATE_TEST_REDIS: "valkey" };
+      const { status, stdout } = spawnSync(process.execPath, args, { env, encoding: "utf8", timeout: 600_000 });
+      assert.equal(status, 0, stdout);
+      assert.match(stdout, /^# pass [1-9]/m);
+    });
+  }
+});
