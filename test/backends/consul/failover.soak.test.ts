@@ -4,6 +4,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "../../../src/client/backends/consul/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
+import { assertClientsContinue } from "../conformance/broken-node.ts";
 import { contend } from "../conformance/contention.ts";
 import { CONSUL, ConsulServer } from "./server.ts";
 
@@ -62,6 +63,24 @@ describe("three Consul servers", { skip: missing(CONSUL), timeout: 900_000 }, ()
     await dead.kill();
     await delay(45_000);
     for (const hold of holds) hold.assertHeld();
+  });
+
+  test("clients leave a frozen server, even if their calls have short timeouts", async () => {
+    const first = await leader();
+    const [frozen] = servers.filter((server) => server !== first);
+    await first.call("PUT", "catalog/register", { Node: "locks", Address: "127.0.0.1" });
+    const options = { connectTimeoutMs: 60_000, sessionNode: "locks" };
+    await using q = await connect(urlOf([frozen, first]), options);
+    await using hasty = await connect(urlOf([frozen, first]), options);
+    await assertClientsContinue({
+      clients: [q],
+      ttlMs: 30_000,
+      async fail() {
+        frozen.signal("SIGSTOP");
+        await eventually("a read succeeds", () => hasty.counter("any").get({ timeoutMs: 1_000 }), { withinMs: 10_000 });
+      },
+      repair: () => frozen.signal("SIGCONT"),
+    });
   });
 
   test("stale reads find services while the servers have no leader", async (t) => {

@@ -123,6 +123,10 @@ export class ConsulServer {
     await eventually("Consul is ready", isHealthy, { withinMs: 60_000, everyMs: 200 });
   }
 
+  signal(signal: "SIGSTOP" | "SIGCONT"): void {
+    process.kill(this.#process.pid ?? assert.fail("Consul is not running"), signal);
+  }
+
   kill(): Promise<void> {
     return this.#process.kill();
   }

@@ -1,11 +1,14 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { type AddressInfo, createConnection, createServer } from "node:net";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "../../../src/client/backends/zookeeper/index.ts";
+import { Status } from "../../../src/client/backends/zookeeper/protocol.ts";
 import { eventually, within } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { missing } from "../../support/programs.ts";
+import { assertClientsContinue } from "../conformance/broken-node.ts";
 import { contend } from "../conformance/contention.ts";
 import { assertIncreasing, LIMIT } from "../conformance/steps.ts";
 import { LONG_TIMEOUTS, ZOOKEEPER, ZooKeeperServer } from "./server.ts";
@@ -84,6 +87,56 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
       await delay(0.55 * ttlMs);
       leader.signal("SIGCONT");
     }));
+
+  test("clients leave a frozen leader, with a TTL of three times syncLimit", async () => {
+    const ttlMs = 30_000;
+    await using stack = new AsyncDisposableStack();
+    const clients = [];
+    while (clients.length < 12)
+      clients.push(stack.use(await connect(urlOf(servers), { ...LONG_TIMEOUTS, sessionTtlMs: ttlMs })));
+    const leader = await find("leader");
+    await assertClientsContinue({
+      clients,
+      ttlMs,
+      fail: () => leader.signal("SIGSTOP"),
+      repair: () => leader.signal("SIGCONT"),
+    });
+  });
+
+  test("clients leave a server that throttles every request", async (t) => {
+    const { port } = await find("follower");
+    let isThrottling = false;
+    // A real server throttles only under overload, so this proxy sets that status in its responses.
+    const proxy = createServer((client) => {
+      const server = createConnection(port, "127.0.0.1");
+      client.on("error", () => server.destroy()).pipe(server);
+      server.on("error", () => undefined).on("close", () => client.destroy());
+      let received = Buffer.alloc(0);
+      let frames = 0;
+      server.on("data", (chunk: Buffer) => {
+        received = Buffer.concat([received, chunk]);
+        while (received.length >= 4 && received.length >= 4 + received.readUInt32BE()) {
+          const frame = received.subarray(0, 4 + received.readUInt32BE());
+          received = received.subarray(frame.length);
+          if (frames++ > 0 && isThrottling) frame.writeInt32BE(Status.throttled, 16);
+          client.write(frame);
+        }
+      });
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    t.after(() => proxy.close());
+    const url = `${(await find("leader")).url},127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    const ttlMs = 15_000;
+    await using stack = new AsyncDisposableStack();
+    const clients = [];
+    while (clients.length < 12) clients.push(stack.use(await connect(url, { ...LONG_TIMEOUTS, sessionTtlMs: ttlMs })));
+    await assertClientsContinue({
+      clients,
+      ttlMs,
+      fail: () => (isThrottling = true),
+      repair: () => (isThrottling = false),
+    });
+  });
 
   test("holders keep their locks when their connections die silently", async () => {
     using proxy = await FaultProxy.start((await find("follower")).port);

@@ -4,21 +4,50 @@ import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { ConsulApi } from "./api.ts";
 import { transact } from "./kv.ts";
+import { selectAgent } from "./probe.ts";
 
-async function serve(t: TestContext, listener: RequestListener): Promise<ConsulApi> {
+async function listen(t: TestContext, listener: RequestListener): Promise<string> {
   const server = createServer(listener).listen(0, "127.0.0.1");
   await once(server, "listening");
-  const api = new ConsulApi({
-    agents: [`http://127.0.0.1:${(server.address() as AddressInfo).port}`],
-    token: "s3cret",
-  });
-  t.after(() => {
-    api.close();
-    server.close();
-  });
+  t.after(() => server.close());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+function clientOf(t: TestContext, agents: readonly string[]): ConsulApi {
+  const api = new ConsulApi({ agents, token: "s3cret" });
+  t.after(() => api.close());
   return api;
+}
+
+async function serve(t: TestContext, listener: RequestListener): Promise<ConsulApi> {
+  return clientOf(t, [await listen(t, listener)]);
+}
+
+for (const [status, body] of [
+  [200, "[]"],
+  [403, "ACL not found"],
+  [403, "Access is restricted"],
+  [429, "too many connections"],
+  [500, "No cluster leader"],
+] as const) {
+  test(`the client leaves an agent without a leader that responds with ${status} ${body}`, async (t) => {
+    const headers = { "x-consul-index": "1", "x-consul-knownleader": "false" };
+    const agents = [
+      await listen(t, (_request, response) => response.writeHead(status, headers).end(body)),
+      await listen(t, (_request, response) => response.setHeader("x-consul-index", "1").end("[]")),
+    ];
+    const api = clientOf(t, agents);
+    await Promise.allSettled([api.request("GET", "health/service/a", { query: { stale: "" }, timeoutMs: 60_000 })]);
+    assert.equal(api.agent, agents[1]);
+    if (status === 200) return;
+    const connecting = clientOf(t, agents);
+    using ctx = new OperationContext(nodeClock, { timeoutMs: 60_000 });
+    await selectAgent(connecting, agents, ctx, () => undefined);
+    assert.equal(connecting.agent, agents[1]);
+  });
 }
 
 test("a previously accepted ACL token that is rejected causes UNAVAILABLE at first, and AUTH_FAILED after 30 s", async (t) => {

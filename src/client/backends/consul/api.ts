@@ -9,12 +9,14 @@ import { Backoff } from "../../connection/backoff.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { type Activity, isTransient } from "../../drivers/policy/failure-policy.ts";
-import { type ApiResponse, decode, type Exchange, outage } from "./responses.ts";
+import { type ApiResponse, decode, type Exchange, isAgentsRefusal, outage } from "./responses.ts";
 
 /** Longer than the 7 s for which an agent holds a request while the servers elect a leader. */
 const REQUEST_TIMEOUT_MS = 10_000;
 /** The shorter timeout used with several agents, so that a call has time to try another agent. */
 const FAILOVER_TIMEOUT_MS = 3_000;
+/** An agent that has been silent for this long when a call times out is not used for the next call. */
+const MIN_SILENCE_MS = 500;
 const BLOCKING_WAIT_MS = 10_000;
 /**
  * How long the rejection of a previously accepted ACL token is treated as an outage. A starting server rejects valid
@@ -208,8 +210,12 @@ export class ConsulApi {
       const decoded = decode<T>(response, exchange);
       this.#tokenTrustedUntil = Infinity;
       this.#lastSuccessAt = nodeClock.now();
+      // A server that is cut off keeps serving stale reads.
+      if (query.has("stale") && response.headers["x-consul-knownleader"] === "false") this.#leave(agent);
       return decoded;
     } catch (cause) {
+      const silentMs = nodeClock.now() - Math.max(dueAt, this.#lastSuccessAt);
+      if (hasCode(signal?.reason, "TIMEOUT") && silentMs >= MIN_SILENCE_MS) this.#leave(agent);
       signal?.throwIfAborted();
       this.#closed.signal.throwIfAborted();
       const error = this.#classify(cause, exchange);
@@ -219,9 +225,13 @@ export class ConsulApi {
         this.progress.failed(activity, error, Math.max(dueAt, this.#lastSuccessAt));
         this.progress.ended(activity);
       }
-      if (isTransient(error) && agent === this.#agent) this.use(this.#agentAfter(agent, 1));
+      if (isTransient(error) || isAgentsRefusal(error)) this.#leave(agent);
       throw error;
     }
+  }
+
+  #leave(agent: string): void {
+    if (agent === this.#agent) this.use(this.#agentAfter(agent, 1));
   }
 
   #agentAfter(agent: string, steps: number): string {

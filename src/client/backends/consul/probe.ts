@@ -2,6 +2,7 @@ import { hasCode, type OperationContext } from "../../context/operation-context.
 import { unavailable } from "../../drivers/errors.ts";
 import type { ApiOptions, ConsulApi } from "./api.ts";
 import { assertKnownDatacenter } from "./datacenter.ts";
+import { isAgentsRefusal } from "./responses.ts";
 
 /** A request for this path needs a valid token and, unless reads are stale, a leader, but no permissions. */
 const PROBE_PATH = "session/info/00000000-0000-0000-0000-000000000000";
@@ -39,6 +40,7 @@ export async function selectAgent(
   const signal = AbortSignal.any([ctx.signal, selected.signal]);
   const failures = new Map<string, string>();
   const misconfigured = new Set<string>();
+  let refusal: Error | undefined;
   const reach = async (agent: string, position: number): Promise<string> => {
     for (let pauseMs = position * STAGGER_MS; ; pauseMs = RETRY_MS) {
       await api.pause(pauseMs, { signal });
@@ -47,10 +49,12 @@ export async function selectAgent(
         await probe(api, { agent, signal });
         return agent;
       } catch (error) {
-        if (signal.aborted || !hasCode(error, "UNAVAILABLE")) throw error;
+        if (isAgentsRefusal(error)) refusal = error as Error;
+        else if (signal.aborted || !hasCode(error, "UNAVAILABLE")) throw error;
         const { message } = error as Error;
         const remedy = REMEDIES.find(([symptom]) => symptom.test(message))?.[1];
         failures.set(agent, remedy === undefined ? message : `${message}: ${remedy}`);
+        if (refusal !== undefined && failures.size === agents.length) throw refusal;
         if (remedy !== undefined) misconfigured.add(agent);
         const failure = unavailable([...failures.values()].join("; "), error);
         if (misconfigured.size === agents.length) throw failure;

@@ -6,6 +6,7 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { escapeControls } from "../../../shared/arguments/control-characters.ts";
 import type { HttpResponse } from "../../../shared/node/http-client.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
 
 export interface ApiResponse<T> {
@@ -76,6 +77,12 @@ export function outage(agent: string, reason: string, mayApply: boolean, cause?:
   if (!mayApply) return unavailable(message, cause);
   const unknown = `${message}; the request may have been applied`;
   return new QuorateError("OUTCOME_UNKNOWN", GrpcStatus.unknown, unknown, { cause, retryable: false });
+}
+
+/** Whether another agent may accept the request: this one may not have loaded its ACLs, or its own settings forbid it. */
+export function isAgentsRefusal(error: unknown): boolean {
+  if (!hasCode(error, "PERMISSION_DENIED")) return hasCode(error, "AUTH_FAILED");
+  return /Endpoint is blocked by agent|Access is restricted/.test((error as Error).message);
 }
 
 function refusal(status: number, body: string, isConsul: boolean, exchange: Exchange): QuorateError {

@@ -22,20 +22,25 @@ const BEATS_PER_WRITE = 5;
 const MIN_SILENT_BEATS = 3;
 const MAX_SILENT_BEATS = 7;
 const MIN_SILENCE_MS = 1_000;
+/** After this many refusals in a row, as from a throttling server, the session moves to another server. */
+const MAX_REFUSED_BEATS = 3;
 
 export class Heartbeat {
   readonly #lease: Lease;
   readonly #reconnect: (isSilent: boolean) => void;
+  readonly #hasOtherServers: boolean;
   readonly #intervalMs: number;
   #current: { readonly connection: Connection; readonly proof: RenewalProof } | null = null;
   #timer: Scheduled;
   #silentBeats = 0;
+  #refusedBeats = 0;
   #latencyMs = 0;
   #isStandalone = false;
 
-  /** @param reconnect called while there is no connection, and each time that the silence has lasted too long */
-  constructor(lease: Lease, reconnect: (isSilent: boolean) => void) {
+  /** @param reconnect called while there is no usable connection, and each time that the silence has lasted too long */
+  constructor(lease: Lease, hasOtherServers: boolean, reconnect: (isSilent: boolean) => void) {
     this.#lease = lease;
+    this.#hasOtherServers = hasOtherServers;
     this.#reconnect = reconnect;
     this.#intervalMs = lease.ttlMs / BEATS_PER_TTL;
     this.#timer = nodeClock.after(this.#intervalMs, () => this.#tick());
@@ -86,7 +91,10 @@ export class Heartbeat {
     const { connection, proof } = current;
     const isWriteDue = nodeClock.now() - proof.committedAt > (BEATS_PER_WRITE - 0.5) * this.#intervalMs;
     this.#send(connection, proof, isWriteDue ? "write" : "sync").catch((error: Error) => {
-      if (connection === this.#current?.connection) this.#lease.failed(error);
+      if (connection !== this.#current?.connection) return;
+      this.#lease.failed(error);
+      if (connection.ended || !this.#hasOtherServers) return;
+      if (++this.#refusedBeats % MAX_REFUSED_BEATS === 0) this.#reconnect(false);
     });
   }
 
@@ -94,6 +102,7 @@ export class Heartbeat {
     const sentAt = nodeClock.now();
     await (kind === "write" ? confirmWithQuorum(connection) : connection.send(connection.protocol.sync()));
     const now = nodeClock.now();
+    this.#refusedBeats = 0;
     this.#latencyMs = now - sentAt;
     if (kind === "write") this.#isStandalone = connection.isStandalone;
     const renewedAt = proof.record(sentAt, now, kind);

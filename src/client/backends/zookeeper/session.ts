@@ -186,7 +186,7 @@ export class Session {
     }
     this.#terms = terms;
     const lease = new Lease(nodeClock, SESSION, { ttlMs: terms.timeOut, sentAt }, progress);
-    const heartbeat = new Heartbeat(lease, (isSilent) => {
+    const heartbeat = new Heartbeat(lease, this.#settings.servers.length > 1, (isSilent) => {
       if (isSilent || this.#attempts.size === 0) void this.#tryServers();
     });
     this.#established = { lease, heartbeat };
