@@ -77,6 +77,37 @@ describe("service calls", () => {
     assert.equal(calledIds.filter((id) => id === "b").length, 2);
   });
 
+  test("leave a hanging instance after attemptTimeoutMs, if they are idempotent", async () => {
+    const { world, caller } = await setUpShop(["a", "b"], { attemptTimeoutMs: 100 });
+    const make = async ({ id }: { id: string }) => (id === "a" ? new Promise(() => undefined) : id);
+    assert.equal(await world.runUntil(caller.call(make, { idempotent: true })), "b");
+    await assert.rejects(world.runUntil(caller.call(make)), { code: "TIMEOUT" });
+  });
+
+  test("do not fail because they probe an ejected instance that still hangs", async () => {
+    const { world, caller } = await setUpShop(["a", "b"], { outliers: { adaptive: true, failures: 1 } });
+    const called: string[] = [];
+    const make = async ({ id }: { id: string }) => (called.push(id), id === "a" ? new Promise(() => undefined) : id);
+    const call = () => world.runUntil(caller.call(make, { idempotent: true }));
+    await assert.rejects(call(), { code: "TIMEOUT" });
+    await call();
+    await world.advance(10_000);
+    await call();
+    assert.deepEqual(called, ["a", "b", "a", "b"]);
+  });
+
+  test("with ignoreCase, find a service that registers later, but prefer the exact name even if it is down", async () => {
+    const { world, services, open } = await setUpShop([]);
+    const call = (name: string) => services.caller(name, { ignoreCase: true }).call(async ({ id }) => id);
+    const waiting = call("SHOP");
+    await world.advance(100);
+    const exact = await world.runUntil(open("a"));
+    assert.equal(await world.runUntil(waiting), "a");
+    await world.runUntil(services.register({ service: "Shop", address: "h", port: 1 }));
+    await world.runUntil(exact.drain());
+    await assert.rejects(world.runUntil(call("shop")), { code: "NO_INSTANCE" });
+  });
+
   test("wait for an instance to register, and time out if none does", async () => {
     const { world, caller, open } = await setUpShop([]);
     const waiting = caller.call(async ({ id }) => id);
@@ -133,6 +164,7 @@ test("only errors from connecting count as definitely not delivered", () => {
     [Object.assign(new Error("late"), { code: "ETIMEDOUT", syscall: "read" }), false],
     [Object.assign(new Error("late"), { code: "UND_ERR_CONNECT_TIMEOUT" }), true],
     [reset(), false],
+    [Object.assign(new Error("lost"), { code: "EHOSTUNREACH", syscall: "read" }), false],
     ["text", false],
     [null, false],
   ];

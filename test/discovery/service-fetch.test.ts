@@ -87,6 +87,53 @@ describe("fetch by service name", { timeout: 60_000 }, () => {
     assert.deepEqual([full.status, await full.text()], [503, "full"]);
   });
 
+  test("does not repeat a POST whose redirect cannot be followed, even with a custom fetch", async () => {
+    const services = realServices();
+    const location = `http://127.0.0.1:${await freePort()}/`;
+    let orders = 0;
+    await registerDeadInstance(services, "a");
+    await startInstance(services, "b", (_request, response) => {
+      orders++;
+      response.writeHead(303, { location }).end();
+    });
+    for (const send of [fetch, (url: URL, init: RequestInit) => fetch(url, init)]) {
+      orders = 0;
+      await using call = serviceFetch(services, { policy: "roundRobin", attempts: 5, fetch: send });
+      await assert.rejects(call("http://shop/", { method: "POST" }), TypeError);
+      assert.equal(orders, 1);
+    }
+  });
+
+  test("follows redirects as fetch does", async () => {
+    const services = realServices();
+    const handler: RequestHandler = (request, response) => {
+      const { status, to, authorization, cookie, "content-type": type } = request.headers;
+      if (request.url === "/") response.writeHead(Number(status), { location: String(to) }).end();
+      else echo(request, response.setHeader("seen", JSON.stringify([authorization, cookie, type])));
+    };
+    const originOf = (server: Server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const own = originOf(await startInstance(services, "a", handler));
+    const other = originOf(await startInstance(realServices(), "b", handler));
+    await using call = serviceFetch(services);
+    const seen = async (r: Response) => [r.url, r.redirected, r.headers.get("seen"), await r.text()];
+    for (const status of ["301", "302", "303", "307", "308"]) {
+      for (const to of ["/next", `${other}/next`]) {
+        for (const method of ["POST", "PATCH"]) {
+          const init = { method, body: "b", headers: { status, to, authorization: "a", cookie: "c" } };
+          assert.deepEqual(await seen(await call("http://shop/", init)), await seen(await fetch(own, init)));
+        }
+      }
+    }
+  });
+
+  test("sends requests with the same key to the same instance", async () => {
+    const services = realServices();
+    for (const id of "abc") await startInstance(services, id, (_request, response) => void response.end(id));
+    await using call = serviceFetch(services, { policy: "consistentHash" });
+    const owner = async () => (await call("http://shop/", { key: "user/7" })).text();
+    assert.equal(new Set([await owner(), await owner(), await owner()]).size, 1);
+  });
+
   test("returns the last 503 if every attempt fails, and rejects on abort or when no instance exists", async () => {
     const services = realServices();
     await startInstance(services, "a", (_request, response) => void response.writeHead(503).end("full"));

@@ -62,6 +62,15 @@ export function ring(nodes: readonly PlacementNode[], options: RingOptions = {})
   return new Ring(sortedById(nodes), points, seed);
 }
 
+/** Whether a ring of these nodes, with the default options, is within the limit on points. */
+export function fitsRing(nodes: readonly PlacementNode[]): boolean {
+  return nodes.reduce((sum, node) => sum + pointsOf(node, DEFAULT_POINTS), 0) <= MAX_POINTS;
+}
+
+function pointsOf(node: PlacementNode, pointsPerWeight: number): number {
+  return Math.max(1, Math.round(weightOf(node) * pointsPerWeight));
+}
+
 class Ring implements Placement {
   readonly nodes: readonly PlacementNode[];
   readonly #seed: number;
@@ -73,7 +82,7 @@ class Ring implements Placement {
   readonly #shift: number;
 
   constructor(nodes: readonly PlacementNode[], pointsPerWeight: number, seed: number) {
-    const counts = nodes.map((node) => Math.max(1, Math.round(weightOf(node) * pointsPerWeight)));
+    const counts = nodes.map((node) => pointsOf(node, pointsPerWeight));
     const total = counts.reduce((sum, count) => sum + count, 0);
     if (total > MAX_POINTS || nodes.length > MAX_NODES) {
       throwInvalidArgument(

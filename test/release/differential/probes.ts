@@ -238,6 +238,39 @@ const DISCOVERY: readonly Probe[] = [
     ),
   ],
   [text, async (c, key) => (await registered(c, {}), c.q.services.caller("s").call(async ({ id }) => id, { key }))],
+  [
+    short,
+    async (c, attemptTimeoutMs) => (
+      await registered(c, {}),
+      c.q.services
+        .caller("s", { attemptTimeoutMs })
+        .call(async (_, { number }) => (number === 1 ? new Promise(noop) : number), { idempotent: true })
+    ),
+  ],
+  [
+    flag,
+    async (c, ignoreCase) => (
+      await registered(c, {}), c.q.services.caller("s", { ignoreCase }).call(async ({ id }) => id)
+    ),
+  ],
+  [
+    flag,
+    async (c, adaptive) => (
+      await registered(c, {}), c.q.services.caller("s", { outliers: { adaptive } }).call(async ({ id }) => id)
+    ),
+  ],
+  [
+    text,
+    async (c, keyHeader) => {
+      for (const port of [1, 2]) await c.q.services.register({ service: "s", id: `${port}`, address: "h", port });
+      const ports = new Set<string>();
+      const fetch = async (url: URL) => (ports.add(url.port), new Response());
+      await using call = c.api.serviceFetch(c.q.services, { policy: "consistentHash", keyHeader, fetch });
+      for (let n = 0; n < 2; n++) await call("http://s/", { headers: { [keyHeader]: "k" } });
+      if (ports.size > 1) throw new Error("the key was ignored");
+      return ports;
+    },
+  ],
   [few, ({ api }, weight) => spread(api.rendezvous([{ id: "w", weight }, ...NODES]))],
   [count(10, 99), ({ api }, points) => spread(api.ring(NODES, { points }))],
   [count(1, 99), ({ api }, seed) => spread(api.ring(NODES, { seed }))],

@@ -11,7 +11,7 @@ export class Callers implements AsyncDisposable {
 
   constructor(services: ServiceDiscovery, options: CallerOptions) {
     this.#services = services;
-    this.#options = options;
+    this.#options = { ignoreCase: true, ...options };
   }
 
   /**

@@ -9,6 +9,8 @@
  * supported: `onConnect`, `onHeaders`, … and, since undici 7, `onRequestStart`, `onResponseStart`, …
  */
 
+import { isFailureStatus, StatusError } from "../registry/call-policy.ts";
+
 /** An undici dispatch handler. The callbacks that it implements vary with the undici version and API. */
 export type Handler = Readonly<Record<string, unknown>>;
 
@@ -26,7 +28,7 @@ interface Controller {
 
 /** Callbacks that signal the start of a request. The handler receives at most one across all attempts. */
 const START_CALLBACKS = new Set(["onConnect", "onRequestStart"]);
-/** Callbacks that signal the arrival of a response, after which the request is not retried. */
+/** Callbacks that signal the arrival of a response. Once the handler has seen one, the request is not retried. */
 const RESPONSE_CALLBACKS = new Set(["onHeaders", "onUpgrade", "onResponseStart", "onRequestUpgrade"]);
 const ERROR_CALLBACKS = new Set(["onError", "onResponseError"]);
 /** All handler callbacks that undici invokes. */
@@ -47,6 +49,7 @@ export class DispatchRelay {
   readonly #handler: Handler;
   readonly #abortController = new AbortController();
   #isStarted = false;
+  #hasResponse = false;
   /** The number of the current attempt. Events from earlier attempts are ignored. */
   #attempt = 0;
   /** The controller of the attempt in flight. */
@@ -71,24 +74,35 @@ export class DispatchRelay {
    * Makes one attempt. Resolves when the response starts to arrive; later events go straight to the handler.
    * @param send dispatches the request with the given handler
    * @param signal aborts the attempt
+   * @param isRetried whether a response with a failure status is discarded. The attempt rejects in either case.
    */
-  attempt(send: (handler: Handler) => void, signal: AbortSignal): Promise<void> {
+  attempt(
+    send: (handler: Handler) => void,
+    signal: AbortSignal,
+    isRetried: (error: StatusError) => boolean,
+  ): Promise<void> {
+    signal.throwIfAborted();
     const attemptNumber = ++this.#attempt;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    let hasResponse = false;
-    const onAbort = (): void => {
+    const abandon = (reason: unknown): void => {
       if (attemptNumber === this.#attempt) this.#attempt++;
-      this.#controller?.abort(signal.reason);
-      reject(signal.reason);
+      this.#controller?.abort(reason);
+      reject(reason);
     };
+    const onAbort = (): void => abandon(signal.reason);
     const forward = (name: string, callback: Callback, args: readonly unknown[]): unknown => {
       if (START_CALLBACKS.has(name)) return this.#onStart(name, callback, args, attemptNumber);
       if (attemptNumber !== this.#attempt) return undefined;
-      if (ERROR_CALLBACKS.has(name) && !hasResponse) return reject(args.at(-1));
-      if (RESPONSE_CALLBACKS.has(name)) {
-        hasResponse = true;
+      if (ERROR_CALLBACKS.has(name) && !this.#hasResponse) return reject(args.at(-1));
+      const status = RESPONSE_CALLBACKS.has(name) ? (args.find((arg) => typeof arg === "number") ?? 200) : 0;
+      // An informational response, such as 103, precedes the final one.
+      if (status >= 200 || name.endsWith("Upgrade")) {
         signal.removeEventListener("abort", onAbort);
-        resolve();
+        const failure = isFailureStatus(status) ? new StatusError({ status }) : null;
+        if (failure !== null && isRetried(failure)) return abandon(failure);
+        this.#hasResponse = true;
+        if (failure === null) resolve();
+        else reject(failure);
       }
       return callback(...this.#withProxyController(args));
     };
@@ -102,8 +116,9 @@ export class DispatchRelay {
     return promise;
   }
 
-  /** Reports the final error to the handler when no attempt has succeeded. */
+  /** Reports the final error to the handler, unless it has received a response. */
   fail(error: unknown): void {
+    if (this.#hasResponse) return;
     this.#attempt++;
     this.#getCallback("onResponseError")?.(this.#proxyController, error);
     if (this.#getCallback("onRequestStart") === null) this.#getCallback("onError")?.(error);

@@ -1,5 +1,5 @@
 /**
- * A name resolver for `@grpc/grpc-js`. A channel to `quorate:shop` balances calls round-robin over the current
+ * A name resolver for `@grpc/grpc-js`. A channel to `quorate:shop` balances calls over the current
  * instances of the service "shop". When an instance drains, its in-flight calls complete and new calls go to other
  * instances.
  *
@@ -9,10 +9,12 @@
 import { isError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { BALANCER, type BalancerOptions } from "../../placement/balance/balancer.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import type { InstanceFilter } from "../registry/instance.ts";
 import { servicePrefix } from "../registry/keys.ts";
-import { callerFilter, registry } from "../registry/option-rules.ts";
+import { callerFilter, headerName, registry } from "../registry/option-rules.ts";
+import { type Endpoint, registerBalancer, type StatusOr } from "./grpc-balancer.ts";
 
 /** The parts of `@grpc/grpc-js` that the resolver uses. Pass the result of `import * as grpc from "@grpc/grpc-js"`. */
 export interface GrpcLibrary {
@@ -24,8 +26,10 @@ export interface GrpcLibrary {
   };
 }
 
-/** Options for `registerQuorateResolver`. */
-export interface GrpcResolverOptions {
+/** Options for `registerQuorateResolver`. The default `policy` is `roundRobin`. */
+export interface GrpcResolverOptions extends BalancerOptions {
+  /** The metadata entry whose value is the key for the `consistentHash` policy. */
+  readonly keyHeader?: string;
   /** The URI scheme of channel targets. Default: `quorate`. */
   readonly scheme?: string;
   /** Restricts which of the healthy instances receive calls. By default, all of them do. */
@@ -33,6 +37,8 @@ export interface GrpcResolverOptions {
 }
 
 const RESOLVER: Spec<GrpcResolverOptions> = {
+  ...BALANCER,
+  keyHeader: headerName,
   scheme: is.matching(/^[A-Za-z][A-Za-z0-9+.-]*$/, 'a letter followed by letters, digits, "+", "." or "-"'),
   filter: callerFilter,
 };
@@ -40,17 +46,6 @@ const RESOLVER: Spec<GrpcResolverOptions> = {
 /** A parsed channel target, such as `quorate:shop`. */
 interface Target {
   readonly path: string;
-}
-
-type StatusOr<T> =
-  | { readonly ok: true; readonly value: T }
-  | {
-      readonly ok: false;
-      readonly error: { readonly code: number; readonly details: string; readonly metadata: object };
-    };
-
-interface Endpoint {
-  readonly addresses: readonly { readonly host: string; readonly port: number }[];
 }
 
 /** The grpc-js callback that receives the addresses of a channel's target, or a resolution error. */
@@ -61,16 +56,31 @@ type Listener = (
   note: string,
 ) => boolean;
 
-/** The channel option with which an application sets its own load balancing policy. */
-const SERVICE_CONFIG = "grpc.service_config";
-const ROUND_ROBIN_CONFIG = {
-  ok: true,
-  value: { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] },
-} as const;
+/** The parts of the channel option `grpc.service_config` that the resolver reads. grpc-js has validated it. */
+interface ServiceConfig {
+  readonly loadBalancingPolicy?: string;
+  readonly loadBalancingConfig?: readonly object[];
+  readonly methodConfig?: unknown;
+}
+
+/** Adds the balancer to the channel's service config. Returns null, which keeps that config, if it names its own. */
+function withBalancer(json: unknown, balancer: string): StatusOr<object> | null {
+  const config = JSON.parse((json as string | undefined) || "{}") as ServiceConfig;
+  if (config.loadBalancingConfig?.length || config.loadBalancingPolicy?.toLowerCase() === "pick_first") return null;
+  const methods = (Array.isArray(config.methodConfig) ? config.methodConfig : []) as { readonly timeout?: unknown }[];
+  // grpc-js expects a resolver to have parsed each timeout, such as "1.5s".
+  const methodConfig = methods.map((method) => {
+    if (typeof method.timeout !== "string") return method;
+    const seconds = Number.parseFloat(method.timeout);
+    return { ...method, timeout: { seconds: Math.floor(seconds), nanos: Math.round((seconds % 1) * 1e9) } };
+  });
+  return { ok: true, value: { ...config, methodConfig, loadBalancingConfig: [{ [balancer]: {} }] } };
+}
 
 /**
  * Registers a grpc-js name resolver backed by service discovery. Call it once per process, before creating a channel.
- * Calls are balanced round-robin unless the channel sets `grpc.service_config`. Instance weights are ignored.
+ * Calls are balanced by `policy` and avoid failing instances, unless the channel's `grpc.service_config` has a
+ * `loadBalancingConfig`. Give idempotent methods a `retryPolicy` there, and they are retried on another instance.
  *
  * @throws QuorateError `INVALID_ARGUMENT` if the scheme is not a valid URI scheme
  * @example
@@ -89,12 +99,13 @@ export function registerQuorateResolver(
   registry(services, "registerQuorateResolver", "services");
   options = checkOptions("registerQuorateResolver", options, RESOLVER);
   const { scheme = "quorate", filter = {} } = options;
+  const balancer = registerBalancer(grpc.experimental, options);
 
   /** The resolver of one channel. grpc-js creates an instance for each channel. */
   class ServiceResolver {
     readonly #service: string;
     readonly #listener: Listener;
-    readonly #config: typeof ROUND_ROBIN_CONFIG | null;
+    readonly #config: StatusOr<object> | null;
     /** Stops the watch. Null if no watch is running. */
     #watching: AbortController | null = null;
 
@@ -104,7 +115,7 @@ export function registerQuorateResolver(
       }
       this.#service = serviceOf(target);
       this.#listener = listener;
-      this.#config = channel[SERVICE_CONFIG] === undefined ? ROUND_ROBIN_CONFIG : null;
+      this.#config = withBalancer(channel["grpc.service_config"], balancer);
     }
 
     static getDefaultAuthority(target: Target): string {
@@ -136,7 +147,10 @@ export function registerQuorateResolver(
       const service = this.#service;
       for await (const { instances } of services.watch(service, filter, { signal })) {
         if (signal.aborted) return;
-        const endpoints = instances.map(({ address, port }) => ({ addresses: [{ host: address, port }] }));
+        const endpoints = instances.map((instance) => ({
+          addresses: [{ host: instance.address, port: instance.port }],
+          instance,
+        }));
         this.#listener({ ok: true, value: endpoints }, {}, this.#config, "");
         // An empty address list alone would make calls wait for an instance even if they did not set `waitForReady`.
         if (endpoints.length === 0) this.#reportUnavailable(`no instance of service ${JSON.stringify(service)} is up`);

@@ -1,20 +1,20 @@
 /**
  * Routes undici requests by service name: `http://shop/cart` goes to an instance of the service "shop". Node's `fetch`
- * is built on undici, but for `fetch` alone `service-fetch.ts` is simpler and can also retry on a status code.
+ * is built on undici, but for `fetch` alone `service-fetch.ts` is simpler.
  *
- * A request that fails before its response arrives is retried on another instance if it was certainly not delivered, or
- * if it is idempotent and its body can be sent again. Responses are passed through unchanged, whatever their status.
+ * `call-policy.ts` decides what is retried. A request counts as idempotent only if its body can be sent again.
  */
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { hasCode } from "../../context/operation-context.ts";
+import { DEFAULT_ATTEMPTS, mayRetry } from "../registry/call-policy.ts";
 import { CALLER, type CallerOptions } from "../registry/caller.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
-import { registry } from "../registry/option-rules.ts";
+import { headerName, registry } from "../registry/option-rules.ts";
 import { Callers } from "./callers.ts";
 import { DispatchRelay } from "./dispatch-relay.ts";
-import { isIdempotent } from "./retryable.ts";
+import { headerOf, isIdempotent, urlAt } from "./http-request.ts";
 
 /** Options for `serviceDispatcher` and `serviceInterceptor`: which hosts are services, and how to balance requests. */
 export interface ServiceDispatchOptions extends CallerOptions {
@@ -23,9 +23,14 @@ export interface ServiceDispatchOptions extends CallerOptions {
    * requests to other hosts pass through. Default: every host is a service.
    */
   readonly domain?: string;
+  /** The request header whose value is the key for the `consistentHash` policy. */
+  readonly keyHeader?: string;
 }
 
-const DISPATCH: Spec<ServiceDispatchOptions> = { ...CALLER, domain: is.text };
+const DISPATCH: Spec<ServiceDispatchOptions> = { ...CALLER, domain: is.text, keyHeader: headerName };
+
+/** `fetch` passes every body as a stream. An idempotent request's is kept for retries if it declares at most this size. */
+const MAX_BUFFERED_BYTES = 1 << 20;
 
 /** The fields of undici's request options that the interceptor reads. */
 export interface DispatchOptions {
@@ -78,7 +83,8 @@ export function serviceInterceptor(
 ): ServiceInterceptor {
   registry(services, "serviceInterceptor", "services");
   options = checkOptions("serviceInterceptor", options, DISPATCH);
-  const { domain, ...callerOptions } = options;
+  const { domain, keyHeader, ...callerOptions } = options;
+  const { attempts = DEFAULT_ATTEMPTS } = options;
   const suffix = suffixOf(domain);
   const callers = new Callers(services, callerOptions);
 
@@ -102,17 +108,31 @@ export function serviceInterceptor(
   ): Promise<void> {
     const { method, headers, body } = request;
     const isReplayable = body === undefined || body === null || typeof body === "string" || body instanceof Uint8Array;
-    const idempotent = isReplayable && isIdempotent(method, headers);
+    const isShortStream =
+      !isReplayable &&
+      typeof body === "object" &&
+      Symbol.asyncIterator in body &&
+      Number(headerOf(headers, "content-length")) <= MAX_BUFFERED_BYTES;
+    const idempotent = (isReplayable || isShortStream) && isIdempotent(method, headers);
+    const key = headerOf(headers, keyHeader);
+    let buffered: Promise<Uint8Array> | null = null;
     try {
       await callers.of(service).call(
-        ({ address, port }, { signal }) => {
-          const target = new URL(origin);
-          target.hostname = address.includes(":") ? `[${address}]` : address;
-          target.port = String(port);
-          const sent = { ...request, origin: target.origin };
-          return relay.attempt((handler) => void dispatch(sent, handler as unknown as Handler), signal);
+        async (instance, { number, signal }) => {
+          if (idempotent && isShortStream) buffered ??= readBody(body as AsyncIterable<Uint8Array | string>);
+          const sent = {
+            ...request,
+            origin: urlAt(instance, origin).origin,
+            ...(buffered === null ? {} : { body: await buffered }),
+          };
+          const isRetried = (error: unknown): boolean => number < attempts && mayRetry(error, idempotent);
+          return await relay.attempt(
+            (handler) => void dispatch(sent, handler as unknown as Handler),
+            signal,
+            isRetried,
+          );
         },
-        { idempotent, signal: relay.signal },
+        { idempotent, signal: relay.signal, ...(key === undefined ? {} : { key }) },
       );
     } catch (error) {
       // Like undici, reject with the abort reason.
@@ -166,6 +186,18 @@ function getGlobalDispatcher(): GlobalDispatcher {
   if (found === undefined)
     throw invalidArgument("this process has no global undici dispatcher: use serviceInterceptor with your own Agent");
   return found;
+}
+
+async function readBody(body: AsyncIterable<Uint8Array | string>): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of body) {
+    length += Buffer.byteLength(chunk);
+    if (length > MAX_BUFFERED_BYTES)
+      throw invalidArgument(`the body has at least ${length} bytes, more than its content-length: correct the header`);
+    chunks.push(Buffer.from(chunk));
+  }
+  return Buffer.concat(chunks);
 }
 
 function suffixOf(domain: string | undefined): string {

@@ -2,12 +2,12 @@
  * Load-balanced calls to a service. Each call goes to the instance that the balancer picks, and is retried on another
  * instance if it fails and a retry is safe.
  *
- * A retry is safe if the call is marked `idempotent` or was certainly not delivered (`not-delivered.ts`). If no
+ * A retry is safe if the call is marked `idempotent` or was certainly not delivered (`call-policy.ts`). If no
  * instance is up, the call waits for one until its timeout. While the store is unreachable, the last known instances
  * are used.
  */
 
-import { checkOptions, pick, type Spec } from "../../../shared/arguments/check.ts";
+import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
@@ -17,12 +17,12 @@ import {
   OperationContext,
   tryOnceIfZeroTimeout,
 } from "../../context/operation-context.ts";
-import { BALANCER, type BalancerOptions, balancer } from "../../placement/balance/balancer.ts";
+import { BALANCER, type BalancerOptions } from "../../placement/balance/balancer.ts";
 import type { Balancer, PickResult } from "../../placement/balance/policy.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
+import { DEFAULT_ATTEMPTS, mayRetry, outcomeOfAbort, outcomeOfError, serviceBalancer } from "./call-policy.ts";
 import { closed, noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
-import { wasNotDelivered } from "./not-delivered.ts";
 import { Notifier } from "./notifier.ts";
 import { callerFilter } from "./option-rules.ts";
 
@@ -34,6 +34,13 @@ export interface CallerOptions extends BalancerOptions {
   readonly attempts?: number;
   /** Timeout for calls without their own, covering all attempts and the wait for an instance. Default 10,000 ms. */
   readonly timeoutMs?: number;
+  /** Abandons an attempt of an idempotent call after this long and retries, unless it is the last. Default: no limit. */
+  readonly attemptTimeoutMs?: number;
+  /**
+   * If no service has exactly this name, uses the first one whose name differs only in case. Default false, but true
+   * for the HTTP adapters, because a URL's host is lower case.
+   */
+  readonly ignoreCase?: boolean;
   /**
    * Returns true if an error is the instance's fault rather than the request's. Default: all errors count against the
    * instance.
@@ -46,6 +53,8 @@ export const CALLER: Spec<CallerOptions> = {
   filter: callerFilter,
   attempts: is.integer(1),
   timeoutMs: is.timeout,
+  attemptTimeoutMs: is.positiveLimit,
+  ignoreCase: is.boolean,
   isFailure: is.callback,
 };
 
@@ -73,11 +82,10 @@ const SERVICE_CALL: Spec<ServiceCallOptions> = {
 export interface Attempt {
   /** The attempt number, starting at 1. */
   readonly number: number;
-  /** Aborted when the call is cancelled or times out. */
+  /** Aborted when the call is cancelled, or the call or this attempt times out. */
   readonly signal: AbortSignal;
 }
 
-const DEFAULT_ATTEMPTS = 3;
 const DEFAULT_TIMEOUT_MS = 10_000;
 
 /** Load-balances calls over a service's instances, and retries on another instance when that is safe. */
@@ -106,7 +114,7 @@ export class Caller implements AsyncDisposable {
     this.service = service;
     this.#store = store;
     this.#options = options;
-    this.#balancer = balancer({ outliers: {}, seed: store.random.uint32(), ...pick(options, BALANCER) });
+    this.#balancer = serviceBalancer(options, store.random.uint32());
     this.#watching = this.#watchInstances(watch(this.#abortController.signal));
   }
 
@@ -142,7 +150,8 @@ export class Caller implements AsyncDisposable {
   ): Promise<T> {
     is.callback(make, "caller.call", "make");
     options = checkOptions("caller.call", options, SERVICE_CALL);
-    const { isFailure = () => true } = this.#options;
+    const { isFailure, attemptTimeoutMs = Number.POSITIVE_INFINITY } = this.#options;
+    const idempotent = options.idempotent === true;
     const attempts = options.attempts ?? this.#options.attempts ?? DEFAULT_ATTEMPTS;
     const { clock, random } = this.#store;
     using ctx = this.#context(options);
@@ -151,16 +160,21 @@ export class Caller implements AsyncDisposable {
     for (let number = 1; ; number++) {
       const picked = await this.#pick(ctx, options.key, tried);
       const { id } = picked.instance;
+      const timeoutMs = Math.min(attemptTimeoutMs, picked.probeTimeoutMs ?? attemptTimeoutMs);
+      const isLimited = idempotent && number < attempts && timeoutMs < ctx.remainingMs;
       try {
-        const result = await ctx.race(make(picked.instance, { number, signal: ctx.signal }));
+        using limited = isLimited ? new OperationContext(clock, { timeoutMs }, ctx) : null;
+        const attempt = limited ?? ctx;
+        const result = await attempt.race(make(picked.instance, { number, signal: attempt.signal }));
         picked.ended({ now: clock.now(), ok: true });
         return result;
       } catch (error) {
-        // A call that the application aborted does not count as a failure of the instance.
         const isAborted = ctx.isDone && hasCode(error, "ABORTED");
-        picked.ended({ now: clock.now(), ok: isAborted || !isFailure(error) });
-        const isSafe = options.idempotent === true || wasNotDelivered(error);
-        if (ctx.isDone || number >= attempts || !isSafe) throw error;
+        const outcome = isAborted
+          ? outcomeOfAbort(options.signal?.reason, isFailure)
+          : outcomeOfError(error, isFailure);
+        picked.ended({ now: clock.now(), ...outcome });
+        if (ctx.isDone || number >= attempts || !mayRetry(error, idempotent)) throw error;
       }
       // Once every instance has been tried, back off and start over.
       tried.add(id);

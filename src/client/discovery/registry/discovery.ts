@@ -52,9 +52,31 @@ export function callerOf(
 ): Caller {
   is.nameOf("service")(service, "services.caller", "service");
   options = checkOptions("services.caller", options, CALLER);
-  const { filter } = options;
-  const watch = (signal: AbortSignal) => services.watch(service, filter, { signal, background: true });
+  const { filter, ignoreCase = false } = options;
+  async function* watch(signal: AbortSignal): AsyncGenerator<ServiceView> {
+    const call = { signal, background: true };
+    let isResolved = !ignoreCase;
+    for await (const view of services.watch(service, filter, call)) {
+      yield view;
+      isResolved ||= view.instances.length > 0;
+      if (!isResolved) break;
+    }
+    if (isResolved || signal.aborted) return;
+    // A client that may not read the whole registry can still watch the exact name. That watch reports other errors.
+    const name = await registeredName(services, service, call).catch(() => service);
+    if (!signal.aborted) yield* services.watch(name, filter, call);
+  }
   return new Caller(service, environment, watch, options);
+}
+
+/** Waits for a service with this name in any case, and returns its name. An exact match takes precedence. */
+async function registeredName(services: ServiceDiscovery, service: string, call: WatchCall): Promise<string> {
+  for await (const view of services.watchAll(call)) {
+    if (view.services.has(service)) break;
+    const [name] = [...view.services.keys()].filter((each) => each.toLowerCase() === service.toLowerCase()).sort();
+    if (name !== undefined) return name;
+  }
+  return service;
 }
 
 export function filterInstances(instances: readonly Instance[] = [], filter: InstanceFilter): readonly Instance[] {

@@ -40,4 +40,6 @@ export const FILTER: Spec<InstanceFilter> = {
  */
 export const callerFilter: Rule = nested<Omit<InstanceFilter, "states">>({ tags: CHANGE.tags, zone: CHANGE.zone });
 
+export const headerName: Rule = is.matching(/^[\w.-]+$/, 'a header name, such as "x-user-id"');
+
 export const registry: Rule = is.objectWith("q.services", "caller", "watch");

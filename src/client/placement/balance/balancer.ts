@@ -54,11 +54,11 @@ export const BALANCER: Spec<BalancerOptions> = {
  */
 export function balancer<T extends PlacementNode>(options: BalancerOptions = {}): Balancer<T> {
   options = checkOptions("balancer", options, BALANCER);
-  return new Pool<T>(policyNamed<T>(options.policy ?? "peakEwma", options.seed ?? 0), options);
+  return new Pool<T>(policyNamed<T>(options), options);
 }
 
-function policyNamed<T extends PlacementNode>(name: PolicyName, seed: number): Policy<T> {
-  switch (name) {
+function policyNamed<T extends PlacementNode>({ policy = "peakEwma", seed = 0, outliers }: BalancerOptions): Policy<T> {
+  switch (policy) {
     case "roundRobin":
       return roundRobin();
     case "smoothWeighted":
@@ -66,7 +66,7 @@ function policyNamed<T extends PlacementNode>(name: PolicyName, seed: number): P
     case "leastLoaded":
       return leastLoaded();
     case "peakEwma":
-      return peakEwma({ seed });
+      return peakEwma(seed, outliers?.adaptive === true);
     case "consistentHash":
       return consistentHash();
   }

@@ -14,6 +14,11 @@ export interface OutlierOptions {
   readonly mostMs?: number;
   /** Maximum fraction of instances ejected at once; the count is rounded down. Default 0.5. */
   readonly mostPart?: number;
+  /**
+   * Also ejects instances that hang or fail intermittently, and ends an ejection when a probe call succeeds. Default
+   * false, but service clients without an `outliers` option enable it.
+   */
+  readonly adaptive?: boolean;
 }
 
 const BASE_MS = 10_000;
@@ -25,6 +30,7 @@ const OUTLIERS = nested<OutlierOptions>({
   maxMs: is.positiveLimit,
   mostMs: olderNameOf("maxMs"),
   mostPart: is.number(0, 1),
+  adaptive: is.boolean,
 });
 
 /**
@@ -39,6 +45,36 @@ export const outlierOptions: Rule = ignoringFalsy((value, call, name) => {
   return options;
 });
 
+export type OutlierLimits = Required<Omit<OutlierOptions, "mostMs" | "adaptive">>;
+
+export function outlierLimits({
+  failures = 5,
+  baseMs = BASE_MS,
+  maxMs = MAX_MS,
+  mostPart = 0.5,
+}: OutlierOptions): OutlierLimits {
+  return { failures, baseMs, maxMs, mostPart };
+}
+
+export interface EndedCall {
+  readonly now: number;
+  readonly tookMs: number;
+  readonly ok: boolean;
+  readonly cancelled: boolean;
+  readonly isProbe: boolean;
+}
+
+export interface OutlierDetector<Slot> {
+  isEjected(slot: Slot, now: number): boolean;
+  /** Whether the next call to this instance would be a probe. */
+  awaitsProbe?(slot: Slot): boolean;
+  /** Returns the timeout of the call if it is a probe. */
+  recordPick?(slot: Slot, now: number): number | undefined;
+  /** @param total the number of instances in the pool */
+  recordOutcome(slot: Slot, call: EndedCall, total: number): void;
+  remove(slot: Slot): void;
+}
+
 interface OutlierState {
   failures: number;
   /** The number of recent ejections. Each successful call decrements it. */
@@ -47,12 +83,12 @@ interface OutlierState {
 }
 
 /** Outlier detection: temporarily ejects instances that fail repeatedly. */
-export class Outliers<Slot> {
-  readonly #options: Required<Omit<OutlierOptions, "mostMs">>;
+export class Outliers<Slot> implements OutlierDetector<Slot> {
+  readonly #options: OutlierLimits;
   readonly #records = new Map<Slot, OutlierState>();
 
-  constructor({ failures = 5, baseMs = BASE_MS, maxMs = MAX_MS, mostPart = 0.5 }: OutlierOptions) {
-    this.#options = { failures, baseMs, maxMs, mostPart };
+  constructor(options: OutlierOptions) {
+    this.#options = outlierLimits(options);
   }
 
   isEjected(slot: Slot, now: number): boolean {
@@ -64,7 +100,7 @@ export class Outliers<Slot> {
    * the `mostPart` limit.
    * @param total the number of instances in the pool
    */
-  recordOutcome(slot: Slot, ok: boolean, now: number, total: number): void {
+  recordOutcome(slot: Slot, { ok, now }: EndedCall, total: number): void {
     const record = this.#records.get(slot) ?? { failures: 0, ejections: 0, ejectedUntil: Number.NEGATIVE_INFINITY };
     this.#records.set(slot, record);
     // Ignore calls that end during an ejection. They were normally in flight when it began.

@@ -17,8 +17,13 @@ export interface PickRequest<T extends PlacementNode = PlacementNode> {
 /** The instance chosen for a call. */
 export interface PickResult<T extends PlacementNode> {
   readonly instance: T;
-  /** Reports the outcome. You must call this when the call finishes; repeated reports are ignored. */
-  ended(outcome: { readonly now: number; readonly ok: boolean }): void;
+  /** Set if the call probes an ejected instance: how long to wait before retrying an idempotent call elsewhere. */
+  readonly probeTimeoutMs?: number;
+  /**
+   * Reports the outcome. You must call this when the call finishes; repeated reports are ignored. Adaptive outlier
+   * detection counts a `cancelled` call as unanswered, whatever `ok` is.
+   */
+  ended(outcome: { readonly now: number; readonly ok: boolean; readonly cancelled?: boolean }): void;
 }
 
 /** Older name of `PickRequest`. */
@@ -45,7 +50,19 @@ export interface Slot<T extends PlacementNode> {
   calls: number;
 }
 
+export function haveEqualWeights(slots: readonly Slot<PlacementNode>[]): boolean {
+  return slots.every(({ weight }) => weight === slots[0]?.weight);
+}
+
+export function totalWeight(slots: readonly Slot<PlacementNode>[]): number {
+  return slots.reduce((sum, { weight }) => sum + weight, 0);
+}
+
 export interface Policy<T extends PlacementNode> {
+  /** Whether the policy chooses by the request's key. */
+  readonly usesKeys?: boolean;
+  /** Called when an ejected instance has responded again. */
+  onRecovered?(slot: Slot<T>, now: number): void;
   /** @param available the instances to choose from, sorted by ID and never empty */
   choose(available: readonly Slot<T>[], request: PickRequest<T>): Slot<T>;
   /** Called when a call ends. `tookMs` is the time since the instance was picked. */

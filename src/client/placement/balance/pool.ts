@@ -1,7 +1,8 @@
 import { checkOptions, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { checkNodes, type PlacementNode, sortedById, weightOf } from "../placement.ts";
-import { type OutlierOptions, Outliers } from "./outliers.ts";
+import { AdaptiveOutliers } from "./adaptive-outliers.ts";
+import { type OutlierDetector, type OutlierOptions, Outliers } from "./outliers.ts";
 import type { Balancer, PickRequest, PickResult, Policy, Slot } from "./policy.ts";
 import { SlowStart, type SlowStartOptions } from "./slow-start.ts";
 
@@ -32,7 +33,7 @@ const PICK_REQUEST: Spec<PickRequest> = { now: required(time), key: is.textOrByt
 export class Pool<T extends PlacementNode> implements Balancer<T> {
   readonly #policy: Policy<T>;
   readonly #zone: string | undefined;
-  readonly #outliers: Outliers<Slot<T>> | null;
+  readonly #outliers: OutlierDetector<Slot<T>> | null;
   readonly #slowStart: SlowStart<Slot<T>> | null;
   /** Sorted by instance ID. */
   #slots: Slot<T>[] = [];
@@ -40,7 +41,8 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
   constructor(policy: Policy<T>, options: PoolOptions) {
     this.#policy = policy;
     this.#zone = options.zone;
-    this.#outliers = options.outliers === undefined ? null : new Outliers(options.outliers);
+    const Detector = options.outliers?.adaptive === true ? AdaptiveOutliers : Outliers;
+    this.#outliers = options.outliers === undefined ? null : new Detector<Slot<T>>(options.outliers);
     this.#slowStart = options.slowStart === undefined ? null : new SlowStart(options.slowStart);
   }
 
@@ -73,12 +75,22 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     const { now, isExcluded } = request;
     const all = isExcluded === undefined ? this.#slots : this.#slots.filter(({ instance }) => !isExcluded(instance));
     if (all.length === 0) return null;
-    const slot = this.#policy.choose(this.#updateWeights(this.#selectAvailable(all, now), now), request);
+    const available = this.#updateWeights(this.#selectAvailable(all, now), now);
+    // A policy may avoid an instance that has failed, so the pool sends the probes. A keyed call probes only its owner.
+    const isKeyed = this.#policy.usesKeys === true && request.key !== undefined;
+    const outliers = this.#outliers;
+    const probed = isKeyed
+      ? undefined
+      : available.find((slot) => outliers?.awaitsProbe?.(slot) && !outliers.isEjected(slot, now));
+    const slot = probed ?? this.#policy.choose(available, request);
+    const probeTimeoutMs = outliers?.recordPick?.(slot, now);
+    const isProbe = probeTimeoutMs !== undefined;
     slot.calls++;
     let hasEnded = false;
     return {
       instance: slot.instance,
-      ended: ({ now: end, ok }) => {
+      ...(isProbe ? { probeTimeoutMs } : {}),
+      ended: ({ now: end, ok, cancelled }) => {
         end = time(end, "picked.ended", "now");
         ok = is.boolean(ok ?? false, "picked.ended", "ok");
         if (hasEnded) return;
@@ -86,8 +98,10 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
         slot.calls--;
         // Keep no statistics for an instance that was removed during the call.
         if (!this.#slots.includes(slot)) return;
-        this.#policy.onCallEnded?.(slot, { now: end, tookMs: Math.max(0, end - now), ok });
-        this.#outliers?.recordOutcome(slot, ok, end, this.#slots.length);
+        const call = { now: end, tookMs: Math.max(0, end - now), ok, cancelled: cancelled === true, isProbe };
+        if (isProbe && ok && !call.cancelled) this.#policy.onRecovered?.(slot, end);
+        this.#policy.onCallEnded?.(slot, call);
+        outliers?.recordOutcome(slot, call, this.#slots.length);
       },
     };
   }

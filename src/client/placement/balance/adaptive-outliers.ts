@@ -1,0 +1,145 @@
+/**
+ * Outlier detection that compares instances with each other. An instance is ejected after consecutive failures, after
+ * failing more often than the others, or when it leaves calls unanswered while the others respond. It then gets single
+ * calls as probes, and returns when one succeeds.
+ */
+import {
+  type EndedCall,
+  type OutlierDetector,
+  type OutlierLimits,
+  type OutlierOptions,
+  outlierLimits,
+} from "./outliers.ts";
+
+/** An instance hangs if it is silent for this multiple of the pool's mean latency, and at least `MIN_SILENCE_MS`. */
+const SILENCE_FACTOR = 10;
+const MIN_SILENCE_MS = 250;
+const MIN_PROBE_TIMEOUT_MS = 1_000;
+/** The part of a failure that one success makes up for. */
+const SUCCESS_CREDIT = 0.1;
+
+/** Spaces probes in time and in calls, so that a broken instance gets at most 1% of the calls. */
+export function isProbeDue(elapsedMs: number, picks: number): boolean {
+  return elapsedMs >= 2_000 && picks >= 100;
+}
+
+interface Ejection {
+  /** Any successful response ends an ejection for silence. */
+  readonly isForSilence: boolean;
+  /** The time and the pool's pick count at the ejection or its latest probe. */
+  at: number;
+  picks: number;
+  probes: number;
+  isProbing: boolean;
+}
+
+interface State {
+  consecutiveFailures: number;
+  /** Failures that neither its own successes nor the failures of other instances make up for. */
+  excessFailures: number;
+  /** The number of calls sent since the last success, and the time of the first. */
+  unanswered: number;
+  silentSince: number;
+  ejection: Ejection | null;
+}
+
+export class AdaptiveOutliers<Slot> implements OutlierDetector<Slot> {
+  readonly #limits: OutlierLimits;
+  readonly #states = new Map<Slot, State>();
+  #picks = 0;
+  #meanMs: number | null = null;
+
+  constructor(options: OutlierOptions) {
+    this.#limits = outlierLimits(options);
+  }
+
+  isEjected(slot: Slot, now: number): boolean {
+    const ejection = this.#states.get(slot)?.ejection ?? null;
+    if (ejection === null) return false;
+    const { baseMs, maxMs } = this.#limits;
+    // This applies under light traffic, and if a probe never ends.
+    if (now - ejection.at >= Math.min(maxMs, baseMs * (ejection.probes + 1))) return false;
+    return ejection.isProbing || !isProbeDue(now - ejection.at, this.#picks - ejection.picks);
+  }
+
+  awaitsProbe(slot: Slot): boolean {
+    return this.#stateOf(slot).ejection !== null;
+  }
+
+  recordPick(slot: Slot, now: number): number | undefined {
+    this.#picks++;
+    const state = this.#stateOf(slot);
+    if (state.unanswered++ === 0) state.silentSince = now;
+    const { ejection } = state;
+    if (ejection === null) return undefined;
+    // An instance that was picked for lack of any other gets all the time that the call has.
+    if (this.isEjected(slot, now)) return Number.POSITIVE_INFINITY;
+    state.ejection = { ...ejection, at: now, picks: this.#picks, probes: ejection.probes + 1, isProbing: true };
+    return Math.max(MIN_PROBE_TIMEOUT_MS, SILENCE_FACTOR * (this.#meanMs ?? Number.POSITIVE_INFINITY));
+  }
+
+  recordOutcome(slot: Slot, call: EndedCall, total: number): void {
+    const state = this.#stateOf(slot);
+    const { ejection } = state;
+    if (ejection !== null && call.isProbe) {
+      ejection.isProbing = false;
+      ejection.at = call.now;
+    }
+    if (call.cancelled) return;
+    if (!call.ok) {
+      if (ejection === null) this.#recordFailure(state, call.now, total);
+    } else if (ejection === null || ejection.isForSilence || call.isProbe) {
+      this.#recordSuccess(state, call, total);
+    }
+  }
+
+  remove(slot: Slot): void {
+    this.#states.delete(slot);
+    // A smaller pool allows fewer ejections.
+    const allowed = Math.floor(this.#limits.mostPart * this.#states.size);
+    for (const state of this.#ejected().slice(allowed)) state.ejection = null;
+  }
+
+  #recordFailure(state: State, now: number, total: number): void {
+    // Only an instance that fails more than twice as often as the mean of the others builds up an excess.
+    for (const other of this.#states.values()) {
+      if (other !== state) other.excessFailures = Math.max(0, other.excessFailures - 2 / (total - 1));
+    }
+    const { failures } = this.#limits;
+    state.consecutiveFailures++;
+    state.excessFailures = Math.min(failures, state.excessFailures + 1);
+    if (Math.max(state.consecutiveFailures, state.excessFailures) >= failures) this.#eject(state, now, total, false);
+  }
+
+  #recordSuccess(state: State, { now, tookMs }: EndedCall, total: number): void {
+    state.ejection = null;
+    state.consecutiveFailures = 0;
+    state.unanswered = 0;
+    state.excessFailures = Math.max(0, state.excessFailures - SUCCESS_CREDIT);
+    this.#meanMs = 0.9 * (this.#meanMs ?? tookMs) + 0.1 * tookMs;
+    // Silence is measured up to the start of this call, so a pause of this process ejects no instance.
+    const overdue = now - tookMs - Math.max(MIN_SILENCE_MS, SILENCE_FACTOR * this.#meanMs);
+    for (const other of this.#states.values()) {
+      const hangs = other.unanswered >= this.#limits.failures && other.silentSince < overdue;
+      if (hangs && other.ejection === null) this.#eject(other, now, total, true);
+    }
+  }
+
+  #eject(state: State, now: number, total: number, isForSilence: boolean): void {
+    if (this.#ejected().length >= Math.floor(this.#limits.mostPart * total)) return;
+    state.ejection = { isForSilence, at: now, picks: this.#picks, probes: 0, isProbing: false };
+  }
+
+  #ejected(): State[] {
+    return [...this.#states.values()].filter(({ ejection }) => ejection !== null);
+  }
+
+  #stateOf(slot: Slot): State {
+    let state = this.#states.get(slot);
+    if (state === undefined) {
+      state = { consecutiveFailures: 0, excessFailures: 0, unanswered: 0, silentSince: 0, ejection: null };
+      this.#states.set(slot, state);
+    }
+    return state;
+  }
+}
