@@ -74,6 +74,24 @@ test("keeps using the active NameNode after finding it", async (t) => {
   assert.equal(rejected, 1);
 });
 
+test("leaves a NameNode that is deposed, full, refusing or silent", async (t) => {
+  const throwing = (exception) => (response) =>
+    response.writeHead(403).end(JSON.stringify({ RemoteException: { exception } }));
+  const serve = (response) => response.end('{"boolean":true}');
+  // A NameNode whose disk is full enters safe mode.
+  const faults = ["StandbyException", "SafeModeException", "RetriableException"].map(throwing);
+  for (const fault of [...faults, (response) => response.writeHead(503).end(), () => undefined]) {
+    let handlers = [serve, faults[0]];
+    const urls = await Promise.all([0, 1].map((at) => mockServer(t, (_request, response) => handlers[at](response))));
+    const storage = hdfs(urls, { ...LONG_TIMEOUTS, connectTimeoutMs: 2_000 });
+    await storage.delete("f/a");
+    const successor = t.mock.fn(serve);
+    handlers = [fault, successor];
+    await storage.delete("f/b");
+    assert.ok(successor.mock.callCount() > 0);
+  }
+});
+
 test("asks for another DataNode if one is down, and resumes a broken download", async (t) => {
   const dead = await freeUrl();
   const dataNode = await mockServer(t, (request, response) => {

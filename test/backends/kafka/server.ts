@@ -6,6 +6,7 @@ import { fromMaven, type Installable } from "../../support/install.ts";
 import { freePort, freePorts } from "../../support/ports.ts";
 import { output, type Program } from "../../support/programs.ts";
 import { ServerProcess } from "../../support/server-process.ts";
+import type { ControllerNetwork } from "./controller-network.ts";
 
 export const KAFKA: Installable = fromMaven("Kafka", ["org.apache.kafka:kafka_2.13:4.4.0"]);
 export const KCAT: Program = { name: "kcat", package: "kcat", probe: ["kcat", "-V"] };
@@ -50,18 +51,25 @@ export class KafkaServer {
     return server;
   }
 
-  static async cluster(): Promise<KafkaServer[]> {
+  static async cluster(network: ControllerNetwork): Promise<KafkaServer[]> {
     const controllers = await freePorts(3);
-    const servers = (await freePorts(3)).map((port, id) => new KafkaServer(id, port, controllers, {}));
+    const voters = await Promise.all(controllers.map((port, id) => network.add(id, port)));
+    const servers = (await freePorts(3)).map((port, id) => new KafkaServer(id, port, controllers, {}, voters));
     await Promise.all(servers.map((server) => server.start()));
     return servers;
   }
 
-  private constructor(id: number, port: number, controllers: readonly number[], settings: KafkaSettings) {
+  private constructor(
+    id: number,
+    port: number,
+    controllers: readonly number[],
+    settings: KafkaSettings,
+    voters = controllers,
+  ) {
     this.port = port;
     const listeners: Listener[] = [
       { name: "PLAINTEXT", protocol: "PLAINTEXT", port },
-      { name: "CONTROLLER", protocol: "PLAINTEXT", port: controllers[id] ?? 0 },
+      { name: "CONTROLLER", protocol: "PLAINTEXT", port: controllers[id] ?? 0, advertisedPort: voters[id] ?? 0 },
       ...(settings.listeners ?? []),
     ];
     const properties = {
@@ -74,7 +82,7 @@ export class KafkaServer {
         .join(),
       "listener.security.protocol.map": listeners.map((one) => `${one.name}:${one.protocol}`).join(),
       "controller.listener.names": "CONTROLLER",
-      "controller.quorum.voters": controllers.map((one, voter) => `${voter}@127.0.0.1:${one}`).join(),
+      "controller.quorum.voters": voters.map((one, voter) => `${voter}@127.0.0.1:${one}`).join(),
       // These settings concern only starting, replication and memory use.
       "initial.broker.registration.timeout.ms": 600_000,
       "offsets.topic.replication.factor": controllers.length,

@@ -11,7 +11,7 @@ import { fromNpm } from "../../support/install.ts";
 import { freePort } from "../../support/ports.ts";
 import { missing } from "../../support/programs.ts";
 import { assertCopiesUnchanged } from "./foreign.ts";
-import { hasLength, nativeChannel, next, open, PASSWORD, type Setup, VHOST } from "./setup.ts";
+import { hasLength, nativeChannel, next, open, PASSWORD, type Setup, until, VHOST, watchWarnings } from "./setup.ts";
 
 const OLDEST_AMQPLIB = fromNpm("amqplib 0.10.0", ["amqplib@0.10.0"]);
 
@@ -65,6 +65,63 @@ export function connectionTests(setup: () => Setup): void {
     proxy[Symbol.dispose]();
     assert.equal((await next(consumer)).attempt, 2);
     await assert.rejects(first.ack(), { code: "FENCED" });
+  });
+
+  test("leaving a silent node keeps its held messages and the order of sends", async (t) => {
+    const { port } = setup().server;
+    using first = await FaultProxy.start(port);
+    using second = await FaultProxy.start(port);
+    const client = await open(t, `amqp://127.0.0.1:${first.port},127.0.0.1:${second.port}`, {
+      requestTimeoutMs: 30_000,
+    });
+    const queue = client.queue("left");
+    await queue.send("held");
+    const consumer = queue.consumer({ prefetch: 1 });
+    const held = await next(consumer);
+    first.freeze();
+    const counting = queue.length();
+    const sends = [queue.send("in flight")];
+    await counting;
+    sends.push(queue.send("later"));
+    await queue.length();
+    first.heal();
+    await Promise.all(sends);
+    await held.ack();
+    for (const value of ["in flight", "later"]) {
+      const message = await next(consumer);
+      assert.deepEqual([message.value, message.attempt], [value, 1]);
+      await message.ack();
+    }
+    await consumer.close();
+    await until(() => assert.equal(first.connections, 0));
+  });
+
+  test("consumer timeouts in the form of RabbitMQ 4.3 abort the handler, warn and use attempts", async (t) => {
+    const warned = watchWarnings(t);
+    // 4.3 sends basic.cancel, which amqplib delivers as null, and counts the return in another header.
+    const channels = Object.getPrototypeOf(Object.getPrototypeOf(await nativeChannel(t, setup().server.url)));
+    const { consume } = channels;
+    let cancel: () => void;
+    t.mock.method(channels, "consume", function (name, receive, options) {
+      const deliver = (raw) => {
+        const { "x-delivery-count": count, ...headers } = raw.properties.headers ?? {};
+        if (count !== undefined) raw.properties.headers = { ...headers, "x-acquired-count": count };
+        cancel = () => receive(null);
+        receive(raw);
+      };
+      return consume.call(this, name, deliver, options);
+    });
+    const queue = (await open(t, setup().server.url)).queue("cancelled by 4.3", { attempts: 3 });
+    await queue.send("x");
+    const consumer = queue.consumer();
+    for (const attempt of [1, 2, 3]) {
+      const message = await next(consumer);
+      assert.equal(message.attempt, attempt);
+      cancel();
+      await until(() => assert.ok(message.signal.aborted));
+    }
+    await hasLength(queue, { dead: 1 });
+    await warned(/"cancelled by 4.3" was cancelled by the broker, probably for exceeding its consumer timeout/);
   });
 
   test("missed heartbeats abort the signal of an unacknowledged message, and its ack() fails with FENCED", async (t) => {

@@ -100,6 +100,14 @@ export class RabbitServer implements AsyncDisposable {
     return value;
   }
 
+  /** Cuts the node off from its peers, by giving it a wrong cookie for them, or ends that. Clients still reach it. */
+  async isolate(isIsolated: boolean): Promise<void> {
+    const change = isIsolated
+      ? "erlang:set_cookie(N, wrong), erlang:disconnect_node(N)"
+      : "erlang:set_cookie(N, erlang:get_cookie()), net_adm:ping(N)";
+    await this.evaluate(`[{${change}} || N <- [node0@localhost, node1@localhost, node2@localhost], N =/= node()]`);
+  }
+
   kill(): Promise<void> {
     return this.#process.kill();
   }

@@ -23,6 +23,8 @@ export const BROKER_TIMEOUT_MS = 10_000;
 export const RETRY_TIMEOUT_MS = 60_000;
 const NETWORK_MARGIN_MS = 5_000;
 const METADATA_MAX_AGE_MS = 10_000;
+/** The least time between two comparisons of the brokers' metadata. */
+const COMPARE_MS = 5_000;
 
 /** The leader of each partition; undefined during an election. */
 export type Leaders = readonly (Broker | undefined)[];
@@ -46,6 +48,8 @@ export class Cluster {
   readonly #random = nodeRandom();
   #brokers: readonly Broker[] = [];
   #responsive: Broker | null = null;
+  #comparedAt = -Infinity;
+  #comparisons = 0;
 
   constructor(peer: Peer, seeds: readonly Broker[], options: LinkOptions, compression: KafkaCompression = "none") {
     this.compression = compression;
@@ -107,10 +111,13 @@ export class Cluster {
   /** Sends an idempotent request to any available broker. */
   async any<Args extends unknown[], Response>(api: API<Args, Response>, ...args: NoInfer<Args>): Promise<Response> {
     this.#responsive ??= await this.#firstToRespond();
+    // A comparison that fails is repeated with a later request.
+    this.#leaveIfOutdated(this.#responsive).catch(() => undefined);
     try {
       return await this.control.overlap(this.#responsive, (versions) => versions.choose(api), args);
     } catch (error) {
       this.#responsive = null;
+      this.#comparedAt = -Infinity;
       throw error;
     }
   }
@@ -145,6 +152,11 @@ export class Cluster {
     return leaders;
   }
 
+  /** Whether the latest metadata has this broker among the live ones. */
+  lists({ host, port }: Broker): boolean {
+    return this.#brokers.some((broker) => broker.host === host && broker.port === port);
+  }
+
   forget(topic: string): void {
     this.#leaders.delete(topic);
   }
@@ -169,10 +181,38 @@ export class Cluster {
     return leaders;
   }
 
+  /**
+   * A broker that is cut off from the controllers keeps serving its last metadata, and empty fetches for the partitions
+   * that it led. The others stop listing it, so the client changes to a broker that omits one of those in its list.
+   */
+  async #leaveIfOutdated(source: Broker): Promise<void> {
+    if (this.#brokers.length < 2 || nodeClock.now() - this.#comparedAt < COMPARE_MS) return;
+    this.#comparedAt = nodeClock.now();
+    const listed = await this.#listedBy(source);
+    if (this.#responsive === source && listed.length > 0) this.#brokers = listed;
+    const start = this.#comparisons++ % listed.length;
+    // Ask two, because a bootstrap address does not show which of them is the source.
+    const comparisons = [...listed.slice(start), ...listed.slice(0, start)].slice(0, 2).map(async (other) => {
+      const brokers = await this.#listedBy(other);
+      const live = new Set(brokers.map(addressOf));
+      if (this.#responsive !== source || !live.has(addressOf(other))) return;
+      if (listed.every((broker) => live.has(addressOf(broker)))) return;
+      this.#responsive = other;
+      this.#brokers = brokers;
+      this.#leaders.clear();
+    });
+    await Promise.all(comparisons);
+  }
+
+  async #listedBy(broker: Broker): Promise<readonly Broker[]> {
+    const { api } = this.peer.metadataV10;
+    return (await this.control.overlap(broker, (versions) => versions.choose(api), [[], false])).brokers;
+  }
+
   async #firstToRespond(): Promise<Broker> {
     const known = new Map([...this.#seeds, ...this.#brokers].map((broker) => [addressOf(broker), broker]));
     const probes = [...known.values()].map(async (broker) => {
-      await this.control.overlap(broker, (versions) => versions.choose(this.peer.metadataV10.api), [[], false]);
+      await this.#listedBy(broker);
       return broker;
     });
     return await Promise.any(probes).catch(({ errors }: AggregateError) => {

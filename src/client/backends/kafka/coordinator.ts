@@ -58,6 +58,7 @@ export class Coordinator implements Disposable {
   readonly #ttlMs: number;
   readonly #connections: Connections;
   #broker: Broker | null = null;
+  #wasListed = false;
   #memberId = "";
 
   constructor(cluster: Cluster, group: string, ttlMs: number) {
@@ -218,7 +219,10 @@ export class Coordinator implements Disposable {
   }
 
   async #ask<Response>(request: (broker: Broker) => Promise<Response>): Promise<Response> {
+    // A coordinator that is cut off from its cluster still accepts heartbeats.
+    if (this.#broker !== null && this.#wasListed && !this.#cluster.lists(this.#broker)) this.#broker = null;
     this.#broker ??= await this.#find();
+    this.#wasListed = this.#cluster.lists(this.#broker);
     try {
       return await request(this.#broker);
     } catch (error) {

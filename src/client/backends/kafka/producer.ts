@@ -9,6 +9,7 @@ import type { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
+import { FailedSends } from "../../drivers/messages/failed-sends.ts";
 import { Activity } from "../../drivers/policy/failure-policy.ts";
 import type { Published } from "../../work/topics/publisher.ts";
 import { type Cluster, type Leaders, noLeader, RETRY_TIMEOUT_MS } from "./cluster.ts";
@@ -47,6 +48,7 @@ export class Producer {
   readonly #compression: KafkaCompression;
   readonly #limit: SizeLimit;
   readonly #activity: Activity;
+  readonly #failedSends: FailedSends;
   readonly #backoff: Backoff;
   readonly #writers: PartitionWriter[] = [];
   readonly #busyBrokers = new Set<string>();
@@ -65,6 +67,7 @@ export class Producer {
     this.#compression = spec.compression ?? cluster.compression;
     this.#limit = new SizeLimit(cluster, this.#compression);
     this.#activity = new Activity(cluster.progress, `publishing to the topic ${spec.name}`, "call");
+    this.#failedSends = new FailedSends(nodeClock, cluster.progress, this.#activity.description);
     this.#backoff = cluster.backoff();
     cluster.lifetimeCtx.onEnd((reason) => this.#expire(Infinity, reason, this.#writers));
   }
@@ -119,9 +122,14 @@ export class Producer {
 
   #schedule(): void {
     if (this.#isFlushing) return;
-    if (this.isIdle) return this.#activity.end();
+    if (this.isIdle) return this.#onIdle();
     this.#isFlushing = true;
     nodeClock.soon(() => void this.#flush());
+  }
+
+  #onIdle(): void {
+    if (this.#activity.lastError !== null) this.#failedSends.add(this.#activity.lastError);
+    this.#activity.end();
   }
 
   async #flush(): Promise<void> {
@@ -136,7 +144,7 @@ export class Producer {
         else if (!this.#busyBrokers.has(addressOf(leader))) void this.#write(leader, writers);
       }
       this.#isFlushing = false;
-      if (this.isIdle) this.#activity.end();
+      if (this.isIdle) this.#onIdle();
     } catch (error) {
       if (isKafkaError(error, "UNKNOWN_TOPIC_OR_PARTITION")) this.#topicExists = false;
       if (hasCode(error, "UNAVAILABLE")) this.#activity.failed(error, startedAt);
@@ -199,7 +207,10 @@ export class Producer {
     }
     if (failures.size > 0) void this.#retryLater([...failures.keys()], failures.values().next().value, startedAt);
     else {
-      if ([...this.#failing].every(({ isEmpty }) => isEmpty)) this.#activity.progressed();
+      if ([...this.#failing].every(({ isEmpty }) => isEmpty)) {
+        this.#failedSends.clear();
+        this.#activity.progressed();
+      }
       if (this.isIdle) this.#backoff.reset();
     }
     this.#schedule();

@@ -1,6 +1,9 @@
 /**
  * A client's connections, which are reopened on demand. Publishing has its own connection: during a resource alarm
  * RabbitMQ stops reading from publishers, and the acknowledgements that would free space must still arrive.
+ *
+ * A client cannot tell a broken node from a broken or full queue. Leaving a node therefore interrupts nothing: its
+ * connections are retired, and stay open for the work that they have.
  */
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
@@ -16,13 +19,14 @@ import type { Dialer } from "./dialer.ts";
 import { blocked, clientClosed, requestError } from "./errors.ts";
 import type { RabbitMqOptions } from "./options.ts";
 
-type Role = "publish" | "consume";
+type Role = "publish" | "consume" | "compare";
 
 const BACKOFF: RetryOptions = { baseMs: 50, maxMs: 2_000 };
 /** A request without a response for this long counts as failing. */
 const SILENCE_MS = 5_000;
 /** How long closing waits for the broker. */
 const CLOSE_TIMEOUT_MS = 5_000;
+const RETIRED_CHECK_MS = 1_000;
 
 export class Broker {
   readonly requestTimeoutMs: number;
@@ -40,17 +44,18 @@ export class Broker {
   readonly #random = nodeRandom();
   readonly #connections = new Map<Role, Connection>();
   readonly #dialing = new Map<Role, Promise<Connection>>();
+  readonly #retired = new Set<Connection>();
   #closed: Promise<void> | null = null;
 
   constructor(dialer: Dialer, first: Connection, options: RabbitMqOptions) {
     this.#dialer = dialer;
     this.username = dialer.username;
     this.progress = new ProgressMonitor(nodeClock, dialer.target);
-    this.progress.pingWith(async () => (await this.connection()).withChannel(async () => undefined));
-    this.#connections.set("consume", first);
+    this.progress.pingWith(async () => (await this.connection()).request(async () => undefined));
     this.requestTimeoutMs = options.requestTimeoutMs ?? 30_000;
     this.maxMessageBytes = options.maxMessageBytes ?? 16 * 2 ** 20;
     this.consumerTimeoutMs = options.consumerTimeoutMs ?? 30 * 60_000;
+    this.#adopt("consume", first);
   }
 
   get isClosing(): boolean {
@@ -71,12 +76,24 @@ export class Broker {
     return new OperationContext(nodeClock, tryOnceIfZeroTimeout({ ...options, label: description }), this.#lifetimeCtx);
   }
 
-  async connection(role: Role = "consume"): Promise<Connection> {
+  async connection(role: Role = "consume", except?: string): Promise<Connection> {
     const current = this.#connections.get(role);
     if (current?.isOpen) return current;
-    const dialing = this.#dialing.get(role) ?? this.#dial(role);
+    // A node without a majority closes connections with an internal error, and accepts new ones.
+    if (current !== undefined) this.#dialer.demote(current.address);
+    this.#connections.delete(role);
+    const dialing = this.#dialing.get(role) ?? this.#dial(role, except);
     this.#dialing.set(role, dialing);
     return await dialing;
+  }
+
+  /** Returns a connection to any other host. */
+  async connectionAvoiding(address: string): Promise<Connection> {
+    const consuming = this.#connections.get("consume");
+    if (consuming?.isOpen && consuming.address !== address) return consuming;
+    const comparing = this.#connections.get("compare");
+    if (comparing?.address === address) this.#retire("compare", comparing);
+    return await this.connection("compare", address);
   }
 
   /** Repeats an idempotent request during an outage, until the caller's timeout or else `requestTimeoutMs`. */
@@ -126,13 +143,43 @@ export class Broker {
     this.progress.close();
     this.#end.abort(clientClosed());
     await Promise.allSettled(this.#dialing.values());
-    await Promise.all([...this.#connections.values()].map((connection) => connection.close(ctx)));
+    await Promise.all([...this.#connections.values(), ...this.#retired].map((connection) => connection.close(ctx)));
   }
 
-  async #dial(role: Role): Promise<Connection> {
+  #adopt(role: Role, connection: Connection): void {
+    this.#connections.set(role, connection);
+    if (!this.#dialer.hasSeveralHosts) return;
+    const afterMs = Math.max(SILENCE_MS, Math.ceil(this.requestTimeoutMs / 3));
+    connection.failover = { afterMs, leave: () => this.#leave(connection) };
+  }
+
+  #leave({ address, isRetired }: Connection): void {
+    if (isRetired) return;
+    this.#dialer.demote(address);
+    for (const [role, connection] of this.#connections)
+      if (connection.address === address) this.#retire(role, connection);
+  }
+
+  #retire(role: Role, connection: Connection): void {
+    connection.isRetired = true;
+    this.#connections.delete(role);
+    this.#retired.add(connection);
+    nodeClock.after(RETIRED_CHECK_MS, () => void this.#closeWhenUnused(connection));
+  }
+
+  async #closeWhenUnused(connection: Connection): Promise<void> {
+    if (connection.isOpen && connection.users > 0) {
+      return void nodeClock.after(RETIRED_CHECK_MS, () => void this.#closeWhenUnused(connection));
+    }
+    using ctx = this.context("closing a connection", { timeoutMs: CLOSE_TIMEOUT_MS });
+    await connection.close(ctx);
+    this.#retired.delete(connection);
+  }
+
+  async #dial(role: Role, except?: string): Promise<Connection> {
     try {
-      const connection = await this.#dialer.dial(this.#lifetimeCtx);
-      this.#connections.set(role, connection);
+      const connection = await this.#dialer.dial(this.#lifetimeCtx, except);
+      this.#adopt(role, connection);
       const publishing = new Activity(this.progress, "publishing", "longRunning");
       connection.onBlocked = (reason) => (reason === null ? publishing.end() : publishing.failed(blocked(reason)));
       return connection;

@@ -6,6 +6,7 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { storeErrors } from "../../connection/errors.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { unavailable } from "../../drivers/errors.ts";
+import type { FailedSends } from "../../drivers/messages/failed-sends.ts";
 import { InFlightMap } from "../../drivers/messages/in-flight-map.ts";
 import { Activity } from "../../drivers/policy/failure-policy.ts";
 import type { Batch } from "./batch.ts";
@@ -39,17 +40,32 @@ export class Confirms {
   readonly #watchdog: NodeJS.Timeout;
   readonly #stallCheck: NodeJS.Timeout;
   readonly #activity: Activity;
+  readonly #failedSends: FailedSends;
   /** Whether a message was confirmed, or none was pending, at some time since the last check. */
   #hasProgressed = true;
+  #silentMs = 0;
+  /** Whether the broker has stored a message since the last check. */
+  #hasStored = false;
   #isOpen = true;
+  #hasEnded = false;
+  #onDrained: (() => void) | undefined;
 
   /** The channel closes after `requestTimeoutMs` without a confirmation, whether it is stalled or idle. */
-  constructor(connection: Connection, channel: ConfirmChannel, description: string, broker: Broker) {
+  constructor(
+    connection: Connection,
+    channel: ConfirmChannel,
+    description: string,
+    broker: Broker,
+    failedSends: FailedSends,
+  ) {
     const timeoutMs = broker.requestTimeoutMs;
     this.connection = connection;
+    connection.users++;
+    this.#failedSends = failedSends;
     this.#channel = channel;
     this.#description = `a send to ${description}`;
     this.#watchdog = setTimeout(() => {
+      this.#leaveIfWaiting();
       this.#fail(new Error(`no confirmation within ${timeoutMs} ms: ${connection.blocked ?? "check the broker"}`));
       void closeChannel(channel);
     }, timeoutMs).unref();
@@ -62,7 +78,12 @@ export class Confirms {
   }
 
   get isOpen(): boolean {
-    return this.#isOpen && this.connection.isOpen;
+    return this.#isOpen && this.connection.isOpen && !this.connection.isRetired;
+  }
+
+  /** Resolves when every message has an outcome. Only one caller may wait at a time. */
+  async drained(): Promise<void> {
+    if (this.#pending.size > 0) await new Promise<void>((resolve) => (this.#onDrained = resolve));
   }
 
   /** Publishes a batch. The channel must be open, and the batch must not be empty. */
@@ -102,7 +123,13 @@ export class Confirms {
 
   #progressed(): void {
     this.#hasProgressed = true;
+    this.#silentMs = 0;
     this.#watchdog.refresh();
+  }
+
+  #leaveIfWaiting(): void {
+    // A resource alarm blocks the publishers of every node.
+    if (this.#pending.size > 0 && this.connection.blocked === null) this.connection.failover?.leave();
   }
 
   #checkProgress(): void {
@@ -111,13 +138,22 @@ export class Confirms {
         `RabbitMQ is not confirming messages: ${this.connection.blocked ?? "check the broker"}`,
       );
       this.#activity.failed(cause, nodeClock.now() - STALL_CHECK_MS);
+      this.#silentMs += STALL_CHECK_MS;
+      if (this.#silentMs >= (this.connection.failover?.afterMs ?? Infinity)) this.#leaveIfWaiting();
     }
+    if (this.connection.isRetired && this.#pending.size === 0) this.#end();
+    this.#hasStored = false;
     this.#hasProgressed = false;
   }
 
   #confirm(pending: Pending, position: number, isRejected: boolean): void {
     if (!this.#pending.get(pending)) return;
     this.#progressed();
+    if (isRejected) this.#onRejected();
+    else {
+      this.#hasStored = true;
+      this.#failedSends.clear();
+    }
     this.#activity.progressed();
     const index = pending.batch.indexes[position] as number;
     if (isRejected) pending.rejected.push(index);
@@ -126,6 +162,13 @@ export class Confirms {
     if (--pending.unconfirmed > 0) return;
     this.#pending.delete(pending);
     pending.resolve(pending);
+    if (this.#pending.size === 0) this.#onDrained?.();
+  }
+
+  /** A node that cannot reach a queue's leader rejects messages in the same way as a full queue. */
+  #onRejected(): void {
+    if (this.#activity.lastError !== null) this.#failedSends.add(this.#activity.lastError);
+    if (!this.#hasStored) this.connection.refused();
   }
 
   /**
@@ -141,11 +184,20 @@ export class Confirms {
     }
   }
 
-  #fail(cause: Error): void {
+  #end(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.connection.users--;
     this.#isOpen = false;
     clearTimeout(this.#watchdog);
     clearInterval(this.#stallCheck);
     this.#activity.end();
+    this.#onDrained?.();
+  }
+
+  #fail(cause: Error): void {
+    if (this.#pending.size > 0 && this.#activity.lastError !== null) this.#failedSends.add(cause);
+    this.#end();
     const code = replyCode(cause);
     const limit = Number(/larger than (?:configured )?max size (\d+)/.exec(cause.message)?.[1] ?? Infinity);
     for (const pending of this.#pending.keys()) {

@@ -1,11 +1,29 @@
 import { Socket } from "node:net";
 import type { Channel, ChannelModel, ConfirmChannel } from "amqplib";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { nodeClock } from "../../../shared/node/clock.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
+import { unavailable } from "../../drivers/errors.ts";
+import { isMissingQueue, NOT_FOUND, replyCode } from "./errors.ts";
 import { exposeEncodedProperties } from "./wire.ts";
 
-/** One AMQP connection. `Broker` replaces it once it has closed. */
+interface Failover {
+  /** How long the node may leave work undone. */
+  readonly afterMs: number;
+  /** Sends the client's new work to another host. */
+  leave(): void;
+}
+
+/** One AMQP connection. `Broker` replaces it once it has closed or is retired. */
 export class Connection {
+  readonly address: string;
+  /** Null if the URL has no other host. */
+  failover: Failover | null = null;
+  /** A retired connection gets no new work, and is closed when it has no users. */
+  isRetired = false;
+  /** The number of requests, subscriptions and publishing channels that need this connection. */
+  users = 0;
+  readonly #openedAt = nodeClock.now();
   /**
    * The reason of the resource alarm for which the broker has stopped reading from this connection, or null if it is
    * not blocked.
@@ -17,7 +35,8 @@ export class Connection {
   readonly #socket: AbortController;
 
   /** @param socket aborting this controller destroys the socket */
-  constructor(model: ChannelModel, socket: AbortController) {
+  constructor(model: ChannelModel, socket: AbortController, address: string) {
+    this.address = address;
     this.#model = model;
     this.#socket = socket;
     coalesceWrites(model);
@@ -45,11 +64,48 @@ export class Connection {
    * by `close`.
    */
   async channel(): Promise<Channel> {
-    return (await this.#model.createChannel()).on("error", () => undefined);
+    return (await this.guard(this.#model.createChannel(), closeChannel)).on("error", () => undefined);
   }
 
   confirmChannel(): Promise<ConfirmChannel> {
-    return this.#model.createConfirmChannel();
+    return this.guard(this.#model.createConfirmChannel(), closeChannel);
+  }
+
+  /**
+   * Awaits a response. If the node is silent and there is another host, leaves the node and throws `UNAVAILABLE`.
+   * @param discard receives a response that arrives after that
+   */
+  async guard<T>(response: Promise<T>, discard?: (late: T) => unknown): Promise<T> {
+    const { failover } = this;
+    if (failover === null) return await response;
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+    const timer = nodeClock.after(failover.afterMs, () => {
+      if (this.blocked !== null) return;
+      failover.leave();
+      response.then(discard).catch(() => undefined);
+      reject(unavailable(`no response from ${this.address} in ${failover.afterMs} ms: check that node`));
+    });
+    response.then(resolve, reject);
+    this.users++;
+    try {
+      return await promise;
+    } catch (error) {
+      if (replyCode(error) === NOT_FOUND && !isMissingQueue(error)) this.refused();
+      throw error;
+    } finally {
+      this.users--;
+      timer.cancel();
+    }
+  }
+
+  /** Leaves a node whose refusal may mean that it cannot reach a queue. Every node may refuse, so the rate is limited. */
+  refused(): void {
+    if (this.failover !== null && nodeClock.now() - this.#openedAt >= this.failover.afterMs) this.failover.leave();
+  }
+
+  /** Like `withChannel`, for short requests that can be repeated on another node. */
+  request<T>(use: (channel: Channel) => Promise<T>): Promise<T> {
+    return this.guard(this.withChannel(use));
   }
 
   /** Runs requests on a channel of their own, because the broker closes the channel of a request that fails. */

@@ -24,6 +24,7 @@ import {
   remainingDelayOf,
   wasInterrupted,
 } from "./properties.ts";
+import { watchForStarvation } from "./starvation.ts";
 import { Subscription } from "./subscription.ts";
 
 /** AMQP's prefetch count has 16 bits. */
@@ -135,31 +136,48 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   async #consume(activity: Activity): Promise<unknown> {
     const context = this.#context;
     const { broker, topology, layout } = context;
-    const open = async () => (await topology.ensureConsumable().then(() => broker.connection())).channel();
-    const channel = await broker.watch(activity, open());
+    const connecting = topology.ensureConsumable().then(() => broker.connection());
+    const connection = await broker.watch(activity, connecting);
+    const channel = await broker.watch(activity, connection.channel());
     const subscription: Subscription = new Subscription(channel, layout.main, (raw) =>
       this.#accept({ context, subscription, raw, consumer: this }),
     );
+    connection.users++;
+    void subscription.ended.then(() => connection.users--);
     if (this.closing) return await subscription.abort();
     using flow = new FlowControl(subscription, this.#flowHost, this.#timeoutMs ?? broker.consumerTimeoutMs);
     this.#subscription = subscription;
     this.#flow = flow;
-    await broker.watch(activity, flow.start(this.isProcessor || this.#timeoutMs !== null));
+    try {
+      await broker.watch(activity, connection.guard(flow.start(this.isProcessor || this.#timeoutMs !== null)));
+    } catch (error) {
+      void subscription.abort();
+      throw error;
+    }
+    watchForStarvation(broker, connection, subscription, layout.main);
     if (!this.#hasSubscribed) activity.progressed();
     this.#hasSubscribed = true;
     const stable = nodeClock.after(STABLE_MS, () => activity.progressed());
     await subscription.ended;
     stable.cancel();
-    const timeout = /acknowledgement .* timed out\. Timeout value used: (\d+)/.exec(
-      subscription.failure?.message ?? "",
-    );
-    if (timeout !== null) {
-      this.#timeoutMs = Number(timeout[1]);
-      const problem = `exceeded the broker's consumer timeout of ${timeout[1]} ms, so its messages are delivered again`;
-      warnAbout(`a consumer of ${context.description}`, `${problem}: raise consumer_timeout, or settle them sooner`);
-    }
+    void this.#detectTimeout(subscription);
     // A channel's reply code describes the delivery, so it must not be classified as that of a request.
     return new Error(subscription.failure?.message ?? "the connection was lost");
+  }
+
+  /** Warns if the broker's consumer timeout ended the subscription, and makes the next ones start throttled. */
+  async #detectTimeout({ failure, wasCancelledWhileBusy }: Subscription): Promise<void> {
+    const { broker, topology, layout, description } = this.#context;
+    const timeout = /acknowledgement .* timed out\. Timeout value used: (\d+)/.exec(failure?.message ?? "")?.[1];
+    let problem = `exceeded the broker's consumer timeout of ${timeout} ms`;
+    if (timeout === undefined) {
+      // A cancellation has no reason. Its other usual cause is a deleted queue.
+      if (!wasCancelledWhileBusy || (await topology.count(layout.main).catch(() => null)) === null) return;
+      problem = "was cancelled by the broker, probably for exceeding its consumer timeout";
+    }
+    this.#timeoutMs = Number(timeout ?? this.#timeoutMs ?? broker.consumerTimeoutMs);
+    const remedy = "raise consumer_timeout, or settle them sooner";
+    warnAbout(`a consumer of ${description}`, `${problem}, so its messages are delivered again: ${remedy}`);
   }
 
   readonly #flowHost: FlowHost = {

@@ -52,13 +52,17 @@ export class DeadLetterScanner {
     let locking: Promise<Connection | null> | undefined;
     try {
       const owner = await broker.request(this.description, ctx, () => (locking = this.#lock()));
-      return await (owner ?? (await broker.connection())).withChannel((channel) => this.#read(channel, ctx, visit));
+      const connection = owner ?? (await broker.connection());
+      connection.users++;
+      return await connection
+        .withChannel((channel) => this.#read(channel, ctx, visit))
+        .finally(() => connection.users--);
     } catch (error) {
       throw requestError(this.description, error);
     } finally {
       // This also releases a lock that is granted after the caller gave up. If the connection is lost, the broker
       // releases it.
-      await locking?.then((owner) => owner?.withChannel((channel) => channel.deleteQueue(lock))).catch(() => undefined);
+      await locking?.then((owner) => owner?.request((channel) => channel.deleteQueue(lock))).catch(() => undefined);
     }
   }
 
@@ -69,7 +73,8 @@ export class DeadLetterScanner {
     const connection = await broker.connection();
     const options = { exclusive: true, durable: false, arguments: { "x-queue-type": "classic" } };
     try {
-      await connection.withChannel((channel) => channel.assertQueue(layout.lock, options));
+      const locking = connection.withChannel((channel) => channel.assertQueue(layout.lock, options));
+      await connection.guard(locking, () => connection.request((channel) => channel.deleteQueue(layout.lock)));
       return connection;
     } catch (error) {
       if (replyCode(error) === ACCESS_REFUSED) return null;

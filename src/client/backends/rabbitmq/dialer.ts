@@ -25,6 +25,7 @@ const SYNTAX: UrlSyntax = {
 };
 /** The maximum frame size. RabbitMQ 4.1 refuses the default that amqplib used before 0.10.6. */
 const FRAME_BYTES = 131_072;
+const REFUSALS = ["AUTH_FAILED", "PERMISSION_DENIED"] as const;
 
 export class Dialer {
   /** The broker's address, for error messages. */
@@ -54,23 +55,33 @@ export class Dialer {
     };
   }
 
+  get hasSeveralHosts(): boolean {
+    return new Set(this.#hosts.map(({ address }) => address)).size > 1;
+  }
+
+  /** Makes a host the last that is tried. */
+  demote(address: string): void {
+    this.#hosts.sort((a, b) => Number(a.address === address) - Number(b.address === address));
+  }
+
   /**
-   * Connects to the first reachable host. Tries each host at most once, starting with the last that worked. An error
-   * other than `UNAVAILABLE` or `TIMEOUT`, such as a refused login, is thrown without trying further hosts.
+   * Connects to the first host that accepts. Tries each host at most once, starting with the last that worked. A refusal
+   * counts only if no host accepts, because a node may be at its connection limit or have outdated users.
    */
-  async dial(until: EndSignal): Promise<Connection> {
+  async dial(until: EndSignal, except?: string): Promise<Connection> {
     const amqp = await loadPeer<typeof Amqp>("amqplib");
     const failures: unknown[] = [];
-    for (const host of this.#hosts.slice()) {
+    for (const host of this.#hosts.filter(({ address }) => address !== except)) {
       try {
         return await this.#open(amqp, host, until);
       } catch (error) {
-        if (!hasCode(error, "UNAVAILABLE", "TIMEOUT")) throw error;
+        if (!hasCode(error, "UNAVAILABLE", "TIMEOUT", ...REFUSALS)) throw error;
         failures.push(error);
-        this.#hosts.push(...this.#hosts.splice(this.#hosts.indexOf(host), 1));
+        this.demote(host.address);
       }
     }
-    throw unavailable(failures.map(messageOf).join("; "), failures[0]);
+    const refusal = failures.find((error) => hasCode(error, ...REFUSALS));
+    throw refusal ?? unavailable(failures.map(messageOf).join("; "), failures[0]);
   }
 
   async #open(amqp: typeof Amqp, { host, port, address }: UrlHost, until: EndSignal): Promise<Connection> {
@@ -83,7 +94,7 @@ export class Dialer {
       opening.catch(() => undefined);
       // amqplib does not export its version. It has used native promises since 0.10.
       if (!isPromise(opening)) throw failedPrecondition("amqplib is older than 0.10: run npm install amqplib@latest");
-      return await ctx.race(opening.then((model) => new Connection(model, socket)));
+      return await ctx.race(opening.then((model) => new Connection(model, socket, address)));
     } catch (error) {
       socket.abort();
       const silence = `no response within ${Math.round(this.#hostTimeoutMs)} ms (see connectTimeoutMs)`;

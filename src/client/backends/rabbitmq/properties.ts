@@ -116,7 +116,9 @@ export function sentAtOf(raw: Message): number {
 
 export function deliveryCountOf(raw: Message): number {
   // On a first delivery, any count header was copied by a publisher and is ignored. Classic queues keep no count.
-  return raw.fields.redelivered ? (numberIn(raw, "x-delivery-count") ?? 1) : 0;
+  if (!raw.fields.redelivered) return 0;
+  // Since RabbitMQ 4.3, a consumer timeout increments only x-acquired-count.
+  return Math.max(numberIn(raw, "x-delivery-count") ?? 1, numberIn(raw, "x-acquired-count") ?? 0);
 }
 
 export function attemptOf(raw: Message): number {

@@ -3,7 +3,9 @@
  */
 
 import type { QuorateError } from "../../../errors.ts";
+import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
+import { FailedSends } from "../../drivers/messages/failed-sends.ts";
 import type { Batch } from "./batch.ts";
 import type { Broker } from "./broker.ts";
 import { Confirms } from "./confirms.ts";
@@ -27,6 +29,7 @@ export class Publisher {
   readonly #topology: Routes;
   readonly #onStored: ((route: Route) => void) | undefined;
   readonly #description: string;
+  readonly #failedSends: FailedSends;
   #confirms: Confirms | null = null;
   #opening: Promise<Confirms> | null = null;
   /** Preparations in progress, by number of delay levels. Waiting sends share one promise, so they resume in order. */
@@ -37,6 +40,7 @@ export class Publisher {
     this.#broker = broker;
     this.#topology = topology;
     this.#description = description;
+    this.#failedSends = new FailedSends(nodeClock, broker.progress, `a send to ${description}`);
   }
 
   /**
@@ -97,9 +101,17 @@ export class Publisher {
   async #open(): Promise<Confirms> {
     try {
       const connection = await this.#broker.connection("publish");
+      // Messages on another node could overtake those that are still in flight.
+      if (this.#confirms?.connection.isRetired) await this.#confirms.drained();
       if (connection.blocked !== null) throw blocked(connection.blocked);
       if (this.#confirms?.isOpen) return this.#confirms;
-      return new Confirms(connection, await connection.confirmChannel(), this.#description, this.#broker);
+      return new Confirms(
+        connection,
+        await connection.confirmChannel(),
+        this.#description,
+        this.#broker,
+        this.#failedSends,
+      );
     } finally {
       this.#opening = null;
     }

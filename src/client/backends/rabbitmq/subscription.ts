@@ -26,6 +26,8 @@ export class Subscription {
   readonly ended: Promise<void>;
   /** Why the broker ended the subscription, if it gave a reason. */
   failure: Error | undefined;
+  /** Whether the broker cancelled a consumer while messages were unsettled. */
+  wasCancelledWhileBusy = false;
   readonly #channel: Channel;
   readonly #queue: string;
   readonly #deliver: (raw: Message) => void;
@@ -62,6 +64,11 @@ export class Subscription {
 
   get isOpen(): boolean {
     return this.#isOpen;
+  }
+
+  /** A number that changes with each delivery, or null unless the subscription wants a message and holds none. */
+  get idleMark(): number | null {
+    return this.#isOpen && this.#window > 0 && this.#unsettled.size === 0 ? this.#deliveries : null;
   }
 
   /** Starts deliveries. */
@@ -178,8 +185,10 @@ export class Subscription {
     this.#credits.push(credit);
     this.#window += size;
     const receive = (raw: Message | null): void => {
-      // The broker cancelled the consumer, for example because the queue was deleted.
+      if (!this.#isOpen) return;
+      // The broker cancelled the consumer: the queue was deleted or, since RabbitMQ 4.3, a delivery timed out.
       if (raw === null) {
+        this.wasCancelledWhileBusy = this.#unsettled.size > 0;
         this.failure ??= new Error("the broker cancelled the consumer");
         return void this.abort();
       }

@@ -275,6 +275,6 @@ export class Topology implements Routes {
   }
 
   async #run<T>(use: (channel: Channel) => Promise<T>): Promise<T> {
-    return await (await this.#broker.connection()).withChannel(use);
+    return await (await this.#broker.connection()).request(use);
   }
 }
