@@ -53,7 +53,9 @@ function checkCollapsed({ debounced }: WorkHistory, reference: ReferenceHistory)
       const id = JSON.parse(value) as string;
       const record = records.find((put) => put.revision === revision && put.key === `${prefix}t/${id}`);
       const { dueMs = 0, token = "" } = JSON.parse(record?.value ?? "{}") as { dueMs?: number; token?: string };
-      return { marker, id, revision, dueMs, message: delayed.find(({ key }) => key.endsWith(`/${token}`)) };
+      // A retry or a suspension delays the same message again, possibly under the other prefix.
+      const message = delayed.find(({ key, created }) => created.revision === revision && key.endsWith(`/${token}`));
+      return { marker, id, revision, dueMs, message };
     });
     for (const { marker, id, revision, dueMs } of writes) {
       const before = writes.findLast((other) => other.marker === marker && other.revision < revision);
