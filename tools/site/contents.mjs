@@ -98,6 +98,7 @@ export const CONTENTS = [
       "docs/security.md",
       "docs/tls.md",
       "docs/dashboard.md",
+      "docs/monitoring.md",
       "docs/metrics.md",
       "docs/diagnostics.md",
       "docs/scaling.md",
