@@ -1,4 +1,4 @@
-/** Installs the last commit as the README describes: from a git URL, with npm on a Node version too old to run it. */
+/** Installs the last commit as the tutorial describes: from a git URL, with npm on a Node version too old to run it. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

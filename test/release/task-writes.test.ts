@@ -113,7 +113,11 @@ async function writesOf(root, scenario) {
   const wait = () => new Promise((resolve) => store.clock.after(5_000, resolve));
   const type = (handler, options) => q.tasks.define("job", handler, options);
   await world.runUntil(scenario({ type, wait, q, library }).then(wait));
-  return [...revisions.values()].map((writes) => withNumberedIds(writes).map(current).sort((a, b) => a.localeCompare(b)));
+  return [...revisions.values()].map((writes) =>
+    withNumberedIds(writes)
+      .map(current)
+      .sort((a, b) => a.localeCompare(b)),
+  );
 }
 
 /** The marker of a message's ID now holds its number, here 0, which also makes the archive one byte longer. */

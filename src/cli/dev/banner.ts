@@ -11,7 +11,7 @@ const DEFAULT_PORT = 2379;
 export function banner(plans: readonly MemberPlan[], settings: DevSettings, command: string): string {
   const count = plans.length === 1 ? "1 member" : `${plans.length} members`;
   const endpoints = plans.map((plan) => `127.0.0.1:${plan.clientPort}`).join(",");
-  const endpointsFlag = settings.basePort === DEFAULT_PORT ? "" : ` --endpoints ${endpoints.split(",")[0]}`;
+  const endpointsFlag = settings.basePort === DEFAULT_PORT && plans.length === 1 ? "" : ` --endpoints ${endpoints}`;
   return [
     `Quorate ${QUORATE_VERSION}: ${count} on this machine`,
     "",
