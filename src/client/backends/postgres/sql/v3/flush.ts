@@ -3,9 +3,10 @@ import { FLUSH_DENIED, type Schema } from "../schema.ts";
 
 export function flushSql({ id: s }: Schema): string {
   const sequence = `$name$${s}.flush$name$::regclass`;
+  const maySet = `has_sequence_privilege(${sequence}, 'UPDATE') AND current_setting('transaction_read_only') = 'off'`;
   return `
 -- Its value means nothing. It must stay logged.
-CREATE SEQUENCE ${s}.flush;
+CREATE SEQUENCE ${s}.flush MINVALUE 0;
 
 -- A commit waits for the disk and for standbys only if its transaction has an ID and has written WAL. Unlike nextval,
 -- setval always does both. It blocks no other caller, and leaves no dead row.
@@ -14,8 +15,12 @@ DECLARE
   ignored text;
 BEGIN
   IF revision > seen THEN
+    -- The usual settings. Each expression and call is initialized again in every transaction, so this path has few.
+    IF current_setting('synchronous_commit') = 'on' AND current_setting('client_min_messages') <> 'error' AND ${maySet} THEN
+      RETURN int8send(cluster_id) || int8send(setval(${sequence}, revision));
+    END IF;
     ignored := ${s}.commit_durably();
-    IF has_sequence_privilege(${sequence}, 'UPDATE') AND current_setting('transaction_read_only') = 'off' THEN
+    IF ${maySet} THEN
       ignored := setval(${sequence}, 1);
     ELSE
       BEGIN

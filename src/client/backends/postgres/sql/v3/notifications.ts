@@ -13,7 +13,8 @@ export function notificationFunctions(schema: Schema): string {
   const writeSmall = smallWriteProcedure(schema)
     .replace("CREATE", "CREATE OR REPLACE")
     // A statement appears in an error's call stack, which proves to `hadNoEffect` that a lock timeout preceded the commit.
-    .replace("ignored := pg_advisory_xact_lock", "PERFORM pg_advisory_xact_lock")
+    // It costs more than an expression, so only a writer that has to wait runs it.
+    .replace(/ignored := pg_(advisory_xact_lock\(\d+\));/, "IF NOT pg_try_$1 THEN PERFORM pg_$1; END IF;")
     .replace(`pg_notify('${channel}', payload)`, notify(s, channel, "payload"));
   return `
 ${notifies} true;
