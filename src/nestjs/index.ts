@@ -14,6 +14,7 @@ export {
   Scheduled,
   type ScheduledOptions,
 } from "./decorators.ts";
+export type { NestLogger } from "./logger.ts";
 export { type QuorateDynamicModule, QuorateModule } from "./module.ts";
 export type {
   QueueRegistration,

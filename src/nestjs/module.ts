@@ -13,10 +13,12 @@ import { TASK } from "../client/work/tasks/store/options.ts";
 import { connect, Quorate, start } from "../index.ts";
 import { checkOptions, invalidArgument, MISPLACED, required } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
+import { logOf } from "../shared/arguments/warning.ts";
 import { Dashboards } from "./dashboard-controller.ts";
 import {
   ASYNC_MODULE,
   checkModuleOptions,
+  type ModuleSettings,
   type QueueRegistration,
   type QuorateModuleAsyncOptions,
   type QuorateModuleOptions,
@@ -75,17 +77,21 @@ function rootModule(options: Provider, imports: DynamicModule[]): DynamicModule 
   const closer: Provider = {
     provide: "Quorate shutdown",
     inject: [Quorate, OPTIONS, Dashboards],
-    useFactory: (q: Quorate, { client: supplied }: QuorateModuleOptions, dashboards: Dashboards) => ({
-      async onApplicationShutdown(): Promise<void> {
-        await dashboards.close();
-        if (supplied === undefined) await q.close();
-      },
-    }),
+    useFactory: (q: Quorate, { client: supplied, logger }: ModuleSettings, dashboards: Dashboards) => {
+      const detach = logger && logOf(q.store.clock).attach(logger);
+      return {
+        async onApplicationShutdown(): Promise<void> {
+          await dashboards.close();
+          if (supplied === undefined) await q.close();
+          detach?.();
+        },
+      };
+    },
   };
   const workers: Provider = {
     provide: Workers,
     inject: [Quorate, OPTIONS, ModulesContainer],
-    useFactory: (q: Quorate, settings: QuorateModuleOptions, modules: ModulesContainer) => {
+    useFactory: (q: Quorate, settings: ModuleSettings, modules: ModulesContainer) => {
       // Nest starts modules in descending order of their distance from the root, and stops them in reverse. It sorts
       // them after it has created the providers. Without this, the root module's providers would be destroyed before
       // the drain.
@@ -109,12 +115,16 @@ function rootModule(options: Provider, imports: DynamicModule[]): DynamicModule 
   };
 }
 
-async function openClient(options: QuorateModuleOptions, modules: ModulesContainer): Promise<Quorate> {
+async function openClient(options: ModuleSettings, modules: ModulesContainer): Promise<Quorate> {
   const { length } = instancesOf(QuorateClientModule, modules);
   if (length > 1) {
     throw invalidArgument(`QuorateModule: forRoot or forRootAsync is imported ${length} times: import it only once`);
   }
-  return options.client ?? (await (options.connect === undefined ? start(options.start) : connect(options.connect)));
+  if (options.client !== undefined) return options.client;
+  const withLogger = <T>(given: T): T => (options.logger === undefined ? given : { logger: options.logger, ...given });
+  return await (options.connect === undefined
+    ? start(withLogger(options.start))
+    : connect(withLogger(options.connect)));
 }
 
 function instancesOf(type: Type, modules: ModulesContainer): { distance: number }[] {

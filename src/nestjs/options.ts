@@ -2,6 +2,7 @@
 import type {
   Codec,
   ConnectOptions,
+  Logger,
   QueueOptions,
   Quorate,
   StandardSchema,
@@ -10,6 +11,7 @@ import type {
 } from "../index.ts";
 import { checkOptions, invalidArgument, required, rule, type Spec, STRICT } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
+import { moduleLogger, type NestLogger, toClientLogger } from "./logger.ts";
 
 /** Options of `QuorateModule.forRoot`. Set exactly one of `connect`, `start` and `client`. */
 export interface QuorateModuleOptions {
@@ -25,6 +27,13 @@ export interface QuorateModuleOptions {
   readonly scheduler?: boolean;
   /** How long running handlers may take to finish on shutdown, in ms; default 30,000. */
   readonly drainTimeoutMs?: number;
+  /** Receives the client's warnings and final failures, and the module's messages: a Nest, pino or winston logger. */
+  readonly logger?: Logger | NestLogger;
+}
+
+/** The options after `checkModuleOptions`. */
+export interface ModuleSettings extends QuorateModuleOptions {
+  readonly logger?: Logger;
 }
 
 /** Options of `QuorateModule.forRootAsync`. */
@@ -58,6 +67,7 @@ const MODULE: Spec<QuorateModuleOptions> = {
   workers: is.boolean,
   scheduler: is.boolean,
   drainTimeoutMs: is.timeout,
+  logger: moduleLogger,
   // Ignoring a misspelled `workers: false` would run handlers in a process that is not meant to.
   [STRICT]: true,
 };
@@ -70,10 +80,10 @@ export const ASYNC_MODULE: Spec<QuorateModuleAsyncOptions> = {
 };
 
 /** @throws QuorateError `INVALID_ARGUMENT` */
-export function checkModuleOptions(call: string, given: QuorateModuleOptions): QuorateModuleOptions {
-  const options = checkOptions(call, given, MODULE);
+export function checkModuleOptions(call: string, given: QuorateModuleOptions): ModuleSettings {
+  const { logger, ...options } = checkOptions(call, given, MODULE);
   const sources = ["connect", "start", "client"].filter((name) => name in options);
-  if (sources.length === 1) return options;
+  if (sources.length === 1) return { ...options, ...(logger && { logger: toClientLogger(logger) }) };
   const found = sources.length === 0 ? "no client is configured" : `${sources.join(" and ")} are set together`;
   throw invalidArgument(
     `${call}: ${found}: give one of { connect: { endpoints } }, { start: { dataDir } } and { client }`,

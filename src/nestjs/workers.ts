@@ -11,10 +11,12 @@ import { TASK } from "../client/work/tasks/store/options.ts";
 import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
 import type { ProcessorOptions, Quorate, QuorateError, TaskType, TaskWorker, TaskWorkerOptions } from "../index.ts";
 import { invalidArgument, pick } from "../shared/arguments/check.ts";
+import type { Level } from "../shared/arguments/log-entry.ts";
 import * as is from "../shared/arguments/rules.ts";
+import { logSafely } from "../shared/arguments/warning.ts";
 import { stayAlive } from "../shared/node/hold-process.ts";
 import { discover, type Handler } from "./discovery.ts";
-import type { QuorateModuleOptions } from "./options.ts";
+import type { ModuleSettings } from "./options.ts";
 import { REGISTER_METHOD, registeredOptions } from "./registry.ts";
 
 type AnyTaskType = TaskType<unknown, unknown>;
@@ -26,7 +28,7 @@ const REQUEUE_TIMEOUT_MS = 2_000;
 
 export class Workers {
   readonly #q: Quorate;
-  readonly #options: QuorateModuleOptions;
+  readonly #options: ModuleSettings;
   readonly #modules: ModulesContainer;
   readonly #logger = new Logger("QuorateModule");
   readonly #types = new Map<string, AnyTaskType>();
@@ -34,7 +36,7 @@ export class Workers {
   readonly #shutdown = new AbortController();
   #scheduler: Promise<void> | undefined;
 
-  constructor(q: Quorate, options: QuorateModuleOptions, modules: ModulesContainer) {
+  constructor(q: Quorate, options: ModuleSettings, modules: ModulesContainer) {
     this.#q = q;
     this.#options = options;
     this.#modules = modules;
@@ -55,7 +57,7 @@ export class Workers {
       for (const { handler, start } of starters) {
         // `ended` stays unhandled: as outside Nest, a fatal error ends the process instead of leaving it without a worker.
         this.#running.set(handler, start());
-        this.#logger.log(`Processing ${subjectOf(handler)} with ${handler.label}`);
+        this.#log("info", handler, `Processing ${subjectOf(handler)} with ${handler.label}`);
       }
     }
     if (scheduler) {
@@ -97,19 +99,27 @@ export class Workers {
     const { drainTimeoutMs = 30_000 } = this.#options;
     const subject = subjectOf(handler);
     const notice = this.#q.store.clock.after(1_000, () => {
-      this.#logger.log(`Waiting up to ${drainTimeoutMs} ms for the handlers of ${subject}`);
+      this.#log("info", handler, `Waiting up to ${drainTimeoutMs} ms for the handlers of ${subject}`);
     });
     try {
       await worker.drain({ timeoutMs: drainTimeoutMs }).finally(() => notice.cancel());
     } catch (error) {
       if (hasCode(error, "TIMEOUT")) {
         worker.abortHandlers?.(error as QuorateError);
-        this.#logger.warn(
+        this.#log(
+          "warn",
+          handler,
           `The handlers of ${subject} exceeded drainTimeoutMs (${drainTimeoutMs}): their work will run again`,
         );
         await this.#waitBriefly(worker.ended);
-      } else if (!hasCode(error, "CLOSED")) this.#logger.error(`Cannot drain ${subject}: ${reasonOf(error)}`);
+      } else if (!hasCode(error, "CLOSED")) this.#log("error", handler, `Cannot drain ${subject}: ${reasonOf(error)}`);
     }
+  }
+
+  #log(level: Level, { label }: Handler, message: string): void {
+    const { logger } = this.#options;
+    if (logger === undefined) this.#logger[level === "info" ? "log" : level](message);
+    else logSafely(logger, level, { handler: label }, message);
   }
 
   async #waitBriefly(ended: Promise<void> | undefined): Promise<void> {

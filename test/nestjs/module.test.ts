@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { Logger } from "@nestjs/common";
 import { z } from "zod";
 import { structured } from "../../src/client/codec/index.ts";
 import { json, Quorate } from "../../src/index.ts";
@@ -142,4 +143,25 @@ test("invalid options are rejected where they are written", async () => {
   }
   const imports = [QuorateModule.forRootAsync({ useFactory: () => ({ connect: { endpoints: undefined } }) })];
   await assert.rejects(startApplication({ imports }), invalid(/endpoints is undefined/));
+});
+
+test("a Nest logger gets the failures of a supplied client until the application closes", async (t) => {
+  t.mock.method(console, "error", () => undefined);
+  const client = await createClient(t);
+  const type = client.tasks.define("mail", () => Promise.reject(new Error("full")), { attempts: 1 });
+  const fail = async (id: string) => {
+    const worker = type.start();
+    await assert.rejects((await type.submit(null, { id })).result(), { code: "TASK_FAILED" });
+    await worker.drain();
+  };
+  const app = await startApplication({}, { client, logger: new Logger("Quorate") });
+  await fail("before");
+  await app.close();
+  await fail("after");
+  const failures = app.warnings.filter(({ code }) => code === "QUORATE_TASK_FAILED");
+  assert.deepEqual(
+    failures.map(({ taskId, err }) => [taskId, err.message]),
+    [["before", "full"]],
+  );
+  assert.throws(() => QuorateModule.forRoot({ client, logger: true }), invalid(/logger is true.*a Nest logger/));
 });

@@ -17,8 +17,10 @@
  *        └─ guard.ts                             writes that are conditional on holding a resource
  */
 
-import { checkOptions, nested, type Rule, rule, type Spec } from "../../shared/arguments/check.ts";
+import type { Logger } from "../../environment.ts";
+import { addedLater, checkOptions, nested, type Rule, rule, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions, Store, StoreState } from "../connection/store.ts";
 import { AtomicValue } from "../coordination/atomic-value.ts";
 import { Barrier } from "../coordination/barrier.ts";
@@ -75,12 +77,15 @@ export interface QuorateOptions {
   readonly defaultTimeoutMs?: number;
   /** Settings for coordinating and recovering distributed transactions. */
   readonly transactions?: TransactionsOptions;
+  /** Receives the client's warnings and final failures as structured fields: a pino or winston logger, or `console`. */
+  readonly logger?: Logger;
 }
 
 export const QUORATE: Spec<QuorateOptions> = {
   sessionTtlMs: is.positiveDuration,
   defaultTimeoutMs: is.positiveLimit,
   transactions: nested(TRANSACTIONS),
+  logger: addedLater(is.loggerOrIgnored),
 };
 
 const highRateCounters = new SharedState<HighRateCounter>();
@@ -132,7 +137,7 @@ export class Quorate implements AsyncDisposable {
 
   constructor(store: Store, options: QuorateOptions = {}) {
     is.store(store, "Quorate", "store");
-    const { sessionTtlMs, defaultTimeoutMs, transactions } = checkOptions("Quorate", options, QUORATE);
+    const { sessionTtlMs, defaultTimeoutMs, transactions, logger } = checkOptions("Quorate", options, QUORATE);
     this.store = store;
     setDefaultTimeout(store, defaultTimeoutMs);
     this.capabilities = storeCapabilities(sessionTtlMs ?? DEFAULT_TTL_MS);
@@ -146,6 +151,7 @@ export class Quorate implements AsyncDisposable {
     this.tcc = new Tcc(this.#session);
     this.services = new Services(this.#session);
     this.transactions = new Transactions(store, this.#session, transactions);
+    logOf(store.clock).attach(logger);
   }
 
   /** Returns a fair distributed lock with one holder at a time. */
@@ -335,6 +341,7 @@ export class Quorate implements AsyncDisposable {
     await Promise.all([shutDownConsumers(this.#session, options), shutDownSagas(this.#session, options)]);
     await this.transactions.close(options);
     await Promise.all([this.#session.close(options), this.#writers.close(options)]);
+    logOf(this.store.clock).close();
     await this.store.close();
   }
 

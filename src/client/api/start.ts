@@ -28,7 +28,7 @@ export interface StartOptions extends StartStoreOptions, QuorateOptions {
   readonly shared?: boolean;
 }
 
-const START: Spec<StartOptions> = { ...START_STORE, ...QUORATE, shared: is.boolean };
+const START: Spec<StartOptions> = { ...START_STORE, ...QUORATE, logger: is.logger, shared: is.boolean };
 
 /**
  * Starts a cluster member in a worker thread and returns a client for it, with the same API as `connect`. It needs no

@@ -8,7 +8,7 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 import { isError } from "../../errors.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
-import { warn } from "../../shared/arguments/warning.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import { messageOf } from "../context/error-message.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { States } from "./remote/states.ts";
@@ -36,7 +36,8 @@ export class ProgressMonitor {
   readonly endpoint: string;
   /** Turns the warnings off, for a program that reports outages itself. */
   isSilent = false;
-  readonly #clock: Clock;
+  /** The client's own clock, for `logOf`. */
+  readonly clock: Clock;
   readonly #onChange: (() => void) | undefined;
   readonly #states = new States();
   /** The activities that are being retried. */
@@ -55,7 +56,7 @@ export class ProgressMonitor {
   constructor(clock: Clock, endpoint: string, onChange?: () => void) {
     this.#onChange = onChange;
     this.endpoint = endpoint;
-    this.#clock = clock;
+    this.clock = clock;
     this.#state = { is: "connected", endpoint };
   }
 
@@ -75,9 +76,9 @@ export class ProgressMonitor {
    * Records a failed attempt that will be retried. Call `succeeded` or `ended` later.
    * @param startedAt when the attempt began, if it failed by timing out
    */
-  failed(activity: ActivityKey, cause: unknown, startedAt: number = this.#clock.now()): void {
+  failed(activity: ActivityKey, cause: unknown, startedAt: number = this.clock.now()): void {
     if (this.#state.is === "closed") return;
-    const now = this.#clock.now();
+    const now = this.clock.now();
     const error = isError(cause) ? cause : new Error(messageOf(cause));
     // Two failures far apart do not show that the server was down in between.
     if (this.#failing.size === 0 && startedAt - this.#lastFailedAt > STALL_MS) this.#outage = null;
@@ -134,6 +135,7 @@ export class ProgressMonitor {
     this.#failing.clear();
     this.#outage = null;
     this.#stalledSince = null;
+    logOf(this.clock).close();
     this.#publish({ is: "closed", error });
   }
 
@@ -148,9 +150,9 @@ export class ProgressMonitor {
     this.#stallTimer = null;
     const oldest = this.#oldestFailure();
     if (oldest === null || this.#stalledSince !== null) return;
-    const remainingMs = oldest.since + STALL_MS - this.#clock.now();
+    const remainingMs = oldest.since + STALL_MS - this.clock.now();
     if (remainingMs > 0) {
-      this.#stallTimer = this.#clock.after(remainingMs, () => this.#detectStall());
+      this.#stallTimer = this.clock.after(remainingMs, () => this.#detectStall());
       return;
     }
     const { since, activity, error } = oldest;
@@ -162,7 +164,7 @@ export class ProgressMonitor {
 
   #detectRecovery(): void {
     if (this.#stalledSince === null) return;
-    const now = this.#clock.now();
+    const now = this.clock.now();
     // Activities retry at different times after a common outage. Wait for all that began to fail before the warning.
     const warnedAt = this.#stalledSince + STALL_MS;
     for (const { since } of this.#failing.values()) if (since <= Math.max(warnedAt, now - STALL_MS)) return;
@@ -179,13 +181,13 @@ export class ProgressMonitor {
 
   #schedulePing(): void {
     if (this.#ping === null || this.#pingTimer !== null || !this.#needsPing()) return;
-    this.#pingTimer = this.#clock.after(PING_INTERVAL_MS, () => void this.#sendPing());
+    this.#pingTimer = this.clock.after(PING_INTERVAL_MS, () => void this.#sendPing());
   }
 
   async #sendPing(): Promise<void> {
     if (this.#ping !== null && this.#needsPing()) {
-      const startedAt = this.#clock.now();
-      using ctx = new OperationContext(this.#clock, { timeoutMs: PING_TIMEOUT_MS, label: PING });
+      const startedAt = this.clock.now();
+      using ctx = new OperationContext(this.clock, { timeoutMs: PING_TIMEOUT_MS, label: PING });
       try {
         await ctx.race(this.#ping(ctx));
         this.succeeded(PING);
@@ -198,7 +200,8 @@ export class ProgressMonitor {
   }
 
   #warn(code: string, text: string): void {
-    if (!this.isSilent) warn(escapeControls(`${this.endpoint}: ${text}`), code);
+    if (!this.isSilent)
+      logOf(this.clock).warn(escapeControls(`${this.endpoint}: ${text}`), code, { endpoint: this.endpoint });
   }
 
   #publish(state: StoreState): void {

@@ -20,7 +20,7 @@
 
 import { checkOptions, required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { warnOnce } from "../../shared/arguments/warning.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import type { ByteString, KeyValue, TxnRequest } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost } from "../connection/no-space.ts";
@@ -172,7 +172,11 @@ export class DoubleBarrier {
       largest = Math.max(largest, parties);
       const code = "QUORATE_BARRIER_PARTIES";
       const problem = `${this.#waitQueue.description} has participants that expect ${this.parties} and ${parties} parties`;
-      warnOnce(`${problem}, so it waits for the larger number. Set the same parties in every client.`, code, code);
+      logOf(this.#source.store.clock).warnOnce(
+        `${problem}, so it waits for the larger number. Set the same parties in every client.`,
+        code,
+        code,
+      );
     }
     return largest;
   }

@@ -11,7 +11,9 @@
  *
  * `backends/redis/scripts/counter.ts` has the same rules in Lua.
  */
-import { warnOnce } from "../../shared/arguments/warning.ts";
+
+import type { Clock } from "../../environment.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 
 export interface Settings {
   readonly limit: number;
@@ -44,9 +46,9 @@ export function longestWaitMs(own: Settings): number {
 }
 
 /** Warns once per process, because applications often have a name for each user. */
-export function warnOtherSettings(description: string, opened: Settings, own: Settings): void {
+export function warnOtherSettings(clock: Clock, description: string, opened: Settings, own: Settings): void {
   const code = "QUORATE_RATE_LIMIT_SETTINGS";
-  warnOnce(
+  logOf(clock).warnOnce(
     `${description} allows ${own.limit} per ${own.windowMs} ms, but its calls also count in an open window of ${opened.limit} per ${opened.windowMs} ms, and are denied while that is full. Unless a deploy is changing the settings, give each limiter its own name.`,
     code,
     code,

@@ -158,7 +158,7 @@ export class RateLimiter {
   async #serves({ kv, settings }: OpenWindow, ctx: OperationContext): Promise<boolean> {
     const own = this.#settings;
     if (settings === null || (settings.limit === own.limit && settings.windowMs === own.windowMs)) return true;
-    warnOtherSettings(this.#description, settings, own);
+    warnOtherSettings(this.#store.clock, this.#description, settings, own);
     if (settings.windowMs < shortestWindowMs(own)) return false;
     if (settings.limit <= own.limit || settings.windowMs <= longestWaitMs(own)) return true;
     const { ttlSeconds } = await ctx.race(this.#store.leaseState(kv.lease, false, ctx.callOptions()));

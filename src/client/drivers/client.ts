@@ -1,7 +1,7 @@
-import type { Clock, Random } from "../../environment.ts";
+import type { Clock, Logger, Random } from "../../environment.ts";
 import { checkOptions, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { nodeClock } from "../../shared/node/clock.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { nodeIdentity } from "../connection/node-identity.ts";
 import { processLabel } from "../connection/process-identity.ts";
@@ -33,10 +33,12 @@ export type ClientOf<B extends Backend> = WithStatus<CoordinationClient & Pick<P
 /** Builds the public client of a connected backend. */
 export function createClient<B extends Backend>(
   backend: B,
-  clock: Clock = nodeClock,
+  logger?: Logger,
+  clock: Clock = backend.progress.clock,
   random: Random = nodeRandom(),
 ): ClientOf<B> {
   const runtime = new Runtime(backend, clock, random);
+  logOf(clock).attach(logger);
   const client: CoordinationClient & StatusProvider = {
     get capabilities() {
       return backend.capabilities;

@@ -1,3 +1,4 @@
+import type { Logger } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
 import { type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -17,6 +18,8 @@ export interface BackendOptions {
   readonly connectTimeoutMs?: number;
   /** Cancels the connection attempt. */
   readonly signal?: AbortSignal;
+  /** Receives the client's warnings and final failures as structured fields: a pino or winston logger, or `console`. */
+  readonly logger?: Logger;
 }
 
 export const DEFAULT_CONNECT_TIMEOUT_MS = 5_000;
@@ -30,6 +33,7 @@ export const BACKEND: Spec<BackendOptions> = {
     (ms) => ms >= MIN_TTL_MS && ms <= MAX_TIMER_MS,
   ),
   connectTimeoutMs: is.orInfinity(timerDuration),
+  logger: is.logger,
   [STRICT]: true,
 };
 

@@ -5,10 +5,12 @@ import { ProgressMonitor, STALL_MS } from "../connection/progress-monitor.ts";
 import { borrowingStorages } from "./buffer-reuse.ts";
 import type { FileStorage, StorageCall } from "./storage.ts";
 
-const wrappers = new WeakMap<FileStorage, FileStorage>();
+const wrappersByClient = new WeakMap<Clock, WeakMap<FileStorage, FileStorage>>();
 
-/** Returns a wrapper that reports the stalls of `storage`. All file sets share it, so an outage is reported once. */
+/** Returns a wrapper that reports the stalls of `storage`. A client's file sets share it, so an outage is reported once. */
 export function monitored(storage: FileStorage, clock: Clock): FileStorage {
+  const wrappers = wrappersByClient.get(clock) ?? new WeakMap<FileStorage, FileStorage>();
+  wrappersByClient.set(clock, wrappers);
   const known = wrappers.get(storage);
   if (known !== undefined) return known;
   const monitor = new ProgressMonitor(clock, `storage ${storage.name}`);

@@ -4,7 +4,7 @@
  * process emits one warning.
  */
 
-import { warnOnce } from "../../shared/arguments/warning.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import type { Store } from "../connection/store.ts";
 import { type ContextOptions, OperationContext } from "../context/operation-context.ts";
 
@@ -75,7 +75,7 @@ class StallMonitor {
     this.#hasProgressed = false;
     this.#timer = this.#store.clock.after(WARN_AFTER_MS, () => {
       if (this.#hasProgressed) return this.#schedule();
-      warnOnce(
+      logOf(this.#store.clock).warnOnce(
         `a call has waited ${WARN_AFTER_MS} ms for the cluster and has no timeout: pass timeoutMs, or set defaultTimeoutMs in connect() or start() (Infinity waits without this warning)`,
         "QUORATE_NO_TIMEOUT",
       );

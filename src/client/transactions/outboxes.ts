@@ -4,7 +4,8 @@
  * recovery. Applying an outbox deletes it, so it happens once.
  */
 
-import { warnOnce } from "../../shared/arguments/warning.ts";
+import type { Clock } from "../../environment.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import type { KeyValue } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost } from "../connection/no-space.ts";
@@ -76,7 +77,8 @@ export class Outboxes {
     const finish = async (): Promise<void> => {
       if (pending.size > 0) return;
       // Warn at once, because the process may exit before recovery tries again.
-      const warn = (error: unknown): void => warnWaiting(name, `${String(error)}; recovery tries again`);
+      const warn = (error: unknown): void =>
+        warnWaiting(this.#context.store.clock, name, `${String(error)}; recovery tries again`);
       await Promise.all(stores.map((store) => applyIn(store).catch(warn)));
     };
     return { participants: observed, finish };
@@ -117,7 +119,7 @@ export class Outboxes {
       if (obstacle === null) return;
       const since = this.#waitingSince.get(at.name)?.get(name) ?? store.clock.now();
       waiting.set(name, since);
-      if (store.clock.now() - since >= WARN_AFTER_MS) warnWaiting(name, obstacle);
+      if (store.clock.now() - since >= WARN_AFTER_MS) warnWaiting(store.clock, name, obstacle);
     });
     this.#waitingSince.set(at.name, waiting);
   }
@@ -158,8 +160,8 @@ export class Outboxes {
   }
 }
 
-function warnWaiting(name: TransactionName, obstacle: string): void {
-  warnOnce(
+function warnWaiting(clock: Clock, name: TransactionName, obstacle: string): void {
+  logOf(clock).warnOnce(
     `the tasks and messages of the committed transaction ${name} are not enqueued yet: ${obstacle}`,
     "QUORATE_SUBMISSIONS_WAITING",
     `submissions: ${obstacle}`,

@@ -1,12 +1,13 @@
 /**
- * Writes one line to standard error for each task or message that fails for good without a listener.
+ * Reports each task or message that fails for good: to the client's logger, and on standard error if it has no listener.
  *
- * Each task type, queue and consumer group has its own budget of lines, so that many failures of one do not hide those
- * of another. Failures beyond the budget are counted, and the count is written when the window or the process ends.
+ * Each task type, queue and consumer group has its own budget of lines on standard error, so that many failures of
+ * one do not hide those of another.
+ * Failures beyond the budget are counted, and the count is written when the window or the process ends.
  */
 import type { Clock } from "../../environment.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
-import { writeError, writeOnExit } from "../../shared/arguments/warning.ts";
+import { logOf, writeError, writeOnExit } from "../../shared/arguments/warning.ts";
 import { reasonOf } from "../context/error-message.ts";
 import { SharedState } from "../session/shared-state.ts";
 
@@ -16,6 +17,8 @@ const MAX_TEXT_LENGTH = 1_000;
 
 /** A task or message that will not be tried again. */
 export interface Failure {
+  /** The type of a task. */
+  readonly type?: string;
   readonly id: string;
   readonly attempt: number;
   readonly reason: string;
@@ -31,12 +34,28 @@ let cancelExitFlush = (): void => undefined;
  * Logs a failure.
  * @param source the task type, queue or consumer group, such as `queue "mail"`
  */
-export function logFailure(clock: Clock, source: string, kind: "task" | "message", failure: Failure): void {
-  if (!budgets.get(clock, source, () => new Budget(clock, source)).take()) return;
-  const { id, attempt } = failure;
+export function logFailure(
+  clock: Clock,
+  source: string,
+  kind: "task" | "message",
+  failure: Failure,
+  hasListener = false,
+): void {
+  const log = logOf(clock);
+  const isPrinted = !hasListener && budgets.get(clock, source, () => new Budget(clock, source)).take();
+  if (!isPrinted && !log.hasLogger) return;
+  const { type, id, attempt, error } = failure;
   const outcome = kind === "task" ? "failed" : "was dead-lettered";
   const when = attempt === 0 ? "before it started" : `after ${attempt} ${attempt === 1 ? "attempt" : "attempts"}`;
-  write(`${source}: ${kind} ${JSON.stringify(id)} ${outcome} ${when}: ${describeFailure(failure)}`);
+  const summary = `${source}: ${kind} ${JSON.stringify(id)} ${outcome} ${when}`;
+  if (isPrinted) write(`${summary}: ${describeFailure(failure)}`);
+  const reason = truncate(failure.reason);
+  const subject =
+    kind === "task"
+      ? { code: "QUORATE_TASK_FAILED", taskType: type, taskId: id }
+      : { code: "QUORATE_DEAD_LETTER", source, messageId: id };
+  const fields = { ...subject, attempt, reason, ...(error !== undefined && { err: error }) };
+  log.write("error", fields, escapeControls(`${summary}: ${reason}`));
 }
 
 class Budget {

@@ -1,8 +1,8 @@
 /** The `retry` option of task types and processors: a retry policy, or a function that computes each delay. */
-import type { Random } from "../../environment.ts";
+import type { Clock, Environment } from "../../environment.ts";
 import type { Rule } from "../../shared/arguments/check.ts";
 import { delay } from "../../shared/arguments/times.ts";
-import { warnOnce } from "../../shared/arguments/warning.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import { type RetryOptions, retryDelayMs, retryPolicy } from "../connection/retry-policy.ts";
 import { reasonOf } from "../context/error-message.ts";
 
@@ -19,7 +19,12 @@ export const handlerRetry: Rule = (value, call, name) =>
   typeof value === "function" ? value : retryPolicy(value, call, name);
 
 /** Returns the delay in ms after a failed attempt. Never throws. */
-export function handlerRetryDelayMs(retry: HandlerRetry, attempt: number, error: unknown, random: Random): number {
+export function handlerRetryDelayMs(
+  retry: HandlerRetry,
+  attempt: number,
+  error: unknown,
+  { clock, random }: Pick<Environment, "clock" | "random">,
+): number {
   if (typeof retry !== "function") return retryDelayMs(retry, attempt, random);
   try {
     const delayMs: unknown = retry(attempt, error);
@@ -27,14 +32,14 @@ export function handlerRetryDelayMs(retry: HandlerRetry, attempt: number, error:
     Promise.resolve(delayMs).catch(() => undefined);
     return delay(delayMs, "retry", "the result") as number;
   } catch (problem) {
-    warnBadDelay(problem, String(retry));
+    warnBadDelay(clock, problem, String(retry));
     return retryDelayMs({}, attempt, random);
   }
 }
 
 /** Warns once for each `source` that the default backoff replaces its delay. */
-export function warnBadDelay(problem: unknown, source: string): void {
-  warnOnce(
+export function warnBadDelay(clock: Clock, problem: unknown, source: string): void {
+  logOf(clock).warnOnce(
     `a handler's retry delay could not be used, so the default backoff applies: ${reasonOf(problem)}`,
     "QUORATE_BAD_RETRY_DELAY",
     `retry delay of ${source}`,

@@ -1,7 +1,7 @@
-/** Reports the failed messages of a consumer to its processor's listeners, or to the failure log if there are none. */
+/** Reports the failed messages of a consumer to its processor's listeners and to the failure log. */
 import type { Clock } from "../../environment.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { warnOnce } from "../../shared/arguments/warning.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import { reasonOf } from "../context/error-message.ts";
 import { outsideHoldScope } from "../context/hold-scope.ts";
 import { logFailure } from "./failure-log.ts";
@@ -48,10 +48,13 @@ export class MessageFailures {
 
   /** A listener's error is reported as a warning, because the message is already settled. */
   emit(event: MessageFailed): void {
-    if (this.#listeners.size === 0 && !event.willRetry) logFailure(this.#clock, this.#source, "message", event);
+    if (!event.willRetry) logFailure(this.#clock, this.#source, "message", event, this.#listeners.size > 0);
     for (const listener of Array.from(this.#listeners)) {
       (async () => await outsideHoldScope(() => listener(event)))().catch((error: unknown) => {
-        warnOnce(`a processor's "failed" listener threw ${reasonOf(error)}`, "QUORATE_LISTENER_ERROR");
+        logOf(this.#clock).warnOnce(
+          `a processor's "failed" listener threw ${reasonOf(error)}`,
+          "QUORATE_LISTENER_ERROR",
+        );
       });
     }
   }

@@ -1,5 +1,6 @@
+import type { Clock } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { warnOnce } from "../../shared/arguments/warning.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import { reasonOf } from "../context/error-message.ts";
 
 /** A lost claim or session, an outage and a full store have other statuses. They end, or the store reports them. */
@@ -17,9 +18,13 @@ const LASTING: readonly number[] = [
  * @param source describes the queue, topic or consumer group
  * @param action completes "cannot ..."
  */
-export function warnIfLasting(source: string, action: string, error: unknown): void {
+export function warnIfLasting(clock: Clock, source: string, action: string, error: unknown): void {
   if (!(error instanceof QuorateError) || error.retryable) return;
   if (!LASTING.includes(error.status) && error.code !== "RESPONSE_TOO_LARGE") return;
   const subject = `${source}: the client cannot ${action}`;
-  warnOnce(`${subject}, and keeps retrying: ${reasonOf(error)}`, "QUORATE_WORKER_STALLED", `${subject} ${error.code}`);
+  logOf(clock).warnOnce(
+    `${subject}, and keeps retrying: ${reasonOf(error)}`,
+    "QUORATE_WORKER_STALLED",
+    `${subject} ${error.code}`,
+  );
 }

@@ -2,7 +2,9 @@
  * Tracks a client's workers and processors, to replace or report one that a hot reload left running. A reload evaluates
  * a module again but keeps the client, so the old handler would go on taking its share of the work.
  */
-import { warnOnce } from "../../shared/arguments/warning.ts";
+
+import type { Clock } from "../../environment.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import { SharedState } from "../session/shared-state.ts";
 
 interface Drainable {
@@ -13,6 +15,7 @@ interface Drainable {
 export interface WorkerStart {
   /** The client's store or broker connection. */
   readonly client: object;
+  readonly clock: Clock;
   /** The task type, queue or consumer group, such as `queue "mail"`. */
   readonly source: string;
   readonly handler: (...args: never[]) => unknown;
@@ -36,7 +39,7 @@ export function trackWorker<T extends Drainable>(worker: T, start: WorkerStart):
     if (start.replace === true) earlier.drain().catch(() => undefined);
     if (start.replace === true || other.consumer.closing) workers.delete(earlier);
     else if (!isIntended(other, start)) {
-      warnOnce(
+      logOf(start.clock).warnOnce(
         `${start.source} was started with a new handler while this client still runs an earlier one, so both get work; after a hot reload, pass { replace: true } or drain() the old worker first; to run several on purpose, give them the same handler function`,
         "QUORATE_DUPLICATE_WORKER",
       );

@@ -9,7 +9,7 @@
  */
 import type { Clock } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { warnOnce } from "../../shared/arguments/warning.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { REVOKE_TIMEOUT_MS, type SessionSource } from "../session/session.ts";
@@ -77,7 +77,7 @@ export async function shutDownConsumers(sessions: SessionSource, options: CallOp
   for (const consumer of consumers) consumer.interrupt(reason, () => true);
   if (await stopsBy(timeoutMs ?? extraMs + REVOKE_TIMEOUT_MS)) return;
   if (!consumers.some((consumer) => consumer.holdsMessages())) return;
-  warnOnce(
+  logOf(sessions.store.clock).warnOnce(
     "q.close: the store did not confirm in time that tasks and messages were handed back; they are redelivered when the session expires, and running attempts may count as crashed",
     "QUORATE_NOT_HANDED_BACK",
   );

@@ -169,6 +169,9 @@ export interface MemberOptions {
   readonly maxLearners?: number;
   /** `"extensive"` adds gRPC latency histograms. Default: `"basic"`. */
   readonly metrics?: "basic" | "extensive";
-  /** Receives the member's log messages. By default they are discarded, but `start` emits errors as process warnings. */
+  /**
+   * Receives the member's log messages, and in `start` also the client's warnings and final failures. By default the
+   * member's messages are discarded, but `start` emits its errors as process warnings.
+   */
   readonly logger?: Logger;
 }

@@ -1,5 +1,6 @@
 /** The validation rules used in specs. Import as `* as is`; `check.ts` has an example. */
 
+import type { Logger } from "../../environment.ts";
 import { isError } from "../../errors.ts";
 import {
   badValue,
@@ -14,6 +15,7 @@ import {
   type Spec,
 } from "./check.ts";
 import { describe } from "./describe.ts";
+import { warnConverted } from "./warning.ts";
 
 /** Accepts any value. Use it for a value that is validated when it is encoded. */
 export const anything: Rule = nullable((value) => value);
@@ -179,11 +181,24 @@ export const session: Rule = objectWith("a session from await q.session()", "cur
 
 export const codec: Rule = objectWith("a codec { encode, decode }, such as json()", "encode", "decode");
 
-export const logger: Rule = rule("an object with the functions debug, info, warn and error", (value) =>
-  ["debug", "info", "warn", "error"].every(
-    (level) => typeof Reflect.get(Object(value) as object, level) === "function",
-  ),
-);
+const LOGGER = "an object with the functions debug, info, warn and error";
+
+export function hasMethods(value: unknown, ...names: readonly string[]): boolean {
+  return names.every((name) => typeof Reflect.get(Object(value) as object, name) === "function");
+}
+
+export function isLogger(value: unknown): value is Logger {
+  return hasMethods(value, "debug", "info", "warn", "error");
+}
+
+export const logger: Rule = rule(LOGGER, isLogger);
+
+/** For calls that accept unknown options: a shared configuration may have another library's `logger`, such as `true`. */
+export const loggerOrIgnored: Rule = <T>(value: T, call: string, name: string): T => {
+  if (isLogger(value)) return value;
+  warnConverted(call, name, `is ${describe(value)} and is ignored: give ${LOGGER}`);
+  return undefined as T;
+};
 
 export function arrayOf(item: Rule, min = 0): Rule {
   return <T>(value: T, call: string, name: string): T => {

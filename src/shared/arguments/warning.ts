@@ -1,3 +1,13 @@
+/**
+ * Emits warnings, and passes them to the application's loggers.
+ *
+ * Use `logOf(store.clock).warn()` or `.warnOnce()` for a warning that concerns one client. The plain `warn()` and
+ * `warnOnce()` are for code that has no client, such as argument checks: they reach the loggers of all clients.
+ */
+import type { Clock, Logger } from "../../environment.ts";
+import { isError } from "../../errors.ts";
+import { type Fields, type Level, writeEntry } from "./log-entry.ts";
+
 interface Host {
   readonly process?: {
     readonly emitWarning?: (message: string, options: { type: string; code: string }) => void;
@@ -10,24 +20,142 @@ interface Host {
 /** Maximum number of distinct warnings, which bounds memory and output if an application generates option names. */
 const MAX_WARNINGS = 1_000;
 
-const warned = new Set<string>();
+const DEFAULT_CODE = "QUORATE_UNKNOWN_OPTION";
 
-/**
- * Emits a process warning in Node, and writes to the console elsewhere. Does nothing if `subject` was already reported
- * or `MAX_WARNINGS` is reached.
- * @param subject the deduplication key; pass it if the message varies with the data
- */
-export function warnOnce(message: string, code = "QUORATE_UNKNOWN_OPTION", subject: string = message): void {
-  if (hasWarned(subject)) return;
-  warned.add(subject);
-  warn(message, code);
+type Warning = readonly [fields: Fields, message: string];
+
+/** The subjects that have been emitted as process warnings. */
+const warned = new Set<string>();
+/** The warnings of the plain `warnOnce`. They do not recur, so they are kept for the loggers of later clients. */
+const processWarnings: Warning[] = [];
+/** How many of `processWarnings` each logger has received. */
+const received = new WeakMap<Logger, number>();
+/** Has one entry for each open client with a logger. */
+const attachments = new Set<{ readonly logger: Logger }>();
+const logs = new WeakMap<Clock, ClientLog>();
+
+/** Returns a client's log. Each client has its own clock object, which all its parts share, so the clock identifies it. */
+export function logOf(clock: Clock): ClientLog {
+  const log = logs.get(clock) ?? new ClientLog();
+  logs.set(clock, log);
+  return log;
 }
 
-/** Emits a warning that may recur, such as the start or end of an outage. */
+/** Routes one client's warnings and failures to its loggers. */
+export class ClientLog {
+  readonly #attachments = new Set<{ readonly logger: Logger }>();
+  readonly #warned = new Set<string>();
+  /** The warnings of a client that is still connecting. Null after `attach`. */
+  #early: Warning[] | null = [];
+
+  /** Call it when the client has connected, with or without a logger. Returns a function that detaches the logger. */
+  attach(logger: Logger | undefined): () => void {
+    const early = this.#early ?? [];
+    this.#early = null;
+    if (logger === undefined) return () => undefined;
+    const attachment = { logger };
+    attachments.add(attachment);
+    this.#attachments.add(attachment);
+    catchUp(logger);
+    for (const warning of early) logSafely(logger, "warn", ...warning);
+    return () => {
+      attachments.delete(attachment);
+      this.#attachments.delete(attachment);
+    };
+  }
+
+  /** Ends the delivery of process-wide warnings. The client's own late warnings are still logged. */
+  close(): void {
+    for (const attachment of this.#attachments) attachments.delete(attachment);
+  }
+
+  get hasLogger(): boolean {
+    return this.#attachments.size > 0;
+  }
+
+  /** Logs an entry without a process warning. */
+  write(level: Level, fields: Fields, message: string): void {
+    for (const logger of loggersOf(this.#attachments)) logSafely(logger, level, fields, message);
+  }
+
+  /** Emits and logs a warning that may recur, such as the start or end of an outage. */
+  warn(message: string, code: string, fields?: Fields): void {
+    emit(message, code);
+    this.#log({ code, ...fields }, message);
+  }
+
+  /** Emits a warning once per process, and logs it once per client. */
+  warnOnce(message: string, code: string = DEFAULT_CODE, subject: string = message, fields?: Fields): void {
+    emitOnce(message, code, subject);
+    if (addNew(this.#warned, subject)) this.#log({ code, ...fields }, message);
+  }
+
+  #log(fields: Fields, message: string): void {
+    if (this.#early === null) this.write("warn", fields, message);
+    else if (this.#early.length < MAX_WARNINGS) this.#early.push([fields, message]);
+  }
+}
+
+/**
+ * Emits a warning and passes it to every logger. Does nothing if `subject` was already reported or `MAX_WARNINGS` is
+ * reached.
+ * @param subject the deduplication key; pass it if the message varies with the data
+ */
+export function warnOnce(message: string, code: string = DEFAULT_CODE, subject: string = message): void {
+  if (!emitOnce(message, code, subject)) return;
+  processWarnings.push([{ code, scope: "process" }, message]);
+  for (const logger of loggersOf(attachments)) catchUp(logger);
+}
+
+/** Emits a warning that may recur, and passes it to the logger of every open client. */
 export function warn(message: string, code: string): void {
+  emit(message, code);
+  for (const logger of loggersOf(attachments)) logSafely(logger, "warn", { code, scope: "process" }, message);
+}
+
+/** Calls an application's logger. If it throws or rejects, that is reported once, as a process warning. */
+export function logSafely(logger: Logger, level: Level, fields: Fields, message: string): void {
+  const report = (error: unknown): void => {
+    const problem = `logger.${level}() failed${isError(error) ? ` with ${JSON.stringify(error.message)}` : ""}`;
+    const code = "QUORATE_LOGGER_ERROR";
+    emitOnce(`${problem}, so ${JSON.stringify(message)} was not logged: fix the logger`, code, code);
+  };
+  try {
+    const result = writeEntry(logger, level, fields, message) as { catch?(report: unknown): unknown } | undefined;
+    result?.catch?.(report);
+  } catch (error) {
+    report(error);
+  }
+}
+
+/** Emits a process warning, unless `subject` has had one, and returns whether it did. No logger receives it. */
+export function emitOnce(message: string, code: string, subject: string = message): boolean {
+  const isNew = addNew(warned, subject);
+  if (isNew) emit(message, code);
+  return isNew;
+}
+
+/** Emits a process warning in Node, and writes to the console elsewhere. */
+function emit(message: string, code: string): void {
   const host = globalThis as Host;
   if (host.process?.emitWarning === undefined) host.console?.warn(`QuorateWarning: ${message}`);
   else host.process.emitWarning(message, { type: "QuorateWarning", code });
+}
+
+function addNew(subjects: Set<string>, subject: string): boolean {
+  if (subjects.has(subject) || subjects.size >= MAX_WARNINGS) return false;
+  subjects.add(subject);
+  return true;
+}
+
+function loggersOf(attached: typeof attachments): Set<Logger> {
+  return new Set(Array.from(attached, ({ logger }) => logger));
+}
+
+function catchUp(logger: Logger): void {
+  const missed = processWarnings.slice(received.get(logger));
+  received.set(logger, processWarnings.length);
+  for (const warning of missed) logSafely(logger, "warn", ...warning);
 }
 
 /** Whether `warnOnce` would ignore this subject. Check it before building a costly message. */

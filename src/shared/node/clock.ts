@@ -12,6 +12,11 @@ export const nodeClock: Clock = {
   afterEvent: realMicrotask,
 };
 
+/** Returns the system clock as a new object, because `logOf` identifies a client by its clock. */
+export function clientClock(): Clock {
+  return Object.create(nodeClock) as Clock;
+}
+
 /** Resolves in the next event-loop iteration. */
 export function nextIteration(): Promise<void> {
   return new Promise(realImmediate);

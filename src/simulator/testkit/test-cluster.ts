@@ -19,6 +19,7 @@ import { type EngineKind, engines } from "../../server/consensus/engines.ts";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { checkOptions, rule, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import { ClientProcess } from "../cluster/client-processes/client-process.ts";
 import { WorldMember } from "../cluster/world/member.ts";
 import { VirtualMachine } from "../virtual/machine.ts";
@@ -34,6 +35,8 @@ import { TestTime } from "./test-time.ts";
 export interface TestConnectOptions extends Partial<RemoteLimits> {
   /** TTL of the client's shared session in milliseconds. Default: 10,000. */
   readonly sessionTtlMs?: number;
+  /** Receives the client's warnings and final failures. */
+  readonly logger?: Logger;
 }
 
 const validParty = rule(
@@ -41,7 +44,7 @@ const validParty = rule(
   (party) => party instanceof TestMember || party instanceof Quorate,
 );
 
-const CONNECT: Spec<TestConnectOptions> = { ...LIMITS, sessionTtlMs: QUORATE.sessionTtlMs };
+const CONNECT: Spec<TestConnectOptions> = { ...LIMITS, sessionTtlMs: QUORATE.sessionTtlMs, logger: QUORATE.logger };
 
 /** A member or client that can be partitioned from the others. */
 export type Party = TestMember | Quorate;
@@ -158,13 +161,18 @@ export class TestCluster implements AsyncDisposable {
    * @throws QuorateError `CLOSED` if the cluster is closed
    */
   async connect(options: TestConnectOptions = {}): Promise<Quorate> {
-    const { sessionTtlMs = DEFAULT_SESSION_MS, ...limits } = checkOptions("cluster.connect", options, CONNECT);
+    const {
+      sessionTtlMs = DEFAULT_SESSION_MS,
+      logger: clientLogger,
+      ...limits
+    } = checkOptions("cluster.connect", options, CONNECT);
     if (this.#isClosed) throw closedError();
     const machine = this.#machine(`p${this.#clients.size + 1}`);
     const hosts = this.#worldMembers.map(({ machine: { host } }) => host);
     const logger = this.#logger;
     const program = new ClientProcess({ machine, hosts, limits, keepalive: KEEPALIVE, sessionTtlMs, logger });
     const { quorate } = program.start();
+    logOf(quorate.store.clock).attach(clientLogger);
     this.#clients.set(quorate, program);
     this.#adaptClose(quorate, program);
     return quorate;

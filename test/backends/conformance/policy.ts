@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
+import { loggerOf } from "../../../src/shared/arguments/log-entry.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { SuiteContext } from "./context.ts";
 import { acquire, assertTaken, LIMIT, roundTrips } from "./steps.ts";
@@ -16,7 +17,7 @@ export function policy(suite: SuiteContext): void {
   suite.test("election", "long-running work outlasts a proxy's refusals, which are reported once", async (name) => {
     using proxy = await suite.proxy();
     using warnings = warningsAbout(proxy.port);
-    await using q = await suite.connect({}, proxy.port);
+    await using q = await suite.connect({ logger: warnings.logger }, proxy.port);
     const states = collect(q.status());
     const lock = await acquire(q, "lock", `${name}-lock`);
     const first = await suite.a.election(name).campaign("first", LIMIT);
@@ -39,6 +40,7 @@ export function policy(suite: SuiteContext): void {
 
     proxy.heal();
     await until(() => assert.deepEqual(warnings.codes, ["QUORATE_STALLED", "QUORATE_RECOVERED"]));
+    assert.deepEqual(warnings.logged, warnings.codes);
     await until(() => assert.equal(states.at(-1)?.is, "connected"));
     lock.assertHeld();
     await first.resign(LIMIT);
@@ -103,12 +105,14 @@ export function collect<T>(values: AsyncIterable<T>): T[] {
   return seen;
 }
 
-/** Records the codes of the warnings that name a port. Concurrent tests use other ports. */
-export function warningsAbout(port: number): { codes: string[] } & Disposable {
+/** Records the codes of the warnings that name a port, and of the outages that `logger` gets. Concurrent tests use other ports. */
+export function warningsAbout(port: number): { codes: string[]; logged: unknown[]; logger: object } & Disposable {
+  const logged: unknown[] = [];
+  const logger = loggerOf((_level, fields) => "endpoint" in fields && logged.push(fields["code"]));
   const codes: string[] = [];
   const listener = ({ code, message }): void => {
     if (new RegExp(`:${port}\\b`).test(message) && /STALLED|RECOVERED/.test(code)) codes.push(code);
   };
   process.on("warning", listener);
-  return { codes, [Symbol.dispose]: () => void process.off("warning", listener) };
+  return { codes, logged, logger, [Symbol.dispose]: () => void process.off("warning", listener) };
 }

@@ -11,7 +11,7 @@ export function policy(suite: MessageSuite): void {
   suite.test("a processor and a waiting send outlast a proxy's refusals, which are reported once", async (name) => {
     using proxy = await suite.fullProxy();
     using warnings = warningsAbout(proxy.port);
-    await using client = await suite.connect({}, proxy.port);
+    await using client = await suite.connect({ logger: warnings.logger }, proxy.port);
     const states = collectAll(client.status());
     const channel = suite.open(name, { attempts: 100 }, client);
     await using processor = collect(channel);
@@ -33,6 +33,7 @@ export function policy(suite: MessageSuite): void {
     await sending;
     await Promise.race([processor.ended, processor.handled(["during"])]);
     await until(() => assert.deepEqual(warnings.codes, ["QUORATE_STALLED", "QUORATE_RECOVERED"]));
+    assert.deepEqual(warnings.logged, warnings.codes);
     await until(() => assert.equal(states.at(-1)?.is, "connected"));
     await processor.drain();
     await client.close();

@@ -1,7 +1,7 @@
 /** Calls Consul's HTTP API on one or more agents. Handles failover, connection limits and blocking queries. */
 import type { AgentOptions } from "node:https";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { nodeClock, sleep } from "../../../shared/node/clock.ts";
+import { clientClock, nodeClock, sleep } from "../../../shared/node/clock.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { HttpClient, HttpFailure } from "../../../shared/node/http-client.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
@@ -96,7 +96,7 @@ export class ConsulApi {
 
   constructor(settings: ApiSettings) {
     const { agents, tls, consistency = "default" } = settings;
-    this.progress = new ProgressMonitor(nodeClock, `Consul at ${agents.join(", ")}`);
+    this.progress = new ProgressMonitor(clientClock(), `Consul at ${agents.join(", ")}`);
     this.datacenter = settings.datacenter;
     this.sessionNode = settings.sessionNode;
     this.consistency = consistency === "default" ? {} : { [consistency]: "" };

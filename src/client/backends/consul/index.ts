@@ -84,5 +84,5 @@ export async function connect(url: string | URL, options?: ConsulOptions): Promi
       api.close();
     },
   } satisfies Backend;
-  return Object.assign(createClient(backend), { services });
+  return Object.assign(createClient(backend, settings.options.logger), { services });
 }

@@ -221,7 +221,7 @@ export class Assignment {
     const ctx = new OperationContext(nodeClock, {}, this.lifetimeCtx);
     const onDeleted = (): void => {
       if (ctx.isDone) return;
-      warnDeleted(topic, description);
+      warnDeleted(cluster.progress.clock, topic, description);
       ctx.cancel(revoked(description));
       for (const [window, read] of this.#topics) if (read === topic) this.#topics.delete(window);
       this.#outcome.resolve();
@@ -236,7 +236,7 @@ export class Assignment {
       // The topic may have been replaced while this member was joining.
       if (!isSameTopic(await describeTopic(cluster, topic.name), topic.id)) return null;
       const { offsets, hasStale } = await coordinator.committed(topic, partitions);
-      if (hasStale) warnDeleted({ name: topic.name, id: `before ${topic.id}` }, description);
+      if (hasStale) warnDeleted(cluster.progress.clock, { name: topic.name, id: `before ${topic.id}` }, description);
       const unread = partitions.filter((partition) => !offsets.has(partition));
       const first = await listOffsets(cluster, topic.name, EARLIEST, unread);
       return partitions.map(

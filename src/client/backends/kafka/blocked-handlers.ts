@@ -2,7 +2,7 @@
  * Reports a session that expired because the event loop was blocked. The member then joins again and fetches as usual,
  * but it has recovered only once it settles the messages that it held: their handler may block again each time.
  */
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import type { ConsumerProgress } from "./consumer-progress.ts";
 import type { GroupContext } from "./context.ts";
 import { eventLoopBlocked } from "./errors.ts";
@@ -24,7 +24,11 @@ export class BlockedHandlers {
   expired(blockedMs: number, windows: readonly Window[]): Error {
     const { description, sessionTtlMs } = this.#group;
     const error = eventLoopBlocked(description, blockedMs, sessionTtlMs);
-    warnOnce(error.message, "QUORATE_EVENT_LOOP_BLOCKED", `blocked ${description}`);
+    logOf(this.#group.cluster.progress.clock).warnOnce(
+      error.message,
+      "QUORATE_EVENT_LOOP_BLOCKED",
+      `blocked ${description}`,
+    );
     this.#isSuspected = true;
     this.#interrupted = new Map(windows.map((window) => [keyOf(window), new Set(window.heldOffsets())]));
     this.#progress.failed("handlers", error);

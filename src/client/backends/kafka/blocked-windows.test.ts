@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { nodeClock } from "../../../shared/node/clock.ts";
 import { BlockedWindows } from "./blocked-windows.ts";
 import { Window } from "./window.ts";
 
@@ -23,7 +24,7 @@ test("a full window is reported once if its oldest record stays, and not while i
       window.take(true);
     },
   };
-  await new BlockedWindows('group "g"').check(window, lifetime);
+  await new BlockedWindows(nodeClock, 'group "g"').check(window, lifetime);
   assert.deepEqual(counts, [0, 0, 0, 1, 1]);
   assert.match(warnings[0], /partition 3 of group "g" is blocked by the unfinished key "slow"/);
 });

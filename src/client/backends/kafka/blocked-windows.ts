@@ -1,5 +1,6 @@
 /** Reports a partition whose window stays full behind one unfinished record. */
-import { nodeClock } from "../../../shared/node/clock.ts";
+
+import type { Clock } from "../../../environment.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { BlockedPartition } from "../../work/topics/blocked-partition.ts";
 import { formatOffset } from "./layout.ts";
@@ -9,10 +10,12 @@ import type { Window } from "./window.ts";
 const BLOCKED_MS = 5_000;
 
 export class BlockedWindows {
+  readonly #clock: Clock;
   readonly #description: string;
   readonly #states = new WeakMap<Window, { readonly warning: BlockedPartition; isChecking: boolean }>();
 
-  constructor(description: string) {
+  constructor(clock: Clock, description: string) {
+    this.#clock = clock;
     this.#description = description;
   }
 
@@ -31,7 +34,7 @@ export class BlockedWindows {
       if (lifetime.isDone) return;
       if (window.blocker !== record) continue;
       const blocker = { key: record.key?.toString(), offset: formatOffset(partition, record.offset) };
-      state.warning.report(nodeClock.now(), blocker, "the messages after it have filled the consumer's buffer");
+      state.warning.report(this.#clock, blocker, "the messages after it have filled the consumer's buffer");
     }
     state.isChecking = false;
   }

@@ -1,7 +1,7 @@
 /** Discovers brokers, routes requests to them, and retries failed requests. */
 import type { API } from "@platformatic/kafka";
 import type { QuorateError } from "../../../errors.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { clientClock, nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
@@ -58,7 +58,7 @@ export class Cluster {
     this.#options = options;
     this.control = this.connections();
     this.producing = this.connections();
-    this.progress = new ProgressMonitor(nodeClock, `Kafka at ${seeds.map(addressOf).join()}`);
+    this.progress = new ProgressMonitor(clientClock(), `Kafka at ${seeds.map(addressOf).join()}`);
     this.progress.pingWith(() => this.any(peer.metadataV10.api, [], false));
   }
 

@@ -5,7 +5,7 @@
  */
 
 import type { QuorateError } from "../../../errors.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { BrokerConsumer } from "../../drivers/messages/consumer.ts";
@@ -77,12 +77,12 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
 
   constructor(group: GroupContext<T>, settings: ConsumerSettings) {
     super();
-    this.failures = new MessageFailures(nodeClock, group.description);
+    this.failures = new MessageFailures(group.cluster.progress.clock, group.description);
     this.#group = group;
     this.#settings = settings;
     this.#progress = new ConsumerProgress(group);
     this.#blocked = new BlockedHandlers(group, this.#progress);
-    this.#blockedWindows = new BlockedWindows(group.description);
+    this.#blockedWindows = new BlockedWindows(group.cluster.progress.clock, group.description);
   }
 
   get partitions(): readonly number[] {
@@ -126,7 +126,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
       try {
         const { topic, joined } = await progress.retry("start", ctx, async () => {
           const found = await ensureTopic(cluster, this.#group.topic);
-          if (known !== null && !isSameTopic(found, known.id)) warnDeleted(known, description);
+          if (known !== null && !isSameTopic(found, known.id)) warnDeleted(cluster.progress.clock, known, description);
           // `from` applies only once. All of a topic that replaces a deleted one is new to a running consumer.
           if (known === null && from !== "earliest")
             member.starts = await storeStarts(cluster, coordinator, found, from);
@@ -183,7 +183,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
     if (onLost !== undefined) return onLost(loss);
     const error = messagesLost(this.#group.description, loss.count, loss.partition, loss.offset);
     // Also warn, because the next commit skips the lost messages even if `receive` is never called again.
-    warnOnce(error.message, "QUORATE_MESSAGES_LOST");
+    logOf(this.#group.cluster.progress.clock).warnOnce(error.message, "QUORATE_MESSAGES_LOST");
     this.report(error);
   }
 

@@ -21,6 +21,7 @@ async function create(spec: TopicSpec, allows: (config: Config) => boolean, sour
   const cluster = {
     peer: { createTopicsV5: {} },
     control: { send },
+    progress: { clock: {} },
     describe: async () => ({}),
     errorOf: (_code: number, action: string) =>
       fromProtocol({ id: "POLICY_VIOLATION", message: "refused", canRetry: false }, action),

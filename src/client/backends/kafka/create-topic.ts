@@ -1,6 +1,6 @@
 /** Creates a topic, within what the cluster's topic policy allows. */
 import type { QuorateError } from "../../../errors.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { BROKER_TIMEOUT_MS, type Cluster } from "./cluster.ts";
 import { failedPrecondition, isKafkaError } from "./errors.ts";
 import { DEFAULT_PARTITIONS, type TopicSpec } from "./topic-spec.ts";
@@ -114,7 +114,7 @@ async function createWithinPolicy(
   const omitted = Object.keys(best).filter((name) => name !== SIZE && config[name] === undefined);
   if (omitted.length === 0) return;
   const settings = omitted.map((name) => `${name}=${best[name]}`).join(", ");
-  warnOnce(
+  logOf(cluster.progress.clock).warnOnce(
     `Kafka refused ${settings} for the topic ${spec.name}, so the broker's default applies: check that it keeps messages as you need`,
     "QUORATE_KAFKA_TOPIC_SETTINGS",
   );

@@ -2,7 +2,7 @@
  * Finds a topic, and decides whether a missing one is created. A client never creates a topic that it has seen before,
  * unless it created that topic itself: an operator's topic would return with other settings.
  */
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { mismatch } from "../../work/errors.ts";
@@ -57,7 +57,7 @@ export async function ensureTopic(cluster: Cluster, spec: TopicSpec): Promise<To
     const message = `${difference}: omit partitions, or give ${topic.partitions}`;
     if (!compared.has(spec)) throw mismatch(message);
     // An operator changed the topic of running work, which adapts to any number of partitions.
-    warnOnce(message, "QUORATE_KAFKA_TOPIC_SETTINGS");
+    logOf(cluster.progress.clock).warnOnce(message, "QUORATE_KAFKA_TOPIC_SETTINGS");
   }
   if (compared.get(spec) !== topic.id) await warnOfDifferences(cluster, spec, topic);
   compared.set(spec, topic.id);
@@ -112,7 +112,7 @@ async function warnOfDifferences(cluster: Cluster, spec: TopicSpec, topic: Topic
     }
   }
   if (differences.length === 0) return;
-  warnOnce(
+  logOf(cluster.progress.clock).warnOnce(
     `the topic ${topic.name} has ${differences.join("; ")}: an existing topic keeps its settings, so change them in Kafka or change the options`,
     "QUORATE_KAFKA_TOPIC_SETTINGS",
   );

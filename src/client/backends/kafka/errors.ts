@@ -1,6 +1,8 @@
 /** Translates Kafka's error codes and the exceptions of `@platformatic/kafka`. `UNAVAILABLE` marks retryable errors. */
+
+import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
 
@@ -106,8 +108,12 @@ export function eventLoopBlocked(group: string, blockedMs: number, sessionTtlMs:
   return new QuorateError("SESSION_LOST", GrpcStatus.aborted, message, { retryable: true });
 }
 
-export function warnDeleted({ name, id }: { readonly name: string; readonly id: string }, group: string): void {
-  warnOnce(
+export function warnDeleted(
+  clock: Clock,
+  { name, id }: { readonly name: string; readonly id: string },
+  group: string,
+): void {
+  logOf(clock).warnOnce(
     `the topic ${name} was deleted, with any messages that ${group} had not processed: the group reads a new topic of that name from its start`,
     "QUORATE_KAFKA_TOPIC_REPLACED",
     `${id} ${group}`,

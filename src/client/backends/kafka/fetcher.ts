@@ -3,7 +3,7 @@
  * skipped.
  */
 
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { TopicLoss } from "../../work/topics/topic-consumer.ts";
@@ -172,7 +172,7 @@ export class Fetcher {
     if (fetchOffset < first) {
       this.#listener.onLost({ partition, count: first - fetchOffset, offset: formatOffset(partition, first - 1) });
     } else {
-      warnOnce(
+      logOf(this.#cluster.progress.clock).warnOnce(
         `partition ${partition} of the topic ${this.#topic.name} ends before offset ${fetchOffset}, so it was truncated or replaced: it is read again from its oldest message`,
         "QUORATE_KAFKA_TOPIC_REPLACED",
       );

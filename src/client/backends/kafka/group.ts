@@ -63,7 +63,7 @@ export class Group<T> implements KafkaGroup<T> {
     });
     const { cluster, topic, groupId, description, attempts } = this.#context;
     const traced = tracedHandler({ system: "kafka", kind: "topic", name: topic.name, group: groupId }, handle);
-    const start = { client: cluster, source: description, handler: handle };
+    const start = { client: cluster, clock: cluster.progress.clock, source: description, handler: handle };
     return startProcessor<KafkaRecordMessage<T>>(consumer, traced, { ...options, attempts }, start);
   }
 

@@ -3,6 +3,7 @@ import type { ConnectionOptions } from "@platformatic/kafka";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import { messageOf } from "../../context/error-message.ts";
@@ -56,6 +57,7 @@ export async function connect(url: string | URL, given?: KafkaOptions): Promise<
   return await connectWithTimeout(`Kafka at ${parsed.redacted}`, options, async (ctx) => {
     try {
       await ctx.race(cluster.probe());
+      logOf(cluster.progress.clock).attach(options.logger);
       return new Client(cluster, options.sessionTtlMs ?? DEFAULT_TTL_MS, options.create ?? true);
     } catch (error) {
       cluster.close(clientClosed());

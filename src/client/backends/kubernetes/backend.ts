@@ -1,6 +1,6 @@
 /** Implements locks and elections with the Leases of one namespace. */
 import { badValue } from "../../../shared/arguments/check.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { clientClock } from "../../../shared/node/clock.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
 import { isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import type { Capabilities, ElectedLeader } from "../../coordination/interfaces.ts";
@@ -23,8 +23,14 @@ export class KubernetesBackend implements Backend {
   /** @param endpoint describes the server in warnings */
   constructor(api: Api, endpoint: string, namespace: string, sessionTtlMs: number) {
     this.capabilities = kubernetesCapabilities(sessionTtlMs);
-    this.progress = new ProgressMonitor(nodeClock, endpoint);
-    this.#context = { api, namespace, expiry: new ExpiryTracker(), watches: new Watches(api, leasesPath(namespace)) };
+    this.progress = new ProgressMonitor(clientClock(), endpoint);
+    this.#context = {
+      api,
+      clock: this.progress.clock,
+      namespace,
+      expiry: new ExpiryTracker(),
+      watches: new Watches(api, leasesPath(namespace)),
+    };
     this.#sessionTtlMs = sessionTtlMs;
   }
 

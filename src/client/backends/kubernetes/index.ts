@@ -65,5 +65,5 @@ export async function connect(url: string | URL, options?: KubernetesOptions): P
       throw error;
     }
   });
-  return Object.assign(createClient(backend), { namespace });
+  return Object.assign(createClient(backend, checked.logger), { namespace });
 }

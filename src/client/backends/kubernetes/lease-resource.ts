@@ -1,5 +1,7 @@
 /** Reads, watches and conditionally writes the Lease of one lock or election. */
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+
+import type { Clock } from "../../../environment.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import type { Api, RequestOptions } from "./api.ts";
@@ -18,6 +20,7 @@ import { nameSelector, type Subscription, type Watches } from "./watches.ts";
 
 /** The state shared by all locks and elections of a client. */
 export interface LeaseContext {
+  readonly clock: Clock;
   readonly api: Api;
   readonly namespace: string;
   readonly expiry: ExpiryTracker;
@@ -40,14 +43,16 @@ interface LeaseList {
 export class LeaseResource {
   readonly primitive: Primitive;
   readonly #api: Api;
+  readonly #clock: Clock;
   readonly #expiry: ExpiryTracker;
   readonly #watches: Watches;
   readonly #name: string;
   readonly #collection: string;
   readonly #path: string;
 
-  constructor({ api, namespace, expiry, watches }: LeaseContext, primitive: Primitive, name: string) {
+  constructor({ api, clock, namespace, expiry, watches }: LeaseContext, primitive: Primitive, name: string) {
     this.primitive = primitive;
+    this.#clock = clock;
     this.#api = api;
     this.#expiry = expiry;
     this.#watches = watches;
@@ -111,7 +116,7 @@ export class LeaseResource {
       // Just after a connection failure, a permission error arrives as the cause of a retryable error.
       if (!hasCode(error, "PERMISSION_DENIED") && !hasCode((error as Error).cause, "PERMISSION_DENIED")) throw error;
       const isStored = (await this.write(lease, { signal })) !== null;
-      warnOnce(
+      logOf(this.#clock).warnOnce(
         'the Leases of released locks are kept: grant the verb "delete" on leases to remove them',
         "QUORATE_KUBERNETES_RBAC",
       );

@@ -72,7 +72,7 @@ export class CompletionTable {
         await idle.sleep(SWEEP_INTERVAL_MS, { background: true });
       }
     } catch (error) {
-      warnIfLasting("the PostgreSQL store", "delete the rows of completed transactions", error);
+      warnIfLasting(this.#store.clock, "the PostgreSQL store", "delete the rows of completed transactions", error);
     } finally {
       this.#isSweeping = false;
     }

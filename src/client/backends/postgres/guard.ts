@@ -1,8 +1,10 @@
 /** Fences a user's SQL transaction with the keys of held locks, tasks and messages. */
+
+import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { describe } from "../../../shared/arguments/describe.ts";
-import { warn } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { Hold } from "../../coordination/hold.ts";
 import { MultiHold } from "../../coordination/multi-lock.ts";
@@ -93,7 +95,7 @@ async function lockAndCheck(store: PostgresStore, client: SqlClient, keys: reado
   const check = async (): Promise<number> => (await store.call(`guard of ${what}`, CHECK_GUARDS, [list])).body.int();
   const idleMs = Math.ceil(store.guards.timeoutMs + Math.max(...keys.map(({ session }) => session.ttlMs)));
   const values = [list, String(identity.id), store.guards.role, String(Math.min(idleMs, MAX_TIMEOUT_MS))];
-  listenForErrors(client);
+  listenForErrors(store.clock, client);
   let result: unknown;
   try {
     await client.query(`SELECT set_config('${TRANSACTION_MARK}', 'on', true)`, []);
@@ -148,13 +150,16 @@ interface Emitter {
 const listenedTo = new WeakSet<object>();
 
 /** `pg` emits an error when its backend is terminated. Without a listener, that would end the process. */
-function listenForErrors(client: SqlClient & Partial<Emitter>): void {
+function listenForErrors(clock: Clock, client: SqlClient & Partial<Emitter>): void {
   if (listenedTo.has(client) || typeof client.on !== "function" || typeof client.listenerCount !== "function") return;
   listenedTo.add(client);
   let isReported = false;
   client.on("error", (error) => {
     if (isReported || client.listenerCount?.("error") !== 1) return;
     isReported = true;
-    warn(`a connection that was passed to q.inTransaction has failed: ${messageOf(error)}`, "QUORATE_POSTGRES");
+    logOf(clock).warn(
+      `a connection that was passed to q.inTransaction has failed: ${messageOf(error)}`,
+      "QUORATE_POSTGRES",
+    );
   });
 }

@@ -39,6 +39,7 @@ export interface PostgresOptions extends QuorateOptions, Omit<BackendOptions, "s
 export const POSTGRES_OPTIONS: Spec<PostgresOptions> = {
   ...BACKEND,
   ...QUORATE,
+  logger: BACKEND.logger,
   schema: schemaName,
   tls: GRPC.tls,
   timeoutMs: timerDuration,

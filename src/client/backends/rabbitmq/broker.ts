@@ -5,6 +5,8 @@
  * A client cannot tell a broken node from a broken or full queue. Leaving a node therefore interrupts nothing: its
  * connections are retired, and stay open for the work that they have.
  */
+
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
@@ -50,7 +52,8 @@ export class Broker {
   constructor(dialer: Dialer, first: Connection, options: RabbitMqOptions) {
     this.#dialer = dialer;
     this.username = dialer.username;
-    this.progress = new ProgressMonitor(nodeClock, dialer.target);
+    this.progress = new ProgressMonitor(dialer.clock, dialer.target);
+    logOf(dialer.clock).attach(options.logger);
     this.progress.pingWith(async () => (await this.connection()).request(async () => undefined));
     this.requestTimeoutMs = options.requestTimeoutMs ?? 30_000;
     this.maxMessageBytes = options.maxMessageBytes ?? 16 * 2 ** 20;

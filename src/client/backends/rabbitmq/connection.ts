@@ -1,6 +1,7 @@
 import { Socket } from "node:net";
 import type { Channel, ChannelModel, ConfirmChannel } from "amqplib";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import type { Clock } from "../../../environment.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
@@ -35,7 +36,7 @@ export class Connection {
   readonly #socket: AbortController;
 
   /** @param socket aborting this controller destroys the socket */
-  constructor(model: ChannelModel, socket: AbortController, address: string) {
+  constructor(model: ChannelModel, socket: AbortController, address: string, clock: Clock) {
     this.address = address;
     this.#model = model;
     this.#socket = socket;
@@ -47,7 +48,10 @@ export class Connection {
     model.on("blocked", (reason: string) => {
       this.blocked = reason;
       this.onBlocked?.(reason);
-      warnOnce(`RabbitMQ is blocking publishers (${reason}): sends wait until the alarm clears`, "QUORATE_RABBITMQ");
+      logOf(clock).warnOnce(
+        `RabbitMQ is blocking publishers (${reason}): sends wait until the alarm clears`,
+        "QUORATE_RABBITMQ",
+      );
     });
     model.on("unblocked", () => {
       this.blocked = null;

@@ -61,7 +61,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
 
   constructor(context: QueueContext, settings: ConsumerSettings<T>) {
     super();
-    this.failures = new MessageFailures(nodeClock, context.description);
+    this.failures = new MessageFailures(context.broker.progress.clock, context.description);
     this.#context = context;
     this.#settings = settings;
     this.#prefetch = Math.min(settings.prefetch, MAX_PREFETCH);
@@ -177,7 +177,11 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     }
     this.#timeoutMs = Number(timeout ?? this.#timeoutMs ?? broker.consumerTimeoutMs);
     const remedy = "raise consumer_timeout, or settle them sooner";
-    warnAbout(`a consumer of ${description}`, `${problem}, so its messages are delivered again: ${remedy}`);
+    warnAbout(
+      this.#context.broker.progress.clock,
+      `a consumer of ${description}`,
+      `${problem}, so its messages are delivered again: ${remedy}`,
+    );
   }
 
   readonly #flowHost: FlowHost = {
@@ -224,7 +228,11 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
     if (delayMs === 0) return this.#admit(delivered);
     if (delayMs > EARLY_MS && hasLeftDelayQueue(raw)) {
       const cause = "a message-ttl or max-length policy applies to quorate.* queues, or the clients' clocks differ";
-      warnAbout(description, `received a delayed message early, and delays it again: ${cause}`);
+      warnAbout(
+        this.#context.broker.progress.clock,
+        description,
+        `received a delayed message early, and delays it again: ${cause}`,
+      );
     }
     const isWanted = (): boolean => subscription.isOpen && !this.#flowHost.isSuspended();
     const admit = (isHeld: boolean): void => (isHeld && subscription.isOpen ? this.#admit(delivered) : undefined);

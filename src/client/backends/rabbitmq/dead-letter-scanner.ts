@@ -127,7 +127,11 @@ export class DeadLetterScanner {
     const missing = expected - found.messageCount;
     if (missing <= 0 || found.consumerCount > 0 || requeued.length === 0) return;
     const problem = "shrank while it was read. Unless another client did that, a policy is deleting dead letters";
-    warnAbout(layout.describe(layout.dead), `${problem}: exempt quorate.* queues from delivery-limit and message-ttl`);
+    warnAbout(
+      this.#queue.broker.progress.clock,
+      layout.describe(layout.dead),
+      `${problem}: exempt quorate.* queues from delivery-limit and message-ttl`,
+    );
     // A delivery limit takes all letters above some count, and no others. Any other loss may have been intended.
     const [last, next] = [requeued[missing - 1], requeued[missing]];
     if (last === undefined || deliveryCountOf(last) <= (next === undefined ? 0 : deliveryCountOf(next))) return;

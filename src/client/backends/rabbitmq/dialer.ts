@@ -1,8 +1,9 @@
 /** Opens AMQP connections to the hosts of a URL. */
 import { isPromise } from "node:util/types";
 import type * as Amqp from "amqplib";
+import type { Clock } from "../../../environment.ts";
 import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { clientClock, nodeClock } from "../../../shared/node/clock.ts";
 import { loadPeer } from "../../../shared/node/peer-dependency.ts";
 import { grpcSettings } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
@@ -31,6 +32,7 @@ export class Dialer {
   /** The broker's address, for error messages. */
   readonly target: string;
   readonly username: string;
+  readonly clock: Clock = clientClock();
   readonly #hosts: UrlHost[];
   readonly #vhost: string;
   readonly #login: Amqp.Options.Connect;
@@ -94,7 +96,7 @@ export class Dialer {
       opening.catch(() => undefined);
       // amqplib does not export its version. It has used native promises since 0.10.
       if (!isPromise(opening)) throw failedPrecondition("amqplib is older than 0.10: run npm install amqplib@latest");
-      return await ctx.race(opening.then((model) => new Connection(model, socket, address)));
+      return await ctx.race(opening.then((model) => new Connection(model, socket, address, this.clock)));
     } catch (error) {
       socket.abort();
       const silence = `no response within ${Math.round(this.#hostTimeoutMs)} ms (see connectTimeoutMs)`;

@@ -1,7 +1,9 @@
 /** Translates amqplib's errors. */
+
+import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { escapeControls } from "../../../shared/arguments/control-characters.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
 
@@ -37,9 +39,13 @@ export function isMissingQueue(error: unknown): boolean {
 }
 
 /** Warns once per subject and problem. */
-export function warnAbout(subject: string, problem: string, cause?: unknown): void {
+export function warnAbout(clock: Clock, subject: string, problem: string, cause?: unknown): void {
   const text = `${subject} ${problem}`;
-  warnOnce(escapeControls(cause === undefined ? text : `${text}: ${messageOf(cause)}`), "QUORATE_RABBITMQ", text);
+  logOf(clock).warnOnce(
+    escapeControls(cause === undefined ? text : `${text}: ${messageOf(cause)}`),
+    "QUORATE_RABBITMQ",
+    text,
+  );
 }
 
 export function publishRejected(description: string): QuorateError {

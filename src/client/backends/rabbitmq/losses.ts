@@ -50,7 +50,11 @@ export class LossDetector {
       if (isChecking && refusal === null && before !== null && before > 0 && (await count()) === before) {
         const problem =
           "did not grow with a new dead letter, so a max-length or message-ttl policy may be deleting old ones";
-        warnAbout(this.#layout.describe(this.#layout.dead), `${problem}: exempt quorate.* queues from it`);
+        warnAbout(
+          this.#broker.progress.clock,
+          this.#layout.describe(this.#layout.dead),
+          `${problem}: exempt quorate.* queues from it`,
+        );
       }
       return refusal;
     } finally {

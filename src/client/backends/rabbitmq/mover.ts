@@ -106,7 +106,12 @@ export class Mover {
       }
       // Rejecting the original would delete it unless the queue has a dead-letter exchange, which AMQP does not reveal.
       if ((await this.#delay(delivered, { attempts, reason }, RECHECK_MS)) !== null) return refusal;
-      warnAbout(description, "keeps its dead letters, without delivering them, until they can be moved", refusal);
+      warnAbout(
+        this.#context.broker.progress.clock,
+        description,
+        "keeps its dead letters, without delivering them, until they can be moved",
+        refusal,
+      );
       return null;
     });
   }
@@ -151,7 +156,12 @@ export class Mover {
     );
     if (refusal !== null && !hasCode(refusal, "QUEUE_FULL", "INVALID_ARGUMENT")) {
       this.#delaysRefusedAt = nodeClock.now();
-      warnAbout(description, "cannot use delay queues, so retries circulate in it until they are due", refusal);
+      warnAbout(
+        this.#context.broker.progress.clock,
+        description,
+        "cannot use delay queues, so retries circulate in it until they are due",
+        refusal,
+      );
     }
     return refusal === null;
   }

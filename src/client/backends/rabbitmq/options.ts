@@ -74,6 +74,7 @@ export const EXCHANGE_PUBLISH: Spec<RabbitMqPublishOptions> = {
 
 export const RABBITMQ_OPTIONS: Spec<RabbitMqOptions> = {
   signal: BACKEND.signal,
+  logger: BACKEND.logger,
   connectTimeoutMs: BACKEND.connectTimeoutMs,
   tls: GRPC.tls,
   username: is.text,

@@ -257,13 +257,21 @@ export class Topology implements Routes {
 
   #warnDeleted(queue: string): void {
     const remedy = "if an expires policy did that, exempt the queue from it";
-    warnAbout(this.#layout.describe(queue), `was deleted, with any messages in it: ${remedy}`);
+    warnAbout(
+      this.#broker.progress.clock,
+      this.#layout.describe(queue),
+      `was deleted, with any messages in it: ${remedy}`,
+    );
   }
 
   #warnIfDifferent(queue: string, found: Declared): void {
     if (found.is !== "different") return;
     const effect = "it is used as it is, so its own type, TTL and limits apply";
-    warnAbout(this.#layout.describe(queue), `exists with another value of ${found.argument}: ${effect}`);
+    warnAbout(
+      this.#broker.progress.clock,
+      this.#layout.describe(queue),
+      `exists with another value of ${found.argument}: ${effect}`,
+    );
   }
 
   #missing(queue: string): QuorateError {

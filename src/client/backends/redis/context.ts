@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import type { Clock } from "../../../environment.ts";
 import type { RedisConnection } from "./connection/connection.ts";
 import { Channel } from "./notifications.ts";
 import { RenewalBatcher } from "./renewal-batcher.ts";
@@ -9,6 +10,7 @@ import { WaiterGroup } from "./waiter-group.ts";
 export class Context {
   readonly connection: RedisConnection;
   readonly ttlMs: number;
+  readonly clock: Clock;
   /** Delivers grants to this client's waiters. */
   readonly wakeUps: Channel;
   readonly renewals: RenewalBatcher;
@@ -18,7 +20,8 @@ export class Context {
   readonly #clientId = randomBytes(12).toString("base64url");
   #lastId = 0;
 
-  constructor(connection: RedisConnection, ttlMs: number) {
+  constructor(connection: RedisConnection, ttlMs: number, clock: Clock) {
+    this.clock = clock;
     this.connection = connection;
     this.ttlMs = ttlMs;
     this.renewals = new RenewalBatcher(connection);

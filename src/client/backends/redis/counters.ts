@@ -57,7 +57,7 @@ export class Counters {
         const reply = await this.#update(description, ADMIT, key, args, ctx);
         const [result, settings] = typeof reply === "object" && reply?.length === 2 ? reply : [reply];
         const opened = parseSettings(String(settings));
-        if (opened !== null) warnOtherSettings(description, opened, own);
+        if (opened !== null) warnOtherSettings(this.#context.clock, description, opened, own);
         return Number(numberOf(result, description)) || null;
       },
     };

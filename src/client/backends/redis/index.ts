@@ -1,6 +1,6 @@
 /** `quorate/redis`: locks, semaphores, elections, counters and rate limiters on Redis. */
 import { checkOptions } from "../../../shared/arguments/check.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { clientClock } from "../../../shared/node/clock.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
 import type {
   CoordinationClient,
@@ -38,14 +38,15 @@ export interface RedisClient
  */
 export async function connect(target: RedisTarget, options?: RedisOptions): Promise<WithStatus<RedisClient>> {
   options = checkOptions("connect", options, REDIS_OPTIONS);
-  const connection = await openConnection(target, options);
-  const context = new Context(connection, Math.ceil(options.sessionTtlMs ?? DEFAULT_TTL_MS));
+  const clock = clientClock();
+  const connection = await openConnection(target, options, clock);
+  const context = new Context(connection, Math.ceil(options.sessionTtlMs ?? DEFAULT_TTL_MS), clock);
   const locks = new Locks(context);
   const elections = new Elections(context);
   const counters = new Counters(context);
-  return createClient({
+  const backend = {
     capabilities: redisCapabilities(context.ttlMs),
-    progress: new ProgressMonitor(nodeClock, connection.name),
+    progress: new ProgressMonitor(clock, connection.name),
     ping: () => connection.ping(),
     // Each holder and waiter has its own deadline, so any TTL that the option allows works.
     checkTtl: () => {},
@@ -55,5 +56,6 @@ export async function connect(target: RedisTarget, options?: RedisOptions): Prom
     counter: (name) => counters.counter(name),
     rateLimiter: (name, limits) => counters.rateLimiter(name, limits),
     close: () => connection.close(),
-  } satisfies Backend);
+  } satisfies Backend;
+  return createClient(backend, options.logger);
 }

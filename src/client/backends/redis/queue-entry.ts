@@ -1,5 +1,5 @@
 /** Implements the client side of the wait queue in `scripts/queue.ts`. */
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";
@@ -142,7 +142,7 @@ export class QueueEntry implements Claim {
     // The two replies also differ if a failover came between them.
     if (await send([lock])) return true;
     context.splitsLockKeys = true;
-    warnOnce(
+    logOf(context.clock).warnOnce(
       `${context.connection.name} is a proxy that ignores hash tags, so locks do not exclude native clients. Enable hash tags, which is hash_tag: "{}" in twemproxy, while no lock is held.`,
       "QUORATE_REDIS_SETTINGS",
     );

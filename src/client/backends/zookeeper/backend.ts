@@ -1,5 +1,5 @@
 /** Connects to an ensemble, and maps names to the recipes. */
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import type { ProgressMonitor } from "../../connection/progress-monitor.ts";
 import { hasCode, isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import type { Capabilities } from "../../coordination/capabilities.ts";
@@ -131,7 +131,7 @@ export class ZooKeeperBackend implements Backend, Context {
     if (name.startsWith("/")) {
       const message =
         'on ZooKeeper the name "a" is the znode /a, and "/a" is a different name: omit the leading slash to exclude native clients';
-      warnOnce(message, "QUORATE_ZOOKEEPER_NAME");
+      logOf(this.progress.clock).warnOnce(message, "QUORATE_ZOOKEEPER_NAME");
     }
     return pathOf(this.#settings.chroot, name);
   }

@@ -1,7 +1,7 @@
 /** `quorate/zookeeper`: locks, semaphores, elections and counters on ZooKeeper, compatible with Curator or kazoo. */
 import { badValue, checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { clientClock } from "../../../shared/node/clock.ts";
 import { GRPC, grpcSettings, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
@@ -95,11 +95,11 @@ export async function connect(url: string | URL, options?: ZooKeeperOptions): Pr
     dialect: options.dialect ?? parameters.dialect ?? "curator",
     ttlMs: options.sessionTtlMs ?? DEFAULT_TTL_MS,
     ttlOption: options.sessionTtlMs === undefined ? null : "sessionTtlMs",
-    progress: new ProgressMonitor(nodeClock, target),
+    progress: new ProgressMonitor(clientClock(), target),
     connectTimeoutMs: options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
   });
   await connectWithTimeout(target, options, (ctx, note) => backend.open(ctx, note));
-  return createClient(backend);
+  return createClient(backend, options.logger);
 }
 
 function credentialsOf(username: string, password: string): string | null {

@@ -5,7 +5,7 @@
  */
 import { randomInt } from "node:crypto";
 import { assert, type QuorateError } from "../../../errors.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { Backoff } from "../../connection/backoff.ts";
@@ -182,7 +182,7 @@ export class Session {
     const { ttlOption, progress } = this.#settings;
     if (ttlOption !== null && terms.timeOut !== this.ttlMs) {
       const message = `ZooKeeper granted a session timeout of ${terms.timeOut} ms, not ${this.ttlMs}: change ${ttlOption}, or the server's minSessionTimeout or maxSessionTimeout`;
-      warnOnce(message, "QUORATE_ZOOKEEPER_TTL");
+      logOf(progress.clock).warnOnce(message, "QUORATE_ZOOKEEPER_TTL");
     }
     this.#terms = terms;
     const lease = new Lease(nodeClock, SESSION, { ttlMs: terms.timeOut, sentAt }, progress);

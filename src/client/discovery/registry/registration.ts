@@ -2,7 +2,7 @@
 
 import { checkOptions, MISPLACED, nested, pick, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { released } from "./errors.ts";
@@ -164,7 +164,7 @@ export class Registration implements AsyncDisposable {
       if (this.#local.signal.aborted) throw this.#local.signal.reason;
       if (this.registered) registeredAt = clock.now();
       if (clock.now() - registeredAt >= UNREGISTERED_MS) {
-        warnOnce(
+        logOf(this.#local.clock).warnOnce(
           `${label} is not registered, so its change is stored only when the store is reachable again; callers that cannot reach it either keep their last list`,
           "QUORATE_NOT_REGISTERED",
         );

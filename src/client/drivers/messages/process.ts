@@ -1,4 +1,3 @@
-import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import type { BrokerProcessor, MessageProcessorOptions } from "../../work/interfaces.ts";
 import { type Handled, Processor, type Source } from "../../work/queue/processor.ts";
@@ -11,6 +10,6 @@ export function startProcessor<Message extends Handled>(
   options: MessageProcessorOptions & { readonly attempts: number },
   start: Omit<WorkerStart, "consumer" | "replace">,
 ): BrokerProcessor {
-  const processor = new Processor({ clock: nodeClock, random: nodeRandom() }, consumer, handle, options);
+  const processor = new Processor({ clock: start.clock, random: nodeRandom() }, consumer, handle, options);
   return trackWorker(processor, { ...start, consumer, replace: options.replace });
 }

@@ -56,7 +56,7 @@ export class FakeWorld extends MemoryWorld {
   connect(options: FakeOptions = {}): FakeClient {
     const { store, process } = this.client();
     const backend = new FakeBackend(this, store.clock, options);
-    return { q: createClient(backend, store.clock, store.random), backend, process };
+    return { q: createClient(backend, undefined, store.clock, store.random), backend, process };
   }
 
   holder(name: string): Entry | null {

@@ -7,7 +7,7 @@
  * attaches the chunks if their saga was ended by a process that crashed or is of an earlier release. Chunks that no record
  * refers to, because their writer crashed, expire with the others.
  */
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import type { ByteString, KeyValue, RangeRequest, RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { messageOf } from "../../context/error-message.ts";
@@ -133,7 +133,11 @@ export class LeftChunks {
           this.#ids.add(id);
           if (!hasCode(error, "PERMISSION_DENIED")) continue;
           const message = `the large outputs of finished sagas under ${this.#keys.of(id).chunks} cannot expire: ${messageOf(error)}`;
-          warnOnce(`${message}; grant this user the saga type's whole prefix`, "QUORATE_SAGA_CHUNKS", this.#keys.live);
+          logOf(store.clock).warnOnce(
+            `${message}; grant this user the saga type's whole prefix`,
+            "QUORATE_SAGA_CHUNKS",
+            this.#keys.live,
+          );
         }
         ctx.throwIfDone();
       }

@@ -1,6 +1,6 @@
 /** Lets `q.close()` record the outcomes of its running steps before it ends the session that those writes need. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { REVOKE_TIMEOUT_MS, type SessionSource } from "../../session/session.ts";
@@ -46,7 +46,7 @@ export async function shutDownSagas(sessions: SessionSource, options: CallOption
     if (timeoutMs !== undefined || writes() === before) break;
   }
   if (open.every(({ running }) => running.length === 0)) return;
-  warnOnce(
+  logOf(sessions.store.clock).warnOnce(
     "q.close: the outcomes of running saga steps were not recorded in time; another process resumes the sagas, and counts those attempts as crashed",
     "QUORATE_NOT_HANDED_BACK",
   );

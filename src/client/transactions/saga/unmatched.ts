@@ -8,7 +8,7 @@
  *                                            └─ none runs ──▶ an operator skips each step
  */
 
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
@@ -123,7 +123,7 @@ export class UnmatchedSagas {
 
   warn(shape: string, running: readonly string[]): void {
     const { type, live } = this.#keys;
-    warnOnce(
+    logOf(this.#store.clock).warnOnce(
       `sagas are stuck because ${describeMismatch(type, shape, running)}; ${describeRestore(shape)}, or cancel them; "quorate saga list --state stuck" lists them`,
       "QUORATE_SAGA_UNMATCHED",
       `${live} ${shape}`,

@@ -223,7 +223,7 @@ export class Consumer<T> implements AsyncDisposable {
         // A request of the fetcher may be too large because of one message, which must not stop the others.
         if (isFatal(error) || (!isFetching && hasCode(error, "REQUEST_TOO_LARGE"))) failure = { error };
         else {
-          warnIfLasting(description, "fetch messages", error);
+          warnIfLasting(sessions.store.clock, description, "fetch messages", error);
           await ctx.sleep(backoff.next()).catch(() => undefined);
         }
       }

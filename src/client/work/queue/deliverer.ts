@@ -117,7 +117,7 @@ export class Deliverer<T> {
     } catch (error) {
       await claim.drop([layout.wake(message.stored.envelope.l)]);
       if (isFatal(error)) onFatalError(error);
-      else warnIfLasting(queue.description, "deliver or dead-letter a message", error);
+      else warnIfLasting(queue.sessions.store.clock, queue.description, "deliver or dead-letter a message", error);
     }
   }
 

@@ -127,7 +127,9 @@ export class Delivery<T = unknown> {
     if (visibilityMs === Number.POSITIVE_INFINITY) return;
     this.#state.expireIn(store.clock, visibilityMs, () => {
       const requeued = this.#parts.count.hasStarted ? this.#expire() : this.unused();
-      requeued.catch((error: unknown) => warnIfLasting(this.#parts.source, "release an expired message", error));
+      requeued.catch((error: unknown) =>
+        warnIfLasting(this.#parts.store.clock, this.#parts.source, "release an expired message", error),
+      );
     });
   }
 
@@ -320,7 +322,7 @@ export class Delivery<T = unknown> {
         this.#fence = revision;
         this.#condition = comparison(layout.attempts(message.messageId), { modRevision: revision });
       },
-      (error: unknown) => warnIfLasting(this.#parts.source, "start an attempt", error),
+      (error: unknown) => warnIfLasting(this.#parts.store.clock, this.#parts.source, "start an attempt", error),
     );
     await this.#starting;
     this.#starting = null;

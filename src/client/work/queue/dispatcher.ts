@@ -7,7 +7,7 @@
  * The last attempt at a message that may have crashed a consumer is delayed, as `last-attempts.ts` describes.
  */
 
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { comparison } from "../../kv/requests.ts";
 import { warnIfLasting } from "../retried-errors.ts";
@@ -91,7 +91,7 @@ export class Dispatcher {
       park: () => {
         isParked = window.tryPark();
         if (isParked) return;
-        warnOnce(
+        logOf(queue.sessions.store.clock).warnOnce(
           `${queue.description}: more than ${MAX_PARKED_GROUPS} keys wait for a retry or snooze in one consumer, so ` +
             "each further one delays other messages; add consumers, or shorten the delays",
           "QUORATE_WORKER_STALLED",
@@ -109,7 +109,9 @@ export class Dispatcher {
     };
     runGroup(queue.sessions.store, queue.layout, group, consumer)
       // The claim is lost or released, so another consumer takes the group. Its deliveries report the loss.
-      .catch((error: unknown) => warnIfLasting(queue.description, "deliver a message group", error))
+      .catch((error: unknown) =>
+        warnIfLasting(queue.sessions.store.clock, queue.description, "deliver a message group", error),
+      )
       .finally(() => (isParked ? window.removeParked() : window.release()));
   }
 

@@ -190,7 +190,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     const { attempt } = message;
     const [reason, willRetry] = [reasonOf(error), attempt < attempts && !isNonRetryableError(error)];
     if (willRetry) {
-      const backoffMs = handlerRetryDelayMs(retry, attempt, error, this.#host.random);
+      const backoffMs = handlerRetryDelayMs(retry, attempt, error, this.#host);
       await this.#redeliver(message, backoffMs, (delayMs) => message.retry({ delayMs }));
     } else await message.reject(reason);
     this.#consumer.failures?.emit({ id: message.messageId ?? message.offset ?? "", attempt, reason, error, willRetry });
@@ -202,7 +202,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       await settle(delayMs);
     } catch (refusal) {
       if (!hasCode(refusal, "INVALID_ARGUMENT") || !message.held) throw refusal;
-      warnBadDelay(refusal, "a processor");
+      warnBadDelay(this.#host.clock, refusal, "a processor");
       await settle(retryDelayMs({}, message.attempt, this.#host.random));
     }
   }

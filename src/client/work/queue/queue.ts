@@ -342,7 +342,14 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const traced = tracedHandler(this.#destination, handle);
     const processor = new Processor(this.#sessions.store, consumer, traced, { ...options, attempts: this.#attempts });
     const [client, source] = [this.#sessions.store, this.#description];
-    return trackWorker(processor, { client, source, handler: handle, consumer, replace: options.replace });
+    return trackWorker(processor, {
+      client,
+      clock: client.clock,
+      source,
+      handler: handle,
+      consumer,
+      replace: options.replace,
+    });
   }
 
   /**

@@ -17,7 +17,7 @@
 
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -272,7 +272,7 @@ export class Schedules {
       // fire.
       if (!hasCode(error, "MALFORMED", "INVALID_ARGUMENT")) throw error;
       const problem = `this scheduler ignores the schedule at ${JSON.stringify(key)} until it is put again`;
-      warnOnce(`${problem}: ${reasonOf(error)}`, "QUORATE_SCHEDULE_SUSPENDED");
+      logOf(this.#sessions.store.clock).warnOnce(`${problem}: ${reasonOf(error)}`, "QUORATE_SCHEDULE_SUSPENDED");
     }
   }
 
@@ -317,7 +317,7 @@ export class Schedules {
       // replaced, so that it does not block the others.
       if (isRefusal(error) && !isPermanentError(error)) {
         const message = `schedule ${JSON.stringify(name)} is suspended until it is put again: ${reasonOf(error)}`;
-        return warnOnce(message, "QUORATE_SCHEDULE_SUSPENDED");
+        return logOf(this.#sessions.store.clock).warnOnce(message, "QUORATE_SCHEDULE_SUSPENDED");
       }
       if (!cache.has(kv.key)) cache.set(kv.key, schedule);
       throw error;

@@ -1,6 +1,6 @@
 /** Warns when `overlap: "skip"` drops a schedule's runs because of a task that may never finish. */
 import type { Clock } from "../../../environment.ts";
-import { warn, warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import type { TaskType } from "../tasks/tasks.ts";
 import { nextTime, type When } from "./calendar.ts";
 import type { UnfinishedRun } from "./overlap.ts";
@@ -38,10 +38,14 @@ export class StalledRuns {
     const cause = await causeOf(type).catch(() => null);
     if (cause !== null) {
       check.dueAt = Number.POSITIVE_INFINITY;
-      warn(`${problem}, and ${cause}, or ${cancel}`, CODE);
+      logOf(this.#clock).warn(`${problem}, and ${cause}, or ${cancel}`, CODE);
     } else if (wall - run.dueAt >= LONG_MS && hasManyRuns(when, run.dueAt, wall)) {
       const minutes = Math.floor((wall - run.dueAt) / 60_000);
-      warnOnce(`${problem} after ${minutes} minutes: check its status(), or ${cancel}`, CODE, `${CODE} ${name}`);
+      logOf(this.#clock).warnOnce(
+        `${problem} after ${minutes} minutes: check its status(), or ${cancel}`,
+        CODE,
+        `${CODE} ${name}`,
+      );
     }
   }
 }

@@ -228,7 +228,7 @@ export class TaskType<In, Out, Parsed = In> {
       options,
     );
     const [client, source] = [this.#typeContext.store, describeNamed("task type", this.name)];
-    return trackWorker(worker, { client, source, handler, consumer, replace: options.replace });
+    return trackWorker(worker, { client, clock: client.clock, source, handler, consumer, replace: options.replace });
   }
 
   /** Stops all workers from claiming tasks of this type until `resume()`. Running tasks and submissions continue. */

@@ -1,5 +1,7 @@
 /** Reports a partition that is not read further, because an unfinished message has made its consumer reach a limit. */
-import { warn } from "../../../shared/arguments/warning.ts";
+
+import type { Clock } from "../../../environment.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 
 /** The oldest unfinished message of a partition. */
 export interface Blocker {
@@ -22,11 +24,12 @@ export class BlockedPartition {
   }
 
   /** @param limit describes the limit that was reached */
-  report(now: number, { key, offset }: Blocker, limit: string): void {
+  report(clock: Clock, { key, offset }: Blocker, limit: string): void {
+    const now = clock.now();
     const subject = key === undefined ? `message ${offset}` : `key ${JSON.stringify(key.slice(0, MAX_KEY_LENGTH))}`;
     if (subject === this.#subject || now - this.#warnedAt < MIN_INTERVAL_MS) return;
     [this.#subject, this.#warnedAt] = [subject, now];
-    warn(
+    logOf(clock).warn(
       `${this.#description} is blocked by the unfinished ${subject}: ${limit}, so later messages of all keys wait. ` +
         "Acknowledge or reject the message, shorten its retry or snooze delay, or move work that waits long to a queue",
       "QUORATE_PARTITION_BLOCKED",

@@ -78,9 +78,9 @@ export class PartitionReader {
     }
     const isFull = window.size >= FULL;
     const isTooFarAhead = window.markerCount >= MAX_OUT_OF_ORDER;
-    if (isTooFarAhead) this.#report(now, `${MAX_OUT_OF_ORDER} later messages have been acknowledged`);
+    if (isTooFarAhead) this.#report(`${MAX_OUT_OF_ORDER} later messages have been acknowledged`);
     else if (isFull && hasCapacity && window.parked.isFull)
-      this.#report(now, `${window.parked.size} keys or messages are waiting for a retry`);
+      this.#report(`${window.parked.size} keys or messages are waiting for a retry`);
     if (isFull && (!hasCapacity || window.size > MAX_WINDOW - PAGE)) return undefined;
 
     let keys = window.resumable(now);
@@ -182,10 +182,14 @@ export class PartitionReader {
     };
   }
 
-  #report(now: number, limit: string): void {
+  #report(limit: string): void {
     const oldest = this.#window.oldest();
     if (oldest === undefined) return;
     const { key, offset } = parseOrderKey(oldest.orderKey);
-    this.#blocked.report(now, { key, offset: offset && formatOffset(this.#parts.partition, offset) }, limit);
+    this.#blocked.report(
+      this.#parts.store.clock,
+      { key, offset: offset && formatOffset(this.#parts.partition, offset) },
+      limit,
+    );
   }
 }

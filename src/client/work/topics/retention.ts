@@ -10,7 +10,7 @@
  * No leader is needed. The transaction checks the state on which it is based, so concurrent trims are safe.
  */
 
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { type ByteString, type Compare, type KeyValue, type RequestOp, SortOrder } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
@@ -233,7 +233,7 @@ export class Trimmer {
     const group = this.#layout.group(this.#layout.groupOfPosition(partition, slowest.key));
     const { members } = await readNamed(this.#store, { members: getPrefixOp(group.members, { countOnly: true }) }, ctx);
     if (members.count > 0) return;
-    warnOnce(
+    logOf(this.#store.clock).warnOnce(
       `${this.#description} exceeds retainBytes because group ${JSON.stringify(textOfPart(group.encodedName))} has ` +
         "unprocessed messages and no members: start a member, drop() the group, or set retainUndone: false",
       "QUORATE_RETENTION_BLOCKED",

@@ -232,7 +232,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
         // The keys of a group with too long a name never fit.
         if (isFatal(error) || hasCode(error, "REQUEST_TOO_LARGE")) this.#buffer.fail(error);
         else {
-          warnIfLasting(this.#parts.description, "join the group or claim its partitions", error);
+          warnIfLasting(this.#clock, this.#parts.description, "join the group or claim its partitions", error);
           await ctx.sleep(backoff.next()).catch(() => undefined);
         }
       }
@@ -317,7 +317,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
       starts: this.#starts,
       maxAttempts: this.#parts.attempts,
       onChange: () => this.#wake(),
-      onError: (error) => warnIfLasting(description, "read a partition or record its progress", error),
+      onError: (error) => warnIfLasting(this.#clock, description, "read a partition or record its progress", error),
       onEnd: () => {
         if (this.#runs.get(partition) === run) this.#runs.delete(partition);
         this.#isStale = true;
@@ -385,7 +385,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
       entry.attempts -= 1;
       if (run.claim.held) run.requeue(entry, REDELIVERY_DELAY_MS);
       settled();
-      if (!isFatal(error)) return warnIfLasting(this.#parts.description, "deliver or dead-letter a message", error);
+      if (!isFatal(error))
+        return warnIfLasting(this.#clock, this.#parts.description, "deliver or dead-letter a message", error);
       this.#wake();
       this.#buffer.fail(error);
     }

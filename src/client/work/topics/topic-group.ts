@@ -124,7 +124,14 @@ export class TopicGroup<T> {
       attempts: this.#attempts,
     });
     const [client, source] = [this.#parts.sessions.store, this.#parts.description];
-    return trackWorker(processor, { client, source, handler: handle, consumer, replace: options.replace });
+    return trackWorker(processor, {
+      client,
+      clock: client.clock,
+      source,
+      handler: handle,
+      consumer,
+      replace: options.replace,
+    });
   }
 
   /**

@@ -225,7 +225,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     const { clock } = this.#writers.store;
     if (!this.#retentionState.trimmer.isNeeded || clock.now() - this.#retentionState.startedAt < this.#trimMs) return;
     this.trim({ timeoutMs: Number.POSITIVE_INFINITY }).catch((error: unknown) =>
-      warnIfLasting(this.#description, "apply retention", error),
+      warnIfLasting(clock, this.#description, "apply retention", error),
     );
   }
 }

@@ -16,7 +16,8 @@ import type { MessagePort, Worker } from "node:worker_threads";
 import { storeErrors } from "../../../client/connection/errors.ts";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { loggerOf } from "../../../shared/arguments/log-entry.ts";
+import { emitOnce, logSafely } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { nullLogger } from "../../../shared/node/logger.ts";
@@ -36,7 +37,7 @@ const HEAP_REMEDY =
  */
 const WARNING_LOGGER: Logger = {
   ...nullLogger,
-  error: (_fields, message) => warnOnce(message, "QUORATE_MEMBER_ERROR"),
+  error: (_fields, message) => emitOnce(message, "QUORATE_MEMBER_ERROR"),
 };
 
 export class MemberThread {
@@ -91,7 +92,7 @@ export class MemberThread {
     };
     this.dataDir = options.dataDir;
     this.calls = port1;
-    this.#logger = logger ?? WARNING_LOGGER;
+    this.#logger = logger === undefined ? WARNING_LOGGER : loggerOf((...entry) => logSafely(logger, ...entry));
     this.#worker = launch(script, config);
     this.#worker.on("message", (message: FromThread) => this.#handleMessage(message));
     // Emitted for an uncaught error in the thread, for example if the script could not be loaded or the heap ran out.

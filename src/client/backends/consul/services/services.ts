@@ -2,6 +2,8 @@
  * Implements `q.services` on Consul. `agent-publisher.ts` writes instances in the format of `definition.ts`, and
  * `catalog.ts` reads them.
  */
+
+import type { Environment } from "../../../../environment.ts";
 import { checkOptions, invalidArgument } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
@@ -40,12 +42,13 @@ export class ConsulServices implements ServiceDiscovery {
   readonly catalog: Catalog;
   readonly #api: ConsulApi;
   readonly #settings: ServicesSettings;
-  readonly #environment = { clock: nodeClock, random: nodeRandom() };
+  readonly #environment: Pick<Environment, "clock" | "random">;
   readonly #publishers = new Set<AgentPublisher>();
   #isClosed = false;
 
   constructor(api: ConsulApi, settings: ServicesSettings) {
     this.#api = api;
+    this.#environment = { clock: api.progress.clock, random: nodeRandom() };
     this.#settings = settings;
     this.catalog = new Catalog(api);
   }

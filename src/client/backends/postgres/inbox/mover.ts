@@ -5,7 +5,7 @@
  * therefore takes effect exactly once, whichever client crashes or loses a response. Clients poll, because a `NOTIFY`
  * would serialize the commits of users' transactions.
  */
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { CallOptions, TaskInbox } from "../../../connection/store.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { type EndSignal, hasCode, OperationContext } from "../../../context/operation-context.ts";
@@ -142,7 +142,10 @@ export class Mover implements TaskInbox {
       } catch (error) {
         // The store reports outages.
         if (!running.isDone && !isTransient(error))
-          warnOnce(`moving rows from the inbox failed, and is retried: ${messageOf(error)}`, "QUORATE_POSTGRES");
+          logOf(this.#context.store.clock).warnOnce(
+            `moving rows from the inbox failed, and is retried: ${messageOf(error)}`,
+            "QUORATE_POSTGRES",
+          );
         await running.sleep(IDLE_POLL_MS, { background: true }).catch(() => undefined);
       }
       const pollMs = this.#hasConsumer ? this.#context.pollMs : IDLE_POLL_MS;
@@ -293,7 +296,7 @@ export class Mover implements TaskInbox {
   #warn({ kind, name }: Destination, id: string, cause: string, problem: string): void {
     const { table } = this.#context;
     const destination = `the ${kind === "task" ? "task type" : kind} ${JSON.stringify(name)}`;
-    warnOnce(
+    logOf(this.#context.store.clock).warnOnce(
       `row ${id} of ${table.name}, for ${destination}, is kept but not enqueued: ${problem}`,
       "QUORATE_INBOX",
       `${table.name} ${destination} ${cause}`,

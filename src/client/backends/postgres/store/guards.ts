@@ -1,6 +1,6 @@
 /** The store's side of guarded transactions: it waits for them, and ends those that delay a takeover for too long. */
 import type { Clock, Random } from "../../../../environment.ts";
-import { warn } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import { BlockedError } from "../../../connection/errors.ts";
@@ -115,7 +115,10 @@ export class Guards {
     if (slow.length > 0) {
       const problem = `an open SQL transaction guards ${describe(slow)}, and delays its release or takeover`;
       const remedy = "commit before you release a lock, or return or wait in a handler";
-      warn(`${problem}; it is ended after ${this.timeoutMs} ms (guardTimeoutMs): ${remedy}`, "QUORATE_GUARD_WAIT");
+      logOf(this.#clock).warn(
+        `${problem}; it is ended after ${this.timeoutMs} ms (guardTimeoutMs): ${remedy}`,
+        "QUORATE_GUARD_WAIT",
+      );
     }
     if (stalled.length > 0) await this.#end(stalled, ctx);
     return stalled.length > 0;
@@ -132,14 +135,17 @@ export class Guards {
     while (body.hasMore) {
       const [pid, isEnded] = [body.int(), body.int() === 1];
       if (isEnded) {
-        warn(`the SQL transaction of backend ${pid} ${problem}, and was terminated`, "QUORATE_GUARD_TIMEOUT");
+        logOf(this.#clock).warn(
+          `the SQL transaction of backend ${pid} ${problem}, and was terminated`,
+          "QUORATE_GUARD_TIMEOUT",
+        );
       } else if (!this.#reported.has(pid)) {
         this.#reported.add(pid);
         const message =
           pid === 0
             ? `a prepared transaction ${problem}: find it in pg_prepared_xacts, and commit it or roll it back`
             : `the SQL transaction of backend ${pid} ${problem}, and the role ${JSON.stringify(this.role)} may not terminate it: run pg_terminate_backend(${pid}), or grant that role pg_signal_backend`;
-        warn(message, "QUORATE_GUARD_TIMEOUT");
+        logOf(this.#clock).warn(message, "QUORATE_GUARD_TIMEOUT");
       }
     }
   }

@@ -1,6 +1,6 @@
 /** Expires leases and compacts the log. Every active client does both, so no daemon is needed. */
 import type { Clock, Random } from "../../../../environment.ts";
-import { warn, warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { type EndSignal, OperationContext } from "../../../context/operation-context.ts";
 import { isTransient } from "../../../drivers/policy/failure-policy.ts";
@@ -108,7 +108,10 @@ export class Maintenance {
     const { body } = await this.#store.database.call(END_STALLED, [stalledMs], ctx);
     while (body.hasMore) {
       const problem = `backend ${body.int()} held back VACUUM, because its client had not read its data after ${stalledMs} ms`;
-      warn(`${problem}, and was terminated: look for a paused process or a slow network`, "QUORATE_POSTGRES");
+      logOf(this.#store.clock).warn(
+        `${problem}, and was terminated: look for a paused process or a slow network`,
+        "QUORATE_POSTGRES",
+      );
     }
   }
 
@@ -138,7 +141,7 @@ export class Maintenance {
       } catch (error) {
         // The store reports outages.
         if (running.isDone || isTransient(error)) continue;
-        warnOnce(`${label} failed, and is retried: ${messageOf(error)}`, "QUORATE_POSTGRES");
+        logOf(this.#store.clock).warnOnce(`${label} failed, and is retried: ${messageOf(error)}`, "QUORATE_POSTGRES");
       }
     }
   }

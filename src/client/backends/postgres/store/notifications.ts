@@ -1,6 +1,6 @@
 /** Listens for the announcements of writes. They are only hints: without them, watches poll the log. */
 import type { Clock, Scheduled } from "../../../../environment.ts";
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import type { Database } from "../connection/database.ts";
@@ -119,7 +119,10 @@ export class Notifications {
       // The calls and the polls report an outage of the server itself.
       if (this.#hasOwnUrl && ++this.#failures === MAX_FAILURES) {
         const { message } = classify(error, this.#dialler.name);
-        warnOnce(`listenUrl does not work, so watches poll every ${this.#pollMs} ms: ${message}`, "QUORATE_POSTGRES");
+        logOf(this.#clock).warnOnce(
+          `listenUrl does not work, so watches poll every ${this.#pollMs} ms: ${message}`,
+          "QUORATE_POSTGRES",
+        );
       }
       this.#reconnect();
     }

@@ -3,7 +3,7 @@
  * Writes trigger the check, so an idle client sends nothing.
  */
 import type { Clock } from "../../../../environment.ts";
-import { warn, warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import type { Database, Statement } from "../connection/database.ts";
@@ -38,7 +38,7 @@ export class OldSnapshots {
     this.#check().catch((error: unknown) => {
       // The store reports outages.
       if (hasCode(error, "UNAVAILABLE", "TIMEOUT", "CLOSED")) return;
-      warnOnce(`the check for old snapshots failed: ${messageOf(error)}`, CODE);
+      logOf(this.#clock).warnOnce(`the check for old snapshots failed: ${messageOf(error)}`, CODE);
     });
   }
 
@@ -50,6 +50,6 @@ export class OldSnapshots {
     if (!body.hasMore) return;
     this.#notBefore = this.#clock.now() + WARNING_INTERVAL_MS;
     const effect = `PostgreSQL cannot vacuum the schema ${this.#database.schema.id}, so queues and tasks get slower`;
-    warn(`${effect}: an old snapshot is held by ${body.rest().toString()}`, CODE);
+    logOf(this.#clock).warn(`${effect}: an old snapshot is held by ${body.rest().toString()}`, CODE);
   }
 }

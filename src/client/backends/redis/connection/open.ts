@@ -1,4 +1,6 @@
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import type { Clock } from "../../../../environment.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
+import { clientClock } from "../../../../shared/node/clock.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { connectWithTimeout } from "../../../drivers/connect.ts";
 import { isTransient } from "../../../drivers/policy/failure-policy.ts";
@@ -15,13 +17,17 @@ import { LinkPool } from "./topology.ts";
 const RETRY_MS = 100;
 
 /** Connects within the connect timeout, checks that scripts can run, and warns about unsafe server settings. */
-export async function openConnection(target: RedisTarget, options: RedisOptions = {}): Promise<RedisConnection> {
+export async function openConnection(
+  target: RedisTarget,
+  options: RedisOptions = {},
+  clock: Clock = clientClock(),
+): Promise<RedisConnection> {
   const isClient = typeof target === "object" && target !== null && !(target instanceof URL);
   const source = isClient ? clientSource(target, options) : await urlSource(target, options);
   return connectWithTimeout(source.name, options, async (ctx, note) => {
     for (;;) {
       try {
-        return await attempt(source, options, ctx);
+        return await attempt(clock, source, options, ctx);
       } catch (error) {
         if (!isNotReady(error)) throw error;
         note(error);
@@ -31,7 +37,12 @@ export async function openConnection(target: RedisTarget, options: RedisOptions 
   });
 }
 
-async function attempt(source: Source, options: RedisOptions, ctx: OperationContext): Promise<RedisConnection> {
+async function attempt(
+  clock: Clock,
+  source: Source,
+  options: RedisOptions,
+  ctx: OperationContext,
+): Promise<RedisConnection> {
   const opened: { close(): void }[] = [];
   const closeAll = (): void => {
     for (const resource of opened) resource.close();
@@ -55,7 +66,7 @@ async function attempt(source: Source, options: RedisOptions, ctx: OperationCont
     });
     const unsafe = options.checkSettings === false ? [] : await unsafeSettings(link, source.keyPrefix);
     if (unsafe.length > 0) {
-      warnOnce(
+      logOf(clock).warnOnce(
         `${link().server} can lose a held lock: ${unsafe.join("; ")}. To accept this, pass checkSettings: false.`,
         "QUORATE_REDIS_SETTINGS",
       );

@@ -49,7 +49,12 @@ export async function cancelTask(typeContext: TaskTypeContext, id: string, ctx: 
   if (missing > 0) throw taskUnknown(id);
   if (isClaimed && changed > 0) {
     completeWhenReleased(typeContext, id).catch((error: unknown) =>
-      warnIfLasting(describeNamed("task type", typeContext.type), "complete a cancellation", error),
+      warnIfLasting(
+        typeContext.store.clock,
+        describeNamed("task type", typeContext.type),
+        "complete a cancellation",
+        error,
+      ),
     );
   }
   return changed > 0;

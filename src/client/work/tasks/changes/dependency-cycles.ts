@@ -1,7 +1,7 @@
 /** Finds tasks that would wait for themselves, which can happen when an ID is reused or a debounced task is replaced. */
 
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
@@ -68,7 +68,7 @@ export async function warnAboutCycle(typeContext: TaskTypeContext, id: string, o
   // The task is stored, so a failed check must not fail the submission.
   const search = dependsOn(typeContext, options.after ?? [], id, ctx, MAX_READS_PER_SUBMISSION);
   if (!(await search.catch(() => false))) return;
-  warnOnce(
+  logOf(typeContext.store.clock).warnOnce(
     `task ${JSON.stringify(id)} of type ${JSON.stringify(type)} depends on a task that waits for this ID, so they may never start; cancel it and submit it with another id`,
     "QUORATE_DEPENDENCY_CYCLE",
   );

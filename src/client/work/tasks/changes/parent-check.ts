@@ -1,5 +1,5 @@
 /** Finds out whether the parent of a failed child would still use the result of a retry. */
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
 import { keysOf } from "../state/child-outcome.ts";
@@ -23,7 +23,7 @@ export async function checkParent(
   return () => {
     if (reason === null) return;
     const subject = `task ${JSON.stringify(typeContext.type)}: a child was retried, but its parent ${reason}`;
-    warnOnce(
+    logOf(typeContext.store.clock).warnOnce(
       `${subject}, so the result of ${id} may go unused by the task ${parent.id} of type ${JSON.stringify(parent.type)}; if the parent fails or has failed, retry() the parent, which also retries its failed children; otherwise cancel() the child unless you want its side effects`,
       "QUORATE_PARENT_MOVED_ON",
       subject,

@@ -35,7 +35,7 @@ export function callChild(
   const start = async (step: Step, call: Call): Promise<void> => {
     const { heldKey, typeContext } = runner.parts;
     if (heldKey !== undefined && options?.key === heldKey && type.typeContext.type === typeContext.type)
-      warnChildNeedsSlot(typeContext.type, name);
+      warnChildNeedsSlot(typeContext, name);
     const starting = startChild(runner.parts, step, { type, input, options: options ?? {} });
     runner.submissions.add(starting);
     try {

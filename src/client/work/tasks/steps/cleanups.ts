@@ -40,7 +40,7 @@ export class Cleanups {
   async run(handler: () => unknown, onReplayed: () => Error): Promise<void> {
     const runner = this.#runner;
     const { log, typeContext, delivery } = runner.parts;
-    const warn = (reason: string): void => warnCleanupFailed(typeContext.type, delivery.value.id, reason);
+    const warn = (reason: string): void => warnCleanupFailed(typeContext, delivery.value.id, reason);
     const { count, startedAfter = log.loaded.at(-1)?.started ?? 0 } = decodeCleanups(log.data.get(PATHS.cleanups));
     await log.put(new Map([[PATHS.cleanups, encodeCleanups({ count, startedAfter })]]));
     runner.replay.ignore(({ started }) => started > startedAfter);

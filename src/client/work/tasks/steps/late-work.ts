@@ -7,7 +7,7 @@
  * calls then stays on its worker for that long, which lets the work finish.
  */
 
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { putOp } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { warnIfLasting } from "../../retried-errors.ts";
@@ -45,7 +45,7 @@ export function watchSuspension(run: StepRunnerParts, { calls, isCertain, timeou
     isReported = true;
     // The handler has reacted to its signal. That may have interrupted work, or only ended a listener.
     if (isAborting && (isCertain || usedDelayMs > 0)) return;
-    warnOnce(
+    logOf(clock).warnOnce(
       `task ${JSON.stringify(type)}: its handler continued after the task was suspended, so it runs again and repeats that work; put all work that overlaps a wait into task.step(), and race waits with task.race()`,
       "QUORATE_WORK_OUTSIDE_STEP",
     );
@@ -55,7 +55,7 @@ export function watchSuspension(run: StepRunnerParts, { calls, isCertain, timeou
       : Math.min(MAX_DELAY_MS, Math.max(MIN_DELAY_MS, 2 * workMs));
     if (delayMs <= usedDelayMs) return;
     resume(run, calls, Math.ceil(delayMs)).catch((error: unknown) =>
-      warnIfLasting(`task type ${JSON.stringify(type)}`, "resume a task that was suspended too early", error),
+      warnIfLasting(clock, `task type ${JSON.stringify(type)}`, "resume a task that was suspended too early", error),
     );
   };
 }

@@ -33,7 +33,7 @@ export interface ParsedInput {
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export async function parseOnce(
-  { codec, type }: TaskTypeContext,
+  typeContext: TaskTypeContext,
   schema: StandardSchema,
   {
     input,
@@ -41,6 +41,7 @@ export async function parseOnce(
     marker,
   }: { readonly input: unknown; readonly inputOf: () => unknown; readonly marker: ByteString | undefined },
 ): Promise<ParsedInput> {
+  const { codec } = typeContext;
   const description = "the output of the schema";
   const parsing = parseInput(schema, input, "the input");
   if (marker !== undefined) {
@@ -57,7 +58,7 @@ export async function parseOnce(
       checkSize(encoded.length, description);
       return encoded;
     } catch (error) {
-      return void warnInputNotStored(type, reasonOf(error));
+      return void warnInputNotStored(typeContext, reasonOf(error));
     }
   };
   return { value, markerOf };

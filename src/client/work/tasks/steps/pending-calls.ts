@@ -36,7 +36,7 @@ export class PendingCalls {
   addUnstarted(promise: StepPromise<unknown>): void {
     const reasonOf = this.#reasonOf;
     if (reasonOf === null) this.add(promise);
-    else if (++this.#lateCalls > MAX_STEPS) warnEndlessHandler(this.#typeContext.type);
+    else if (++this.#lateCalls > MAX_STEPS) warnEndlessHandler(this.#typeContext);
     else this.#typeContext.store.clock.soon(() => this.#reject(promise, reasonOf));
   }
 

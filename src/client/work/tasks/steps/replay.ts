@@ -70,7 +70,7 @@ export class Replay {
     this.#hasMovedOn = true;
     this.#lastReplayed = null;
     const skipped = this.skippedAfter(0);
-    if (skipped !== undefined) warnChangedPath(this.#parts.typeContext.type, this.#parts.delivery.value.id, skipped);
+    if (skipped !== undefined) warnChangedPath(this.#parts.typeContext, this.#parts.delivery.value.id, skipped);
   }
 
   /** Returns the first stored step after this position that the handler has not called. */

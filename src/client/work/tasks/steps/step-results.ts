@@ -171,15 +171,14 @@ export class StepResults {
   recordReturn(): void {
     const { log, typeContext } = this.#parts;
     const warn = ({ name, error }: Step): void =>
-      warnUnawaitedFailure(typeContext.type, `the step ${JSON.stringify(name)}`, error?.message ?? "");
+      warnUnawaitedFailure(typeContext, `the step ${JSON.stringify(name)}`, error?.message ?? "");
     for (const [step, { call }] of this.#unstored) {
       log.annotate(step);
       if (!call.promise.wasAwaited) warn(step);
     }
     for (const [step, { promise }] of this.#finalFailures) if (!promise.wasAwaited) warn(step);
     const refusal = this.#firstRefusal;
-    if (refusal?.promise.wasAwaited === false)
-      warnUnawaitedFailure(typeContext.type, "a step", reasonOf(refusal.error));
+    if (refusal?.promise.wasAwaited === false) warnUnawaitedFailure(typeContext, "a step", reasonOf(refusal.error));
   }
 
   get #now(): number {

@@ -57,7 +57,7 @@ export async function runAttempts(
       return await scheduler.admit(() => runner.isClosed || results.failFinally(step, call, thrown));
     }
     if (runner.isClosed) return;
-    dueAt = clock.wallClock() + handlerRetryDelayMs(retry ?? {}, failures, thrown, random);
+    dueAt = clock.wallClock() + handlerRetryDelayMs(retry ?? {}, failures, thrown, { clock, random });
     const { name, message } = toTaskError(thrown);
     const error = {
       name,

@@ -165,10 +165,10 @@ export class StepRunner {
   /** Adds the failures to the archive of a task that `thrown` has failed. */
   recordFailure(thrown: unknown, couldBeRetried: boolean): void {
     const failed = this.results.storedFailure(thrown);
-    const { type } = this.parts.typeContext;
+    const { typeContext } = this.parts;
     if (failed?.kind === "step") {
-      if (this.replay.skippedAfter(failed.finished ?? 0) !== undefined) warnUncaughtCopy(type, failed);
-      else if (couldBeRetried && failed.failures === undefined) warnNotRetried(type, failed);
+      if (this.replay.skippedAfter(failed.finished ?? 0) !== undefined) warnUncaughtCopy(typeContext, failed);
+      else if (couldBeRetried && failed.failures === undefined) warnNotRetried(typeContext, failed);
     }
     this.results.recordFailure(thrown);
   }
@@ -278,7 +278,7 @@ export class StepRunner {
     if (earlier[0]?.round === call.round) return void earlier.push(call);
     this.#lastReceives.set(name, [call]);
     for (const other of earlier) other.isOvertaken = !other.isHanded && other.promise.isAwaited;
-    if (earlier.some(({ isOvertaken }) => isOvertaken)) warnOvertakenReceive(this.parts.typeContext.type, name);
+    if (earlier.some(({ isOvertaken }) => isOvertaken)) warnOvertakenReceive(this.parts.typeContext, name);
   }
 
   #start(step: Step, call: Call, actions: Actions): void {
@@ -329,7 +329,7 @@ export class StepRunner {
     // The child has succeeded, but its result exceeds this task's limit.
     if (error?.code === "INVALID_ARGUMENT") return this.onError(invalidArgument(error.message));
     if (message !== undefined && value === "null" && step.dueAt !== undefined) {
-      warnNullMessage(this.parts.typeContext.type, step.name);
+      warnNullMessage(this.parts.typeContext, step.name);
     }
     this.host.heartbeat();
     this.results.finish(step, call, finish, step.kind === "step" ? null : this.tracer);

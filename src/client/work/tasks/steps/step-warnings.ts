@@ -1,64 +1,67 @@
 /** Warns about handlers that work, but probably not as intended. Each warning appears once per task type. */
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { Step } from "../state/step-format.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 
-function warn(type: string, code: string, topic: string, problem: string): void {
-  warnOnce(`task ${JSON.stringify(type)}: ${problem}`, code, `${topic} in task ${type}`);
+function warn({ type, store }: TaskTypeContext, code: string, topic: string, problem: string): void {
+  logOf(store.clock).warnOnce(`task ${JSON.stringify(type)}: ${problem}`, code, `${topic} in task ${type}`, {
+    taskType: type,
+  });
 }
 
-export function warnOvertakenReceive(type: string, name: string): void {
+export function warnOvertakenReceive(typeContext: TaskTypeContext, name: string): void {
   const problem = `receive(${JSON.stringify(name)}) was called while an earlier one is still waiting. If that one has lost a race inside an async function, it can still take a message; use timeoutMs, pass task.receive() to task.race(), or give concurrent branches different names`;
-  warn(type, "QUORATE_AMBIGUOUS_RECEIVE", "overtaken receive", problem);
+  warn(typeContext, "QUORATE_AMBIGUOUS_RECEIVE", "overtaken receive", problem);
 }
 
-export function warnNullMessage(type: string, name: string): void {
+export function warnNullMessage(typeContext: TaskTypeContext, name: string): void {
   const problem = `receive(${JSON.stringify(name)}) got the message null, which it also returns after its timeout; send another value, such as true`;
-  warn(type, "QUORATE_AMBIGUOUS_RECEIVE", "null message", problem);
+  warn(typeContext, "QUORATE_AMBIGUOUS_RECEIVE", "null message", problem);
 }
 
-export function warnUnawaitedFailure(type: string, subject: string, reason: string): void {
+export function warnUnawaitedFailure(typeContext: TaskTypeContext, subject: string, reason: string): void {
   const problem = `${subject} failed, but its handler returned without awaiting it: ${reason}`;
-  warn(type, "QUORATE_STEP_ERROR", "unawaited failure", problem);
+  warn(typeContext, "QUORATE_STEP_ERROR", "unawaited failure", problem);
 }
 
-export function warnUncaughtCopy(type: string, { name }: Step): void {
+export function warnUncaughtCopy(typeContext: TaskTypeContext, { name }: Step): void {
   const problem = `its handler threw the stored error of the step ${JSON.stringify(name)} before it reached the steps that followed in an earlier run. A stored error can lose the application's class, so list that in the task type's option errors, or test its name or code instead of using instanceof`;
-  warn(type, "QUORATE_STEP_ERROR", "uncaught copy", problem);
+  warn(typeContext, "QUORATE_STEP_ERROR", "uncaught copy", problem);
 }
 
-export function warnNotRetried(type: string, { name }: Step): void {
+export function warnNotRetried(typeContext: TaskTypeContext, { name }: Step): void {
   const problem = `the step ${JSON.stringify(name)} has failed its task without using the remaining attempts, because a step in catch or finally ran after it and may have undone earlier work. To retry it first, give the step the option attempts; 1 turns this warning off`;
-  warn(type, "QUORATE_STEP_NOT_RETRIED", "step not retried", problem);
+  warn(typeContext, "QUORATE_STEP_NOT_RETRIED", "step not retried", problem);
 }
 
-export function warnChangedPath(type: string, id: string, { kind, name, occurrence }: Step): void {
+export function warnChangedPath(typeContext: TaskTypeContext, id: string, { kind, name, occurrence }: Step): void {
   const problem = `a replay of the task ${id} took another path: it continued without reaching the stored ${kind} ${JSON.stringify(name)} (occurrence ${occurrence}). Guard a change of the handler with task.patched(), and keep the time, random numbers and other changing values in steps`;
-  warn(type, "QUORATE_CHANGED_PATH", "changed path", problem);
+  warn(typeContext, "QUORATE_CHANGED_PATH", "changed path", problem);
 }
 
-export function warnReleasedHold(type: string, description: string): void {
+export function warnReleasedHold(typeContext: TaskTypeContext, description: string): void {
   const problem = `${description} was released because the task was suspended, so it protects nothing during the wait; acquire it inside a step, or use perKey.holdWhileWaiting`;
-  warn(type, "QUORATE_HELD_ACROSS_WAIT", "released hold", problem);
+  warn(typeContext, "QUORATE_HELD_ACROSS_WAIT", "released hold", problem);
 }
 
-export function warnChildNeedsSlot(type: string, name: string): void {
+export function warnChildNeedsSlot(typeContext: TaskTypeContext, name: string): void {
   const problem = `its child ${JSON.stringify(name)} has the same type and key, so it cannot start until the parent, which holds the only slot, has finished; give the child another key`;
-  warn(type, "QUORATE_HELD_ACROSS_WAIT", "child needs slot", problem);
+  warn(typeContext, "QUORATE_HELD_ACROSS_WAIT", "child needs slot", problem);
 }
 
-export function warnEndlessHandler(type: string): void {
+export function warnEndlessHandler(typeContext: TaskTypeContext): void {
   const problem =
     "its handler keeps calling steps after its run has ended, so they no longer settle; leave the loop if task.signal is aborted";
-  warn(type, "QUORATE_STEP_ERROR", "endless handler", problem);
+  warn(typeContext, "QUORATE_STEP_ERROR", "endless handler", problem);
 }
 
-export function warnInputNotStored(type: string, reason: string): void {
+export function warnInputNotStored(typeContext: TaskTypeContext, reason: string): void {
   const problem = `its schema runs again after each wait, and may then give another result: ${reason}`;
-  warn(type, "QUORATE_CHANGED_PATH", "input not stored", problem);
+  warn(typeContext, "QUORATE_CHANGED_PATH", "input not stored", problem);
 }
 
 /** Appears for each task, because an operator must do what the cleanup has not. */
-export function warnCleanupFailed(type: string, id: string, reason: string): void {
+export function warnCleanupFailed(typeContext: TaskTypeContext, id: string, reason: string): void {
   const problem = `the cleanup of the cancelled task ${id} is incomplete, so check what it has left: ${reason}`;
-  warn(type, "QUORATE_CLEANUP_FAILED", problem, problem);
+  warn(typeContext, "QUORATE_CLEANUP_FAILED", problem, problem);
 }

@@ -2,7 +2,7 @@
  * Runs a worker's background checks. Checks with the same name run one at a time, and notifications that arrive during
  * a check cause one more. A failed check is repeated with backoff, and a lasting failure is reported as a warning.
  */
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import { progressOf } from "../../../connection/progress-monitor.ts";
 import { isReportedByStore } from "../../../connection/remote/stall-reporter.ts";
@@ -55,7 +55,11 @@ export class CheckLoop {
     if (hasCode(error, "CLOSED")) return;
     if (isReportedByStore(error) && progressOf(this.#typeContext.store) !== undefined) return;
     const subject = `task ${JSON.stringify(this.#typeContext.type)}: its worker cannot ${this.#action}`;
-    warnOnce(`${subject}: ${reasonOf(error)}; ${advice}`, "QUORATE_WORKER_STALLED", `${subject} ${advice}`);
+    logOf(this.#typeContext.store.clock).warnOnce(
+      `${subject}: ${reasonOf(error)}; ${advice}`,
+      "QUORATE_WORKER_STALLED",
+      `${subject} ${advice}`,
+    );
   }
 
   async #run(): Promise<void> {

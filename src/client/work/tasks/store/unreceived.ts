@@ -2,7 +2,7 @@
  * Reports the messages that a done or cancelled task never received. Its archive lists them, except late ones: those
  * that its finish did not see. A late message stays in the inbox until a worker's resumer moves it to a list.
  */
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
@@ -12,11 +12,15 @@ import { PATHS, type PendingMessage, pendingIn } from "../state/step-format.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Warns once for each task type. */
-export function warnUnreceived({ type }: TaskTypeContext, id: string, messages: readonly PendingMessage[]): void {
+export function warnUnreceived(
+  { type, store }: TaskTypeContext,
+  id: string,
+  messages: readonly PendingMessage[],
+): void {
   const [first] = messages;
   if (first === undefined) return;
   const subject = `task ${JSON.stringify(type)}: a message was never received`;
-  warnOnce(
+  logOf(store.clock).warnOnce(
     `${subject}: the task ${id} ended with ${messages.length} pending, the oldest named ${JSON.stringify(first.name)} with ID ${JSON.stringify(first.id)}; status({ details: true }) lists them as pendingMessages. Send them to another task, or end the handler with task.continueWith(), which keeps them`,
     "QUORATE_MESSAGE_NOT_RECEIVED",
     subject,

@@ -103,11 +103,11 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   constructor({ worker, task, checkpoint, dependencies, isOutOfTime }: AttemptParts) {
     const { delivery, remainingMs } = task;
     const { limits, typeContext, deadlineMs } = worker;
-    const { codec, type } = typeContext;
+    const { codec } = typeContext;
     const { clock } = typeContext.store;
     this.#worker = worker;
     this.#holds = new HoldScope(
-      (description) => warnReleasedHold(type, description),
+      (description) => warnReleasedHold(typeContext, description),
       () => this.#steps?.onLateWork?.(),
     );
     this.isOutOfTime = isOutOfTime;

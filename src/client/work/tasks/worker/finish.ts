@@ -1,6 +1,6 @@
 /** Commits the outcome of a claimed task: writes its final record in the transaction that deletes its message. */
 
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { Compare, LeaseId } from "../../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { comparison, putOp } from "../../../kv/requests.ts";
@@ -60,9 +60,9 @@ export async function finishTask(task: FinishingTask, record: FinishedRecord, op
   if (parent !== delivery.value.parent) warnAboutParent(typeContext, delivery.value);
 }
 
-function warnAboutParent({ type }: TaskTypeContext, { id, parent }: Job): void {
+function warnAboutParent({ type, store }: TaskTypeContext, { id, parent }: Job): void {
   const subject = `task ${JSON.stringify(type)}: its worker may not report to parents of type ${JSON.stringify(parent?.type)}`;
-  warnOnce(
+  logOf(store.clock).warnOnce(
     `${subject}, so the task ${parent?.id} keeps waiting for its child ${id}; grant the worker read and write access to that type, then retry() the failed children`,
     "QUORATE_PARENT_NOT_NOTIFIED",
     subject,

@@ -1,6 +1,6 @@
 /** Reports workers of version 0.1, which misread tasks that use codecs, steps, or a delay with dependencies. */
 
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { getPrefixOp, readNamed } from "../../../kv/multi-read.ts";
 import { prefixRange } from "../../../kv/requests.ts";
 import { type RangeReader, scanAndWatch } from "../../../kv/scan-and-watch.ts";
@@ -21,7 +21,7 @@ export async function reportOldWorkers(typeContext: TaskTypeContext, signal: Abo
     if (old === undefined) return false;
     const subject = `task ${JSON.stringify(type)} has a worker of version 0.1`;
     const message = `${subject} (session ${old.lease.toString(16)}), which can run tasks wrongly; upgrade or stop it`;
-    warnOnce(message, "QUORATE_OLD_WORKER", subject);
+    logOf(typeContext.store.clock).warnOnce(message, "QUORATE_OLD_WORKER", subject);
     return false;
   });
   const onEvent: RangeReader["onEvent"] = (event) => {

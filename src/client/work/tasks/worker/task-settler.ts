@@ -130,7 +130,7 @@ export class TaskSettler {
     const { attempt } = task.delivery;
     const { id } = task.delivery.value;
     const reason = reasonOf(error);
-    const delayMs = handlerRetryDelayMs(retry, task.attemptsUsed, error, store.random);
+    const delayMs = handlerRetryDelayMs(retry, task.attemptsUsed, error, store);
     await task.release({ type: "retry", delayMs }, reason);
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
     await this.applyCancellation(id);
@@ -160,7 +160,7 @@ export class TaskSettler {
   async fail(task: ClaimedTask, reason: string, attempt: number, error: unknown): Promise<void> {
     const { type } = this.#parts.typeContext;
     if (task.isCleaningUp) {
-      warnCleanupFailed(type, task.delivery.value.id, reason);
+      warnCleanupFailed(this.#parts.typeContext, task.delivery.value.id, reason);
       return await this.finish(task, { state: "cancelled" });
     }
     await this.finish(task, { state: "failed", reason, attempts: attempt });

@@ -4,7 +4,7 @@
  */
 import type { Clock } from "../../../../environment.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { outsideHoldScope } from "../../../context/hold-scope.ts";
 import { describeNamed } from "../../../kv/names.ts";
@@ -59,13 +59,16 @@ export class WorkerEvents {
     this.#listeners[name].delete(listener);
   }
 
-  /** Calls the listeners, or logs a task's final failure if it has none. A listener's error is reported as a warning, because the task's outcome is already stored. */
+  /** Calls the listeners, and logs a task's final failure. A listener's error is reported as a warning, because the task's outcome is already stored. */
   emit<Name extends EventName>(name: Name, event: TaskWorkerEvents[Name]): void {
-    if ("willRetry" in event && !event.willRetry && this.#listeners.failed.size === 0)
-      logFailure(this.#clock, describeNamed("task type", event.type), "task", event);
+    if ("willRetry" in event && !event.willRetry)
+      logFailure(this.#clock, describeNamed("task type", event.type), "task", event, this.#listeners.failed.size > 0);
     for (const listener of Array.from(this.#listeners[name])) {
       (async () => await outsideHoldScope(() => listener(event)))().catch((error: unknown) => {
-        warnOnce(`a task worker's "${name}" listener threw ${reasonOf(error)}`, "QUORATE_LISTENER_ERROR");
+        logOf(this.#clock).warnOnce(
+          `a task worker's "${name}" listener threw ${reasonOf(error)}`,
+          "QUORATE_LISTENER_ERROR",
+        );
       });
     }
   }
