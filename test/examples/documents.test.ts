@@ -55,6 +55,27 @@ test("the guide's index links to every page, and every primitive appears in the 
   assert.deepEqual(missing, [], "these recipes do not appear in the guide");
 });
 
+test("the README's throughput ratios are those of the performance page", () => {
+  const rows = read("docs/performance.md").split("\n");
+  const figures = (label: string): number[] => {
+    const row = rows.find((line) => line.startsWith(`| ${label}`));
+    assert.ok(row, `the performance page has no row "${label}"`);
+    return row.replaceAll(",", "").split("|").slice(2, -1).map(Number);
+  };
+  const ratio = (label: string) => figures(label).at(-1);
+  const [quorate, bullmq, , pgBoss] = figures("Empty handlers");
+  for (const claim of [
+    `${ratio("The first 2,000 puts")} to ${ratio("Puts of 256 B")} times the throughput`,
+    `single submits ${ratio("Single submits, 32")} times`,
+    `${ratio("Uncontended lock, embedded")} times as fast embedded`,
+    `${ratio("The same, three members")} times on three members (${ratio("One lock")} under contention)`,
+    `${(quorate / bullmq).toFixed(1)} times as fast as with BullMQ`,
+    `${(quorate / pgBoss).toFixed(1)} times as fast as with pg-boss`,
+  ]) {
+    assert.ok(read("README.md").includes(claim), `the README should say "${claim}"`);
+  }
+});
+
 function withoutCode(page: string): string {
   return page.replace(/```[\s\S]*?```/g, "").replace(/`[^`\n]*`/g, "");
 }

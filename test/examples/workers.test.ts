@@ -17,7 +17,8 @@ const endpoints = await freeUrl();
 const q = await start({ dataDir: join(project, "data"), listenClientUrls: [endpoints] });
 const sleep = q.tasks.type<number, string>("sleep");
 
-const [handlers, shutdown] = codeOn(PAGE);
+const [handlers] = codeOn(PAGE);
+const shutdown = codeOn(PAGE).find(({ source }) => source.text.includes("SIGTERM"));
 assert.ok(handlers !== undefined && shutdown !== undefined);
 writeFileSync(join(project, "handlers.ts"), handlers.source.text);
 writeFileSync(join(project, "shutdown.ts"), shutdown.source.text);

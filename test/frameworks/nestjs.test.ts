@@ -153,6 +153,7 @@ for (const nest of [NEST_11, NEST_12]) {
         assert.deepEqual(result, { sentTo: "ada@example.com" });
       };
       await eventually("the task is done", isDone, WAIT);
+      assert.equal((await fetch(`${origin}/v1/mail/unknown`)).status, 404);
       await assertDashboard(`${origin}/v1/admin/quorate`);
 
       assert.equal(await server.stop(), "SIGTERM");

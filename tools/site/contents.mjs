@@ -91,6 +91,7 @@ export const CONTENTS = [
   {
     label: "Operations",
     items: [
+      "docs/production.md",
       "docs/operating.md",
       "deploy/README.md",
       "deploy/systemd/README.md",
@@ -102,6 +103,7 @@ export const CONTENTS = [
       "docs/metrics.md",
       "docs/diagnostics.md",
       "docs/scaling.md",
+      "docs/upgrading.md",
       "docs/choosing-an-engine.md",
       "docs/troubleshooting.md",
     ],
@@ -109,7 +111,8 @@ export const CONTENTS = [
   {
     label: "Reference",
     items: [
-      ["API reference", "docs/api/"],
+      "docs/reference/api.md",
+      "docs/reference/task-edge-cases.md",
       "docs/reference/cli.md",
       "docs/reference/configuration.md",
       "docs/errors.md",
