@@ -300,6 +300,7 @@ export type {
 } from "./client/work/tasks/steps/workflow-context.ts";
 export type { TaskOutcome } from "./client/work/tasks/store/dependencies.ts";
 export type {
+  ErrorClass,
   KeyLimits,
   SubmitOptions,
   TaskOptions,
