@@ -13,6 +13,7 @@ const programs = [
   "simulation",
   "postgres",
   "steps",
+  "metrics",
   "redis",
   "zookeeper",
   "files",

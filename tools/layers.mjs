@@ -11,6 +11,7 @@ export const MODULES = {
   "simulator/testkit": { layer: 10 },
   nestjs: { layer: 10, usesEntryPoints: true },
   dashboard: { layer: 9, usesEntryPoints: true },
+  monitoring: { layer: 9 },
   "simulator/cluster": { layer: 9 },
   "client/backends": { layer: 9 },
   "client/api": { layer: 8 },
@@ -21,7 +22,7 @@ export const MODULES = {
   "client/work": { layer: 7 },
   "client/files": { layer: 7 },
   "client/discovery": { layer: 7 },
-  "client/session": { layer: 6 },
+  "client/session": { layer: 6, sameLayer: ["client/telemetry"] },
   "client/codec": { layer: 6 },
   "client/telemetry": { layer: 6 },
   "client/kv": { layer: 5 },
@@ -41,6 +42,7 @@ export const MODULES = {
   "server/state-machine": { layer: 1, pure: true, sameLayer: ["shared/wire"] },
   "client/placement": { layer: 1, pure: true, sameLayer: ["shared/wire"] },
   "shared/arguments": { layer: 0, pure: true },
+  "shared/metrics": { layer: 0, pure: true },
   "shared/collections": { layer: 0, pure: true },
 };
 

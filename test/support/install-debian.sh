@@ -28,7 +28,7 @@ apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null 9>&-
 for package in "${missing[@]}"; do
   case $package in
     etcd-server | mariadb-server) systemctl disable --now "${package%-server}.service" ;;
-    postgresql | pgbouncer | nginx | haproxy | nutcracker) systemctl disable --now "$package.service" ;;
+    postgresql | pgbouncer | nginx | haproxy | nutcracker | prometheus) systemctl disable --now "$package.service" ;;
     glusterfs-server) systemctl disable --now glusterd.service ;;
   esac
 done

@@ -24,12 +24,15 @@ import { defaultExportOf } from "../user-module.ts";
 import { setHelp } from "./help.ts";
 import { errorLines } from "./task-details.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";
+import { serveMonitor } from "./worker-monitor.ts";
 
 interface WorkerFlags {
   readonly concurrency?: number;
   readonly drainTimeout: number;
   readonly ttl: number;
   readonly schedules?: boolean;
+  readonly metricsPort?: number;
+  readonly metricsHost?: string;
 }
 
 /**
@@ -56,19 +59,34 @@ export function addWorker(program: Command, terminal: Terminal): void {
         1_000,
       ),
     )
-    .option("--schedules", "also run the scheduler, which submits scheduled tasks");
+    .option("--schedules", "also run the scheduler, which submits scheduled tasks")
+    .option(
+      "--metrics-port <port>",
+      "serve /metrics, /livez and /readyz on this port; 0 picks a free one (default: no port)",
+      wholeNumber(0, 65_535),
+    )
+    .option("--metrics-host <address>", "address for --metrics-port; use 0.0.0.0 in a container (default: 127.0.0.1)");
   setHelp(
     command,
     "Process tasks with the handlers in a file. Failed attempts are logged to standard error. On SIGTERM or Ctrl-C, the worker stops taking tasks and waits for the running ones. Tasks that exceed --drain-timeout are returned to the queue.",
     ["quorate worker handlers.ts --concurrency 8", "quorate worker handlers.js --schedules"],
   );
   addClientOptions(command).action(async (file: string, flags: WorkerFlags) => {
+    const { metricsPort: port, metricsHost: host = "127.0.0.1" } = flags;
+    if (port === undefined && flags.metricsHost !== undefined) throw usageError("--metrics-host needs --metrics-port");
+    // With an empty host, Node would listen on all interfaces.
+    if (host === "") throw usageError("--metrics-host is empty: give an address, such as 127.0.0.1 or 0.0.0.0");
     using interrupt = new Interrupt();
     const { signal } = interrupt;
     const module = (await defaultExportOf(file, "an object that maps task types to handlers")) as WorkerModule;
     await withQuorate(terminal, command, { ttlMs: flags.ttl, signal }, async ({ q }) => {
+      let hasStarted = false;
+      using monitor =
+        port === undefined ? null : await serveMonitor(q, { host, port }, () => hasStarted && !signal.aborted);
+      if (monitor !== null) terminal.out(`serving /metrics, /livez and /readyz at ${monitor.url}\n`);
       const handlers = typeof module === "function" ? await module(q) : module;
       const workers = startAll(q, validateHandlers(handlers, file), flags.concurrency);
+      hasStarted = true;
       const stop = new AbortController();
       const scheduling = flags.schedules === true ? q.schedules.run({ signal: stop.signal }) : null;
       const failed = Promise.race([...workers.values()].map(async ({ ended }) => ended));

@@ -1,6 +1,7 @@
 import type { CallOptions } from "../connection/store.ts";
 import { dispose, HoldState } from "../coordination/hold-state.ts";
 import type { HeldLock } from "../coordination/interfaces.ts";
+import { countLostSessions } from "../telemetry/meter.ts";
 import type { Granted } from "./acquisition.ts";
 import { holdChannels } from "./diagnostics.ts";
 import type { Lease } from "./lease.ts";
@@ -32,6 +33,7 @@ export class BackendHold implements HeldLock {
       lease: acquisition,
       drop,
       report(event, state): void {
+        countLostSessions(runtime.backend.capabilities.backend, event === "lost" ? 1 : 0);
         const channel = holdChannels[event];
         if (!channel.hasSubscribers) return;
         channel.publish({

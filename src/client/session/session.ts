@@ -28,6 +28,7 @@ import type { LeaseId } from "../../shared/wire/kv.ts";
 import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions, LeaseGrant, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
+import { countLostSessions } from "../telemetry/meter.ts";
 import { sessionClosed, sessionLost, sessionNotOpened } from "./errors.ts";
 import { ExactlyOnceWriter, type Leaseholder } from "./exactly-once-writer.ts";
 import { Lifetime } from "./lifetime.ts";
@@ -129,6 +130,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     });
     this.#unlistenEnd = store.privateSessions?.onEnd((cause) => this.gone(cause));
     this.#releaseConnections = store.databaseServer?.activity.onSession(granted.ttlMs);
+    countLostSessions("quorate", 0);
     publishDiagnostic(store, "quorate:session:opened", () => ({ store, lease: grant.id, error: null }));
   }
 
@@ -234,6 +236,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     this.#controller.abort(reason);
     const { store, id: lease } = this;
     const name = hasCode(reason, "SESSION_CLOSED") ? "quorate:session:closed" : "quorate:session:lost";
+    if (name === "quorate:session:lost" && store.state.is !== "closed") countLostSessions("quorate", 1);
     publishDiagnostic(store, name, () => ({ store, lease, error: reason }));
   }
 

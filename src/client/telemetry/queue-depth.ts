@@ -1,90 +1,79 @@
-/** Reports queue lengths in the gauge `quorate.queue.depth`. Queues are counted only when the SDK collects metrics. */
-import type { MeterProvider, ObservableResult } from "@opentelemetry/api";
+/** Remembers the queues and task types that each client has used, and counts their messages during a collection. */
 import type { CallOptions, Store } from "../connection/store.ts";
+import { messageOf } from "../context/error-message.ts";
 import { type Destination, destinationAttributes } from "./attributes.ts";
-import { guarded, registry, SCOPE } from "./registry.ts";
+import { MAX_NAMES, type Sample } from "./instruments.ts";
 
 /** The client that a queue is accessed through: a store or a broker connection. */
-type Client = Store | { readonly isClosing: boolean };
+export type Client = Store | { readonly isClosing: boolean };
 
-interface Countable {
-  /** Returns message counts by state. */
-  length(options: CallOptions): Promise<object>;
+export interface Backlog {
+  /** Counts by state. */
+  readonly length: object;
+  readonly ready: number;
+  readonly oldestReadyMs: number;
+  readonly isPaused: boolean;
 }
 
-interface Observed {
-  readonly destination: Destination;
-  /** One handle per client, so that the series continues when one of the clients closes. */
-  readonly handles: Map<Client, Countable>;
-}
+/** A queue, which counts its messages by state, or a task type. */
+export type Countable =
+  | { length(options: CallOptions): Promise<object> }
+  | { backlog(options: CallOptions): Promise<Backlog> };
 
-const MAX_QUEUES = 100;
+type ByName = Map<string, { readonly destination: Destination; readonly source: Countable }>;
+
 /** Limits the time to read a queue's length, so that an outage does not delay the application's other metrics. */
 const TIMEOUT_MS = 5_000;
 
-const gauges = new WeakMap<MeterProvider, DepthGauge>();
+/** Task types have their own limit, so that many short-lived queues cannot displace them. */
+const used = new WeakMap<Client, Record<"tasks" | "queues", ByName>>();
 
-/**
- * Reports the length of `queue` until `client` closes, for at most `MAX_QUEUES` queues. Idempotent. Does nothing if no
- * meter provider is registered.
- */
-export function observeDepth(client: Client, destination: Destination, queue: Countable): void {
-  const provider = registry().metrics;
-  if (provider === undefined) return;
-  guarded(() => {
-    const gauge = gauges.get(provider) ?? new DepthGauge(provider);
-    gauges.set(provider, gauge);
-    gauge.add(client, destination, queue);
+export function rememberQueue(client: Client, destination: Destination, source: Countable): void {
+  const ofClient = used.get(client) ?? { tasks: new Map(), queues: new Map() };
+  used.set(client, ofClient);
+  const byName = destination.kind === "task" ? ofClient.tasks : ofClient.queues;
+  // One more than is reported, for the warning.
+  if (byName.size <= MAX_NAMES) byName.set(`${destination.system} ${destination.name}`, { destination, source });
+}
+
+/** Reads each queue once, even if several clients have used it. Omits those that cannot be read. */
+export async function readDepths(clients: readonly Client[], warn: (message: string) => void): Promise<Sample[]> {
+  const queues = (["tasks", "queues"] as const).flatMap((kind) => {
+    const all: ByName = new Map();
+    for (const client of clients) {
+      for (const [key, queue] of used.get(client)?.[kind] ?? []) if (!all.has(key)) all.set(key, queue);
+    }
+    const omitted = [...all.values()][MAX_NAMES]?.destination;
+    if (omitted !== undefined)
+      warn(`metrics cover ${MAX_NAMES} names, and omit ${omitted.kind} ${omitted.name} and later ones; use length()`);
+    return [...all.values()].slice(0, MAX_NAMES);
   });
+  let unreadable = 0;
+  const reads = queues.map(({ destination, source }) =>
+    read(destination, source).catch((error: unknown) => {
+      if (unreadable++ === 0)
+        warn(`metrics omit ${destination.kind} ${destination.name} until it can be read: ${messageOf(error)}`);
+      return [];
+    }),
+  );
+  const samples = (await Promise.all(reads)).flat();
+  return [...samples, ["quorate.queue.unreadable", {}, unreadable]];
 }
 
-class DepthGauge {
-  readonly #queues = new Map<string, Observed>();
-  readonly #clients = new WeakSet<Client>();
-  #hasWarned = false;
-
-  constructor(provider: MeterProvider) {
-    provider
-      .getMeter(SCOPE)
-      .createObservableGauge("quorate.queue.depth", { description: "Messages or tasks, by state", unit: "{message}" })
-      .addCallback(async (result) => {
-        this.#forgetClosed();
-        await Promise.all([...this.#queues.values()].map((queue) => report(queue, result)));
-      });
-  }
-
-  add(client: Client, destination: Destination, queue: Countable): void {
-    if (!this.#clients.has(client)) this.#forgetClosed();
-    this.#clients.add(client);
-    const key = `${destination.system} ${destination.kind} ${destination.name}`;
-    const observed = this.#queues.get(key);
-    if (observed !== undefined) observed.handles.set(client, queue);
-    else if (this.#queues.size < MAX_QUEUES)
-      this.#queues.set(key, { destination, handles: new Map([[client, queue]]) });
-    else if (!this.#hasWarned) {
-      this.#hasWarned = true;
-      registry().diag?.warn(`quorate.queue.depth is limited to ${MAX_QUEUES} queues and omits ${key}; use length()`);
-    }
-  }
-
-  #forgetClosed(): void {
-    for (const [key, { handles }] of this.#queues) {
-      for (const client of handles.keys()) {
-        if ("state" in client ? client.state.is === "closed" : client.isClosing) handles.delete(client);
-      }
-      if (handles.size === 0) this.#queues.delete(key);
-    }
-  }
-}
-
-async function report({ destination, handles }: Observed, result: ObservableResult): Promise<void> {
-  const [queue] = handles.values();
-  try {
-    const counts = await queue?.length({ timeoutMs: TIMEOUT_MS });
-    for (const [state, count] of Object.entries<number>({ ...counts })) {
-      result.observe(count, { ...destinationAttributes(destination), "quorate.queue.state": state });
-    }
-  } catch (error) {
-    registry().diag?.warn(`quorate: could not read the length of ${destination.kind} ${destination.name}`, error);
-  }
+async function read(destination: Destination, source: Countable): Promise<Sample[]> {
+  const depths = (length: object): Sample[] =>
+    Object.entries<number>({ ...length }).map(([state, count]) => [
+      "quorate.queue.depth",
+      { ...destinationAttributes(destination), "quorate.queue.state": state },
+      count,
+    ]);
+  if ("length" in source) return depths(await source.length({ timeoutMs: TIMEOUT_MS }));
+  const { length, ready, oldestReadyMs, isPaused } = await source.backlog({ timeoutMs: TIMEOUT_MS });
+  const type = { "quorate.task.type": destination.name };
+  return [
+    ...depths(length),
+    ["quorate.task.ready", type, ready],
+    ["quorate.task.oldest_ready.age", type, oldestReadyMs / 1_000],
+    ["quorate.task.paused", type, Number(isPaused)],
+  ];
 }

@@ -6,6 +6,7 @@ import { createServer, type Server } from "node:http";
 import type { Socket } from "node:net";
 import { GrpcStatus } from "../../errors.ts";
 import type { HttpExchange, HttpHandler } from "../../shared/grpc/http-exchange.ts";
+import type { Counter } from "../../shared/metrics/metrics.ts";
 import { descriptorLimit } from "./connection-limit.ts";
 import type { Gateway } from "./gateway.ts";
 import { errorJson } from "./gateway-errors.ts";
@@ -13,7 +14,6 @@ import { type Check, checkHealth, type HealthContext, liveChecks, readyChecks } 
 import type { HttpAccess } from "./http-access.ts";
 import { HttpConnections } from "./http-connections.ts";
 import { Http1Exchange } from "./http1-exchange.ts";
-import type { Counter } from "./metrics.ts";
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION, QUORATE_VERSION } from "./version.ts";
 
 export interface HttpOptions extends HealthContext {

@@ -1,5 +1,6 @@
 /** Registers a member's metrics with etcd's names, labels and buckets, so that etcd's dashboards and alerts work. */
 import type { Clock } from "../../environment.ts";
+import { type Counter, Metrics } from "../../shared/metrics/metrics.ts";
 import type { Replica } from "../replica/interface.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import type { CheckObserver } from "./health-checks.ts";
@@ -8,7 +9,6 @@ import { addConsensusMetrics } from "./metric-families/consensus.ts";
 import { addPeerMetrics } from "./metric-families/peers.ts";
 import { addProcessMetrics } from "./metric-families/process.ts";
 import { addStorageMetrics } from "./metric-families/storage.ts";
-import { type Counter, Metrics } from "./metrics.ts";
 
 export interface ServerMetrics {
   readonly text: () => string;

@@ -8,7 +8,7 @@ import { BROKER_CONSUMER, BROKER_PROCESS, BROKER_SEND } from "../../drivers/mess
 import { startProcessor } from "../../drivers/messages/process.ts";
 import { bytes, type Codec, codecFor } from "../../kv/codec.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
-import { observeDepth } from "../../telemetry/queue-depth.ts";
+import { observeDepth } from "../../telemetry/meter.ts";
 import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing.ts";
 import type {
   BrokerProcessor,

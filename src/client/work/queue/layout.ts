@@ -27,7 +27,8 @@ export function isHidden(partition: number): boolean {
 export class Layout {
   readonly prefix: ByteString;
   readonly partitions: number;
-  readonly #hasHidden: boolean;
+  /** True for the queue of a task type. */
+  readonly hasHidden: boolean;
   /** Cached prefixes, by partition. */
   readonly #ready: ByteString[] = [];
   readonly #claims: ByteString[] = [];
@@ -35,12 +36,12 @@ export class Layout {
   constructor(prefix: ByteString, partitions: number, hasHidden = false) {
     this.prefix = prefix;
     this.partitions = partitions;
-    this.#hasHidden = hasHidden;
+    this.hasHidden = hasHidden;
   }
 
   /** Returns the partition and, if it has one, its hidden partition. */
   withHidden(partition: number): readonly number[] {
-    return this.#hasHidden ? [partition, hiddenPartition(partition)] : [partition];
+    return this.hasHidden ? [partition, hiddenPartition(partition)] : [partition];
   }
 
   /** The key of a ready message. Keys sort by priority number, then by message ID. */

@@ -67,12 +67,15 @@ export async function promote(
       return succeeded;
     }
     const groupKey = envelope.k === undefined ? null : keyPart(envelope.k, "a message's key");
+    // A task's queue time starts when it is due, and its worker reads only the message.
+    const ready = { ...envelope, r: layout.dueOf(kv.key) };
+    const value = layout.hasHidden ? encodeStored({ ...stored, envelope: ready }) : kv.value;
     for (;;) {
       const entry = entryOf(layout, envelope, groupKey, orderedIds.next(), messageId, 0);
       const result = await batcher.add({
         request: {
           compare: [isCreatedAt(kv.key, kv.createRevision), ...entry.compare],
-          success: [deleteOp(kv.key), putOp(entry.key, kv.value)],
+          success: [deleteOp(kv.key), putOp(entry.key, value)],
           failure: conflictReads(kv.key, entry),
         },
         wakeKeys: entry.wakeKeys,

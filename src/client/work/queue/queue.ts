@@ -32,7 +32,7 @@ import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
-import { observeDepth } from "../../telemetry/queue-depth.ts";
+import { observeDepth } from "../../telemetry/meter.ts";
 import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing.ts";
 import { type MessageCapabilities, STORE_QUEUE } from "../capabilities.ts";
 import { withUsableDebounce } from "../debounce.ts";

@@ -7,7 +7,8 @@ import { describeNamed, identifier, namePrefix } from "../../kv/names.ts";
 import type { Staging } from "../../kv/staging.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
-import { observeDepth } from "../../telemetry/queue-depth.ts";
+import { observeDepth } from "../../telemetry/meter.ts";
+import { taskMetrics } from "../../telemetry/task-metrics.ts";
 import { Queue } from "../queue/queue.ts";
 import type { ExtraOps } from "../queue/sender.ts";
 import { trackWorker } from "../running-workers.ts";
@@ -22,6 +23,7 @@ import {
   type TaskPurgeOptions,
 } from "./bulk-changes.ts";
 import { TaskHandle } from "./handle.ts";
+import { readBacklog } from "./listing/backlog.ts";
 import type { TaskStages } from "./listing/counts.ts";
 import { countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
 import { listTasks, type TaskListOptions, type TaskSummary } from "./listing/list.ts";
@@ -123,7 +125,11 @@ export class TaskType<In, Out, Parsed = In> {
       store.databaseServer?.inbox?.define(name, options.maxLength);
       typeContexts.set(name, this.#typeContext);
     }
-    observeDepth(store, { system: "quorate", kind: "task", name }, this);
+    observeDepth(
+      store,
+      { system: "quorate", kind: "task", name },
+      { backlog: (call) => readBacklog(this.#typeContext, call) },
+    );
   }
 
   /**
@@ -215,6 +221,7 @@ export class TaskType<In, Out, Parsed = In> {
       {
         typeContext: this.#typeContext,
         consumer,
+        metrics: taskMetrics(this.name),
         limits: { runMs, startMs, heartbeatMs },
         perKey,
         attempts,

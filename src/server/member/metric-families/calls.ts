@@ -1,7 +1,6 @@
 /** Metrics of client calls. Each method has a meter with plain counters, so that a request needs no label lookup. */
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus } from "../../../errors.ts";
-import type { Call, Method } from "../grpc-listener.ts";
 import {
   bySuccess,
   type Cell,
@@ -10,7 +9,8 @@ import {
   LATENCY_BOUNDS,
   type Labels,
   type Metrics,
-} from "../metrics.ts";
+} from "../../../shared/metrics/metrics.ts";
+import type { Call, Method } from "../grpc-listener.ts";
 
 export interface CallMeter {
   /** Returns the start time, to be passed to `handled`. */

@@ -1,7 +1,8 @@
 /** Metrics for leadership, proposals, linearizable reads and the member's identity. */
+
+import type { Metrics } from "../../../shared/metrics/metrics.ts";
 import type { Replica } from "../../replica/interface.ts";
 import type { ClusterView } from "../cluster-view.ts";
-import type { Metrics } from "../metrics.ts";
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION, QUORATE_VERSION } from "../version.ts";
 
 export function addConsensusMetrics(metrics: Metrics, replica: Replica, view: ClusterView): void {

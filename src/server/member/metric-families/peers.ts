@@ -1,8 +1,8 @@
 /** Metrics for traffic between members. Label values are member IDs in hexadecimal. */
 import type { Clock, MemberId } from "../../../environment.ts";
+import { exponentialBounds, type Labels, type Metrics } from "../../../shared/metrics/metrics.ts";
 import type { PeerCounters, SnapshotDirection } from "../../replica/counters.ts";
 import type { Replica } from "../../replica/interface.ts";
-import { exponentialBounds, type Labels, type Metrics } from "../metrics.ts";
 
 const to = (id: MemberId): Labels => ({ To: id.toString(16) });
 const from = (id: MemberId): Labels => ({ From: id.toString(16) });

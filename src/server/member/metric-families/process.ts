@@ -3,7 +3,7 @@
  * it.
  */
 import { readdirSync, readFileSync } from "node:fs";
-import type { Metrics } from "../metrics.ts";
+import type { Metrics } from "../../../shared/metrics/metrics.ts";
 
 export function addProcessMetrics(metrics: Metrics): void {
   metrics.gauge(

@@ -1,8 +1,9 @@
 /** Metrics for keys, leases, watchers, the log and snapshots. */
+
+import { bySuccess, exponentialBounds, LATENCY_BOUNDS, type Metrics } from "../../../shared/metrics/metrics.ts";
 import type { ReplicaCounters, Sample } from "../../replica/counters.ts";
 import type { Replica } from "../../replica/interface.ts";
 import { CommandKind } from "../../state-machine/command.ts";
-import { bySuccess, exponentialBounds, LATENCY_BOUNDS, type Metrics } from "../metrics.ts";
 
 /** etcd's default for `--warning-apply-duration`. */
 const SLOW_APPLY_MS = 100;

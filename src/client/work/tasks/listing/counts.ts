@@ -59,6 +59,7 @@ async function countRanges(
   now: number,
   options: ReadOptions,
   maxCount: number,
+  skipsFinished = false,
 ): Promise<RangeCounts> {
   const { store, keys } = typeContext;
   const count = ({ key, rangeEnd }: KeyRange): RequestOp => getOp(key, { rangeEnd, countOnly: true, maxCount });
@@ -72,6 +73,7 @@ async function countRanges(
     blockedByKey: [count(prefixRange(keys.allKeyed))],
     ready: [prefixRange(keys.readyMessages), ...due].map(count),
     notDue: notDue.map(count),
+    ...(skipsFinished && { done: [], failed: [], cancelled: [] }),
   };
   const { ranges, claims } = await readNamed(
     store,
@@ -108,12 +110,12 @@ export async function countTasks(
 /** Unlike `countTasks`, it takes several requests, and so is not a snapshot. */
 export async function countStages(
   typeContext: TaskTypeContext,
-  { maxExamined = 1_000, ...call }: TaskStagesOptions,
+  { maxExamined = 1_000, skipsFinished, ...call }: TaskStagesOptions & { readonly skipsFinished?: boolean },
   maxCount: number = Number.POSITIVE_INFINITY,
 ): Promise<TaskStages & { readonly lowerBounds: readonly (TaskStage | "unexamined")[] }> {
   using ctx = new OperationContext(typeContext.store.clock, call);
   const now = typeContext.store.clock.wallClock();
-  const ranges = await countRanges(typeContext, now, ctx.callOptions(), maxCount);
+  const ranges = await countRanges(typeContext, now, ctx.callOptions(), maxCount, skipsFinished);
   const { ready, notDue, blockedByKey, blockedByDependencies, running, done, failed, cancelled } = ranges.counts;
   const [woken, oldestReadyAt] = await Promise.all([
     notDue === 0 ? new Map<string, number>() : wokenTasks(typeContext, ctx),

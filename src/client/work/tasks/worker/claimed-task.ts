@@ -14,7 +14,7 @@ import { cancelChildrenIn } from "../changes/cancel.ts";
 import { encodeCleanups } from "../state/cleanup-marker.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Change, Finishing, TaskEvent } from "../state/events.ts";
-import { attemptsOf, cancels, decodeRecord, locationOf, parseCheckpoint } from "../state/format.ts";
+import { attemptsOf, cancels, decodeRecord, fieldsOf, locationOf, parseCheckpoint } from "../state/format.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import {
   dueAtOf,
@@ -296,6 +296,13 @@ export class ClaimedTask {
   recordStart(): void {
     this.hasRun = true;
     this.#history.startedAt = this.#typeContext.store.clock.wallClock();
+  }
+
+  /** How long the task was ready before this run. Valid after `recordStart`. */
+  get queuedMs(): number {
+    const { startedAt = 0, errors } = this.#history;
+    // A retry without a delay leaves the message unchanged.
+    return startedAt - Math.max(fieldsOf(this.delivery.stored.stored.envelope).readyAt, errors?.at(-1)?.failedAt ?? 0);
   }
 
   /** Stores when the running attempt started, in the background. */

@@ -5,6 +5,7 @@ import { PendingMap } from "../../../../shared/collections/pending-map.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
+import { timingTarget } from "../../../telemetry/meter.ts";
 import { traceProcess } from "../../../telemetry/tracing.ts";
 import type { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
@@ -167,8 +168,12 @@ export class TaskRunner {
     if (this.#resumer.hasNotices(id)) attempt.notify();
     task.recordStart();
     this.#startTimes.add(task);
+    const { metrics, typeContext } = this.#parts;
+    const timedFrom = timingTarget() === undefined ? null : typeContext.store.clock.now();
+    if (timedFrom !== null) metrics.queueTime.record(task.queuedMs);
     try {
       const outcome = await this.#runHandler(delivery, attempt);
+      if (timedFrom !== null) metrics.runTime.record(typeContext.store.clock.now() - timedFrom);
       this.#startTimes.delete(task);
       const closing = attempt.closeSteps(outcome.type === "failed");
       if (closing !== undefined) await closing;

@@ -95,6 +95,7 @@ export class TaskSettler {
       return await this.fail(task, reasonOf(thrown), delivery.attempt, thrown);
     }
     this.counts.retried += 1;
+    this.#parts.metrics.outcomes.retried += 1;
     await this.#retryLater(task, thrown);
   }
 
@@ -170,6 +171,7 @@ export class TaskSettler {
   async finish(task: ClaimedTask, record: FinishedRecord, options?: FinishOptions): Promise<void> {
     await task.finish(record, options);
     this.counts[record.state] += 1;
+    this.#parts.metrics.outcomes[record.state] += 1;
   }
 
   /**

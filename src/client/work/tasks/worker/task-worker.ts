@@ -174,6 +174,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const { typeContext, perKey, consumer } = this.#parts;
     const dependencyFailed = (id: string, reason: string): void => {
       const error = taskFailed(id, reason);
+      this.#parts.metrics.outcomes.failed += 1;
       this.#events.emit("failed", { type: typeContext.type, id, attempt: 0, reason, error, willRetry: false });
     };
     const resolver = new DependencyResolver(typeContext, (id) => consumer.rankFor(id), dependencyFailed);

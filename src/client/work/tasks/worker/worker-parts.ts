@@ -1,5 +1,6 @@
 /** The consumer and settings that a task worker shares with its runner and settler. */
 
+import type { TaskMetrics } from "../../../telemetry/task-metrics.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { Consumer } from "../../queue/consumer.ts";
 import type { Job } from "../state/record.ts";
@@ -20,6 +21,7 @@ export interface AttemptLimits {
 export interface TaskWorkerParts {
   readonly typeContext: TaskTypeContext;
   readonly consumer: Consumer<Job>;
+  readonly metrics: TaskMetrics;
   readonly limits: AttemptLimits;
   readonly perKey: KeyLimits;
   readonly attempts: number;

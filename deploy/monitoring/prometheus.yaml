@@ -1,0 +1,9 @@
+# Scrapes `quorate worker handlers.ts --metrics-port 9464` on this machine.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+rule_files: [alerts.yaml]
+scrape_configs:
+  - job_name: quorate-worker
+    static_configs:
+      - targets: ["127.0.0.1:9464"]

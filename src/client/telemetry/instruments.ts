@@ -1,0 +1,49 @@
+/** The client's metrics, as OpenTelemetry names them. `quorate/monitoring` derives the Prometheus names. */
+
+export type Attributes = Readonly<Record<string, string>>;
+
+/** One value of a metric that is read during a collection. */
+export type Sample = readonly [name: keyof typeof OBSERVED, attributes: Attributes, value: number];
+
+/** The most task types, queues or lock names that get their own series. */
+export const MAX_NAMES = 100;
+
+const BUCKETS: readonly number[] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
+const TASK_BUCKETS = [...BUCKETS, 900, 3_600];
+
+/** A histogram of seconds. */
+export interface Timing {
+  readonly name: string;
+  readonly description: string;
+  readonly buckets: readonly number[];
+}
+
+export const LOCK_WAIT: Timing = {
+  name: "quorate.lock.wait.duration",
+  description: "Time until a lock was acquired or the call failed",
+  buckets: BUCKETS,
+};
+export const QUEUE_TIME: Timing = {
+  name: "quorate.task.queue.duration",
+  description: "Time from becoming ready until the handler started",
+  buckets: TASK_BUCKETS,
+};
+export const RUN_TIME: Timing = {
+  name: "quorate.task.run.duration",
+  description: "Time of one run of a handler",
+  buckets: TASK_BUCKETS,
+};
+
+export const OBSERVED = {
+  "quorate.queue.depth": { type: "gauge", unit: "{message}", description: "Messages or tasks, by state" },
+  "quorate.queue.unreadable": {
+    type: "gauge",
+    unit: "{queue}",
+    description: "Queues and task types that could not be read",
+  },
+  "quorate.task.ready": { type: "gauge", unit: "{task}", description: "Tasks that wait only for a worker" },
+  "quorate.task.oldest_ready.age": { type: "gauge", unit: "s", description: "Wait of the oldest ready task" },
+  "quorate.task.paused": { type: "gauge", unit: "", description: "1 if the task type is paused" },
+  "quorate.task.outcomes": { type: "counter", unit: "{outcome}", description: "Finished tasks and retried attempts" },
+  "quorate.sessions.lost": { type: "counter", unit: "{session}", description: "Sessions that expired or were revoked" },
+} as const;
