@@ -5,9 +5,14 @@ interface Storage<V> {
 
 interface Host {
   readonly process?: {
+    readonly versions?: { readonly node?: string };
     readonly getBuiltinModule?: (name: string) => { readonly AsyncLocalStorage?: new <V>() => Storage<V> } | undefined;
   };
 }
+
+/** Whether an `AsyncVariable` leaves the other promises of the process as fast as they were. */
+export const IS_ASYNC_CONTEXT_CHEAP: boolean =
+  Number.parseInt((globalThis as Host).process?.versions?.node ?? "", 10) >= 24;
 
 /** For runtimes without `AsyncLocalStorage`. It sees a function only until its first `await`. */
 class SynchronousStorage<V> implements Storage<V> {

@@ -5,6 +5,7 @@ import type { OperationContext } from "../context/operation-context.ts";
 import { isAbsent, prefixRange } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import type { WaiterKey } from "./hold.ts";
+import { monitorOwnHolds } from "./own-holds.ts";
 import { predecessorsOp, type WaitQueue } from "./wait-queue.ts";
 import { withSession } from "./with-session.ts";
 
@@ -36,9 +37,10 @@ export class Acquirer {
 
   /** Joins the wait queue, and resolves when no conflicting key is ahead of the caller's key. */
   acquire(options?: CallOptions): Promise<WaiterKey> {
-    return withSession(this.#source, { ...options, label: this.waitQueue.description }, (session, ctx) =>
+    const acquiring = withSession(this.#source, { ...options, label: this.waitQueue.description }, (session, ctx) =>
       this.acquireInSession(session, ctx),
     );
+    return monitorOwnHolds(this.#source.store.clock, this.waitQueue.description, acquiring);
   }
 
   /** Acquires the resource without waiting. Returns null, and creates no key, if a conflicting key exists. */

@@ -34,6 +34,7 @@ import type { Session, SessionSource } from "../session/session.ts";
 import { evicted } from "./errors.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
 import { IN_SESSION, JOIN } from "./option-rules.ts";
+import { monitorOwnHolds } from "./own-holds.ts";
 import { WaitQueue } from "./wait-queue.ts";
 import { withSession } from "./with-session.ts";
 
@@ -101,7 +102,7 @@ export class DoubleBarrier {
    */
   async enter(options?: CallOptions): Promise<Participation> {
     options = checkOptions("doubleBarrier.enter", options, JOIN);
-    const { waiter, round } = await withSession(
+    const waiting = withSession(
       this.#source,
       { ...options, label: this.#waitQueue.description },
       async (session, ctx) => {
@@ -109,6 +110,7 @@ export class DoubleBarrier {
         return { waiter, round: await this.#waitQueue.leaveOnError(waiter, this.#waitForRoundStart(waiter, ctx)) };
       },
     );
+    const { waiter, round } = await monitorOwnHolds(this.#source.store.clock, this.#waitQueue.description, waiting);
     return new Participation(
       this.#waitQueue.description,
       waiter,

@@ -32,6 +32,7 @@ import { mismatch } from "./errors.ts";
 import { Hold, whileHeld } from "./hold.ts";
 import { keepLeading, type LeaderWork } from "./keep-leading.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
+import { monitorOwnHolds } from "./own-holds.ts";
 import { type Contender, predecessorsOp, throwKeyLost, WaitQueue } from "./wait-queue.ts";
 import { withSession } from "./with-session.ts";
 
@@ -115,7 +116,7 @@ export class Election {
     value = is.textOrNumber(value, "election.campaign", "value");
     options = checkOptions("election.campaign", options, ACQUIRE);
     const { prefix } = this.#waitQueue;
-    const waiter = await withSession(
+    const waiting = withSession(
       this.#source,
       { ...options, label: this.#waitQueue.description },
       async (session, ctx) => {
@@ -130,6 +131,7 @@ export class Election {
         return await this.#waitQueue.waitForHead(waiter, prefix, ctx);
       },
     );
+    const waiter = await monitorOwnHolds(this.#source.store.clock, this.#waitQueue.description, waiting);
     return new Leadership(this.#waitQueue.description, waiter);
   }
 

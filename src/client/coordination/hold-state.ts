@@ -8,6 +8,7 @@ import { currentHoldGroup } from "../context/hold-scope.ts";
 import { type EndSignal, hasCode, OperationContext } from "../context/operation-context.ts";
 import { released } from "./errors.ts";
 import type { HeldLock } from "./held-lock.ts";
+import { trackHold } from "./own-holds.ts";
 
 export type HoldEvent = "acquired" | "lost" | "released";
 
@@ -32,6 +33,7 @@ const stateBySignal = new WeakMap<AbortSignal, HoldState>();
 
 export class HoldState {
   readonly #source: HoldSource;
+  readonly #untrack: () => void;
   readonly #unsubscribe: () => void;
   /** The abort controller and the abort reason are created on demand, because most holders never read them. */
   #controller: AbortController | null = null;
@@ -40,7 +42,8 @@ export class HoldState {
   #createReason: (() => QuorateError) | null = null;
   #deletion: Promise<void> | null = null;
 
-  constructor(source: HoldSource) {
+  constructor(hold: object, source: HoldSource) {
+    this.#untrack = trackHold(source.clock, source.what, hold);
     this.#source = source;
     source.report("acquired", this);
     this.#unsubscribe = source.lease.onEnd((reason) => {
@@ -101,6 +104,7 @@ export class HoldState {
 
   #markEnded(createReason: () => QuorateError): void {
     if (this.#createReason !== null) return;
+    this.#untrack();
     this.#createReason = createReason;
     this.#controller?.abort(this.reason);
   }

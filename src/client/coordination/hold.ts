@@ -22,6 +22,7 @@ import type { CallOptions } from "../connection/store.ts";
 import type { Session } from "../session/session.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { dispose, HoldState } from "./hold-state.ts";
+import { runAsHolder } from "./own-holds.ts";
 
 /** The key of a holder or waiter, with the session that owns it and its create revision. */
 export interface WaiterKey {
@@ -61,7 +62,7 @@ export class Hold implements HeldLock {
     this.fence = BigInt(revision);
     this.session = session;
     const { store, id: lease } = session;
-    this.#state = new HoldState({
+    this.#state = new HoldState(this, {
       what,
       clock: store.clock,
       lease: session,
@@ -119,7 +120,7 @@ export class Hold implements HeldLock {
  */
 export async function whileHeld<H extends HeldLock, T>(hold: H, use: (hold: H) => Promise<T>): Promise<T> {
   try {
-    const result = await use(hold);
+    const result = await runAsHolder([hold], () => use(hold));
     hold.assertHeld();
     return result;
   } finally {

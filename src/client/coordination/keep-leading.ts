@@ -8,6 +8,7 @@ import type { CallOptions } from "../connection/store.ts";
 import { outsideHoldScope } from "../context/hold-scope.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import type { HeldLock } from "./held-lock.ts";
+import { runAsHolder } from "./own-holds.ts";
 
 /**
  * The function that a leader runs. It must return soon after `signal` aborts, which means that the leadership is ending
@@ -77,7 +78,7 @@ async function runTerm<L extends Term>(
   const signal = AbortSignal.any([leadership.signal, stop, ...(challenged === undefined ? [] : [challenged])]);
   const isInterrupted = (): boolean => !leadership.held || signal.aborted;
   try {
-    if (!isInterrupted()) await lead(leadership, signal);
+    if (!isInterrupted()) await runAsHolder([leadership], () => lead(leadership, signal));
     return isInterrupted() ? "interrupted" : "finished";
   } catch (error) {
     // A guarded write or `proclaim` can discover the loss before the signal does.

@@ -16,6 +16,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
+import { monitorWait } from "../context/stuck-waits.ts";
 import { listAndWatch } from "../kv/list-and-watch.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import { rangeRequest } from "../kv/requests.ts";
@@ -101,9 +102,16 @@ export class Latch {
     const { store } = this.#source;
     using ctx = new OperationContext(store.clock, { ...tryOnceIfZeroTimeout(options), label: this.#description });
     const range = { key: this.#countKey.key, rangeEnd: "" };
+    const subject = this.#description;
+    const message = `a call waits for ${subject}, which has no count: call set() on it, or check the name's spelling`;
+    let isUnset = false;
+    using _monitor = monitorWait(store, subject, () =>
+      isUnset ? { code: "QUORATE_LATCH_NOT_SET", subject, message } : null,
+    );
     for await (const { kvs } of listAndWatch(store, range, { signal: ctx.signal })) {
       const kv = kvs.get(this.#countKey.key);
       if (kv !== undefined && parseCounterValue(kv.value, this.#description) === 0n) return;
+      isUnset = kv === undefined;
       ctx.beforeBlocking();
     }
     ctx.throwIfDone();

@@ -25,6 +25,7 @@ import { Acquirer } from "./acquirer.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
 import { type AssignHold, startAcquisition } from "./hold-state.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
+import { monitorOwnHolds, runAsHolder } from "./own-holds.ts";
 import { WaitQueue } from "./wait-queue.ts";
 import { withSession } from "./with-session.ts";
 
@@ -118,6 +119,8 @@ export class MultiLock {
     const acquiring = withSession(this.#source, { ...options, label: this.#description }, (session, ctx) =>
       this.#acquireAll(session, ctx),
     );
+    for (const { waitQueue } of this.#acquirers.values())
+      void monitorOwnHolds(waitQueue.store.clock, waitQueue.description, acquiring);
     return this.#createHold(
       assign,
       await timeLockWait({ clock: this.#source.store.clock, kind: "multiLock" }, acquiring),
@@ -142,7 +145,7 @@ export class MultiLock {
     is.callback(use, "multiLock.run", "use");
     options = checkOptions("multiLock.run", options, ACQUIRE);
     await using locks = await this.acquire(options);
-    const result = await use(locks);
+    const result = await runAsHolder(locks.locks.values(), () => use(locks));
     locks.assertHeld();
     return result;
   }

@@ -39,6 +39,7 @@ import { evicted, handedOver, mismatch } from "./errors.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
 import { keepLeading, type LeaderWork } from "./keep-leading.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
+import { monitorOwnHolds } from "./own-holds.ts";
 import { WaitQueue } from "./wait-queue.ts";
 import { withSession } from "./with-session.ts";
 
@@ -146,13 +147,14 @@ export class RankedElection {
     options = checkOptions("rankedElection.campaign", options, ACQUIRE);
     const { number, value = "" } = nested(CANDIDACY)(candidacy, "rankedElection.campaign", "candidacy");
     const { prefix } = this.#candidates;
-    const waiter = await withSession(this.#source, { ...options, label: this.#description }, async (session, ctx) => {
+    const waiting = withSession(this.#source, { ...options, label: this.#description }, async (session, ctx) => {
       const joinOptions = { prefix, value: `${number}`, compare: this.#noUnrankedCandidates };
       const candidate = await this.#candidates.tryJoin(session, ctx, joinOptions);
       if (candidate === null) throw mismatch(this.#description, "unranked candidates", "ranked ones");
       const leaderValue = `${number} ${candidate.key.slice(prefix.length)} ${byteStringOfText(value)}`;
       return await this.#candidates.leaveOnError(candidate, this.#waitForLeadership(candidate, leaderValue, ctx), ctx);
     });
+    const waiter = await monitorOwnHolds(this.#source.store.clock, this.#description, waiting);
     return new RankedLeadership(this.#description, waiter, number, prefix, this.#handOverMs);
   }
 

@@ -38,6 +38,7 @@ import { mismatch } from "./errors.ts";
 import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
 import { startAcquisition } from "./hold-state.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
+import { monitorOwnHolds, withPermits } from "./own-holds.ts";
 import {
   type Contender,
   contender,
@@ -124,7 +125,12 @@ export class Semaphore {
         return await this.#queue.leaveOnError(joined, this.#waitForPermits(joined, permits, ctx), ctx);
       },
     );
-    return assign(new Permit(this.#queue.description, await timeLockWait(this.#timed, acquiring)));
+    void monitorOwnHolds(this.#source.store.clock, this.#queue.description, acquiring, {
+      wanted: permits,
+      limit: this.permits,
+    });
+    const waiter = await timeLockWait(this.#timed, acquiring);
+    return assign(withPermits(new Permit(this.#queue.description, waiter), permits));
   }
 
   /**
@@ -143,7 +149,7 @@ export class Semaphore {
         return await this.#queue.leaveOnError(joined, this.#grantOrLeave(joined, permits, ctx));
       },
     );
-    return waiter === null ? null : assign(new Permit(this.#queue.description, waiter));
+    return waiter === null ? null : assign(withPermits(new Permit(this.#queue.description, waiter), permits));
   }
 
   /**

@@ -108,6 +108,7 @@ function providers(runtime: Runtime): Providers {
         : ACQUIRE_ONE_PERMIT;
       const settings: LockSettings = {
         kind: "semaphore",
+        limit: permits,
         name,
         description,
         spec,

@@ -8,6 +8,7 @@ import { OperationContext } from "../context/operation-context.ts";
 import { whileHeld } from "../coordination/hold.ts";
 import type { DistributedElection, ElectedLeader, HeldLeadership } from "../coordination/interfaces.ts";
 import { keepLeading, type LeaderWork } from "../coordination/keep-leading.ts";
+import { monitorOwnHolds } from "../coordination/own-holds.ts";
 import { describeNamed } from "../kv/names.ts";
 import { type Acquisition, contend, type Granted } from "./acquisition.ts";
 import type { ElectionDriver, LeaderClaim } from "./driver.ts";
@@ -94,7 +95,8 @@ export class BackendElection implements DistributedElection {
     return await this.#runtime.call(this.#description, options, async (ctx) => {
       const since = this.#runtime.clock.now();
       try {
-        const granted = await contend(this.#runtime, this.#driver, demand, ctx, activity);
+        const contending = contend(this.#runtime, this.#driver, demand, ctx, activity);
+        const granted = await monitorOwnHolds(this.#runtime.clock, this.#description, contending);
         return new BackendLeadership(this.#runtime, orTimeout(granted, ctx));
       } catch (error) {
         throw await nameHolder(this.#runtime, error, {

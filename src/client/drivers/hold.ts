@@ -27,7 +27,7 @@ export class BackendHold implements HeldLock {
     this.fence = fence;
     this.lease = lease;
     this.#runtime = runtime;
-    this.#state = new HoldState({
+    this.#state = new HoldState(this, {
       what: description,
       clock: runtime.clock,
       lease: acquisition,

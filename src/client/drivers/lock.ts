@@ -6,6 +6,7 @@ import type { OperationContext } from "../context/operation-context.ts";
 import { whileHeld } from "../coordination/hold.ts";
 import { startAcquisition } from "../coordination/hold-state.ts";
 import type { DistributedLockOptions, HeldLock } from "../coordination/interfaces.ts";
+import { monitorOwnHolds, withPermits } from "../coordination/own-holds.ts";
 import { Reentry } from "../coordination/reentry.ts";
 import type { AcquireOptions } from "../coordination/semaphore.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
@@ -21,6 +22,8 @@ export interface LockSettings extends Omit<DistributedLockOptions, "ttlMs"> {
   readonly kind: "lock" | "readWriteLock" | "semaphore";
   readonly name: string;
   readonly description: string;
+  /** A semaphore's number of permits. */
+  readonly limit?: number;
   /** The options of `acquire`. */
   readonly spec: Spec<CallOptions>;
 }
@@ -87,21 +90,23 @@ export class BackendLock {
         if (!demand.blocking) return orTimeout(await this.#try(demand, ctx, activity), ctx);
         const get = async (): Promise<Granted> =>
           orTimeout(await contend(runtime, this.#driver, demand, ctx, activity), ctx);
-        if (this.#reentry === null) return new BackendHold(runtime, await get());
+        if (this.#reentry === null) return withPermits(new BackendHold(runtime, await get()), demand.permits);
         const { resource: acquisition, drop } = await this.#reentry.enter(ctx, get);
         return new BackendHold(runtime, acquisition, drop);
       } catch (error) {
         throw await nameHolder(runtime, error, { demand, activity, since, readHolder: (read) => this.#holder(read) });
       }
     });
-    return timeLockWait(this.#timed, acquiring);
+    const { description, limit = 1 } = this.#settings;
+    const permits = { wanted: options.permits ?? 1, limit };
+    return timeLockWait(this.#timed, monitorOwnHolds(runtime.clock, description, acquiring, permits));
   }
 
   async #try(demand: Demand, ctx: OperationContext, activity?: Activity): Promise<HeldLock | null> {
     const get = (): Promise<Granted | null> => contend(this.#runtime, this.#driver, demand, ctx, activity);
     if (this.#reentry === null) {
       const granted = await get();
-      return granted === null ? null : new BackendHold(this.#runtime, granted);
+      return granted === null ? null : withPermits(new BackendHold(this.#runtime, granted), demand.permits);
     }
     const entry = await this.#reentry.tryEnter(get);
     return entry === null ? null : new BackendHold(this.#runtime, entry.resource, entry.drop);

@@ -6,6 +6,7 @@
  * connections are retired, and stay open for the work that they have.
  */
 
+import type { Clock } from "../../../environment.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
@@ -40,6 +41,8 @@ export class Broker {
   readonly scans: Map<string, Promise<unknown>> = new Map();
   readonly progress: ProgressMonitor;
   readonly username: string;
+  /** Identifies the client's logger. */
+  readonly clock: Clock;
   readonly #dialer: Dialer;
   readonly #end = new AbortController();
   readonly #lifetimeCtx = new OperationContext(nodeClock, { signal: this.#end.signal });
@@ -51,6 +54,7 @@ export class Broker {
 
   constructor(dialer: Dialer, first: Connection, options: RabbitMqOptions) {
     this.#dialer = dialer;
+    this.clock = dialer.clock;
     this.username = dialer.username;
     this.progress = new ProgressMonitor(dialer.clock, dialer.target);
     logOf(dialer.clock).attach(options.logger);

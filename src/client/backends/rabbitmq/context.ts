@@ -25,7 +25,7 @@ export function queueContext(broker: Broker, name: string, create: boolean): Que
   // Delayed messages have their own channel: the broker closes it if their exchange is missing or forbidden.
   const delaying = new Publisher(broker, description, topology, (route) => losses.watchDelay(route.levels));
   const publisherOf = (route: Route): Publisher => (route.levels === 0 ? publisher : delaying);
-  const sender = new Sender(broker, description, publisherOf);
+  const sender = new Sender(broker, description, publisherOf, () => topology.consumerCount());
   const copies = new Copies(layout, broker.username);
   const parts = { name, description, broker, layout, topology, publisherOf, copies, losses, sender };
   const scanner = new DeadLetterScanner(parts, `the dead letters of ${description}`);

@@ -3,7 +3,9 @@
  * also refuse retries.
  */
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
+import { monitorWait } from "../../context/stuck-waits.ts";
 import { queueFull } from "../../work/errors.ts";
+import { noWorker } from "../../work/wait-causes.ts";
 import type { Batch } from "./batch.ts";
 import type { Broker } from "./broker.ts";
 import { publishRejected } from "./errors.ts";
@@ -22,6 +24,7 @@ export class Sender {
   readonly #broker: Broker;
   readonly #publisherOf: (route: Route) => Publisher;
   readonly #description: string;
+  readonly #countConsumers: (() => Promise<number>) | undefined;
   #admitted = 0;
   #finished = 0;
   /** The estimated queue length is this value plus `#admitted`. */
@@ -30,7 +33,13 @@ export class Sender {
   #counting: Promise<void> | null = null;
   #onIdle: (() => void) | undefined;
 
-  constructor(broker: Broker, description: string, publisherOf: (route: Route) => Publisher) {
+  constructor(
+    broker: Broker,
+    description: string,
+    publisherOf: (route: Route) => Publisher,
+    countConsumers?: () => Promise<number>,
+  ) {
+    this.#countConsumers = countConsumers;
     this.#broker = broker;
     this.#publisherOf = publisherOf;
     this.#description = description;
@@ -38,25 +47,37 @@ export class Sender {
   }
 
   async send(batch: Batch, limit: LengthLimit | null, waitsForCapacity: boolean, ctx: OperationContext): Promise<void> {
-    for (let unsent = batch.indexes; unsent.length > 0; ) {
-      try {
-        let indexes = unsent;
-        if (limit === null) this.#admitted += indexes.length;
-        else indexes = unsent.slice(0, await this.#admit(unsent.length, limit, ctx));
+    let monitor: Disposable | undefined;
+    try {
+      for (let unsent = batch.indexes; unsent.length > 0; ) {
         try {
-          const rejected = await this.#publisherOf(batch.route).offer({ ...batch, indexes }, ctx);
-          unsent = rejected.concat(unsent.slice(indexes.length));
-          if (rejected.length > 0) throw publishRejected(this.#description);
-        } finally {
-          this.#finished += indexes.length;
-          if (this.#finished === this.#admitted) this.#onIdle?.();
+          let indexes = unsent;
+          if (limit === null) this.#admitted += indexes.length;
+          else indexes = unsent.slice(0, await this.#admit(unsent.length, limit, ctx));
+          try {
+            const rejected = await this.#publisherOf(batch.route).offer({ ...batch, indexes }, ctx);
+            unsent = rejected.concat(unsent.slice(indexes.length));
+            if (rejected.length > 0) throw publishRejected(this.#description);
+          } finally {
+            this.#finished += indexes.length;
+            if (this.#finished === this.#admitted) this.#onIdle?.();
+          }
+        } catch (error) {
+          if (!waitsForCapacity || !hasCode(error, "QUEUE_FULL")) throw error;
+          ctx.beforeBlocking();
+          monitor ??= this.#monitor();
+          await ctx.sleep(RECOUNT_MS);
         }
-      } catch (error) {
-        if (!waitsForCapacity || !hasCode(error, "QUEUE_FULL")) throw error;
-        ctx.beforeBlocking();
-        await ctx.sleep(RECOUNT_MS);
       }
+    } finally {
+      monitor?.[Symbol.dispose]();
     }
+  }
+
+  #monitor(): Disposable {
+    return monitorWait({ clock: this.#broker.clock }, this.#description, async () =>
+      (await this.#countConsumers?.()) === 0 ? noWorker(this.#description, "a send waits for free capacity") : null,
+    );
   }
 
   /** Reserves capacity for up to `wanted` messages, and returns how many fit. Throws `QUEUE_FULL` if none does. */

@@ -133,6 +133,10 @@ export class Topology implements Routes {
     return ((await this.count(this.#layout.main)) ?? 0) + (await this.#countDelayed(limit));
   }
 
+  async consumerCount(): Promise<number> {
+    return (await this.#run((channel) => channel.checkQueue(this.#layout.main))).consumerCount;
+  }
+
   /** Returns a queue's message count, or null if the queue does not exist. */
   async count(queue: string): Promise<number | null> {
     try {

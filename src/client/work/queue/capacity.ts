@@ -13,8 +13,11 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { Store } from "../../connection/store.ts";
 import { isRetryable, type OperationContext } from "../../context/operation-context.ts";
+import { monitorWait } from "../../context/stuck-waits.ts";
 import { getOp, prefixRange } from "../../kv/requests.ts";
 import { queueFull } from "../errors.ts";
+import { unservedCause } from "../wait-causes.ts";
+import type { Layout } from "./layout.ts";
 
 const ALLOWANCE_DIVISOR = 4;
 /** How long a count stays valid, in ms. Other clients may fill the queue in the meantime. */
@@ -22,6 +25,7 @@ const COUNT_TTL_MS = 1_000;
 
 export class Capacity {
   readonly #store: Store;
+  readonly #layout: Layout;
   readonly #prefixes: readonly ByteString[];
   readonly #description: string;
   readonly #maxLength: number;
@@ -35,8 +39,9 @@ export class Capacity {
   #counting: Promise<boolean> | null = null;
 
   /** @param description names the queue in error messages */
-  constructor(store: Store, prefixes: readonly ByteString[], description: string, maxLength: number) {
+  constructor(store: Store, layout: Layout, prefixes: readonly ByteString[], description: string, maxLength: number) {
     this.#store = store;
+    this.#layout = layout;
     this.#prefixes = prefixes;
     this.#description = description;
     this.#maxLength = maxLength;
@@ -55,6 +60,7 @@ export class Capacity {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return;
     if (this.#store.clock.now() - this.#countedAt > COUNT_TTL_MS) this.#allowance = 0;
     const backoff = new Backoff(this.#store.random, 10, 500);
+    using _monitor = shouldWait && this.#allowance === 0 ? this.#monitor() : null;
     while (this.#allowance === 0) {
       const isFull = await this.#isFull(ctx, shouldWait);
       // Other senders that waited for the same count may have used up the allowance. In that case the loop counts
@@ -88,6 +94,7 @@ export class Capacity {
   async check(staged: number, ctx: OperationContext, shouldWait: boolean): Promise<void> {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return;
     const backoff = new Backoff(this.#store.random, 10, 500);
+    using _monitor = shouldWait ? this.#monitor() : null;
     while ((await this.#isFull(ctx, shouldWait)) || staged >= this.#free) {
       if (!shouldWait || staged >= this.#maxLength) throw queueFull(this.#description, this.#maxLength);
       ctx.beforeBlocking();
@@ -143,5 +150,12 @@ export class Capacity {
     this.#allowance = Math.max(0, Math.ceil(this.#free / ALLOWANCE_DIVISOR));
     this.#countedAt = this.#store.clock.now();
     return this.#allowance === 0;
+  }
+
+  #monitor(): Disposable {
+    const queue = { store: this.#store, layout: this.#layout };
+    const subject = this.#description.replace(/^task /, "task type ");
+    const problem = `a call waits for the backlog to fall below maxLength (${this.#maxLength})`;
+    return monitorWait(this.#store, subject, (ctx) => unservedCause(queue, subject, problem, ctx));
   }
 }

@@ -6,6 +6,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { retryDelayMs } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { type BackgroundHost, endedPromise } from "../../context/background.ts";
+import { type HandlerPool, runInCallerScope } from "../../context/caller-scope.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
@@ -15,6 +16,7 @@ import { type HandlerRetry, handlerRetry, handlerRetryDelayMs, warnBadDelay } fr
 import type { MessageFailed, MessageFailures } from "../message-failures.ts";
 import { isNonRetryableError } from "../non-retryable.ts";
 import type { AttemptFilter } from "../shutdown.ts";
+import { monitorDrain } from "../wait-causes.ts";
 import { AdaptivePrefetch } from "./adaptive-prefetch.ts";
 import type { ConsumerOptions } from "./consumer.ts";
 import type { Delivery } from "./delivery.ts";
@@ -71,6 +73,7 @@ export interface Source<Message> extends AsyncIterable<Message> {
 /** Runs a handler for each message of a queue or consumer group until `drain()` is called. */
 export class Processor<T, Message extends Handled = Delivery<T>> implements AsyncDisposable {
   readonly #host: BackgroundHost;
+  readonly #pool: HandlerPool;
   readonly #consumer: Source<Message & Controlled>;
   readonly #handle: (message: Message) => Promise<unknown>;
   readonly #options: ProcessorOptions & { readonly attempts: number };
@@ -88,6 +91,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   ) {
     const { concurrency = 1 } = options;
     this.#host = host;
+    this.#pool = { concurrency };
     this.#consumer = consumer as Source<Message & Controlled>;
     this.#handle = handle;
     this.#options = options;
@@ -123,6 +127,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("processor.drain", options, is.CALL);
     using ctx = new OperationContext(this.#host.clock, options);
+    using _monitor = monitorDrain(this.#host, this.#pool);
     await ctx.race(Promise.all([this.#consumer.close(), this.ended]));
   }
 
@@ -164,12 +169,14 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
         const onHandlerDone = this.#adaptivePrefetch?.startHandler();
         let outcome: unknown;
         let hasThrown = false;
+        const scope = { pool: this.#pool, isActive: true };
         try {
-          outcome = await this.#handle(message);
+          outcome = await runInCallerScope(scope, this.#handle.bind(this, message));
         } catch (error) {
           outcome = error;
           hasThrown = true;
         }
+        scope.isActive = false;
         onHandlerDone?.();
         if (!message.held) continue;
         // The next handler starts without waiting for this settlement, so settlements are batched. The consumer's

@@ -141,7 +141,7 @@ export class Sender {
     this.#capacity = capacities.get(
       sessions,
       `${maxLength} ${layout.prefix}`,
-      () => new Capacity(store, [...layout.backlogPrefixes, ...backlogPrefixes], description, maxLength),
+      () => new Capacity(store, layout, [...layout.backlogPrefixes, ...backlogPrefixes], description, maxLength),
     );
     this.#writer = writers.get(sessions, layout.prefix, () => ({
       orderedIds: new OrderedIds(store),

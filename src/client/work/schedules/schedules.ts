@@ -38,6 +38,7 @@ import type { TaskType } from "../tasks/tasks.ts";
 import { nextTime } from "./calendar.ts";
 import { checkSchedule } from "./check-schedule.ts";
 import { dueRun, MAX_GRACE_MS } from "./due-run.ts";
+import { FirstRuns } from "./first-runs.ts";
 import { unfinishedRun } from "./overlap.ts";
 import {
   listedInput,
@@ -95,12 +96,14 @@ export class Schedules {
   readonly #taskType: (name: string) => TaskType<unknown, unknown>;
   readonly #orderedIds: OrderedIds;
   readonly #stalledRuns: StalledRuns;
+  readonly #firstRuns: FirstRuns;
 
   /** @internal Use `q.schedules`. */
   constructor(sessions: SessionSource, taskType: (name: string) => TaskType<unknown, unknown>) {
     this.#sessions = sessions;
     this.#taskType = taskType;
     this.#orderedIds = new OrderedIds(sessions.store);
+    this.#firstRuns = new FirstRuns(sessions.store);
     this.#stalledRuns = new StalledRuns(sessions.store.clock);
   }
 
@@ -154,7 +157,9 @@ export class Schedules {
         store.txn({ compare, success: [put], failure: [] }, ctx.callOptions()),
       );
       // On a conflict, the schedule was fired or replaced concurrently, so the loop reads it again.
-      if (succeeded) return stored.next;
+      if (!succeeded) continue;
+      this.#firstRuns.expect(name, stored.next);
+      return stored.next;
     }
   }
 
@@ -162,6 +167,7 @@ export class Schedules {
   async delete(name: string, call?: CallOptions): Promise<boolean> {
     identifier(name, "schedules.delete", "name");
     call = checkOptions("schedules.delete", call, is.CALL);
+    this.#firstRuns.forget(name);
     return (await this.#sessions.store.deleteRange(deleteRequest(keyOf(name)), call)).deleted > 0;
   }
 

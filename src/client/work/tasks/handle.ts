@@ -24,6 +24,7 @@ import {
   type TaskStreamOptions,
 } from "./listing/output-reader.ts";
 import { addDetails, readStatus, type TaskDetails, type TaskStatus } from "./listing/status.ts";
+import { monitorTask } from "./listing/stuck-task.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "./state/errors.ts";
 import { decodeRecord } from "./state/format.ts";
 import type { TaskRecord, TaskReference } from "./state/record.ts";
@@ -61,6 +62,7 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     const { store, keys, codec, completionWatcherFor } = this.#typeContext;
     using ctx = new OperationContext(store.clock, tryOnceIfZeroTimeout(options));
     if (options.timeoutMs === 0 && (await this.#read(ctx.callOptions())).record.state === "open") ctx.beforeBlocking();
+    using _monitor = monitorTask(this.#typeContext, this.id);
     const record = await completionWatcherFor(this.type).waitFor(this.id, ctx);
     if (record.state === "failed") {
       // Report the failure even if its cause cannot be read.

@@ -21,6 +21,7 @@ import { decodeItem, valueOf } from "../state/step-format.ts";
 import { readFinishedHistory } from "../store/history.ts";
 import { readArchive } from "../store/read-steps.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import { monitorTask } from "./stuck-task.ts";
 
 /** Options of `TaskHandle.published`. */
 export interface TaskPublishedOptions<T = unknown> extends CallOptions {
@@ -176,6 +177,7 @@ export class OutputReader implements Disposable {
       for (const key of [this.#root + path, this.#typeContext.keys.record(this.#id)])
         void this.#watch(key, watches.signal);
     }
+    using _monitor = monitorTask(this.#typeContext, this.#id);
     await this.#ctx.race(this.#changed.promise);
   }
 

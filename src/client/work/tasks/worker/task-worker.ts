@@ -9,11 +9,13 @@ import { addedLater, checkOptions, olderNameOf, type Spec } from "../../../../sh
 import * as type from "../../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { endedPromise } from "../../../context/background.ts";
+import { type HandlerPool, runInCallerScope } from "../../../context/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { prefetchCount } from "../../option-rules.ts";
 import { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { AttemptFilter } from "../../shutdown.ts";
+import { monitorDrain } from "../../wait-causes.ts";
 import { KeyLimiter } from "../limits/key-limiter.ts";
 import { KeyedPromoter } from "../limits/keyed-promoter.ts";
 import { taskFailed } from "../state/errors.ts";
@@ -61,10 +63,12 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   readonly #settler: TaskSettler;
   readonly #runner: TaskRunner;
   readonly #resumer: Resumer;
+  readonly #pool: HandlerPool;
 
   /** @internal Use `TaskType.work()` or `TaskDefinition.start()`. */
   constructor(parts: TaskWorkerParts, handler: Handler, { concurrency = 1 }: TaskWorkerOptions) {
     this.#parts = parts;
+    this.#pool = { concurrency, type: parts.typeContext.type };
     this.#events = new WorkerEvents(parts.typeContext.store.clock);
     // Prefetch beyond the concurrency only if handlers are very fast. Otherwise prefetched tasks would wait while other
     // workers are idle.
@@ -129,6 +133,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     options = checkOptions("worker.drain", options, type.CALL);
     const { consumer, typeContext } = this.#parts;
     using ctx = new OperationContext(typeContext.store.clock, options);
+    using _monitor = monitorDrain(typeContext.store, this.#pool);
     if (options.timeoutMs !== undefined) this.#runner.stopWithin(options.timeoutMs);
     try {
       await ctx.race(Promise.all([consumer.close(), this.ended]));
@@ -160,10 +165,15 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     for await (const first of consumer.unstarted()) {
       for (let next: Delivery<Job> | undefined = first; next !== undefined; next = consumer.poll()) {
         const delivery = next;
+        // A malformed message has no ID.
+        const scope = { pool: this.#pool, taskId: (delivery.value as Job | null)?.id ?? "", isActive: true };
         pending++;
         // The next handler does not wait for the commit, so outcomes are batched. The prefetch count limits how many
         // are uncommitted.
-        await new Promise<void>((onHandled) => void this.#runner.process(delivery, onHandled).then(onDone, onError));
+        await new Promise<void>((onHandled) => {
+          runInCallerScope(scope, () => this.#runner.process(delivery, onHandled)).then(onDone, onError);
+        });
+        scope.isActive = false;
       }
     }
     onDone();

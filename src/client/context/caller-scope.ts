@@ -1,0 +1,35 @@
+/** Tells which handler or `run()` callback a call comes from, to recognize code that waits for itself. */
+import { AsyncVariable, IS_ASYNC_CONTEXT_CHEAP } from "./async-variable.ts";
+
+/** The handlers of one worker or processor. It has no reference to them, because timers and connections retain scopes. */
+export interface HandlerPool {
+  readonly concurrency: number;
+  /** The task type of a worker. */
+  readonly type?: string;
+}
+
+export interface CallerScope {
+  /** The scope that called `run()`. A handler has none. */
+  readonly parent?: CallerScope | undefined;
+  readonly pool?: HandlerPool;
+  readonly taskId?: string;
+  /** False once the callback has returned. */
+  isActive: boolean;
+}
+
+const TOP_LEVEL: CallerScope = { isActive: true };
+const current = new AsyncVariable<CallerScope>();
+
+/** Where async context is costly, only task handlers get a scope, because they use it anyway. */
+export function runInCallerScope<T>(scope: CallerScope, run: () => T): T {
+  return IS_ASYNC_CONTEXT_CHEAP || scope.taskId !== undefined ? current.run(scope, run) : run();
+}
+
+/** Returns the caller's active scopes, innermost first. */
+export function callerScopes(): CallerScope[] {
+  const scopes: CallerScope[] = [];
+  for (let scope: CallerScope | undefined = current.get() ?? TOP_LEVEL; scope !== undefined; scope = scope.parent) {
+    if (scope.isActive) scopes.push(scope);
+  }
+  return scopes;
+}

@@ -1,0 +1,41 @@
+/** The causes of endless waits that queues, tasks and schedules share. */
+import type { Store } from "../connection/store.ts";
+import { callerScopes, type HandlerPool } from "../context/caller-scope.ts";
+import type { OperationContext } from "../context/operation-context.ts";
+import { monitorWait, type WaitCause, type WaitHost } from "../context/stuck-waits.ts";
+import { getPrefixOp, readNamed } from "../kv/multi-read.ts";
+import { getOp } from "../kv/requests.ts";
+import type { Layout } from "./queue/layout.ts";
+
+/**
+ * Returns why nothing consumes a queue or task type, or null.
+ * @param subject the queue or task type
+ * @param problem the start of the message
+ */
+export async function unservedCause(
+  { store, layout }: { readonly store: Store; readonly layout: Layout },
+  subject: string,
+  problem: string,
+  ctx: OperationContext,
+): Promise<WaitCause | null> {
+  const reads = { paused: getOp(layout.paused), consumers: getPrefixOp(layout.consumers, { countOnly: true }) };
+  const { paused, consumers } = await readNamed(store, reads, ctx);
+  if (consumers.count === 0) return noWorker(subject, problem, paused.count > 0);
+  if (paused.count === 0) return null;
+  return { code: "QUORATE_PAUSED", subject, message: `${problem}, but ${subject} is paused: call resume() on it` };
+}
+
+export function noWorker(subject: string, problem: string, isPaused = false): WaitCause {
+  const worker = subject.startsWith("queue") ? "consumer" : "worker";
+  const rest = isPaused ? " and is paused: start one, and call resume()" : ": start one, or check the name's spelling";
+  return { code: "QUORATE_NO_WORKER", subject, message: `${problem}, but ${subject} has no ${worker}${rest}` };
+}
+
+/** Monitors a `drain()` that comes from one of the handlers that it waits for. */
+export function monitorDrain(host: WaitHost, pool: HandlerPool): Disposable | null {
+  const handler = callerScopes().at(-1);
+  if (handler?.pool !== pool) return null;
+  const subject = pool.type === undefined ? "a processor" : `a worker of task type ${JSON.stringify(pool.type)}`;
+  const message = `drain() of ${subject} waits for the handler that called it; if the handler awaits drain(), neither ends: call it without await, or outside the handler`;
+  return monitorWait(host, subject, () => (handler.isActive ? { code: "QUORATE_SELF_WAIT", subject, message } : null));
+}
