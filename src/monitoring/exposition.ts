@@ -4,7 +4,7 @@ import { readCounters } from "../client/telemetry/counters.ts";
 import { type Attributes, OBSERVED } from "../client/telemetry/instruments.ts";
 import type { TimingSink } from "../client/telemetry/meter.ts";
 import { readDepths } from "../client/telemetry/queue-depth.ts";
-import { warnOnce } from "../shared/arguments/warning.ts";
+import { logOf } from "../shared/arguments/warning.ts";
 import { type Histogram, type Labels, Metrics } from "../shared/metrics/metrics.ts";
 
 /** Like the counters, the histograms belong to the process. */
@@ -19,7 +19,9 @@ export const timingSink: TimingSink = ({ name, description, buckets }, attribute
 };
 
 export async function exposition(store: Store): Promise<string> {
-  const depths = await readDepths([store], (message) => warnOnce(message, "QUORATE_METRICS", message.split(": ")[0]));
+  const depths = await readDepths([store], (message) =>
+    logOf(store.clock).warnOnce(message, "QUORATE_METRICS", message.split(": ")[0]),
+  );
   const samples = [...depths, ...readCounters()];
   const page = new Metrics();
   for (const [name, { type, unit, description }] of Object.entries(OBSERVED)) {
