@@ -1,7 +1,8 @@
 /**
  * The cost of metrics: how fast a worker drains empty tasks from an embedded member with metrics off, with
  * `quorate/monitoring`, and with the OpenTelemetry SDK. Short runs alternate, so that drift affects each mode equally.
- * Each run with metrics includes one collection, which is far more often than a real scraper collects.
+ * A run is much shorter than a scrape interval, so a collection of the full backlog is timed before it, and charged as
+ * if it stopped the worker once per interval.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -22,6 +23,7 @@ import { describeEnvironment } from "./environment.ts";
 import { median, medianInterval } from "./median.ts";
 
 const TASKS = 2_000;
+const SCRAPE_INTERVAL_MS = 5_000;
 const MAX_LOSS = 0.05;
 const MODES = ["off", "monitor", "sdk"] as const;
 type Mode = (typeof MODES)[number];
@@ -42,13 +44,16 @@ async function tasksPerSecond(mode: Mode): Promise<number> {
   const monitor = mode === "monitor" ? createMonitor(q) : null;
   const type = q.tasks.type("bench");
   await Promise.all(Array.from({ length: TASKS }, (_, at) => type.submit(at)));
+  const scrapedAt = performance.now();
+  await (mode === "sdk" ? reader.collect() : monitor?.metrics());
   const startedAt = performance.now();
   await using worker = type.work(() => null, { concurrency: 64 });
   const drained = new Promise<void>((resolve) =>
     worker.on("completed", () => worker.counts.done === TASKS && resolve()),
   );
-  await Promise.all([drained, mode === "sdk" ? reader.collect() : monitor?.metrics()]);
-  return (1_000 * TASKS) / (performance.now() - startedAt);
+  await drained;
+  const workingShare = 1 - (startedAt - scrapedAt) / SCRAPE_INTERVAL_MS;
+  return (workingShare * 1_000 * TASKS) / (performance.now() - startedAt);
 }
 
 console.log(describeEnvironment());
