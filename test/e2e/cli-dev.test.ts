@@ -59,7 +59,10 @@ test("a three-member cluster restarts a killed member, and keeps its data across
   await first.waitForOutput(READY);
   const endpoints = [base, base + 100, base + 200].map((port) => `127.0.0.1:${port}`).join(",");
   assert.match(first.stdout, /Quorate \d+\.\d+\.\d+: 3 members on this machine/);
-  assert.match(first.stdout, new RegExp(`put greeting hello --endpoints 127\\.0\\.0\\.1:${base}\n`));
+  assert.match(
+    first.stdout,
+    new RegExp(`put greeting hello --endpoints 127\\.0\\.0\\.1:${base},\\S+:${base + 100},\\S+:${base + 200}\n`),
+  );
   assert.ok(first.stdout.includes(`etcdctl --endpoints=${endpoints} `));
 
   const put = await quorate(["put", "greeting", "hello", "--endpoints", endpoints]);
