@@ -1,12 +1,13 @@
 // `npm run docs:api`: generates the API reference from doc comments into docs/api, which is not in Git. Fails if an
 // exported symbol has no doc comment, if the public API uses a type that is not exported, or if a comment has a broken
 // link. With --check, it writes nothing. With --site DIRECTORY, it writes there, with links to the manual (tools/site).
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { Application, Comment, Converter, LogLevel, OptionDefaults } from "typedoc";
+import { Application, Comment, Converter, LogLevel, OptionDefaults, RendererEvent } from "typedoc";
 import { SOURCE_LINK, writeSources } from "./api-sources.mjs";
+import { groupByTopic, summarize } from "./api-topics.mjs";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
@@ -53,7 +54,7 @@ const application = await Application.bootstrap({
   navigationLinks: site === undefined ? {} : { Manual: "/" },
   githubPages: false,
   highlightLanguages: [...OptionDefaults.highlightLanguages, "sql"],
-  navigation: { includeFolders: false },
+  navigation: { includeFolders: false, includeGroups: true },
   // The summary page omits some types, so the links to it would have dead anchors.
   includeHierarchySummary: false,
   favicon: join(root, "tools", "site", "logo.svg"),
@@ -74,7 +75,14 @@ application.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
 const project = await application.convert();
 if (project === undefined) process.exit(1);
 project.comment = introduction(project.getChildByName(["quorate"]));
+groupByTopic(project, application.logger);
 application.validate(project);
+if (site !== undefined) {
+  // The router, which knows the URLs, exists only during rendering.
+  application.renderer.on(RendererEvent.END, () => {
+    writeFileSync(join(out, "exports.json"), JSON.stringify(summarize(project, application.renderer.router)));
+  });
+}
 if (!check) {
   await application.generateOutputs(project);
   writeSources(project, out);

@@ -1,10 +1,10 @@
 // `npm run docs`: builds the manual (VitePress) and the API reference (TypeDoc) into tools/site/dist, which is not in
 // Git. Fails if a page is missing from the sidebar, or if a link, an anchor or an image in the result is dead.
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { cpSync, renameSync, rmSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { cpSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { build } from "vitepress";
+import { API_INDEX, withExports } from "./api-index.mjs";
 import { CONTENTS } from "./contents.mjs";
 import { checkLinks } from "./links.mjs";
 import { collectContent, writeContent } from "./pages.mjs";
@@ -13,18 +13,20 @@ import { buildSidebar } from "./sidebar.mjs";
 
 const content = collectContent(repository, CONTENTS);
 exitOn([...content.problems, ...buildSidebar(CONTENTS, content).problems]);
-writeContent(repository, content, pagesDirectory);
-cpSync(join(siteRoot, "logo.svg"), join(pagesDirectory, "public", "logo.svg"));
 
-// The two generators run in parallel. VitePress empties the output directory, so TypeDoc writes elsewhere.
+// VitePress empties the output directory, so TypeDoc writes elsewhere.
 const apiDirectory = join(siteRoot, ".api");
 rmSync(apiDirectory, { recursive: true, force: true });
-const typedoc = spawn(process.execPath, [join(repository, "tools", "api.mjs"), "--site", apiDirectory], {
+const typedoc = spawnSync(process.execPath, [join(repository, "tools", "api.mjs"), "--site", apiDirectory], {
   stdio: "inherit",
 });
-process.on("exit", () => typedoc.kill());
-const [[status]] = await Promise.all([once(typedoc, "exit"), build(siteRoot)]);
-if (status !== 0) exitOn(["the API reference has problems: see above"]);
+if (typedoc.status !== 0) exitOn(["the API reference has problems: see above"]);
+const entries = JSON.parse(readFileSync(join(apiDirectory, "exports.json"), "utf8"));
+content.documents.set(API_INDEX, withExports(content.documents.get(API_INDEX), entries));
+
+writeContent(repository, content, pagesDirectory);
+cpSync(join(siteRoot, "logo.svg"), join(pagesDirectory, "public", "logo.svg"));
+await build(siteRoot);
 renameSync(apiDirectory, join(outputDirectory, API_PATH));
 
 const { problems, pages, links } = checkLinks(outputDirectory);

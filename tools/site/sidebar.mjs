@@ -1,10 +1,7 @@
 // Turns the table of contents into VitePress's sidebar, and checks that it lists every page.
 import { posix } from "node:path";
 import { linksIn } from "./pages.mjs";
-import { API_PATH, urlOf } from "./paths.mjs";
-
-/** TypeDoc's pages are not part of VitePress's application. The target keeps its router from handling the link. */
-export const API_LINK = { link: `/${API_PATH}/`, target: "_self" };
+import { urlOf } from "./paths.mjs";
 
 /**
  * @param {typeof import("./contents.mjs").CONTENTS} contents
@@ -21,7 +18,6 @@ export function buildSidebar(contents, { documents, listings }) {
       return { text: entry.label, collapsed: entry.open !== true, items: items.map(toItem) };
     }
     const [label, path] = Array.isArray(entry) ? entry : [undefined, entry];
-    if (path === `${API_PATH}/`) return { text: label, ...API_LINK };
     if (!documents.has(path) && !listings.has(path)) {
       problems.push(`${path} is in the sidebar, but it does not exist`);
     }

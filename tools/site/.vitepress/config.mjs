@@ -4,7 +4,8 @@ import { CONTENTS } from "../contents.mjs";
 import { markdown } from "../markdown.mjs";
 import { collectContent } from "../pages.mjs";
 import { outputDirectory, pagesDirectory, repository, urlOf } from "../paths.mjs";
-import { API_LINK, buildSidebar } from "../sidebar.mjs";
+import { miniSearch } from "../search.mjs";
+import { buildSidebar } from "../sidebar.mjs";
 
 export default defineConfig({
   title: "Quorate",
@@ -23,29 +24,12 @@ export default defineConfig({
       { text: "Tutorial", link: urlOf("docs/tutorial.md") },
       { text: "Guides", link: urlOf("docs/guide/README.md"), activeMatch: "^/docs/(guide|recipes)/" },
       { text: "Backends", link: urlOf("docs/backends.md"), activeMatch: "^/docs/backends" },
-      { text: "Operations", link: urlOf("docs/operating.md") },
-      { text: "API", ...API_LINK },
+      { text: "Operations", link: urlOf("docs/production.md") },
+      { text: "API", link: urlOf("docs/reference/api.md") },
     ],
     sidebar: buildSidebar(CONTENTS, collectContent(repository, CONTENTS)).sidebar,
     outline: [2, 3],
     externalLinkIcon: true,
-    search: {
-      provider: "local",
-      options: {
-        detailedView: true,
-        // VitePress copies these functions' source to the browser, so they cannot use this file's variables.
-        miniSearch: {
-          // Unlike the default tokenizer, this one keeps an error code such as OUTCOME_UNKNOWN in one piece.
-          options: { tokenize: (text) => text.split(/[^\p{L}\p{N}_]+/u).filter(Boolean) },
-          searchOptions: {
-            combineWith: "AND",
-            boostDocument: (id, term) => {
-              if (/^\/(docs\/internals|src|test|bench|ARCHITECTURE|CHANGELOG)/.test(id)) return 0.3;
-              return term.includes("_") && /^\/docs\/(errors|reference\/warnings)/.test(id) ? 3 : 1;
-            },
-          },
-        },
-      },
-    },
+    search: { provider: "local", options: { detailedView: true, miniSearch } },
   },
 });

@@ -1,0 +1,20 @@
+// The options of the site's search. VitePress copies the functions' source to the browser, so they cannot use this
+// file's variables.
+export const miniSearch = {
+  // Unlike the default tokenizer, this one keeps an error code such as OUTCOME_UNKNOWN in one piece.
+  options: { tokenize: (text) => text.split(/[^\p{L}\p{N}_]+/u).filter(Boolean) },
+  searchOptions: {
+    // These three are VitePress's defaults. The test needs them to search as the browser does.
+    fuzzy: 0.2,
+    prefix: true,
+    boost: { title: 4, text: 2, titles: 1 },
+    combineWith: "AND",
+    boostDocument: (id, term) => {
+      if (id.startsWith("/docs/reference/api.")) return id.endsWith(`#${term}`) ? 0.4 : 0.1;
+      if (/^\/(docs\/(internals|upgrading)|src|test|bench|ARCHITECTURE|CHANGELOG)/.test(id)) return 0.3;
+      if (term.includes("_") && /^\/docs\/(errors|reference\/warnings)/.test(id)) return 3;
+      // Many features share terms such as "retry" and "timeout". Most readers mean those of tasks.
+      return id.startsWith("/docs/guide/tasks.") ? 1.5 : 1;
+    },
+  },
+};
