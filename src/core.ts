@@ -279,6 +279,7 @@ export type { TaskPage, TaskPageOptions } from "./client/work/tasks/listing/page
 export type { TaskPageEntry } from "./client/work/tasks/listing/page-details.ts";
 export type { TaskDetails, TaskHolder, TaskStatus } from "./client/work/tasks/listing/status.ts";
 export type { PendingMessage, TaskStep, TaskTimeline } from "./client/work/tasks/listing/timeline.ts";
+export type { TaskLog, TaskLogLine } from "./client/work/tasks/state/log-format.ts";
 export type { OutputSource } from "./client/work/tasks/state/output-format.ts";
 export type { Join, StepKind, TaskReference, TaskWait } from "./client/work/tasks/state/record.ts";
 export type { TaskStage, TaskState } from "./client/work/tasks/state/stage.ts";

@@ -8,15 +8,18 @@ Chart.defaults.color = "#7b8496";
 Chart.defaults.borderColor = "#7b849626";
 const COLORS = ["#6366f1", "#10a37f", "#e08c0b", "#e5484d", "#0e9fd8"];
 const MIN_SPAN_MS = 20_000;
+const LONG_SPAN_MS = 3_600_000;
 
 interface LineChartProps {
   readonly label: string;
   readonly times: readonly number[];
-  readonly series: readonly { readonly label: string; readonly values: readonly (number | null)[] }[];
+  readonly series: readonly {
+    readonly label: string;
+    readonly color?: string;
+    readonly values: readonly (number | null)[];
+  }[];
   readonly unit?: string;
 }
-
-const clockTime = (ms: unknown): string => new Date(Number(ms)).toTimeString().slice(0, 8);
 
 export function LineChart({ label, times, series, unit = "" }: LineChartProps): ReactNode {
   const canvas = useRef<HTMLCanvasElement>(null);
@@ -34,12 +37,15 @@ export function LineChart({ label, times, series, unit = "" }: LineChartProps): 
     const view = chart.current;
     if (view === null) return;
     const max = times.at(-1) ?? Date.now();
+    const spanMs = max - (times[0] ?? max);
+    const isLong = spanMs >= LONG_SPAN_MS;
+    const clockTime = (ms: unknown): string => new Date(Number(ms)).toTimeString().slice(0, isLong ? 5 : 8);
     view.data.datasets = series.map((line, index) => ({
       label: line.label,
       data: times.map((x, at) => ({ x, y: line.values[at] ?? Number.NaN })),
       hidden: index < view.data.datasets.length && !view.isDatasetVisible(index),
-      borderColor: COLORS[index % COLORS.length],
-      backgroundColor: `${COLORS[index % COLORS.length]}1f`,
+      borderColor: line.color ?? COLORS[index % COLORS.length],
+      backgroundColor: `${line.color ?? COLORS[index % COLORS.length]}1f`,
       borderWidth: 2,
       pointRadius: times.length < 3 ? 2 : 0,
       cubicInterpolationMode: "monotone",
@@ -55,7 +61,12 @@ export function LineChart({ label, times, series, unit = "" }: LineChartProps): 
           min: Math.min(times[0] ?? max, max - MIN_SPAN_MS),
           max,
           grid: { display: false },
-          ticks: { callback: clockTime, maxTicksLimit: 6, maxRotation: 0, includeBounds: false },
+          ticks: {
+            callback: clockTime,
+            ...(isLong ? { stepSize: spanMs / 6 } : { maxTicksLimit: 6 }),
+            maxRotation: 0,
+            includeBounds: false,
+          },
         },
         y: {
           beginAtZero: true,

@@ -7,13 +7,22 @@ export interface Paging<Cursor = string> {
   /** The cursors of the pages visited after the first. */
   readonly trail: readonly Cursor[];
   readonly setTrail: (trail: readonly Cursor[]) => void;
+  /** Moves the start of the current page. */
+  readonly skipTo: (cursor: Cursor) => void;
 }
 
 /** Tracks the current page of a paged list. Resets to the first page when `resetKey` changes. */
 export function usePager<Cursor = string>(resetKey = ""): Paging<Cursor> {
-  const [state, setState] = useState({ resetKey, trail: [] as readonly Cursor[] });
+  const [state, setState] = useState<{ resetKey: string; first?: Cursor; trail: readonly Cursor[] }>({
+    resetKey,
+    trail: [],
+  });
   if (state.resetKey !== resetKey) setState({ resetKey, trail: [] });
-  return { cursor: state.trail.at(-1), trail: state.trail, setTrail: (trail) => setState({ resetKey, trail }) };
+  const { first, trail } = state;
+  const setTrail = (next: readonly Cursor[]): void => setState({ ...state, trail: next });
+  const skipTo = (cursor: Cursor): void =>
+    trail.length === 0 ? setState({ ...state, first: cursor }) : setTrail(trail.with(-1, cursor));
+  return { cursor: trail.at(-1) ?? first, trail, setTrail, skipTo };
 }
 
 export function Pager<Cursor>({

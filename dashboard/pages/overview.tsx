@@ -18,6 +18,7 @@ import {
   useLive,
 } from "../components/index.ts";
 import { ClusterNotices, ClusterStats } from "./cluster.tsx";
+import { Activity } from "./work/activity.tsx";
 import { Count, OneLine, StatusBadge, WorkerCount, WorkLink } from "./work/parts.tsx";
 
 /** Longer than on other pages, because each refresh counts every task type and queue. */
@@ -33,6 +34,7 @@ export function OverviewPage(): ReactNode {
         {(overview) => (
           <>
             <Totals overview={overview} />
+            {overview.denied !== "task" && <Activity />}
             <Backlog overview={overview} />
             <Failures overview={overview} />
             {overview.deadLetterQueues.length > 0 && <DeadLetters overview={overview} />}
@@ -49,7 +51,7 @@ export function OverviewPage(): ReactNode {
 
 function Totals({ overview }: { overview: Overview }): ReactNode {
   const { waiting, running, failedTasks, deadLetters, lowerBounds, lackingWorker, limitedTo, denied } = overview;
-  const notDue = waiting - overview.backlogTotal;
+  const notReady = waiting - overview.backlogTotal;
   return (
     <>
       {lackingWorker > 0 && (
@@ -66,9 +68,9 @@ function Totals({ overview }: { overview: Overview }): ReactNode {
           label="Backlog"
           value={formatBounded(overview.backlogTotal, overview.isBacklogLowerBound)}
           hint={
-            notDue > 0
-              ? `excludes ${formatBounded(notDue, lowerBounds.includes("waiting"))} tasks not yet due`
-              : "tasks and messages"
+            notReady > 0
+              ? `excludes ${formatBounded(notReady, lowerBounds.includes("waiting"))} not due or blocked`
+              : "ready tasks and messages"
           }
         />
         <Stat label="Running" value={formatCount(running)} hint="held by workers" />

@@ -117,7 +117,7 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
     ]);
   });
 
-  it("counts tasks that are not due as waiting, but not as backlog", async () => {
+  it("counts tasks that are blocked or not due as waiting, but not as backlog", async () => {
     const name = "staged";
     const type = d.q.tasks.type(name);
     const backlog = async () => (await d.call("getOverview", {})).backlog.filter((row) => row.name === name);
@@ -133,7 +133,7 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
     await type.submit(null, { id: "c" });
     await type.submit(null, { id: "d", after: [type.handle("c")] });
     const rows = await backlog();
-    assert.partialDeepStrictEqual(rows, [{ waiting: 4, backlog: 2, lacksWorker: true }]);
+    assert.partialDeepStrictEqual(rows, [{ waiting: 4, backlog: 1, lacksWorker: true }]);
     assert.equal(typeof rows[0]?.oldestReadyMs, "number");
     const { tasks } = await d.call("listTasks", { type: name, stage: "ready" });
     assert.deepEqual(

@@ -122,6 +122,67 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     }
   });
 
+  it("submits a delayed task, runs it now, and shows its log, its step's backoff and the throughput", async () => {
+    await visit("tasks", "All tasks", { type: "manual" });
+    await page.getByRole("button", { name: "Submit a task" }).click();
+    for (const [label, text] of Object.entries({ "Task ID": "1", Delay: "3600", Input: "<img src=x>" }))
+      await region("New task").getByLabel(label).fill(text);
+    await page.getByRole("button", { name: "Submit", exact: true }).click();
+    await toast("the input must be JSON");
+    await page.getByLabel("Input").fill('"<img src=x>"');
+    await page.getByRole("button", { name: "Submit", exact: true }).click();
+    await confirm("Run now");
+    const type = d.q.tasks.type("manual");
+    await using worker = type.work(async (input, task) => {
+      task.log("got", input);
+      if (input !== null) await task.step("charge", () => assert.fail("declined"), { retry: () => 3_600_000 });
+    });
+    await region("Log").getByText("got <img src=x>").waitFor();
+    await page.getByRole("row", { name: /charge.*backing off next attempt in.*declined/ }).waitFor();
+    await see("backoff of step charge, ends in");
+    assert.equal(await d.call("runTaskNow", { type: "manual", id: "1" }), false);
+    assert.equal((await d.call("submitTask", { type: "manual", id: "1", input: "" })).duplicate, true);
+
+    await (await type.submit(null, { id: "2" })).result();
+    await worker.drain();
+    await visit("tasks", "Status", { type: "manual", id: "2" });
+    await see("from submission to end");
+    const minute = Math.floor(Date.now() / 60_000);
+    const activity = {
+      hour: { [minute]: [5, 2, 1], [minute - 70]: [9, 9, 9] },
+      day: { [Math.floor(minute / 15) - 9]: [8, 0, 0] },
+    };
+    await d.q.kv.put("task/charted//activity", JSON.stringify(activity));
+    await visit("tasks", "Throughput", { type: "charted" });
+    await see("5 done, 2 failed, 1 retried");
+    await page.getByLabel("Period").selectOption("day");
+    await see("8 done, 0 failed, 0 retried");
+  });
+
+  it("searches by key and time, beyond the tasks that one request examines", async () => {
+    const type = d.q.tasks.type("searched");
+    await (await type.submit(null, { id: "finished", key: "ada" })).cancel();
+    await type.submit(null, { id: "open", key: "ada" });
+    await type.submitAll(Array.from({ length: 260 }, () => ({ input: null, key: "bob" })));
+    await visit("tasks", "All tasks", { type: "searched" });
+    const filter = async (label: string, text: string): Promise<void> => {
+      await page.getByLabel(label, { exact: true }).fill(text);
+      await page.getByRole("button", { name: "Filter" }).click();
+    };
+    await filter("Key", "ada");
+    await see("key ada");
+    assert.deepEqual(await page.locator(".task-cell a").allInnerTexts(), ["open", "finished"]);
+    await filter("Submitted before", "2001-01-01T00:00");
+    await see("No matching tasks");
+    const { submittedAt: at } = await type.handle("open").status({ details: true });
+    const count = async (range) =>
+      (await d.call("listTasks", { type: "searched", prefix: "open", ...range })).tasks.length;
+    assert.deepEqual(
+      await Promise.all([{ from: at, before: at + 1 }, { from: at + 1 }, { before: at }].map(count)),
+      [1, 0, 0],
+    );
+  });
+
   it("finds a failed task, shows its stack and retries it", async () => {
     await failTasks(d.q, "charge", ["order-1", "order-2"], "declined");
     await visit("tasks", "All task types");

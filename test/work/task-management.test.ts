@@ -20,7 +20,7 @@ function scenario(name: string, body: (client: TestClient, world: MemoryWorld) =
 /** Returns the keys of type "t" that belong to a task. */
 async function taskKeys({ q }: TestClient): Promise<string[]> {
   const keys = await Array.fromAsync(q.kv.range({ prefix: "task/t//" }), ({ key }) => key.slice("task/t//".length));
-  return keys.filter((key) => !/^(?:[wouf]\/|worker\/|g\/[dnf])/.test(key));
+  return keys.filter((key) => !/^(?:[wouf]\/|worker\/|activity$|g\/[dnf])/.test(key));
 }
 
 /** Holds back the events of a client's watches of `prefix` while `isHeld` is set. */

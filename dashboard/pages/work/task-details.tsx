@@ -17,6 +17,7 @@ import {
 import { ErrorChain } from "./error-chain.tsx";
 import { PayloadView } from "./parts.tsx";
 import { DependencyGraph } from "./task-graph.tsx";
+import { TaskLog } from "./task-log.tsx";
 import { MessageForm, PendingMessages } from "./task-messages.tsx";
 import { isFinished, StateBadge, stageLabel, TaskActions, WorkerLink } from "./task-state.tsx";
 import { Timeline } from "./task-timeline.tsx";
@@ -31,7 +32,8 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
   const readOnly = useReadOnly();
   // The last result stays while another page of steps loads, which keeps the scroll position and a draft message.
   const [last, setLast] = useState<TaskView>();
-  const polled = useLive("getTask", { type, id, ...filter }, (last?.stepCount ?? 0) > MANY_STEPS ? 10_000 : 2_000);
+  const intervalMs = (last?.stepCount ?? 0) > MANY_STEPS ? 10_000 : 2_000;
+  const polled = useLive("getTask", { type, id, ...filter }, intervalMs);
   if (polled.data !== undefined && polled.data !== last) setLast(polled.data);
   const live = polled.data === undefined && polled.error === undefined ? { data: last } : polled;
   const crumbs = [
@@ -51,7 +53,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
               </button>
             )}
             <TaskActions
-              task={{ type, id, state: live.data.state }}
+              task={{ type, id, state: live.data.state, stage: live.data.stage }}
               onRemoved={() => navigate("tasks", { type, state: live.data?.state })}
             />
           </>
@@ -90,6 +92,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
             )}
             {task.stepCount > 0 && <Timeline task={{ type, id }} view={task} filter={filter} onFilter={setFilter} />}
             {task.errors.length > 0 && <Attempts errors={task.errors} />}
+            <TaskLog task={{ type, id }} intervalMs={intervalMs} />
             {task.after.length > 0 && <DependencyGraph type={type} id={id} />}
           </>
         )}
@@ -116,7 +119,12 @@ function Summary({ task }: { task: TaskView }): ReactNode {
           ["Due", task.waitingFor ? undefined : dueAt && <Time ms={dueAt} />],
           ["Finished", finishedAt && <Time ms={finishedAt} />],
           [
-            "Run time",
+            "Duration",
+            submittedAt &&
+              `${formatDuration(Math.max(0, (finishedAt ?? Date.now()) - submittedAt))} ${finishedAt ? "from submission to end" : "so far"}`,
+          ],
+          [
+            "Last run",
             task.state === "done" && startedAt && finishedAt
               ? formatDuration(Math.max(0, finishedAt - startedAt))
               : undefined,

@@ -16,7 +16,7 @@ interface Draft {
 }
 
 /** `crypto.randomUUID` is missing on plain HTTP. */
-function newId(): string {
+export function newId(): string {
   return Array.from(crypto.getRandomValues(new Uint32Array(3)), (part) => part.toString(36)).join("");
 }
 

@@ -50,24 +50,37 @@ export function isFinished(state: TaskState): boolean {
 }
 
 export function TaskActions({
-  task: { type, id, state },
+  task: { type, id, state, stage },
   onRemoved,
 }: {
-  task: TaskSummary;
+  task: Omit<TaskSummary, "stage"> & { stage?: TaskStage | undefined };
   onRemoved?: () => void;
 }): ReactNode {
   const change = async (operation: "retry" | "remove" | "cancel"): Promise<void> => {
     if (!(await post("changeTask", { type, id, operation }))) throw new Error(`task "${id}" is no longer ${state}`);
   };
+  const runNow = async (): Promise<void> => {
+    if (!(await post("runTaskNow", { type, id }))) throw new Error(`task "${id}" is no longer delayed`);
+  };
   if (!isFinished(state))
     return (
-      <Action
-        label="Cancel task"
-        danger
-        confirm={`Cancel task "${id}"? A cancelled task cannot be retried.`}
-        run={() => change("cancel")}
-        done={`Requested cancellation of ${id}`}
-      />
+      <div className="row">
+        {(stage === "delayed" || stage === "backingOff") && (
+          <Action
+            label="Run now"
+            confirm={`End the delay of task "${id}"? Its per-key limits still apply.`}
+            run={runNow}
+            done={`Ended the delay of ${id}`}
+          />
+        )}
+        <Action
+          label="Cancel task"
+          danger
+          confirm={`Cancel task "${id}"? A cancelled task cannot be retried.`}
+          run={() => change("cancel")}
+          done={`Requested cancellation of ${id}`}
+        />
+      </div>
     );
   return (
     <div className="row">

@@ -16,11 +16,12 @@ export function TaskTable({ tasks, empty }: { tasks: readonly TaskRow[]; empty: 
       columns={[
         {
           header: "Task",
-          cell: ({ type, id, input, reason }) => (
+          cell: ({ type, id, key, input, reason }) => (
             <div className="task-cell">
               <a className="mono" href={href("tasks", { type, id })}>
                 {id}
               </a>
+              {key !== undefined && <OneLine text={`key ${key}`} mono />}
               {input !== null && <OneLine text={input} mono />}
               {reason !== undefined && <OneLine text={reason} bad />}
             </div>
@@ -75,8 +76,17 @@ function State({ task: { state, stage, dueAt = 0, waitingFor, worker } }: { task
   );
 }
 
-/** The run time of the last attempt. A task that was cancelled while it waited for a retry did not run until then. */
-function Duration({ task: { state, startedAt, finishedAt } }: { task: TaskRow }): ReactNode {
-  if (state === "cancelled" || startedAt === undefined || finishedAt === undefined) return null;
-  return formatDuration(Math.max(0, finishedAt - startedAt));
+/** From submission to the end. A task that was cancelled while it waited for a retry did not run until then. */
+function Duration({ task: { state, submittedAt, startedAt, finishedAt } }: { task: TaskRow }): ReactNode {
+  if (submittedAt === undefined || finishedAt === undefined) return null;
+  return (
+    <>
+      {formatDuration(Math.max(0, finishedAt - submittedAt))}
+      {state !== "cancelled" && startedAt !== undefined && (
+        <div className="muted">
+          <small>last run {formatDuration(Math.max(0, finishedAt - startedAt))}</small>
+        </div>
+      )}
+    </>
+  );
 }

@@ -30,6 +30,19 @@ const STATES: Record<StepRow["state"], { label: string; tone: Tone }> = {
   abandoned: { label: "abandoned", tone: "neutral" },
 };
 
+const DUE_LABELS: Record<StepRow["kind"], string> = {
+  step: "next attempt",
+  sleep: "due",
+  receive: "timeout",
+  call: "timeout",
+};
+
+/** A step remains `waiting` in the store while its next attempt runs. */
+function badgeOf({ kind, state, dueAt = 0 }: StepRow): { label: string; tone: Tone } {
+  if (kind !== "step" || state !== "waiting") return STATES[state];
+  return { label: dueAt > Date.now() ? "backing off" : "retrying", tone: "warn" };
+}
+
 interface TimelineProps {
   readonly task: TaskReference;
   readonly view: TaskView;
@@ -55,7 +68,7 @@ export function Timeline(props: TimelineProps): ReactNode {
         step.state !== "abandoned" && (
           <>
             {formatDuration(endOf(step) - step.startedAt)}
-            <div className="step-span" data-tone={STATES[step.state].tone} aria-hidden="true">
+            <div className="step-span" data-tone={badgeOf(step).tone} aria-hidden="true">
               <span
                 style={{ marginLeft: percent(step.startedAt - start), width: percent(endOf(step) - step.startedAt) }}
               />
@@ -76,8 +89,8 @@ export function Timeline(props: TimelineProps): ReactNode {
       }
     >
       <p className="table-note muted">
-        {plural(view.stepCount, "step")}, oldest first. A running step appears when it has finished. Results over 4 KiB
-        are not shown.
+        {plural(view.stepCount, "step")}, oldest first. A running step appears when it has finished or waits for a
+        retry. Results over 4 KiB are not shown.
       </p>
       <Table
         label="Steps"
@@ -107,14 +120,16 @@ function Name({ step: { kind, name, occurrence, child } }: { step: StepRow }): R
   );
 }
 
-function State({ step: { kind, state, dueAt } }: { step: StepRow }): ReactNode {
+function State({ step }: { step: StepRow }): ReactNode {
+  const { kind, state, dueAt } = step;
+  const { label, tone } = badgeOf(step);
   return (
     <>
-      <Badge tone={STATES[state].tone}>{STATES[state].label}</Badge>
+      <Badge tone={tone}>{label}</Badge>
       {state === "waiting" && dueAt !== undefined && (
         <div className="muted one-line">
           <small>
-            {kind === "sleep" ? "due" : "timeout"} <Time ms={dueAt} />
+            {DUE_LABELS[kind]} <Time ms={dueAt} />
           </small>
         </div>
       )}

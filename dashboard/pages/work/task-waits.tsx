@@ -3,7 +3,12 @@ import type { ReactNode } from "react";
 import type { TaskReference, TaskWait } from "../../../src/index.ts";
 import { href, Time } from "../../components/index.ts";
 
-const NOUNS: Record<TaskWait["kind"], string> = { step: "step", sleep: "sleep", receive: "message", call: "child" };
+const NOUNS: Record<TaskWait["kind"], string> = {
+  step: "backoff of step",
+  sleep: "sleep",
+  receive: "message",
+  call: "child",
+};
 /** The library lists at most this many. */
 const MAX_WAITS = 16;
 
@@ -23,7 +28,7 @@ export function Waits({ waits }: { waits: readonly TaskWait[] }): ReactNode {
           {NOUNS[kind]} <strong>{child ? <TaskLink task={child} label={name} /> : <bdi>{name}</bdi>}</strong>
           {dueAt !== undefined && (
             <span className="muted">
-              , {kind === "sleep" ? "ends" : "times out"} <Time ms={dueAt} />
+              , {kind === "sleep" || kind === "step" ? "ends" : "times out"} <Time ms={dueAt} />
             </span>
           )}
         </li>

@@ -1,4 +1,4 @@
-import type { ReactNode } from "react";
+import { type ReactNode, useEffect } from "react";
 import type { TaskTypeRow } from "../../../src/dashboard/routes/tasks.ts";
 import type { TaskPage, TaskState } from "../../../src/index.ts";
 import {
@@ -15,17 +15,25 @@ import {
   post,
   Search,
   Tabs,
+  Time,
   useLive,
   usePager,
   useParams,
 } from "../../components/index.ts";
+import { Activity } from "./activity.tsx";
 import { Count, NameTable, NoWorkerNotice, PauseAction, plural, StatusBadge, WorkerCount } from "./parts.tsx";
 import { TaskDetails } from "./task-details.tsx";
+import { TaskSearch, useTaskSearch } from "./task-search.tsx";
 import { STAGES, STATES } from "./task-state.tsx";
+import { SubmitButton, SubmitPage } from "./task-submit.tsx";
 import { TaskTable } from "./task-table.tsx";
 
+/** Limits the load of a long search on the store. */
+const SEARCH_PAUSE_MS = 100;
+
 export function TasksPage(): ReactNode {
-  const { type, id } = useParams();
+  const { type, id, view } = useParams();
+  if (view === "submit") return <SubmitPage key={type} type={type} />;
   if (type === undefined) return <TypeList />;
   if (id === undefined) return <TaskList key={type} type={type} />;
   return <TaskDetails key={JSON.stringify([type, id])} type={type} id={id} />;
@@ -42,7 +50,7 @@ function TypeList(): ReactNode {
   const pager = usePager(search);
   const live = useLive("listTaskTypes", { search, after: pager.cursor });
   return (
-    <Page title="Tasks">
+    <Page title="Tasks" actions={<SubmitButton />}>
       <NameTable
         path="tasks"
         noun="task types"
@@ -125,25 +133,39 @@ function describeOrder(state: TaskState | undefined, sortedBy: TaskPage["sortedB
 }
 
 function TaskList({ type }: { type: string }): ReactNode {
-  const { prefix, ...wanted } = useParams();
+  const { prefix, period, ...wanted } = useParams();
+  const search = useTaskSearch();
+  const isSearch = Object.values(search).some((value) => value !== undefined);
+  const kept = { type, prefix, period, ...search };
   const selectedStage = STAGES.find((entry) => entry.stage === wanted.stage);
   const selected = selectedStage ?? STATES.find((entry) => entry.state === wanted.state);
   const stage = selectedStage?.stage;
   const state = selected?.state;
-  const pager = usePager(JSON.stringify([state, stage, prefix]));
+  const pager = usePager(JSON.stringify([state, stage, prefix, search]));
   const { data: summary, error } = useLive("getTaskType", { type });
-  const live = useLive("listTasks", { type, state, stage, prefix, cursor: pager.cursor });
+  const live = useLive(
+    "listTasks",
+    { type, state, stage, prefix, ...search, cursor: pager.cursor },
+    isSearch ? 30_000 : 2_000,
+  );
+  // A search continues until it has a match. Pages without one are left out of the trail.
+  const skipTo = isSearch && live.data?.tasks.length === 0 ? live.data.cursor : null;
+  useEffect(() => {
+    if (skipTo === null) return undefined;
+    const timer = window.setTimeout(() => pager.skipTo(skipTo), SEARCH_PAUSE_MS);
+    return () => window.clearTimeout(timer);
+  }, [skipTo, pager]);
   const total = summary && Object.values(summary.counts).reduce((sum, count) => sum + count);
   const tabs = [{ label: "All", state: undefined }, ...STATES].map((tab) => ({
     label: tab.label,
-    href: href("tasks", { type, state: tab.state, prefix }),
+    href: href("tasks", { ...kept, state: tab.state }),
     current: tab.state === state,
     count: tab.state ? summary?.counts[tab.state] : total,
     isLowerBound: summary?.lowerBounds.some((bounded) => tab.state === undefined || bounded === tab.state),
   }));
   const stageTabs = STAGES.map((tab) => ({
     label: tab.label,
-    href: href("tasks", { type, stage: tab.stage, prefix }),
+    href: href("tasks", { ...kept, stage: tab.stage }),
     current: tab.stage === stage,
     count: summary?.stages.counts[tab.stage],
     isLowerBound: summary?.stages.lowerBounds.includes(tab.stage),
@@ -156,7 +178,8 @@ function TaskList({ type }: { type: string }): ReactNode {
       actions={
         summary && (
           <>
-            {summary.counts.failed > 0 && <BulkActions type={type} prefix={prefix} />}
+            {summary.counts.failed > 0 && !isSearch && <BulkActions type={type} prefix={prefix} />}
+            <SubmitButton type={type} />
             <PauseType row={summary} />
           </>
         )
@@ -165,6 +188,7 @@ function TaskList({ type }: { type: string }): ReactNode {
       {summary?.paused && <Notice tone="warn">This task type is paused. Workers start no new tasks.</Notice>}
       {summary?.lacksWorker && <NoWorkerNotice noun="Tasks" />}
       {error && !live.error && <Notice tone="bad">Could not count the tasks: {error.message}</Notice>}
+      <Activity type={type} />
       <Tabs label="State" tabs={tabs} />
       <Tabs label="Stage" tabs={stageTabs} />
       {oldestReadyMs !== null && (
@@ -176,12 +200,13 @@ function TaskList({ type }: { type: string }): ReactNode {
           <Search
             label="Search by ID prefix"
             value={prefix}
-            onSearch={(text) => navigate("tasks", { type, state, stage, prefix: text || undefined })}
+            onSearch={(text) => navigate("tasks", { ...kept, state, stage, prefix: text || undefined })}
           />
         }
       >
+        <TaskSearch />
         <Loaded live={live}>
-          {({ tasks, cursor, sortedBy }) => (
+          {({ tasks, cursor, sortedBy, reached }) => (
             <>
               {tasks.length > 0 && <p className="table-note muted">{describeOrder(state, sortedBy)}</p>}
               <TaskTable
@@ -190,7 +215,15 @@ function TaskList({ type }: { type: string }): ReactNode {
                   cursor === null ? (
                     <Empty title="No matching tasks">Finished tasks expire after keepMs, one day by default.</Empty>
                   ) : (
-                    <Empty title="No matches so far">Select Next to continue the search.</Empty>
+                    <Empty title="No matches so far">
+                      {isSearch ? (
+                        <>
+                          Searching the tasks submitted <Time ms={reached} />. Select Clear to stop.
+                        </>
+                      ) : (
+                        "Select Next to continue the search."
+                      )}
+                    </Empty>
                   )
                 }
               />

@@ -1,15 +1,15 @@
 /** Defines the route of the home page: totals, the largest backlogs and the latest failures. */
 import { type Context, type NoInput, type Query, query } from "../route.ts";
 import { queueRow } from "./queues.ts";
-import { BACKLOG, type TaskRow, taskRow, typeRow } from "./tasks.ts";
-import { readableKinds } from "./work-lists.ts";
+import { type TaskRow, taskRow, typeRow } from "./tasks.ts";
+import { MAX_NAMES, mapBatched, namesOf, readableKinds } from "./work-lists.ts";
 
 export interface BacklogRow {
   readonly kind: "task" | "queue";
   readonly name: string;
   /** Includes blocked tasks and delayed messages. */
   readonly waiting: number;
-  /** The part of `waiting` that needs a worker, which excludes delayed, backing-off and suspended tasks. */
+  /** The part of `waiting` that is ready for a worker. */
   readonly backlog: number;
   readonly isBacklogLowerBound: boolean;
   /** Null for a queue, and if no task is ready. */
@@ -49,9 +49,6 @@ export interface Overview {
 }
 
 const ROWS = 10;
-const MAX_NAMES = 1_000;
-/** Leaves the connection free for the requests of other visitors. */
-const CONCURRENCY = 50;
 
 export const getOverview: Query<NoInput, Overview> = query({}, async (_, context) => {
   const { task, queue } = await readableKinds((kind) => namesOf(kind, context));
@@ -68,20 +65,29 @@ export const getOverview: Query<NoInput, Overview> = query({}, async (_, context
       running,
       failed,
       lowerBounds,
-      isBacklogLowerBound: stages.lowerBounds.some((stage) => BACKLOG.includes(stage)),
+      isBacklogLowerBound: stages.lowerBounds.includes("ready"),
       oldestReadyMs: stages.oldestReadyMs,
     };
   });
   const queues = await mapBatched(queue?.slice(0, MAX_NAMES) ?? [], async (name): Promise<BacklogRow> => {
-    const { depth, held, dead, workers, paused, lacksWorker, lowerBounds: fields } = await queueRow(name, context);
+    const {
+      depth,
+      delayed,
+      held,
+      dead,
+      workers,
+      paused,
+      lacksWorker,
+      lowerBounds: fields,
+    } = await queueRow(name, context);
     const waiting = Math.max(0, depth - held);
     const lowerBounds = fields.includes("depth") ? (["waiting"] as const) : [];
     return {
       kind: "queue",
       name,
       waiting,
-      backlog: waiting,
-      isBacklogLowerBound: lowerBounds.length > 0,
+      backlog: Math.max(0, waiting - delayed),
+      isBacklogLowerBound: fields.includes("ready") || fields.includes("grouped"),
       oldestReadyMs: null,
       running: held,
       failed: dead,
@@ -93,7 +99,7 @@ export const getOverview: Query<NoInput, Overview> = query({}, async (_, context
   });
   const all = [...types, ...queues];
   const backlog = all
-    .filter((row) => row.backlog > 0)
+    .filter((row) => row.backlog > 0 || row.lacksWorker)
     .sort((a, b) => Number(b.lacksWorker) - Number(a.lacksWorker) || b.backlog - a.backlog);
   const failing = types.filter(({ failed }) => failed > 0).map(({ name }) => name);
   return {
@@ -117,13 +123,6 @@ export const getOverview: Query<NoInput, Overview> = query({}, async (_, context
   };
 });
 
-async function namesOf(kind: "task" | "queue", { q, call }: Context): Promise<readonly string[]> {
-  if (kind === "queue") return await q.queueNames(call);
-  const names: string[] = [];
-  for await (const name of q.tasks.types(call)) if (names.push(name) > MAX_NAMES) break;
-  return names;
-}
-
 async function recentFailures(types: readonly string[], { q, call }: Context): Promise<TaskRow[]> {
   const newest = async (names: readonly string[], limit: number): Promise<TaskRow[]> => {
     const options = { ...call, state: "failed", order: "newest", details: true, limit } as const;
@@ -139,12 +138,4 @@ async function recentFailures(types: readonly string[], { q, call }: Context): P
 
 function total(rows: readonly BacklogRow[], field: "waiting" | "backlog" | "running" | "failed"): number {
   return rows.reduce((sum, row) => sum + row[field], 0);
-}
-
-async function mapBatched<Out>(names: readonly string[], load: (name: string) => Promise<Out>): Promise<Out[]> {
-  const results: Out[] = [];
-  for (let at = 0; at < names.length; at += CONCURRENCY) {
-    results.push(...(await Promise.all(names.slice(at, at + CONCURRENCY).map(load))));
-  }
-  return results;
 }

@@ -1,6 +1,13 @@
 /** Defines the routes that show one task: its data, steps, failed attempts and dependency graph. */
 import { withoutUnreadable } from "../../client/work/tasks/readable.ts";
-import { QuorateError, type TaskDetails, type TaskReference, type TaskState, type TaskWait } from "../../index.ts";
+import {
+  QuorateError,
+  type TaskDetails,
+  type TaskLog,
+  type TaskReference,
+  type TaskState,
+  type TaskWait,
+} from "../../index.ts";
 import { type Context, type Query, query } from "../route.ts";
 import { type Payload, previewJson } from "./payload.ts";
 import { STEP_FILTER, type StepFilter, TASK, type TimelineView, timelineView } from "./task-steps.ts";
@@ -51,6 +58,10 @@ export const getTask: Query<TaskReference & StepFilter, TaskView> = query(
       progress: "progress" in details ? previewJson(details.progress ?? undefined) : null,
     };
   },
+);
+
+export const getTaskLog: Query<TaskReference, TaskLog> = query(TASK, ({ type, id }, { q, call }) =>
+  q.tasks.type(type).handle(id).logs(call),
 );
 
 export const getTaskGraph: Query<TaskReference, TaskGraph> = query(TASK, async (root, context) => {

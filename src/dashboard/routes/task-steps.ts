@@ -58,7 +58,7 @@ export const sendTaskMessage: Action<Message, { duplicate: boolean; warning: str
   { ...TASK, name: required(is.text), value: required(is.text), messageId: required(is.text) },
   async ({ type, id, name, value: text, messageId }, { q, call }) => {
     let warning: string | null = null;
-    const value = parseValue(text, (message) => (warning = message));
+    const value = parseValue("the value", text, (message) => (warning = message));
     const handle = q.tasks.type(type).handle(id);
     return { ...(await handle.send(name, value, { ...call, id: messageId })), warning };
   },
@@ -75,12 +75,12 @@ export const retryTaskFrom: Action<TaskReference & { kind: StepKind; name: strin
   );
 
 /** No value is not null, which a handler could not tell from the timeout of its `receive()`. */
-function parseValue(text: string, warn: (message: string) => void): unknown {
+export function parseValue(name: string, text: string, warn: (message: string) => void): unknown {
   if (text.trim() === "") return undefined;
   try {
-    return parseJsonExactly(text, "the value", { warn, refusal: invalidArgument });
+    return parseJsonExactly(text, name, { warn, refusal: invalidArgument });
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    throw invalidArgument(`the value must be JSON, such as 7, "text" or {"by":"ada"}: ${error.message}`);
+    throw invalidArgument(`${name} must be JSON, such as 7, "text" or {"by":"ada"}: ${error.message}`);
   }
 }

@@ -1,10 +1,11 @@
-/** Defines the routes that list task types and tasks, pause and resume types, and retry, remove or cancel tasks. */
+/** Defines the routes that list task types and tasks, pause and resume types, and submit or change tasks. */
 import { STATE_OF } from "../../client/work/tasks/state/stage.ts";
-import type { TaskPage, TaskPageEntry, TaskStage, TaskStages, TaskState } from "../../index.ts";
+import type { TaskPage, TaskPageEntry, TaskReference, TaskStage, TaskStages, TaskState } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
 import { previewLine, truncate } from "./payload.ts";
+import { parseValue, TASK } from "./task-steps.ts";
 import {
   MAX_COUNT,
   NAME_FILTER,
@@ -22,7 +23,7 @@ export interface TaskTypeRow extends WorkerStatus {
   /** The states that may have more tasks than were counted. */
   readonly lowerBounds: readonly TaskState[];
   readonly stages: TaskStages & { readonly lowerBounds: readonly TaskStage[] };
-  /** The number of tasks in the stages of `BACKLOG`. */
+  /** The number of ready tasks. */
   readonly backlog: number;
 }
 
@@ -31,19 +32,36 @@ export interface TaskRow extends Omit<TaskPageEntry, "input"> {
   readonly input: string | null;
 }
 
+interface TaskFilter {
+  readonly type: string;
+  readonly state?: TaskState;
+  readonly stage?: TaskStage;
+  readonly prefix?: string;
+  readonly cursor?: string;
+  readonly key?: string;
+  /** The range of submission times, in Unix milliseconds. */
+  readonly from?: number;
+  readonly before?: number;
+}
+
 export interface TaskRows extends Omit<TaskPage, "tasks"> {
   readonly tasks: readonly TaskRow[];
+  /** When the last task that was examined was submitted. */
+  readonly reached: number | undefined;
 }
 
 /** The stages in which a task needs a worker. Blocked tasks count, because only a worker releases them. */
-export const BACKLOG: readonly TaskStage[] = ["ready", "blockedByKey", "blockedByDependencies"];
+const NEEDS_WORKER: readonly TaskStage[] = ["ready", "blockedByKey", "blockedByDependencies"];
 const NOT_DUE: readonly TaskStage[] = ["delayed", "backingOff", "suspended"];
 /** How many tasks the page of one type reads to tell the stages of `NOT_DUE` apart. Lists of types read none. */
 const MAX_EXAMINED = 1_000;
+/** Keys and times have no index, so each request of such a search examines this many tasks. */
+const SEARCH_SIZE = 250;
 
-export function taskRow({ input, reason, stage, ...task }: TaskPageEntry): TaskRow {
+export function taskRow({ input, reason, stage, key, ...task }: TaskPageEntry): TaskRow {
   return {
     ...task,
+    ...(key !== undefined && { key }),
     ...(stage && { stage }),
     input: previewLine(input),
     ...(reason !== undefined && { reason: truncate(reason) }),
@@ -64,8 +82,8 @@ export async function typeRow(name: string, { q, call }: Context, maxExamined = 
     bounded.some((stage) => STATE_OF[stage] === state),
   );
   const stages = { ...found, lowerBounds: [...new Set([...bounded, ...(found.unexamined > 0 ? NOT_DUE : [])])] };
-  const backlog = BACKLOG.reduce((sum, stage) => sum + found.counts[stage], 0);
-  return { name, counts, lowerBounds, stages, backlog, ...workerStatus(backlog, paused, workers) };
+  const waiting = NEEDS_WORKER.reduce((sum, stage) => sum + found.counts[stage], 0);
+  return { name, counts, lowerBounds, stages, backlog: found.counts.ready, ...workerStatus(waiting, paused, workers) };
 }
 
 export const listTaskTypes: Query<NameFilter, Rows<TaskTypeRow>> = query(NAME_FILTER, async (filter, context) =>
@@ -77,17 +95,48 @@ export const getTaskType: Query<{ type: string }, TaskTypeRow> = query(
   ({ type }, context) => typeRow(type, context, MAX_EXAMINED),
 );
 
-export const listTasks: Query<
-  { type: string; state?: TaskState; stage?: TaskStage; prefix?: string; cursor?: string },
-  TaskRows
-> = query(
-  { type: required(is.text), state: is.text, stage: is.text, prefix: is.text, cursor: is.text },
-  async ({ type, ...filter }, { q, call }) => {
-    const page = await q.tasks
-      .type(type)
-      .page({ ...filter, ...call, limit: PAGE_SIZE, order: "newest", details: true });
-    return { ...page, tasks: page.tasks.map(taskRow) };
+export const listTasks: Query<TaskFilter, TaskRows> = query(
+  {
+    type: required(is.text),
+    state: is.text,
+    stage: is.text,
+    prefix: is.text,
+    cursor: is.text,
+    key: is.text,
+    from: is.number(0),
+    before: is.number(0),
   },
+  async ({ type, key, from, before, ...filter }, { q, call }) => {
+    const limit = (key ?? from ?? before) === undefined ? PAGE_SIZE : SEARCH_SIZE;
+    const page = await q.tasks.type(type).page({ ...filter, ...call, limit, order: "newest", details: true });
+    const matches = ({ key: own, submittedAt = Number.NaN }: TaskPageEntry): boolean =>
+      (key === undefined || own === key) &&
+      (from === undefined || submittedAt >= from) &&
+      (before === undefined || submittedAt < before);
+    return { ...page, tasks: page.tasks.filter(matches).map(taskRow), reached: page.tasks.at(-1)?.submittedAt };
+  },
+);
+
+/** `input` is JSON text, because a browser would round large integers. */
+export const submitTask: Action<
+  TaskReference & { input: string; key?: string; delayMs?: number },
+  { duplicate: boolean; warning: string | null }
+> = action(
+  { ...TASK, input: required(is.text), key: is.text, delayMs: is.number(0) },
+  async ({ type, input: text, ...options }, { q, call }) => {
+    let warning: string | null = null;
+    const input = parseValue("the input", text, (message) => (warning = message));
+    const { duplicate } = await q.tasks.type(type).submit(input, { ...options, ...call });
+    return { duplicate, warning };
+  },
+);
+
+/** Ends a task's delay or backoff. Returns false if it is suspended, running or finished. */
+export const runTaskNow: Action<TaskReference, boolean> = action(TASK, ({ type, id }, { q, call }) =>
+  q.tasks
+    .type(type)
+    .handle(id)
+    .reschedule({ ...call, delayMs: 0 }),
 );
 
 export const setTaskTypePaused: Action<{ type: string; paused: boolean }, null> = action(

@@ -2,6 +2,7 @@
 import { QuorateError } from "../../index.ts";
 import type { Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import type { Context } from "../route.ts";
 
 export const PAGE_SIZE = 25;
 /** Where a store that counts by scanning may stop. Pages then show the count with a plus sign. */
@@ -59,4 +60,23 @@ export interface WorkerStatus {
 
 export function workerStatus(waiting: number, paused: boolean, workers: number): WorkerStatus {
   return { paused, workers, lacksWorker: waiting > 0 && workers === 0 && !paused };
+}
+
+export const MAX_NAMES = 1_000;
+/** Leaves the connection free for the requests of other visitors. */
+const CONCURRENCY = 50;
+
+export async function namesOf(kind: "task" | "queue", { q, call }: Context): Promise<readonly string[]> {
+  if (kind === "queue") return await q.queueNames(call);
+  const names: string[] = [];
+  for await (const name of q.tasks.types(call)) if (names.push(name) > MAX_NAMES) break;
+  return names;
+}
+
+export async function mapBatched<Out>(names: readonly string[], load: (name: string) => Promise<Out>): Promise<Out[]> {
+  const results: Out[] = [];
+  for (let at = 0; at < names.length; at += CONCURRENCY) {
+    results.push(...(await Promise.all(names.slice(at, at + CONCURRENCY).map(load))));
+  }
+  return results;
 }

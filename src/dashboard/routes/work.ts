@@ -1,3 +1,4 @@
+export * from "./activity.ts";
 export * from "./dead-letters.ts";
 export * from "./overview.ts";
 export * from "./queues.ts";

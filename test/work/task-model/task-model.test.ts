@@ -35,7 +35,7 @@ test("every option holds in random combinations of key, priority, delay, rate, a
     checkPriorities(history);
     checkNoIdleWorker(history);
     assert.deepEqual(
-      history.keys.filter((key) => !/^(?:[tnwo]\/|debounce\/|g\/d$)/.test(key)),
+      history.keys.filter((key) => !/^(?:[tnwo]\/|debounce\/|activity$|g\/d$)/.test(key)),
       [],
       "only outcomes and markers remain",
     );

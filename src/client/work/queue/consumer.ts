@@ -51,6 +51,7 @@ export class Consumer<T> implements AsyncDisposable {
   readonly #fetcher: Fetcher;
   /** The promise of the running fetch loop. Null until the application first asks for a message. */
   #running: Promise<void> | null = null;
+  #afterStop: (() => Promise<void>) | undefined;
   /** Called when the last held message is settled, after the fetch loop has ended. */
   #onIdle: (() => void) | null = null;
   /** Whether a processor or worker takes the messages. */
@@ -143,6 +144,11 @@ export class Consumer<T> implements AsyncDisposable {
     this.#interrupt = interrupt;
   }
 
+  /** @internal Calls `finish` once the consumer has stopped and holds nothing. A closing client waits for it. It must not reject. */
+  onStopped(finish: () => Promise<void>): void {
+    this.#afterStop = finish;
+  }
+
   /** @internal Aborts the selected attempts with `reason`, and settles their messages. */
   interruptAttempts(reason: QuorateError, isSelected: AttemptFilter): void {
     this.#interrupt(reason, isSelected);
@@ -190,7 +196,7 @@ export class Consumer<T> implements AsyncDisposable {
         if (this.held === 0) resolve();
       };
       running.then(onStopped, onStopped);
-    });
+    }).then(() => this.#afterStop?.());
     const stop = (): Promise<void> => {
       if (!this.closing) this.#buffer.fail(clientClosed());
       this.#buffer.close();

@@ -27,6 +27,7 @@ import { addDetails, readStatus, type TaskDetails, type TaskStatus } from "./lis
 import { monitorTask } from "./listing/stuck-task.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "./state/errors.ts";
 import { decodeRecord } from "./state/format.ts";
+import type { TaskLog } from "./state/log-format.ts";
 import type { TaskRecord, TaskReference } from "./state/record.ts";
 import { stepName } from "./state/step-format.ts";
 import { readHistory } from "./store/history.ts";
@@ -164,6 +165,16 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     using ctx = new OperationContext(this.#typeContext.store.clock, call);
     using reader = new OutputReader(this.#typeContext, this.id, ctx);
     yield* reader.stream<T>(name, after);
+  }
+
+  /**
+   * Returns the lines that the handler has given to `log`, in all attempts. A finished task keeps them for `keepMs`.
+   * @throws QuorateError `TASK_UNKNOWN`
+   */
+  async logs(options?: CallOptions): Promise<TaskLog> {
+    using ctx = new OperationContext(this.#typeContext.store.clock, checkOptions("task.logs", options, is.CALL));
+    using reader = new OutputReader(this.#typeContext, this.id, ctx);
+    return await this.#orFromInbox(ctx, () => reader.logs());
   }
 
   /**

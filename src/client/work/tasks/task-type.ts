@@ -4,6 +4,7 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { describeNamed, identifier, namePrefix } from "../../kv/names.ts";
+import { rangeRequest } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
@@ -28,6 +29,7 @@ import type { TaskStages } from "./listing/counts.ts";
 import { countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
 import { listTasks, type TaskListOptions, type TaskSummary } from "./listing/list.ts";
 import { pageOfTasks, type TaskPage, type TaskPageOptions } from "./listing/page.ts";
+import { type Activity, decodeActivity } from "./state/activity.ts";
 import { TaskKeys } from "./state/keys.ts";
 import type { Job } from "./state/record.ts";
 import type { TaskState } from "./state/stage.ts";
@@ -299,6 +301,12 @@ export class TaskType<In, Out, Parsed = In> {
   /** @internal Like `stages`, but the store may stop counting a stage at `maxCount`. */
   boundedStages(maxCount: number, options: TaskStagesOptions): ReturnType<typeof countStages> {
     return countStages(this.#typeContext, options, maxCount);
+  }
+
+  /** @internal Returns the outcomes that the workers have reported, for the dashboard. */
+  async activity(options: CallOptions): Promise<Activity> {
+    const { store, keys } = this.#typeContext;
+    return decodeActivity((await store.range(rangeRequest(keys.activity), options)).kvs[0]);
   }
 
   /** Returns a page of tasks, examining at most 1,000. Continue until `cursor` is null. Pages are not a snapshot. */

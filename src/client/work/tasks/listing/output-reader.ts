@@ -1,5 +1,5 @@
 /**
- * Reads the published values and streams of a task. Each read takes the record and the data at one revision, from the
+ * Reads the published values, streams and log of a task. Each read takes the record and the data at one revision, from the
  * steps of an open task or else from its archive. Watches only prompt the next read, so missed events lose nothing.
  */
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
@@ -11,10 +11,11 @@ import type { CallOptions } from "../../../connection/store.ts";
 import { isRetryable, type OperationContext } from "../../../context/operation-context.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { listAndWatch } from "../../../kv/list-and-watch.ts";
-import { readKeys } from "../../../kv/multi-read.ts";
+import { getPrefixOp, readKeys } from "../../../kv/multi-read.ts";
 import { getOp } from "../../../kv/requests.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "../state/errors.ts";
 import { decodeRecord } from "../state/format.ts";
+import { LOG_PREFIX, logIn, type TaskLog } from "../state/log-format.ts";
 import { headOf, OUTPUTS, type OutputSource, type StoredEntry } from "../state/output-format.ts";
 import type { TaskRecord } from "../state/record.ts";
 import { decodeItem, valueOf } from "../state/step-format.ts";
@@ -79,6 +80,10 @@ export class OutputReader implements Disposable {
 
   [Symbol.dispose](): void {
     this.#watches?.abort();
+  }
+
+  async logs(): Promise<TaskLog> {
+    return logIn((await this.#read([getPrefixOp(this.#root + LOG_PREFIX)])).get);
   }
 
   async published<T>(name: string, until: TaskPublishedOptions<T>["until"] = false): Promise<T | undefined> {

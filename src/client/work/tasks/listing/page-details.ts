@@ -1,6 +1,7 @@
 /** Adds times and inputs to the tasks of a page. */
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
+import { withAlias } from "../../result-aliases.ts";
 import { decodeHistory, decodeRecord } from "../state/format.ts";
 import type { History } from "../state/record.ts";
 import { currentDueAt } from "../store/current-waits.ts";
@@ -13,6 +14,8 @@ import { readHolder, type TaskHolder } from "./status.ts";
 export interface TaskPageEntry extends TaskSummary {
   /** Absent if it is large, or was not retained. */
   readonly input?: unknown;
+  /** The key for per-key limits. Not enumerable, so spreading and JSON omit it. */
+  readonly key?: string;
   readonly submittedAt?: number;
   /** When a waiting task's delay, backoff or first wait ends. */
   readonly dueAt?: number;
@@ -57,6 +60,8 @@ async function entryOf(typeContext: TaskTypeContext, task: TaskSummary, ctx: Ope
   const worker = state === "running" ? await readHolder(typeContext, id, record, ctx) : undefined;
   const times = Object.entries({ submittedAt, dueAt, worker, ...(isFinished && { startedAt, finishedAt }) });
   const retained = (chunks?.count ?? 0) > 1 ? null : await readInput(typeContext, history, ctx);
+  const { key } = record.state === "open" ? record : history;
+  if (key !== undefined) withAlias(task, "key", key);
   // A copy would lack `stage`.
   return Object.assign(task, {
     ...(retained && { input: await codec.inspect(retained.input) }),

@@ -26,7 +26,7 @@ export interface TaskStep {
   readonly state: "waiting" | "done" | "failed" | "timedOut" | "abandoned";
   readonly startedAt: number;
   readonly finishedAt?: number;
-  /** When a sleep ends or a receive times out. */
+  /** When a sleep or the backoff of a step ends, or a receive times out. */
   readonly dueAt?: number;
   readonly child?: TaskReference;
   /** The result of a step or call, or the received message. Absent if it exceeds 4 KiB of JSON. */
@@ -39,8 +39,8 @@ export type { PendingMessage };
 /** Each field is absent if it would be empty. */
 export interface TaskTimeline {
   /**
-   * The stored steps, in the order in which they started. A `step` appears once it has finished. Results over 4 KiB are
-   * omitted. The steps are kept for `keepMs`.
+   * The stored steps, in the order in which they started. A `step` appears once it has finished, or waits for a
+   * retry. Results over 4 KiB are omitted. The steps are kept for `keepMs`.
    */
   readonly steps?: readonly TaskStep[];
   /** The messages that the task has not received, oldest first. */

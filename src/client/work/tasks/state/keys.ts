@@ -111,6 +111,11 @@ export class TaskKeys {
     return `${this.#prefix}archive/${encodeId(id)}/`;
   }
 
+  /** See `activity.ts`. */
+  get activity(): ByteString {
+    return `${this.#prefix}activity`;
+  }
+
   get signals(): ByteString {
     return `${this.#prefix}g/`;
   }

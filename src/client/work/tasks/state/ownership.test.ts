@@ -14,6 +14,7 @@ const OTHER_WRITERS = {
   "limits/rate-window.ts": "the rate counter of a limit key",
   "steps/late-work.ts": "the delay of a suspension, among the steps",
   "steps/step-log.ts": "steps",
+  "worker/activity-recorder.ts": "the outcome counts of the type",
   "worker/attempt.ts": "the application's keys, through the guard",
   "worker/finish.ts": "the chunks that a transition has returned for the parent",
   "worker/resumer.ts": "the deletion of notices",

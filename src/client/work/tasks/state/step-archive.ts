@@ -8,6 +8,7 @@ import { hex } from "../../../kv/ordered-ids.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { CHUNK_BYTES } from "../../chunks.ts";
 import type { TaskKeys } from "./keys.ts";
+import { LOG_PREFIX } from "./log-format.ts";
 import { isOutput } from "./output-format.ts";
 import { encodeJson } from "./record.ts";
 import { PATHS, type PendingMessage, type StepData } from "./step-format.ts";
@@ -119,7 +120,7 @@ export function archiveChunks(keys: TaskKeys, id: string, bytes: number): ByteSt
 
 /** Returns what the timeline, the readers of outputs and the deduplication of messages need of a key, or null if they need nothing. */
 function abridged(path: ByteString, stored: ByteString): ByteString | null {
-  if (path.startsWith(PATHS.messageIds) || isOutput(path)) return stored;
+  if (path.startsWith(PATHS.messageIds) || path.startsWith(LOG_PREFIX) || isOutput(path)) return stored;
   if (path.startsWith(PATHS.allMessages)) return stored.slice(0, stored.indexOf("\n") + 1);
   if (!path.startsWith(PATHS.steps)) return null;
   const valueAt = stored.indexOf("\n") + 1;

@@ -40,6 +40,11 @@ export class Replay {
     return this.isBehind && !this.#hasMovedOn && this.#now - this.#advancedAt < STALLED_MS;
   }
 
+  /** Whether an earlier run has left a wait, and this one has not got a new result yet. */
+  get isResuming(): boolean {
+    return !this.#hasMovedOn && this.#parts.log.loaded.some(({ state }) => state === "waiting");
+  }
+
   /** Numbers a call, and returns its stored step. */
   match(kind: StepKind, name: string): { readonly identity: StepIdentity; readonly found: Step | undefined } {
     const occurrence = (this.#occurrences.get(`${kind} ${name}`) ?? 0) + 1;

@@ -9,6 +9,7 @@ import { deleteOp, isAbsent, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import { generationOf, splitValue } from "../state/large-value.ts";
+import { LogPages } from "../state/log-format.ts";
 import { OUTPUTS } from "../state/output-format.ts";
 import { type Job, MAX_VALUE_BYTES } from "../state/record.ts";
 import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "../state/step-archive.ts";
@@ -56,6 +57,7 @@ export class StepLog {
   readonly #consumed = new Set<ByteString>();
   #loaded: readonly Step[] | null = null;
   readonly #pending: PendingChange[] = [];
+  #lines: LogPages | null = null;
   #writing: Promise<void> | null = null;
   #failure: { readonly error: unknown } | null = null;
 
@@ -80,6 +82,12 @@ export class StepLog {
   /** The latest attempt in which a step has succeeded, or 1. Earlier attempts no longer count towards the limit. */
   get lastProgress(): number {
     return this.loaded.reduce((last, { attempt = 0 }) => Math.max(last, attempt), Math.max(1, this.#progressedIn));
+  }
+
+  /** The task's log. New lines are stored with the next write, or in the archive. */
+  get lines(): LogPages {
+    this.#lines ??= new LogPages((path) => this.data.get(path));
+    return this.#lines;
   }
 
   /** Reads the paths that start with `under`. */
@@ -129,6 +137,7 @@ export class StepLog {
   /** Like `write`, for keys that are not steps. They are written atomically. */
   put(values: StepWrites): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
+    if (this.#lines !== null) values = new Map([...values, ...this.#lines.take()]);
     this.#pending.push({ values, resolve, reject });
     this.#writing ??= this.#writeAll();
     return promise;
@@ -164,6 +173,7 @@ export class StepLog {
     if (mailbox?.isEmpty === false || (options.isFailed && this.data.size > 0)) await this.read(PATHS.incoming);
     const unchanged = [mailbox?.unchanged ?? isAbsent(this.#root + PATHS.totals)];
     await this.flush();
+    for (const [path, page] of this.#lines?.take() ?? []) this.data.set(path, page);
     const entries = await this.readEntries();
     return { ...archiveWrites(this.#keys, value.id, new Map([...this.data, ...entries]), options), unchanged };
   }

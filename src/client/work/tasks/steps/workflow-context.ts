@@ -91,6 +91,11 @@ export interface WorkflowContext<State = unknown> extends DurableContext<State> 
    * true for any other. A name gives the same result in every run, until `continueWith`.
    */
   patched(this: void, name: string): boolean;
+  /**
+   * Adds a line to the log that `TaskHandle.logs` and the dashboard show. The values are joined with spaces, objects as
+   * JSON. A replay adds no line, nor does a run that has ended. A task keeps its latest lines, up to 128 KiB.
+   */
+  log(this: void, ...values: unknown[]): void;
   /** Sets a value that `TaskHandle.published` reads. Outside a step, it is a step itself, so a replay skips it. */
   publish(this: void, name: string, value: unknown): Promise<void>;
   /**

@@ -42,6 +42,7 @@ import type { WorkflowContext } from "../steps/workflow-context.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
 import type { TaskCodec } from "../store/task-codec.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
+import { LogWriter } from "./log-writer.ts";
 import { SavedState } from "./saved-state.ts";
 import type { AttemptLimits, TaskWorkerParts } from "./worker-parts.ts";
 
@@ -97,6 +98,8 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   #steps: StepRunner | null = null;
   #suspension: Suspension | null = null;
   #hasNotice = false;
+  #logWriter: LogWriter | null = null;
+  #isLogClosed = false;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
   readonly isOutOfTime: StepHost["isOutOfTime"];
 
@@ -184,6 +187,13 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   }
   get append(): WorkflowContext["append"] {
     return this.#stepMethods.append as WorkflowContext["append"];
+  }
+  get log(): WorkflowContext["log"] {
+    return (...values) => {
+      if (this.#isLogClosed || (this.#task.isCleaningUp && this.#steps?.functions.scope === undefined)) return;
+      this.#logWriter ??= new LogWriter(this.#task.stepParts());
+      this.#logWriter.add(values, this.#steps);
+    };
   }
   get continueWith(): WorkflowContext["continueWith"] {
     return (input) => {
@@ -314,8 +324,17 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     return reason;
   }
 
-  /** Ends the handler's use of steps. Returns a promise only if it has used any. */
+  /** Ends the handler's use of steps and of its log. Returns a promise only if it has used either. */
   closeSteps(hasThrown: boolean): Promise<void> | undefined {
+    return this.#closeRunner(hasThrown)?.then(() => this.#closeLog(hasThrown)) ?? this.#closeLog(hasThrown);
+  }
+
+  #closeLog(hasThrown: boolean): Promise<void> | undefined {
+    this.#isLogClosed = true;
+    return this.#logWriter?.close(!hasThrown && this.#reason === null && !this.#task.hasCompletions);
+  }
+
+  #closeRunner(hasThrown: boolean): Promise<void> | undefined {
     const steps = this.#steps;
     this.#isOver = true;
     if (steps === null) return undefined;

@@ -20,6 +20,7 @@ import { KeyLimiter } from "../limits/key-limiter.ts";
 import { KeyedPromoter } from "../limits/keyed-promoter.ts";
 import { taskFailed } from "../state/errors.ts";
 import type { Job } from "../state/record.ts";
+import { ActivityRecorder } from "./activity-recorder.ts";
 import type { Handler } from "./attempt.ts";
 import { watchControlKeys } from "./control-watch.ts";
 import { DependencyResolver } from "./dependency-resolver.ts";
@@ -69,7 +70,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   constructor(parts: TaskWorkerParts, handler: Handler, { concurrency = 1 }: TaskWorkerOptions) {
     this.#parts = parts;
     this.#pool = { concurrency, type: parts.typeContext.type };
-    this.#events = new WorkerEvents(parts.typeContext.store.clock);
+    const activity = new ActivityRecorder(parts.typeContext);
+    this.#events = new WorkerEvents(parts.typeContext.store.clock, activity);
     // Prefetch beyond the concurrency only if handlers are very fast. Otherwise prefetched tasks would wait while other
     // workers are idle.
     const setPrefetch = (count: number): void => parts.consumer.aim(count);
@@ -86,6 +88,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
     const runs = Array.from({ length: concurrency }, () => this.#run());
+    parts.consumer.onStopped(() => activity.close(Promise.allSettled(runs)));
     const work = async (): Promise<void> => {
       await Promise.all(runs);
       this.#stop.abort();

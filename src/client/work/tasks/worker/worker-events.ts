@@ -9,6 +9,7 @@ import { reasonOf } from "../../../context/error-message.ts";
 import { outsideHoldScope } from "../../../context/hold-scope.ts";
 import { describeNamed } from "../../../kv/names.ts";
 import { logFailure } from "../../failure-log.ts";
+import type { ActivityRecorder } from "./activity-recorder.ts";
 
 /** Emitted after a task's result is committed. */
 export interface TaskCompleted<Out = unknown> {
@@ -44,8 +45,10 @@ type Listener<Name extends EventName> = (event: TaskWorkerEvents[Name]) => unkno
 export class WorkerEvents {
   readonly #listeners: { [Name in EventName]: Set<Listener<Name>> } = { completed: new Set(), failed: new Set() };
   readonly #clock: Clock;
+  readonly #activity: ActivityRecorder;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, activity: ActivityRecorder) {
+    this.#activity = activity;
     this.#clock = clock;
   }
 
@@ -61,6 +64,7 @@ export class WorkerEvents {
 
   /** Calls the listeners, and logs a task's final failure. A listener's error is reported as a warning, because the task's outcome is already stored. */
   emit<Name extends EventName>(name: Name, event: TaskWorkerEvents[Name]): void {
+    this.#activity.count("willRetry" in event ? (event.willRetry ? "retried" : "failed") : "done");
     if ("willRetry" in event && !event.willRetry)
       logFailure(this.#clock, describeNamed("task type", event.type), "task", event, this.#listeners.failed.size > 0);
     for (const listener of Array.from(this.#listeners[name])) {

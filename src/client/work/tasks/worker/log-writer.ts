@@ -1,0 +1,72 @@
+/** Writes the log lines of one run of a handler. They go with its next step or its outcome, or else after a second. */
+import type { Scheduled } from "../../../../environment.ts";
+import { isError, type QuorateError } from "../../../../errors.ts";
+import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { reasonOf } from "../../../context/error-message.ts";
+import { describeNamed } from "../../../kv/names.ts";
+import { isRefusal } from "../../../session/errors.ts";
+import type { StepRunnerParts } from "../steps/run-parts.ts";
+import type { StepRunner } from "../steps/step-runner.ts";
+
+const WRITE_AFTER_MS = 1_000;
+
+export class LogWriter {
+  readonly #parts: StepRunnerParts;
+  #timer: Scheduled | null = null;
+  #writing: Promise<void> | undefined;
+
+  constructor(parts: StepRunnerParts) {
+    this.#parts = parts;
+  }
+
+  add(values: readonly unknown[], steps: StepRunner | null): void {
+    const { typeContext, delivery, log } = this.#parts;
+    const { clock } = typeContext.store;
+    const { attempt } = delivery;
+    const step = steps?.functions.scope?.name;
+    if (steps !== null && step === undefined) {
+      // A suspension does not end the attempt, so its earlier run has logged everything up to the wait.
+      if (steps.replay.isActive || (log.lines.storedAttempt === attempt && steps.replay.isResuming)) return;
+    }
+    log.lines.add({ at: clock.wallClock(), attempt, step, message: values.map(textOf).join(" ") });
+    this.#timer ??= clock.after(WRITE_AFTER_MS, () => {
+      this.#writing = this.#write(this.#writing);
+    });
+  }
+
+  /**
+   * Resolves when no write is in flight. Never rejects.
+   * @param hasReturned whether the task's outcome or continuation will carry the remaining lines
+   */
+  async close(hasReturned: boolean): Promise<void> {
+    this.#timer?.cancel();
+    await (hasReturned ? this.#writing : this.#write(this.#writing));
+  }
+
+  async #write(previous: Promise<void> | undefined): Promise<void> {
+    const { typeContext, delivery, log } = this.#parts;
+    // During an outage the lines stay in the ring, which bounds them.
+    await previous;
+    this.#timer = null;
+    try {
+      const pages = log.lines.take();
+      if (pages.size > 0) await log.put(pages);
+    } catch (error) {
+      // After an unknown outcome it is not known where the task's message is, so only the claim may be changed.
+      if (!isRefusal(error)) return await delivery.handBack(error as QuorateError);
+      const subject = `${describeNamed("task type", typeContext.type)}: log lines were dropped`;
+      warnOnce(`${subject}, because the store refused them: ${reasonOf(error)}`, "QUORATE_LOSSY_RESULT", subject);
+    }
+  }
+}
+
+function textOf(value: unknown): string {
+  const replace = (_: string, each: unknown): unknown =>
+    typeof each === "bigint" ? String(each) : isError(each) ? reasonOf(each) : each;
+  try {
+    if (isError(value)) return value.stack ?? reasonOf(value);
+    return typeof value === "object" ? JSON.stringify(value, replace) : String(value as string);
+  } catch (error) {
+    return `[not JSON: ${reasonOf(error)}]`;
+  }
+}
