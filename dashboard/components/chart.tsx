@@ -19,9 +19,17 @@ interface LineChartProps {
     readonly values: readonly (number | null)[];
   }[];
   readonly unit?: string;
+  /** The line is dashed up to the points after this time. */
+  readonly incompleteAfter?: number;
 }
 
-export function LineChart({ label, times, series, unit = "" }: LineChartProps): ReactNode {
+export function LineChart({
+  label,
+  times,
+  series,
+  unit = "",
+  incompleteAfter = Number.POSITIVE_INFINITY,
+}: LineChartProps): ReactNode {
   const canvas = useRef<HTMLCanvasElement>(null);
   const chart = useRef<Chart<"line">>(null);
   useEffect(() => {
@@ -47,6 +55,7 @@ export function LineChart({ label, times, series, unit = "" }: LineChartProps): 
       borderColor: line.color ?? COLORS[index % COLORS.length],
       backgroundColor: `${line.color ?? COLORS[index % COLORS.length]}1f`,
       borderWidth: 2,
+      segment: { borderDash: ({ p1DataIndex }) => ((times[p1DataIndex] ?? 0) > incompleteAfter ? [2, 4] : undefined) },
       pointRadius: times.length < 3 ? 2 : 0,
       cubicInterpolationMode: "monotone",
       fill: series.length === 1,
@@ -80,7 +89,7 @@ export function LineChart({ label, times, series, unit = "" }: LineChartProps): 
       },
     };
     view.update();
-  }, [times, series, unit]);
+  }, [times, series, unit, incompleteAfter]);
   const latest = series.map((line) => `${line.label} ${line.values.at(-1)?.toFixed(1) ?? "unknown"} ${unit}`);
   return (
     <div className="chart">

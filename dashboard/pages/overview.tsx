@@ -69,7 +69,7 @@ function Totals({ overview }: { overview: Overview }): ReactNode {
           value={formatBounded(overview.backlogTotal, overview.isBacklogLowerBound)}
           hint={
             notReady > 0
-              ? `excludes ${formatBounded(notReady, lowerBounds.includes("waiting"))} not due or blocked`
+              ? `excludes ${formatBounded(notReady, lowerBounds.includes("waiting"))} blocked or not yet due`
               : "ready tasks and messages"
           }
         />

@@ -33,12 +33,13 @@ test("cancelling a task that is delayed or waiting for a retry ends it immediate
   }
   assert.ok(store.clock.now() < 10_000);
   await world.runUntil(worker.drain());
+  await world.advance(1_000);
   const remainingKinds: string[] = [];
   const scan = async (): Promise<void> => {
     for await (const { key } of q.kv.range({ prefix: "task/job//" })) remainingKinds.push(key.split("/")[3] ?? "");
   };
   await world.runUntil(scan());
-  assert.deepEqual([...new Set(remainingKinds)].toSorted(), ["n", "o", "t", "w"]);
+  assert.deepEqual([...new Set(remainingKinds)].toSorted(), ["activity", "n", "o", "t", "w"]);
 });
 
 test("a task that is cancelled while its next attempt is being prepared does not start that attempt", async () => {

@@ -12,6 +12,7 @@ import {
 } from "../../components/index.ts";
 
 const INTERVAL_MS = 20_000;
+const REPORT_MS = 60_000;
 const LINES = [
   { field: "done", label: "Done", color: "#10a37f" },
   { field: "failed", label: "Failed", color: "#e5484d" },
@@ -48,11 +49,18 @@ export function Activity({ type }: { type?: string }): ReactNode {
               <div>
                 {totals.join(", ")}.{" "}
                 <span className="muted">
-                  {!isEmpty && `Each point covers ${formatDuration(bucketMs)}, and the latest are incomplete. `}
+                  {!isEmpty && `Each point covers ${formatDuration(bucketMs)}, and the dashed end is incomplete. `}
                   Workers report once a minute.
                 </span>
               </div>
-              {!isEmpty && <LineChart label="Tasks" times={buckets.map(({ at }) => at)} series={series} />}
+              {!isEmpty && (
+                <LineChart
+                  label="Tasks"
+                  times={buckets.map(({ at }) => at)}
+                  series={series}
+                  incompleteAfter={Date.now() - bucketMs - REPORT_MS}
+                />
+              )}
             </>
           );
         }}

@@ -88,7 +88,7 @@ export class ActivityRecorder {
     } catch (error) {
       // Repeating a write that may have been applied could count tasks twice.
       if (this.#isClosed || (isInFlight && isResponseLost(error))) return;
-      warnIfLasting(describeNamed("task type", type), "record its throughput", error);
+      warnIfLasting(store.clock, describeNamed("task type", type), "record its throughput", error);
       for (const [minute, outcomes] of this.#pending) taken.set(minute, sumOf(outcomes, taken.get(minute)));
       this.#pending = new Map([...taken].slice(-MAX_PENDING_MINUTES));
       this.#schedule();

@@ -1,7 +1,7 @@
 /** Writes the log lines of one run of a handler. They go with its next step or its outcome, or else after a second. */
 import type { Scheduled } from "../../../../environment.ts";
 import { isError, type QuorateError } from "../../../../errors.ts";
-import { warnOnce } from "../../../../shared/arguments/warning.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { describeNamed } from "../../../kv/names.ts";
 import { isRefusal } from "../../../session/errors.ts";
@@ -55,7 +55,11 @@ export class LogWriter {
       // After an unknown outcome it is not known where the task's message is, so only the claim may be changed.
       if (!isRefusal(error)) return await delivery.handBack(error as QuorateError);
       const subject = `${describeNamed("task type", typeContext.type)}: log lines were dropped`;
-      warnOnce(`${subject}, because the store refused them: ${reasonOf(error)}`, "QUORATE_LOSSY_RESULT", subject);
+      logOf(typeContext.store.clock).warnOnce(
+        `${subject}, because the store refused them: ${reasonOf(error)}`,
+        "QUORATE_LOG_DROPPED",
+        subject,
+      );
     }
   }
 }
