@@ -138,7 +138,10 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
       if (input !== null) await task.step("charge", () => assert.fail("declined"), { retry: () => 3_600_000 });
     });
     await region("Log").getByText("got <img src=x>").waitFor();
-    await page.getByRole("row", { name: /charge.*backing off next attempt in.*declined/ }).waitFor();
+    await page
+      .getByRole("row", { name: /charge.*backing off next attempt in/ })
+      .locator("summary", { hasText: "declined" })
+      .waitFor();
     await see("backoff of step charge, ends in");
     assert.equal(await d.call("runTaskNow", { type: "manual", id: "1" }), false);
     assert.equal((await d.call("submitTask", { type: "manual", id: "1", input: "" })).duplicate, true);
