@@ -30,12 +30,13 @@ const retryPolicy = {
 };
 
 async function httpServer(t: TestContext, receive: () => Behaviour): Promise<number> {
-  const server = createServer(async (request, response) => {
+  const respond = async (request, response) => {
     const body = (await request.toArray().catch(() => [])).join("");
     const behaviour = receive();
     if (behaviour === "crash") request.socket.destroy();
     else if (behaviour !== "hang") response.writeHead(HTTP[behaviour]).end(body);
-  });
+  };
+  const server = createServer((request, response) => void respond(request, response));
   t.after(() => server.close().closeAllConnections());
   await once(server.listen(0, "127.0.0.1"), "listening");
   return (server.address() as AddressInfo).port;

@@ -12,7 +12,7 @@ const TABLE = [
   { behaviour: "hang", isRetried: false, ejects: true },
 ] as const;
 
-const nodes = ring([..."01234"].map((id) => ({ id })));
+const nodes = ring("01234".split("").map((id) => ({ id })));
 const key = "user/7";
 const [owner, second, third] = [...nodes.preference(key)].map(({ id }) => id);
 

@@ -143,7 +143,10 @@ describe("registration", () => {
       one.store.faults.refuse(20_000);
       await world.runUntil(during());
       await world.advance(40_000);
-      assert.equal(formatStates(await world.runUntil(services.instances("shop", { states: "all" }))), `a=${state}`);
+      assert.equal(
+        formatStates(await world.runUntil(services.instances("shop", { states: "all" }))),
+        `a=${String(state)}`,
+      );
     }
     await world.runUntil(a.release());
     await world.runUntil(one.services.register(instanceSpec("b")));

@@ -47,7 +47,7 @@ describe("on a hardened server", { skip: missing(POSTGRES) }, () => {
       for (let i = 0; i < 3; i++) {
         const written = await valueOf(`UPDATE ${s}.meta SET compacted = 0 RETURNING pg_current_wal_insert_lsn()`);
         await flush();
-        assert.equal(await valueOf(`SELECT pg_current_wal_flush_lsn() > '${written}'`), true);
+        assert.equal(await valueOf(`SELECT pg_current_wal_flush_lsn() > '${String(written)}'`), true);
       }
       t.after(() => server.configure("synchronous_standby_names", ""));
       await server.configure("synchronous_standby_names", "absent");

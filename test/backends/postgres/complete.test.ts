@@ -9,7 +9,7 @@ import { application, LEVELS, LIMIT } from "./guard-support.ts";
 
 const never = () => new Promise(() => undefined);
 
-async function completing(app, context, value, level = undefined) {
+async function completing(app, context, value, level = LEVELS[0]) {
   const tx = await app.begin(level);
   await tx.insert(value);
   await app.q.inTransaction(tx.client).complete(context, value);

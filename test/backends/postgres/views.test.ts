@@ -190,7 +190,7 @@ describe("the views", { skip: missing(POSTGRES) }, () => {
     const names = VIEWS.map((view) => `${schema}.inspect_${view}`);
     for (const name of names) await assert.rejects(server.query(`DELETE FROM ${name}`), { code: "55000" });
     await server.query(
-      `CREATE ROLE reader LOGIN; GRANT USAGE ON SCHEMA ${schema} TO reader; GRANT SELECT ON ${names} TO reader`,
+      `CREATE ROLE reader LOGIN; GRANT USAGE ON SCHEMA ${schema} TO reader; GRANT SELECT ON ${names.join()} TO reader`,
     );
     await using stack = new AsyncDisposableStack();
     const standby = stack.adopt(await server.startStandby("standby"), (started) => started.stop());

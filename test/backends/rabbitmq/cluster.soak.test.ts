@@ -64,7 +64,7 @@ test("senders and idle consumers leave a node that is cut off", { skip }, async 
         queueOn(name).then((fresh) => send(fresh, `${name}, new client`)),
       ]),
       queueOn("new queue").then((queue) => send(queue, "new queue")),
-      queueOn("waiting").then((queue) => next(queue.consumer())),
+      (async () => next((await queueOn("waiting")).consumer()))(),
       assert.rejects(confined.send("x")).then(() => assert.rejects(confined.send("y"))),
     ]);
     assert.deepEqual(warnings.codes, ["QUORATE_STALLED"]);

@@ -245,7 +245,7 @@ const DISCOVERY: readonly Probe[] = [
       await registered(c, {}),
       c.q.services
         .caller("s", { attemptTimeoutMs })
-        .call(async (_, { number }) => (number === 1 ? new Promise(noop) : number), { idempotent: true })
+        .call(async (_, { number }) => (number === 1 ? new Promise(() => undefined) : number), { idempotent: true })
     ),
   ],
   [

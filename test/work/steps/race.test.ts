@@ -5,7 +5,7 @@ import { setUpHandler } from "./handler-fixture.ts";
 for (const [title, raceOf] of [
   ["task.race", (task) => task.race],
   ["Promise.race", () => (members) => Promise.race(members)],
-]) {
+] as const) {
   test(`${title}: the message that was sent first wins, and the other stays`, async () => {
     for (const names of [
       ["a", "b"],

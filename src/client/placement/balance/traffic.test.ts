@@ -7,7 +7,7 @@ import { ring } from "../ring.ts";
 import { balancer } from "./balancer.ts";
 import type { Balancer } from "./policy.ts";
 
-const FIVE = [..."abcde"].map((id) => ({ id }));
+const FIVE = "abcde".split("").map((id) => ({ id }));
 type Respond = (now: number) => { ms: number; ok: boolean; cancelled?: boolean };
 const healthy: Respond = (now) => ({ ms: 10 + (murmur3(`${now}`, 7) % 20), ok: true });
 const FAULTS: Record<string, Respond> = {

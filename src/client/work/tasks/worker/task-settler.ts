@@ -117,7 +117,7 @@ export class TaskSettler {
   async cancel(task: ClaimedTask, attempt?: Attempt<unknown>): Promise<void> {
     if (!task.hasCleanups) return await this.finish(task, { state: "cancelled" });
     const { delivery } = task;
-    const running = Promise.all(attempt?.steps?.functions.running.values() ?? []);
+    const running = Promise.all(Array.from(attempt?.steps?.functions.running.values() ?? []));
     await endsWithin(this.#parts.typeContext.store.clock, running, {
       timeoutMs: ABORTED_STEPS_MS,
       signal: delivery.signal,
