@@ -58,7 +58,8 @@ export async function parseOnce(
       checkSize(encoded.length, description);
       return encoded;
     } catch (error) {
-      return void warnInputNotStored(typeContext, reasonOf(error));
+      warnInputNotStored(typeContext, reasonOf(error));
+      return undefined;
     }
   };
   return { value, markerOf };
