@@ -69,7 +69,8 @@ function textOf(value: unknown): string {
     typeof each === "bigint" ? String(each) : isError(each) ? reasonOf(each) : each;
   try {
     if (isError(value)) return value.stack ?? reasonOf(value);
-    return typeof value === "object" ? JSON.stringify(value, replace) : String(value as string);
+    const isObject: boolean = typeof value === "object";
+    return isObject ? JSON.stringify(value, replace) : String(value);
   } catch (error) {
     return `[not JSON: ${reasonOf(error)}]`;
   }
