@@ -17,6 +17,7 @@
 
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
@@ -247,8 +248,9 @@ export class Schedules {
           if (!isRetryable(error) && !hasCode(error, "OUTCOME_UNKNOWN", "NO_SPACE")) throw error;
           await ctx.sleep(backoff.next()).catch(() => undefined);
         }
-        const ms = msToNext(cache, store.clock.wallClock()) + (store.random.uint32() % JITTER_MS);
-        const timer = store.clock.after(ms, resolve);
+        const [ms, jitterMs] = [msToNext(cache, store.clock.wallClock()), store.random.uint32() % JITTER_MS];
+        const timer = store.clock.after(Math.min(ms, MAX_SLEEP_MS) + jitterMs, resolve);
+        if (ms > MAX_SLEEP_MS) timer.deferrable?.({ withinMs: ms });
         await ctx.race(promise).catch(() => undefined);
         timer.cancel();
       }
@@ -376,7 +378,7 @@ function isTooFarAhead(stored: StoredSchedule, wall: number): boolean {
 }
 
 function msToNext(cache: ReadonlyMap<ByteString, CachedSchedule>, now: number): number {
-  let ms = MAX_SLEEP_MS;
+  let ms = MAX_DEFERRAL_MS;
   for (const { stored } of cache.values()) ms = Math.min(ms, (stored.next ?? Number.POSITIVE_INFINITY) - now);
   return Math.max(1, ms);
 }
