@@ -221,7 +221,7 @@ test("a relay warns while it waits for capacity, but not about an outage that th
   const targetClient = new ProgressMonitor(q.store.clock, "the target");
   targetClient.failed("sending", unavailable("it is down"));
   await world.advance(100_000);
-  assert.match(warnings(), /^the target: no progress.*$/);
+  assert.match(warnings(), /^the target: no progress.*\n.*queue "to" has no consumer.*$/);
   targetClient.close();
   await world.advance(20_000);
   assert.match(warnings(), /\nthe source: no progress.*check whether it is full$/);

@@ -25,9 +25,10 @@ test("workers are listed with their process and load, write nothing while idle, 
     assert.partialDeepStrictEqual(await reader.workers({ kind: "queue" }), [{ name: "mail" }]);
     assert.equal(await reader.tasks.type("resize").workerCount(), 1);
     release.resolve();
-    await sleep(1_000);
+    // The worker records its throughput a minute after these tasks.
+    await sleep(61_000);
     const before = await reader.kv.put("probe", "");
-    await sleep(60_000);
+    await sleep(120_000);
     assert.equal((await reader.kv.put("probe", "")).revision, before.revision + 1);
     const [idle] = await reader.tasks.type("resize").workers();
     assert.equal(idle.running, 0);
