@@ -144,6 +144,7 @@ export type KnownErrorCode =
   | "VALUE_PROVIDED"
   | "WATCH_CANCELED"
   | "WATCH_RANGE_EMPTY"
+  | "WORKFLOW_DIFFERS"
   | "WRONG_DOWNGRADE_VERSION_FORMAT";
 
 /**

@@ -10,14 +10,17 @@ export const BESIDE_QUICK = [
   "src/server/{consensus/failover,persistence/crash,replica/replica,state-machine/watch-hub}.test.ts",
   "src/server/member/access/{passwords,revocation,tokens}.test.ts",
   "src/simulator/cluster/{checkers/linearizability,recipes/run,regressions}.test.ts",
-  "src/simulator/testkit/{idle-time,test-cluster,workflow/check-workflow}.test.ts",
+  "src/simulator/testkit/test-cluster.test.ts",
   "test/{dashboard/work-routes,examples/snippets,interop/etcd3-npm,nestjs/handlers}.test.ts",
-  "test/{embedded/cluster,embedded/fake-timers,embedded/missing-directory,storage/real-disk,telemetry/telemetry}.test.ts",
+  "test/{embedded/cluster,embedded/fake-timers,storage/real-disk,telemetry/telemetry}.test.ts",
   "test/work/{attempts,closing,large-results,queue-fairness,queue-options,task-management,task-model/task-model,topic-fairness,topics}.test.ts",
   "src/server/replica/lease-{carry-over,checkpoints}.test.ts",
   "test/{sagas/close,sagas/large-outputs,work/task-stages}.test.ts",
   "src/client/work/tasks/state/transitions.test.ts",
-  "test/work/steps/{recovery,step-attempts}.test.ts",
+  "test/work/steps/{children,combinations,cost,recovery,step-attempts}.test.ts",
+  "test/{coordinator/faults,embedded/copies,nestjs/module,storage/foreign-files,telemetry/logger}.test.ts",
+  "test/{dashboard/step-routes,dashboard/store-routes,work/handoff,work/task-list}.test.ts",
+  "scripts/tests/jobs.test.mjs",
 ];
 
 /**
@@ -31,6 +34,7 @@ export const RULES = [
   ["soak", "test/simulation/source-seeds.test.ts"],
   ["soak", "src/server/consensus/**/swarm.test.ts"],
   ["soak", "src/client/transactions/protocol/exhaustive.test.ts"],
+  ["soak", "test/backends/postgres/{bounds,idle,large-backlog}.test.ts"],
   ["soak", "test/mutation/sample.test.ts"],
   ["soak", "{chaos,conformance,interop}-*"],
   ["soak", "behaviour-{paxos,zab,pgbouncer}"],
@@ -68,6 +72,8 @@ export const RULES = [
   ["integration", "src/client/api/many-schedules.test.ts"],
   ["integration", "src/client/transactions/protocol/three-phase/exhaustive.test.ts"],
   ["integration", "src/server/persistence/corruption.test.ts"],
+  ["integration", "src/simulator/testkit/{idle-time,workflow/check-workflow}.test.ts"],
+  ["integration", "test/embedded/missing-directory.test.ts"],
   ["integration", "src/simulator/cluster/determinism.test.ts"],
 ];
 
