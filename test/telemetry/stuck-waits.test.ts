@@ -147,11 +147,11 @@ test("a driver backend reports a nested lock and campaign, but not contention", 
   const world = new FakeWorld();
   const { q } = world.connect();
   void nested(q.lock("nested"));
-  void nested(q.election("nested"));
+  void nested(q.election("leader"));
   for (const _ of [1, 2]) void q.lock("contended").run(forever);
   await world.advance(70_000);
   const subjects = mock.calls.map((call) => /waits for (.*?),/.exec(call.arguments[0])?.[1]);
-  assert.deepEqual(new Set(subjects), new Set(['lock "nested"', 'election "nested"']));
+  assert.deepEqual(new Set(subjects), new Set(['lock "nested"', 'election "leader"']));
 });
 
 const ORDINARY = {

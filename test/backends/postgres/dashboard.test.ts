@@ -94,6 +94,10 @@ describe("the dashboard on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_
     await check("changeTask", { type, id: "after-all", operation: "cancel" }, /^true$/);
     await check("retryFailedTasks", { type, prefix: "order-4101" }, /^1$/);
     await check("removeFailedTasks", { type }, /^1$/);
+    await check("submitTask", { type, id: "later", input: "1", delayMs: 3_600_000 }, /"duplicate":false/);
+    await check("runTaskNow", { type, id: "later" }, /^true$/);
+    await check("getTaskLog", { type, id: "later" }, /"lines":\[\]/);
+    await check("getActivity", { type, period: "hour" }, /"bucketMs":60000/);
     assert.deepEqual([...uncalled], []);
     assert.doesNotMatch(ui.stdout + ui.stderr, /s3cret/);
   });
