@@ -47,7 +47,7 @@ export class StatusError<Response extends { readonly status: number } = { readon
 export class PossiblyDelivered extends Error {}
 
 export function serviceBalancer(options: BalancerOptions, seed: number): Balancer<Instance> {
-  return balancer({ outliers: { adaptive: true }, seed, ...pick(options, BALANCER) });
+  return balancer({ outliers: { adaptive: true }, proportional: true, seed, ...pick(options, BALANCER) });
 }
 
 export function isFailureStatus(status: number): boolean {

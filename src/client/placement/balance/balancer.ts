@@ -7,7 +7,7 @@
  * from a seed.
  */
 
-import { checkOptions, nested, type Spec } from "../../../shared/arguments/check.ts";
+import { addedLater, checkOptions, nested, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { type PlacementNode, validZone } from "../placement.ts";
 import { consistentHash } from "./consistent-hash.ts";
@@ -32,11 +32,17 @@ export interface BalancerOptions extends PoolOptions {
   readonly policy?: PolicyName;
   /** The PRNG seed, an unsigned 32-bit integer. Default 0. Use a different seed in each process. */
   readonly seed?: number;
+  /**
+   * Whether `peakEwma` and `leastLoaded` give each instance its weight's share of the calls. Otherwise weights only scale
+   * the load, and a small instance gets no calls under light load. Default: true in service clients or with `slowStart`.
+   */
+  readonly proportional?: boolean;
 }
 
 export const BALANCER: Spec<BalancerOptions> = {
   policy: is.oneOf("roundRobin", "smoothWeighted", "leastLoaded", "peakEwma", "consistentHash"),
   seed: is.numeric("a finite number", Number.isFinite),
+  proportional: addedLater(is.boolean),
   zone: validZone,
   outliers: outlierOptions,
   slowStart: nested(SLOW_START),
@@ -57,17 +63,23 @@ export function balancer<T extends PlacementNode>(options: BalancerOptions = {})
   return new Pool<T>(policyNamed<T>(options), options);
 }
 
-function policyNamed<T extends PlacementNode>({ policy = "peakEwma", seed = 0, outliers }: BalancerOptions): Policy<T> {
+function policyNamed<T extends PlacementNode>({
+  policy = "peakEwma",
+  seed = 0,
+  outliers,
+  slowStart,
+  proportional = slowStart !== undefined,
+}: BalancerOptions): Policy<T> {
   switch (policy) {
     case "roundRobin":
       return roundRobin();
     case "smoothWeighted":
       return smoothWeighted();
     case "leastLoaded":
-      return leastLoaded();
+      return leastLoaded(proportional);
     case "peakEwma":
-      return peakEwma(seed, outliers?.adaptive === true);
+      return peakEwma(seed, outliers?.adaptive === true, proportional);
     case "consistentHash":
-      return consistentHash();
+      return consistentHash(proportional);
   }
 }

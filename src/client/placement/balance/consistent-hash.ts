@@ -15,8 +15,8 @@ const SLOW_START_SEED = 1;
  * Sends calls with the same key to the same instance, so that its cache is effective, unless that instance is busy and
  * would have more than 1.25 times its fair share of the calls in flight. Calls without a key go to the least loaded.
  */
-export function consistentHash<T extends PlacementNode>(): Policy<T> {
-  const keyless = leastLoaded<T>();
+export function consistentHash<T extends PlacementNode>(isProportional: boolean): Policy<T> {
+  const keyless = leastLoaded<T>(isProportional);
   /** The configured weights of the instances in `placement`. */
   const weights = new Map<string, number>();
   let placement: Placement | null = null;

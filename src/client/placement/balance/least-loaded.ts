@@ -4,11 +4,13 @@ import { haveEqualWeights, type Policy, type Slot, totalWeight } from "./policy.
 const MAX_CREDIT = 4;
 
 /**
- * Picks the instance with the fewest calls in flight. Ties go to the least recently picked. If the weights differ, it
+ * Picks the instance with the fewest calls in flight relative to its weight. Ties go to the least recently picked.
+ *
+ * If it is proportional and the weights differ, it
  * rotates by weight over the instances that have less than their share of the calls in flight, because the minimum of
  * load by weight would starve a small instance under light load.
  */
-export function leastLoaded<T extends PlacementNode>(): Policy<T> {
+export function leastLoaded<T extends PlacementNode>(isProportional: boolean): Policy<T> {
   const chosenAt = new Map<Slot<T>, number>();
   let count = 0;
   /** The number of calls that each instance is owed. It is bounded, so that a busy period is not made up later. */
@@ -28,10 +30,10 @@ export function leastLoaded<T extends PlacementNode>(): Policy<T> {
 
   return {
     choose(available) {
-      if (!haveEqualWeights(available)) return chooseByWeight(available);
+      if (isProportional && !haveEqualWeights(available)) return chooseByWeight(available);
       let best = available[0] as Slot<T>;
       for (const slot of available) {
-        const difference = slot.calls - best.calls;
+        const difference = (slot.calls + 1) / slot.weight - (best.calls + 1) / best.weight;
         const isOlder = (chosenAt.get(slot) ?? 0) < (chosenAt.get(best) ?? 0);
         if (difference < 0 || (difference === 0 && isOlder)) best = slot;
       }

@@ -37,7 +37,11 @@ interface Latency {
  * @param seed an unsigned 32-bit integer
  * @param remeasures whether to probe an avoided instance, instead of waiting a minute or more for its latency to decay
  */
-export function peakEwma<T extends PlacementNode>(seed: number, remeasures: boolean): Policy<T> {
+export function peakEwma<T extends PlacementNode>(
+  seed: number,
+  remeasures: boolean,
+  isProportional: boolean,
+): Policy<T> {
   let picks = 0;
   const latencies = new Map<Slot<T>, Latency>();
   const randomInt = createRandomInt(seed);
@@ -76,19 +80,21 @@ export function peakEwma<T extends PlacementNode>(seed: number, remeasures: bool
     return cost(one) > TOLERATED_RATIO * cost(other) ? other : one;
   }
 
-  function chooseAmongEqual(available: readonly Slot<T>[], now: number): Slot<T> {
+  function chooseByCost(available: readonly Slot<T>[], now: number): Slot<T> {
     const first = randomInt(available.length);
     const one = available[first] as Slot<T>;
     if (available.length === 1) return one;
     const other = available[(first + 1 + randomInt(available.length - 1)) % available.length] as Slot<T>;
-    const difference = latencyOf(one, now) * (one.calls + 1) - latencyOf(other, now) * (other.calls + 1);
-    return (difference || one.calls - other.calls) <= 0 ? one : other;
+    const cost = (slot: Slot<T>, latency: number): number => (latency * (slot.calls + 1)) / slot.weight;
+    const difference = cost(one, latencyOf(one, now)) - cost(other, latencyOf(other, now));
+    return (difference || cost(one, 1) - cost(other, 1)) <= 0 ? one : other;
   }
 
   return {
     choose(available, { now }) {
       picks++;
-      const slot = haveEqualWeights(available) ? chooseAmongEqual(available, now) : chooseByWeight(available, now);
+      const slot =
+        !isProportional || haveEqualWeights(available) ? chooseByCost(available, now) : chooseByWeight(available, now);
       if (isStale(slot, now)) latencies.delete(slot);
       return slot;
     },
