@@ -34,7 +34,6 @@ export const RULES = [
   ["soak", "test/simulation/source-seeds.test.ts"],
   ["soak", "src/server/consensus/**/swarm.test.ts"],
   ["soak", "src/client/transactions/protocol/exhaustive.test.ts"],
-  ["soak", "test/backends/postgres/{bounds,idle,large-backlog}.test.ts"],
   ["soak", "test/mutation/sample.test.ts"],
   ["soak", "{chaos,conformance,interop}-*"],
   ["soak", "behaviour-{paxos,zab,pgbouncer}"],

@@ -13,6 +13,7 @@ const FILES = [
   "environments",
   "recovery",
   "guard",
+  "complete",
   "inbox",
   "upgrade",
   "query-plans",
