@@ -144,7 +144,6 @@ export type KnownErrorCode =
   | "VALUE_PROVIDED"
   | "WATCH_CANCELED"
   | "WATCH_RANGE_EMPTY"
-  | "WORKFLOW_DIFFERS"
   | "WRONG_DOWNGRADE_VERSION_FORMAT";
 
 /**
@@ -156,4 +155,5 @@ export type ErrorCode =
   // New codes go here, because a released program may handle `KnownErrorCode` exhaustively.
   | "TASK_FINISHED"
   | "RESULT_NOT_STORED"
+  | "WORKFLOW_DIFFERS"
   | (string & {});
