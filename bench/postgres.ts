@@ -1,8 +1,9 @@
 /**
  * Compares tasks on `quorate/postgres` with BullMQ, graphile-worker and pg-boss, on one PostgreSQL server.
  *
- *   npm run bench -- postgres [--only process,process-5ms,submit,latency,million] [--rounds 3] [--tasks 20000] [--check]
+ *   npm run bench -- postgres [--only ROW,...] [--rounds 3] [--tasks 20000] [--check]
  *
+ * The rows are process, batch, one-attempt, shared-starts, process-5ms, submit, submit-all, latency and million.
  * Runs alternate between the libraries, so that background load affects all of them equally. `million` runs only if
  * `--only` names it, with `--waiting` tasks.
  */
@@ -69,8 +70,8 @@ async function runOnce(workload: Workload, subject: Subject, count: number): Pro
 }
 
 async function compare(workload: Workload): Promise<void> {
-  const { id, title, unit, targets } = workload;
-  const runs = new Map([quorate, ...targets.keys()].map((subject): [Subject, Run[]] => [subject, []]));
+  const { id, title, unit, targets, subject: ours = quorate, otherPeers = [] } = workload;
+  const runs = new Map([ours, ...targets.keys(), ...otherPeers].map((subject): [Subject, Run[]] => [subject, []]));
   for (const subject of runs.keys()) await runOnce(workload, subject, Math.min(tasks, WARM_UP_TASKS));
   for (let round = 1; round <= rounds; round++) {
     for (const [subject, done] of runs) {
@@ -84,8 +85,9 @@ async function compare(workload: Workload): Promise<void> {
   const rows = [...runs.keys()].map((subject) => {
     const figures = (["value", "clientUs", "serverUs"] as const).map((field) => formatNumber(medianOf(subject, field)));
     const bound = targets.get(subject);
-    if (bound === undefined) return [subject.name, ...figures];
-    const ratio = medianOf(quorate, "value") / medianOf(subject, "value");
+    if (subject === ours) return [subject.name, ...figures];
+    const ratio = medianOf(ours, "value") / medianOf(subject, "value");
+    if (bound === undefined) return [subject.name, ...figures, ratio.toFixed(2)];
     const target = `${unit === "ms" ? "≤" : "≥"} ${bound}`;
     if (!(unit === "ms" ? ratio <= bound : ratio >= bound)) {
       misses.push(`${id}: ${ratio.toFixed(2)} times ${subject.name}; the target is ${target}`);

@@ -2,8 +2,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { sample } from "../sample.ts";
 import { bullSubject } from "../work/bullmq-subject.ts";
-import { queueSubject, taskSubject } from "../work/quorate-subjects.ts";
-import { type Payload, type Sender, type Subject, TEXT } from "../work/subject.ts";
+import { queueSubject, taskSubject, workInBatches } from "../work/quorate-subjects.ts";
+import { BATCH_SIZE, type Payload, type Sender, type Subject, TEXT } from "../work/subject.ts";
 import { closedLoop, cpuMeter, type Processes, startQuorate, startRedis } from "./servers.ts";
 import type { Run, Setup, Workload } from "./workload.ts";
 
@@ -17,7 +17,7 @@ const BATCH = 100;
 const PAUSE_MS = 10;
 
 /** Tasks keep their results, and so do BullMQ's jobs when they are compared with tasks. */
-type Feature = "queue" | "tasks";
+type Feature = "queue" | "tasks" | "batches";
 
 /** What a run works with. Each run has a new queue. */
 interface Context {
@@ -32,9 +32,10 @@ interface Context {
 async function openSubject(feature: Feature, setup: Setup): Promise<[Subject, Processes]> {
   if (setup.isPeer) {
     const redis = await startRedis(setup);
-    return [await bullSubject(redis.port, feature === "tasks"), [redis.process]];
+    return [await bullSubject(redis.port, feature !== "queue"), [redis.process]];
   }
   const { endpoints, members } = await startQuorate(setup);
+  if (feature === "batches") return [taskSubject(endpoints, setup.build.library, workInBatches), members];
   return [(feature === "tasks" ? taskSubject : queueSubject)(endpoints, setup.build.library), members];
 }
 
@@ -123,6 +124,13 @@ export const queueWorkloads: readonly Workload[] = [
   { id: "submit-bulk", name: `Bulk submits of ${BATCH} tasks`, unit: "/s", ...on("tasks", submitInBulk) },
   { id: "queue", name: "Queue, 4 workers of 32", target: 2, ...BACKLOG, ...on("queue", drainBacklog) },
   { id: "tasks", name: "Tasks, 4 workers of 32", target: 1.5, ...BACKLOG, ...on("tasks", drainBacklog) },
+  {
+    id: "tasks-batch",
+    name: `Tasks, 4 workers with batches of ${BATCH_SIZE}`,
+    target: 3,
+    ...BACKLOG,
+    ...on("batches", drainBacklog),
+  },
   { id: "latency-queue", name: "Submit to start, queue, p50", unit: "ms", target: 1.2, ...on("queue", timeToStart) },
   { id: "latency-tasks", name: "Submit to start, tasks, p50", unit: "ms", target: 1.2, ...on("tasks", timeToStart) },
 ];

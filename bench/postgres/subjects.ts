@@ -1,9 +1,9 @@
 /** The job libraries that the PostgreSQL benchmark compares, behind one interface. */
 import { connect } from "../../src/client/backends/postgres/index.ts";
-import type { Payload } from "../work/subject.ts";
+import { type StartWorker, workInBatches, workSingly } from "../work/quorate-subjects.ts";
+import { BATCH_SIZE, type Payload } from "../work/subject.ts";
 
 export const QUEUE = "bench";
-const BATCH_SIZE = 500;
 /** Long timeouts, for heavily loaded machines. */
 export const TIMEOUTS = { connectTimeoutMs: 60_000, timeoutMs: 60_000 } as const;
 
@@ -25,20 +25,30 @@ export interface Subject {
   connect(url: string): Promise<Client>;
 }
 
-export const quorate: Subject = {
-  name: "Quorate",
-  async connect(url) {
-    const q = await connect(url, TIMEOUTS);
-    const type = q.tasks.type<Payload, void>(QUEUE);
-    return {
-      submit: (payload) => type.submit(payload),
-      submitAll: (payloads) => type.submitAll(payloads.map((input) => ({ input }))),
-      work: async (concurrency, handle) => type.work(handle, { concurrency }),
-      isDrained: async () => (await type.page({ state: "running", limit: 1 })).tasks.length === 0,
-      close: () => q.close(),
-    };
-  },
-};
+function quorateWith(name: string, start: StartWorker, options: { attempts?: number } = {}): Subject {
+  return {
+    name,
+    async connect(url) {
+      const q = await connect(url, TIMEOUTS);
+      const type = q.tasks.type<Payload, void>(QUEUE, options);
+      return {
+        submit: (payload) => type.submit(payload),
+        submitAll: (payloads) => type.submitAll(payloads.map((input) => ({ input }))),
+        work: async (concurrency, handle) => start(type, concurrency, handle),
+        isDrained: async () => (await type.page({ state: "running", limit: 1 })).tasks.length === 0,
+        close: () => q.close(),
+      };
+    },
+  };
+}
+
+export const quorate: Subject = quorateWith("Quorate", workSingly());
+export const quorateBatched: Subject = quorateWith("Quorate, batch handlers", workInBatches);
+export const fiveAttempts: Subject = quorateWith("5 attempts", workSingly(), { attempts: 5 });
+export const oneAttempt: Subject = quorateWith("1 attempt", workSingly(), { attempts: 1 });
+export const sharedStarts: Subject = quorateWith("1 attempt, sharedStarts", workSingly({ sharedStarts: true }), {
+  attempts: 1,
+});
 
 interface Closable {
   waitUntilReady(): Promise<unknown>;
@@ -95,9 +105,9 @@ interface Graphile {
   }>;
 }
 
-/** Without batching, which is its default. It deletes finished jobs, whereas the others keep them. */
-export const graphileWorker: Subject = {
-  name: "graphile-worker",
+/** It deletes finished jobs, whereas the others keep them. */
+const graphileWith = (name: string, settings: object): Subject => ({
+  name,
   async connect(connectionString) {
     const library = await load<Graphile>("graphile-worker");
     const options = { connectionString, logger: new library.Logger(() => () => undefined), noHandleSignals: true };
@@ -108,12 +118,27 @@ export const graphileWorker: Subject = {
       submit: (payload) => utils.addJob(QUEUE, payload),
       submitAll: (payloads) => utils.addJobs(payloads.map((payload) => ({ identifier: QUEUE, payload }))),
       work: async (concurrency, handle) =>
-        (runner = await library.run({ ...options, concurrency, taskList: { [QUEUE]: handle } })),
+        (runner = await library.run({
+          ...options,
+          preset: { worker: { concurrentJobs: concurrency, ...settings } },
+          taskList: { [QUEUE]: handle },
+        })),
       isDrained: async (sql) => (await sql("SELECT FROM graphile_worker.jobs LIMIT 1")).length === 0,
       close: () => Promise.all([runner?.stop(), utils.release()]),
     };
   },
-};
+});
+
+/** Without batching, which is its default. */
+export const graphileWorker: Subject = graphileWith("graphile-worker", {});
+/** With the settings of https://worker.graphile.org/docs/performance. */
+export const graphileBatched: Subject = graphileWith("graphile-worker, batched", {
+  concurrentJobs: 24,
+  maxPoolSize: 25,
+  localQueue: { size: BATCH_SIZE },
+  completeJobBatchDelay: 0,
+  failJobBatchDelay: 0,
+});
 
 interface PgBoss {
   readonly PgBoss: new (

@@ -1,9 +1,20 @@
 /** The workloads of the PostgreSQL benchmark, and their targets. All clients run in this process. */
 import { setTimeout as delay } from "node:timers/promises";
 import { median } from "../median.ts";
-import { type Payload, TEXT } from "../work/subject.ts";
+import { BATCH_SIZE, type Payload, TEXT } from "../work/subject.ts";
 import type { Database } from "./database.ts";
-import { bullMq, type Client, graphileWorker, pgBoss, type Subject } from "./subjects.ts";
+import {
+  bullMq,
+  type Client,
+  fiveAttempts,
+  graphileBatched,
+  graphileWorker,
+  oneAttempt,
+  pgBoss,
+  quorateBatched,
+  type Subject,
+  sharedStarts,
+} from "./subjects.ts";
 
 export const WORKERS = 4;
 export const CONCURRENCY = 32;
@@ -24,6 +35,10 @@ export interface Workload {
   readonly id: string;
   readonly title: string;
   readonly unit: "tasks/s" | "ms";
+  /** The configuration of Quorate, if it is not the default. */
+  readonly subject?: Subject;
+  /** Peers that are compared without a target. */
+  readonly otherPeers?: readonly Subject[];
   /** For each peer, the bound on Quorate's value divided by the peer's: a minimum for rates, a maximum for times. */
   readonly targets: ReadonlyMap<Subject, number>;
   /** @param connect returns a client that is closed after the run */
@@ -87,6 +102,12 @@ const singleSubmits: Workload["run"] = async (connect, database, tasks) => {
   return await measure(database, each * SUBMITTERS, () => submitEach(each));
 };
 
+const bulkSubmits: Workload["run"] = async (connect, database, tasks) => {
+  const client = await connect();
+  await submitBacklog(client, BULK_SIZE);
+  return await measure(database, tasks, () => submitBacklog(client, tasks));
+};
+
 /** The median time from calling `submit` until an idle worker of another client starts the handler. */
 const latency: Workload["run"] = async (connect, database, tasks) => {
   const [submitter, worker] = [await connect(), await connect()];
@@ -119,6 +140,34 @@ export const workloads: readonly Workload[] = [
       [graphileWorker, 2],
       [pgBoss, 0.5],
     ]),
+    otherPeers: [graphileBatched],
+    run: processing(0),
+  },
+  {
+    id: "batch",
+    title: `processing, ${WORKERS} workers with batches of ${BATCH_SIZE}`,
+    unit: "tasks/s",
+    subject: quorateBatched,
+    targets: new Map([
+      [pgBoss, 0.8],
+      [graphileBatched, 0.5],
+    ]),
+    run: processing(0),
+  },
+  {
+    id: "one-attempt",
+    title: `attempts: 1, ${WORKERS} workers of ${CONCURRENCY}`,
+    unit: "tasks/s",
+    subject: oneAttempt,
+    targets: new Map([[fiveAttempts, 0.1]]),
+    run: processing(0),
+  },
+  {
+    id: "shared-starts",
+    title: `attempts: 1 with sharedStarts, ${WORKERS} workers of ${CONCURRENCY}`,
+    unit: "tasks/s",
+    subject: sharedStarts,
+    targets: new Map([[fiveAttempts, 0.6]]),
     run: processing(0),
   },
   {
@@ -137,6 +186,14 @@ export const workloads: readonly Workload[] = [
     unit: "tasks/s",
     targets: new Map([[pgBoss, 1]]),
     run: singleSubmits,
+  },
+  {
+    id: "submit-all",
+    title: `bulk submits of ${BULK_SIZE} from one client`,
+    unit: "tasks/s",
+    targets: new Map([[pgBoss, 0.8]]),
+    otherPeers: [graphileWorker],
+    run: bulkSubmits,
   },
   {
     id: "latency",

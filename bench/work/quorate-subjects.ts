@@ -1,5 +1,5 @@
 import type * as library from "../../src/index.ts";
-import type { Payload, Subject } from "./subject.ts";
+import { BATCH_SIZE, type Payload, type Subject } from "./subject.ts";
 
 type Endpoints = string | readonly string[];
 
@@ -32,12 +32,38 @@ async function drainAndClose(worker: { drain(): Promise<void> }, q: library.Quor
   await q.close();
 }
 
+export type StartWorker = (
+  type: library.TaskType<Payload, void>,
+  concurrency: number,
+  handle: (payload: Payload) => Promise<void>,
+) => { drain(): Promise<void> };
+
+export const workSingly =
+  (options: object = {}): StartWorker =>
+  (type, concurrency, handle) =>
+    type.work(handle, { concurrency, ...options });
+
+interface BatchApi {
+  workBatch(handler: (tasks: readonly { input: Payload }[]) => Promise<void>, options: object): ReturnType<StartWorker>;
+}
+
+/** Runs one whole batch at a time, whatever the concurrency. */
+export const workInBatches: StartWorker = (type, _concurrency, handle) =>
+  (type as unknown as BatchApi).workBatch(
+    async (tasks) => void (await Promise.all(tasks.map(({ input }) => handle(input)))),
+    { size: BATCH_SIZE, concurrency: 1 },
+  );
+
 /** Creates the subject for Quorate's tasks. Unlike a message, each task stores its result. */
-export function taskSubject(endpoint: Endpoints, { connect }: typeof library): Subject {
+export function taskSubject(
+  endpoint: Endpoints,
+  { connect }: typeof library,
+  start: StartWorker = workSingly(),
+): Subject {
   return {
     sender: async (queue) => {
       const q = await connect(endpoint, CONNECT_OPTIONS);
-      const type = q.tasks.type<Payload, null>(queue);
+      const type = q.tasks.type<Payload, void>(queue);
       return {
         send: async (work) => void (await type.submit(work)),
         sendAll: async (payloads) => void (await type.submitAll(payloads.map((input) => ({ input })))),
@@ -46,14 +72,7 @@ export function taskSubject(endpoint: Endpoints, { connect }: typeof library): S
     },
     worker: async (queue, concurrency, handle) => {
       const q = await connect(endpoint, CONNECT_OPTIONS);
-      const type = q.tasks.type<Payload, null>(queue);
-      const worker = type.work(
-        async (work) => {
-          await handle(work);
-          return null;
-        },
-        { concurrency },
-      );
+      const worker = start(q.tasks.type<Payload, void>(queue), concurrency, handle);
       return { close: () => drainAndClose(worker, q) };
     },
   };

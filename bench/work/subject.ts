@@ -8,6 +8,9 @@ export interface Payload {
 
 export const TEXT: string = "x".repeat(80);
 
+/** The number of jobs that a worker takes at once, where a library is measured with batching. */
+export const BATCH_SIZE = 500;
+
 /** A producer with its own connection. */
 export interface Sender {
   send(work: Payload): Promise<void>;
