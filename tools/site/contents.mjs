@@ -56,6 +56,7 @@ export const CONTENTS = [
           "docs/recipes/singleton.md",
           "docs/recipes/migrations.md",
           "docs/recipes/requests.md",
+          "docs/recipes/sharding.md",
         ],
       },
       {
