@@ -31,7 +31,7 @@ const replaced = new Map([
   ["ladder", "put,put-1,range"],
   ["failover", "freeze,kill"],
   ["engines", "put-paxos,put-zab,kill-paxos,kill-zab"],
-  ["recipes", "lock-embedded,lock-1,lock-3,lock-contended,counter,counter-high-rate,election"],
+  ["recipes", "lock-embedded,lock-1,lock-3,lock-contended,counter,counter-per-writer,counter-high-rate,election"],
   ["work", "submit,submit-bulk,queue,tasks,latency-queue,latency-tasks"],
 ]);
 

@@ -13,7 +13,7 @@ const TOPICS = {
   Queues: ["queue", "relay", "interfaces", "message-"].map((name) => `client/work/${name}`),
   Topics: ["client/work/topics"],
   "Locks, elections and barriers": ["client/coordination"],
-  "Counters, IDs and rate limiters": ["atomic", "counter", "high-rate", "sharded", "block", "snowflake", "rate"].map(
+  "Counters, IDs and rate limiters": ["atomic", "counter", "sharded", "block", "snowflake", "rate"].map(
     (name) => `client/coordination/${name}`,
   ),
   "Keys, watches and sessions": ["client/kv", "client/codec", "client/session"],

@@ -151,6 +151,16 @@ export const coordinationWorkloads: readonly Workload[] = [
     ),
   },
   {
+    id: "counter-per-writer",
+    name: "Counter with one key per writer, 8 clients",
+    peer: "ioredis",
+    target: 0.15,
+    ...rateOf(
+      onMembers(3, 8, (q) => increments(q.counter(NAME, { layout: "per-writer" }), 1)),
+      redisCounters(8, 1),
+    ),
+  },
+  {
     id: "counter-high-rate",
     name: "High-rate counter, 64 callers of one client",
     peer: "ioredis",

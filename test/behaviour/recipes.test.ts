@@ -190,6 +190,24 @@ describe("recipes on a cluster", { skip }, () => {
     assert.equal(await client(0).counter("hits").get(), 200n);
   });
 
+  test("a per-writer counter returns consecutive values through changes of layout while the leader is killed", async () => {
+    const values: number[] = [];
+    const adding = clients.map(async (q) => {
+      for (let i = 1; i <= 50; i++) {
+        const layout = i % 20 === 0 ? "single" : "per-writer";
+        values.push(Number(await q.counter("parts", { layout }).add(1, { timeoutMs: 60_000 })));
+        await pause(5);
+      }
+    });
+    await whileLeaderDies(Promise.all(adding));
+    assert.deepEqual(
+      values.sort((a, b) => a - b),
+      Array.from({ length: 200 }, (_, at) => at + 1),
+    );
+    assert.equal(await client(0).counter("parts").set(7), 200n);
+    assert.equal(await client(1).counter("parts").get(), 7n);
+  });
+
   test("leadership passes to the next candidate on resignation, and another client sees the current leader", async () => {
     const first = await client(0).election("office").campaign("zero", { timeoutMs: 10_000 });
     const next = client(1).election("office").campaign("one", { timeoutMs: 30_000 });

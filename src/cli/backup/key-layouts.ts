@@ -4,6 +4,7 @@
  */
 
 import { hasCode } from "../../client/context/operation-context.ts";
+import { isPerWriter } from "../../client/coordination/counter-layout.ts";
 import { parseServiceKey } from "../../client/discovery/registry/keys.ts";
 import {
   BRANCHES,
@@ -40,6 +41,11 @@ export function waitQueueOf({ key, lease }: SavedKey): ByteString | null {
  */
 export function isRegistration({ key, lease }: SavedKey): boolean {
   return lease !== 0n && parseServiceKey(key) !== null;
+}
+
+/** Returns the prefix of the per-writer parts that add to this key, or null if it is not a counter's value. */
+export function counterPartsOf({ key, value }: SavedKey): ByteString | null {
+  return isPerWriter(value) && /^counter\/.+\/\/value$/s.test(key) ? `${key}/` : null;
 }
 
 export function isBlockIdCounter({ key }: SavedKey): boolean {

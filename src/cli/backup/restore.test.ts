@@ -87,3 +87,15 @@ test("a restored prepared transaction can be committed, and the key that it writ
   await world.advance(62_000);
   assert.equal(await world.runUntil(Kv.on(store).get("k")), null);
 });
+
+test("overwriting a per-writer counter restores its saved value, and its writers continue from there", async () => {
+  const world = new MemoryWorld();
+  const { store } = world.client();
+  const [early, late] = [1, 2].map(() => new Quorate(world.client().store).counter("c", { layout: "per-writer" }));
+  for (const amount of [1, 2, 4]) await world.runUntil(early.add(amount));
+  const entries = await world.runUntil(Array.fromAsync(Kv.on(store).range({ prefix: "counter/c//value" })));
+  await world.runUntil(Promise.all([early.add(100), late.add(200)]));
+  const backup = keysOf(...entries.map(({ key, value }) => ({ key, value })));
+  await world.runUntil(restore(store, backup, { leases: new Map(), overwrite: true }));
+  assert.deepEqual([await world.runUntil(early.add()), await world.runUntil(late.add())], [8n, 9n]);
+});

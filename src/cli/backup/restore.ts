@@ -2,12 +2,13 @@
 
 import type { Store } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
-import { deleteOp, isAbsent, putOp, putRequest, rangeRequest } from "../../client/kv/requests.ts";
+import { deleteOp, deletePrefixOp, isAbsent, putOp, putRequest, rangeRequest } from "../../client/kv/requests.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { LeaseId, RequestOp } from "../../shared/wire/kv.ts";
 import { callError, oneLine } from "../failure.ts";
 import { formatCount, type SavedKey } from "./format.ts";
 import {
+  counterPartsOf,
   countsByVersion,
   isBlockIdCounter,
   isRegistration,
@@ -97,7 +98,10 @@ class KeyWriter {
     const leases = [...new Set(batch.flatMap(leasesOf))];
     await Promise.all(leases.map((id) => this.#grant(id)));
     const counters = batch.filter(countsByVersion);
-    if (this.#options.overwrite && counters.length > 0) await this.#apply(counters.map(({ key }) => deleteOp(key)));
+    // Parts written since the backup would add to a restored counter. Its saved parts follow its value in the backup.
+    const newerParts = batch.flatMap((savedKey) => counterPartsOf(savedKey) ?? []).map(deletePrefixOp);
+    const deletions = [...counters.map(({ key }) => deleteOp(key)), ...newerParts];
+    if (this.#options.overwrite && deletions.length > 0) await this.#apply(deletions);
     for (;;) {
       try {
         await this.#put(batch.flatMap((savedKey) => this.#withNewLeases(savedKey)));

@@ -11,7 +11,7 @@
  *        ├─ wait-queue.ts, acquirer.ts, hold.ts  FIFO wait queues and held resources
  *        │     mutex, read-write-lock, semaphore, multi-lock, election, ranked-election, double-barrier
  *        ├─ exactly-once-key.ts                  one key with exactly-once updates
- *        │     counter, high-rate-counter, sharded-counter, atomic-value, latch, block-ids
+ *        │     counter, sharded-counter, atomic-value, latch, block-ids
  *        ├─ membership, snowflake-ids            keys attached to a session
  *        ├─ barrier, rate-limiter                keys that need no session
  *        └─ guard.ts                             writes that are conditional on holding a resource
@@ -26,12 +26,12 @@ import { AtomicValue } from "../coordination/atomic-value.ts";
 import { Barrier } from "../coordination/barrier.ts";
 import { BlockIds, type BlockIdsOptions } from "../coordination/block-ids.ts";
 import { type Capabilities, storeCapabilities } from "../coordination/capabilities.ts";
-import { Counter } from "../coordination/counter.ts";
+import { Counter, checkCounterOptions, HighRateCounter } from "../coordination/counter.ts";
 import { DoubleBarrier, type DoubleBarrierOptions } from "../coordination/double-barrier.ts";
 import { Election, type ElectionOptions } from "../coordination/election.ts";
 import { Guard } from "../coordination/guard.ts";
-import { HighRateCounter } from "../coordination/high-rate-counter.ts";
 import type { Hold } from "../coordination/hold.ts";
+import type { CounterOptions } from "../coordination/interfaces.ts";
 import { Latch } from "../coordination/latch.ts";
 import { Group, type GroupOptions } from "../coordination/membership.ts";
 import { type MultiHold, MultiLock, type MultiLockOptions } from "../coordination/multi-lock.ts";
@@ -190,13 +190,15 @@ export class Quorate implements AsyncDisposable {
   }
 
   /** Returns a distributed counter that applies each addition exactly once. */
-  counter(name: string): Counter {
-    return new Counter(this.#writers, name);
+  counter(name: string, options?: CounterOptions): Counter {
+    return new Counter(this.#writers, name, options);
   }
 
   /** Returns a counter that shares its value with `counter(name)`, but batches concurrent additions. */
-  highRateCounter(name: string): HighRateCounter {
-    return highRateCounters.get(this, name, () => new HighRateCounter(this.#writers, name));
+  highRateCounter(name: string, options?: CounterOptions): HighRateCounter {
+    const checked = checkCounterOptions("highRateCounter", options);
+    const key = `${checked.layout} ${is.string(name, "counter", "name")}`;
+    return highRateCounters.get(this, key, () => new HighRateCounter(this.#writers, name, checked));
   }
 
   /** Returns a counter that is spread over several keys, for many concurrent writers. */

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Counter } from "./counter.ts";
-import { HighRateCounter } from "./high-rate-counter.ts";
+import { Counter, HighRateCounter } from "./counter.ts";
 import { ShardedCounter } from "./sharded-counter.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 

@@ -15,6 +15,7 @@
  * cannot be read from the store before the session ends. Any other error means that nothing was written.
  */
 
+import type { Random } from "../../environment.ts";
 import type { ByteString, KeyValue, TxnRequest } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
@@ -39,7 +40,7 @@ export interface Update<T> {
 }
 
 /** The number of conflicting attempts after which an update starts to back off. */
-const ATTEMPTS_BEFORE_BACKOFF = 3;
+export const ATTEMPTS_BEFORE_BACKOFF = 3;
 /**
  * The initial backoff after a conflict. It is short because a successful writer does not back off at all, so a writer
  * that backed off for a long time would starve.
@@ -76,9 +77,13 @@ export class ExactlyOnceKey {
    * throws for a freshly read value, the call rejects with that error.
    */
   async update<T>(compute: (value: ByteString | null) => Update<T>, options?: CallOptions): Promise<T> {
-    const { random } = this.#source.store;
     using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
-    const backoff = new Backoff(random, MIN_BACKOFF_MS, MAX_BACKOFF_MS);
+    return await this.updateInContext(compute, ctx);
+  }
+
+  /** Like `update`, as one step of a longer operation. */
+  async updateInContext<T>(compute: (value: ByteString | null) => Update<T>, ctx: OperationContext): Promise<T> {
+    const backoff = conflictBackoff(this.#source.store.random);
     const cached = this.#validCached;
     let version = cached ?? (await this.#readInContext(ctx));
     for (let attempt = 1; ; attempt++) {
@@ -139,25 +144,38 @@ export class ExactlyOnceKey {
         success: [putOp(this.key, value)],
         failure: [getOp(this.key)],
       };
-      const settled = await this.#attempt(session, request, ctx);
+      const settled = await attemptOnce(session, this.#prefix, request, ctx);
       if (!("refused" in settled)) return settled;
       // The lease had already expired, for example while the machine was suspended, so nothing was written. Retry if
       // the source can provide a new session.
       if (!this.#source.replaces) throw settled.refused;
     }
   }
+}
 
-  async #attempt(session: Session, request: TxnRequest, ctx: OperationContext): Promise<Settled | Refused> {
-    ctx.throwIfDone();
-    const marker = { key: `${this.#prefix}writer/${session.id.toString(16)}`, value: `${session.nextNumber()}` };
-    try {
-      return await ctx.race(session.writes.attempt(request, marker, ctx));
-    } catch (error) {
-      // The deadline may have passed while the transaction was in flight, even if its timer has not fired yet.
-      if (ctx.isDone || !session.check()) throw outcomeUnknown(this.#description, error);
-      throw error;
-    }
+/**
+ * Applies a transaction at most once, with the session's marker under `prefix`.
+ * @param ctx its label names the object in errors
+ */
+export async function attemptOnce(
+  session: Session,
+  prefix: ByteString,
+  request: TxnRequest,
+  ctx: OperationContext,
+): Promise<Settled | Refused> {
+  ctx.throwIfDone();
+  const marker = { key: `${prefix}writer/${session.id.toString(16)}`, value: `${session.nextNumber()}` };
+  try {
+    return await ctx.race(session.writes.attempt(request, marker, ctx));
+  } catch (error) {
+    // The deadline may have passed while the transaction was in flight, even if its timer has not fired yet.
+    if (ctx.isDone || !session.check()) throw outcomeUnknown(ctx.what, error);
+    throw error;
   }
+}
+
+export function conflictBackoff(random: Random): Backoff {
+  return new Backoff(random, MIN_BACKOFF_MS, MAX_BACKOFF_MS);
 }
 
 function versionOf(kv: KeyValue | undefined): Version {

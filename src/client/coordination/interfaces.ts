@@ -90,6 +90,19 @@ export interface DistributedElection {
   observe(options?: Pick<CallOptions, "signal">): AsyncGenerator<ElectedLeader | null, void, undefined>;
 }
 
+/** How a counter is stored: in a single key, or in one key per writing client, so that additions do not conflict. */
+export type CounterLayout = "single" | "per-writer";
+
+/** Options for a counter. */
+export interface CounterOptions {
+  /**
+   * The layout that each update through this object converts the counter to. By default a counter keeps its layout,
+   * which is initially `"single"`. Clients older than 0.3 fail with `MISMATCH` on a `"per-writer"` counter.
+   * It has no effect on Redis, ZooKeeper and Consul, which have one layout each.
+   */
+  readonly layout?: CounterLayout;
+}
+
 /** A counter on any backend. */
 export interface DistributedCounter {
   readonly name: string;
@@ -180,7 +193,7 @@ export interface WeightedSemaphoreProvider {
 /** A client that has counters. */
 export interface CounterProvider {
   /** Returns a distributed counter. */
-  counter(name: string): DistributedCounter;
+  counter(name: string, options?: CounterOptions): DistributedCounter;
 }
 
 /** A client that has rate limiters. */

@@ -5,6 +5,7 @@ import { logOf } from "../../shared/arguments/warning.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { nodeIdentity } from "../connection/node-identity.ts";
 import { processLabel } from "../connection/process-identity.ts";
+import { checkCounterOptions } from "../coordination/counter.ts";
 import type {
   CoordinationClient,
   CounterProvider,
@@ -118,7 +119,10 @@ function providers(runtime: Runtime): Providers {
       const semaphore = new BackendLock(runtime, driver, settings);
       return Object.assign(semaphore, { permits }, inspectable(runtime, driver, settings, semaphoreStatus));
     },
-    counter: (name) => new BackendCounter(runtime, backend.counter(validName("counter", name)), name),
+    counter(name, options) {
+      checkCounterOptions("counter", options);
+      return new BackendCounter(runtime, backend.counter(validName("counter", name)), name);
+    },
     rateLimiter(name, options) {
       options = checkOptions("rateLimiter", options, { ...RATE_LIMITER, [STRICT]: true });
       const driver = backend.rateLimiter(validName("rate limiter", name), options);

@@ -12,6 +12,8 @@ const NAMED_OBJECT = /^(barrier|election|files|group|queue|saga|semaphore|servic
 export function libraryKeysOf(id: LeaseId): (key: ByteString) => boolean {
   const hex = id.toString(16);
   // A lock or election with a custom prefix has only the first form.
-  const ofSession = new RegExp(`${hex}\\.\\d+$|//writer/${hex}$|^txn/owner/${hex}$|^session/${hex}(/files/\\d+)?$`);
+  const ofSession = new RegExp(
+    `${hex}\\.\\d+$|//(writer|result)/${hex}$|^txn/owner/${hex}$|^session/${hex}(/files/\\d+)?$`,
+  );
   return (key) => ofSession.test(key) || NAMED_OBJECT.test(key);
 }

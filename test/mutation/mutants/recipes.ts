@@ -147,6 +147,37 @@ export const recipes: readonly Mutant[] = [
     ],
   },
   {
+    name: "counter-folded-without-seal",
+    module: "coordination",
+    description: "A per-writer counter is folded while its parts can still change, so a concurrent addition is lost.",
+    source: "docs/internals/counters.md",
+    engine: "any",
+    profile: "lost responses",
+    patches: [
+      {
+        file: "src/client/coordination/counter-writer.ts",
+        text: 'const canFold = state.isSealed || state.layout === "single";',
+        replacement: 'const canFold = state.isSealed || state.layout === "single" || layout === "single";',
+      },
+    ],
+  },
+  {
+    name: "counter-result-from-later-totals",
+    module: "coordination",
+    description:
+      "After a lost response, an addition to a per-writer counter returns a value that includes later additions.",
+    source: "docs/internals/counters.md",
+    engine: "any",
+    profile: "lost responses",
+    patches: [
+      {
+        file: "src/client/coordination/counter-writer.ts",
+        text: "return valueAt(state, revision);",
+        replacement: "return state.value;",
+      },
+    ],
+  },
+  {
     name: "generation-not-advanced",
     module: "coordination",
     description:

@@ -118,6 +118,9 @@ const COORDINATION: readonly Probe[] = [
   ],
   [short, async ({ q }, handOverMs) => void (await q.rankedElection("e", { handOverMs }).campaign({ number: 1 }))],
   [text, async ({ q }, name) => (await q.group("g").join(name ?? "a"), q.kv.count({ prefix: "group/" }))],
+  [noOptions, ({ q }, options) => q.counter("c", options).add()],
+  [flag, ({ q }, options) => q.highRateCounter("c", options).add()],
+  [few, async ({ q }, amount) => (await q.counter("c", { layout: "per-writer" }).add(), q.counter("c").add(amount))],
   [few, ({ q }, amount) => q.counter("c").add(amount)],
   [noOptions, ({ q }, options) => q.counter("c").add(1, options)],
   [

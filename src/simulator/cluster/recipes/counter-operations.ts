@@ -1,6 +1,7 @@
 /** Workload operations for counters, atomic values, ID generators, barriers and latches. */
 
 import type { CallOptions } from "../../../client/connection/store.ts";
+import type { CounterOptions } from "../../../client/coordination/interfaces.ts";
 import { namePrefix } from "../../../client/kv/names.ts";
 import { QuorateError } from "../../../errors.ts";
 import type { ClientContext, Operation } from "./client-context.ts";
@@ -16,15 +17,22 @@ const MAX_CHANGES = 150;
 
 export const useCounter: Operation = (ctx) => {
   const name = ctx.name("c");
-  return add(ctx, name, ctx.quorate.counter(name));
+  return add(ctx, name, ctx.quorate.counter(name, nextOptions(ctx)));
 };
 
 /** Adds concurrently to a high-rate counter. Uses the same counter names as `useCounter`. */
 export const useHighRateCounter: Operation = async (ctx) => {
   const name = ctx.name("c");
-  const counter = ctx.cached(name, () => ctx.quorate.highRateCounter(name));
+  const counter = ctx.quorate.highRateCounter(name, nextOptions(ctx));
   await Promise.all(Array.from({ length: 1 + ctx.random.below(4) }, () => add(ctx, name, counter)));
 };
+
+/** Converts counters in both directions. Most calls ask for no layout, and so use the one that they find. */
+function nextOptions(ctx: ClientContext): CounterOptions {
+  const step = ctx.shared.nextNumber("counter layout") % 20;
+  if (step === 19) return { layout: "single" };
+  return step >= 6 && step < 12 ? { layout: "per-writer" } : {};
+}
 
 interface AddableCounter {
   add(delta: bigint, options?: CallOptions): Promise<bigint>;

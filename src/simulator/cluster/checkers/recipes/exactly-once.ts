@@ -52,6 +52,8 @@ function checkOrder(key: string, changes: readonly Change[]): Violation | null {
       return violation(NAME, `${changeText(change)} returned a value that does not include it`);
     const before = results[at - 1];
     if (before === undefined) continue;
+    if (before.change.reported === change.reported)
+      return violation(NAME, `${changeText(change)} and ${changeText(before.change)} returned the same value`);
     const missing = [...before.included].find((token) => !included.has(token));
     if (missing === undefined) continue;
     const sentence = `${changeText(change)} and ${changeText(before.change)} returned values of which neither contains the other`;
@@ -79,8 +81,16 @@ function changeText({ program, key, sequence, outcome }: Change): string {
 
 function lastValue(key: string, { changes }: ReferenceHistory): string {
   let last = "";
-  for (const { events } of changes) for (const { kv } of events) if (kv.key === key) last = kv.value;
-  return last;
+  const parts = new Map<string, string>();
+  for (const { events } of changes) {
+    for (const { kv } of events) {
+      if (kv.key === key) last = kv.value;
+      // The event of a deletion has an empty value, which counts as 0.
+      else if (kv.key.startsWith(`${key}/`)) parts.set(kv.key, kv.value.replace(/ .*/, ""));
+    }
+  }
+  if (!last.startsWith("per-writer")) return last;
+  return String([last.replace(/.*:/, ""), ...parts.values()].reduce((sum, text) => sum + BigInt(text), 0n));
 }
 
 /**

@@ -1,0 +1,85 @@
+/**
+ * Batches the additions to a counter that are made while a transaction is in flight into the next one.
+ *
+ *     add add add │ add add          each group is one transaction; each addition still returns its own result
+ *
+ * A call that times out or is aborted before its batch starts has no effect. All additions in a batch fail together.
+ */
+
+import type { Clock } from "../../environment.ts";
+import { OperationContext } from "../context/operation-context.ts";
+import { outcomeUnknown } from "./errors.ts";
+import type { CounterLayout } from "./interfaces.ts";
+
+/** Adds `sum` and returns the value just before. `layout` is the last one that an addition of the batch asked for. */
+type AddBatch = (sum: bigint, ctx: OperationContext, layout: CounterLayout | undefined) => Promise<bigint>;
+
+interface PendingAdd {
+  readonly delta: bigint;
+  readonly layout: CounterLayout | undefined;
+  readonly done: PromiseWithResolvers<bigint>;
+  /** Null until the addition is in a batch. The batch is cancelled once all of its callers have given up. */
+  batch: { readonly ctx: OperationContext; callers: number } | null;
+}
+
+export class CounterBatcher {
+  readonly #clock: Clock;
+  readonly #description: string;
+  readonly #addBatch: AddBatch;
+  #waiting: PendingAdd[] = [];
+  #isFlushing = false;
+
+  constructor(clock: Clock, description: string, addBatch: AddBatch) {
+    this.#clock = clock;
+    this.#description = description;
+    this.#addBatch = addBatch;
+  }
+
+  /** Returns the value just before this addition. */
+  async add(delta: bigint, ctx: OperationContext, layout?: CounterLayout): Promise<bigint> {
+    ctx.throwIfDone();
+    const add: PendingAdd = { delta, layout, done: Promise.withResolvers(), batch: null };
+    this.#waiting.push(add);
+    if (!this.#isFlushing) void this.#flush();
+    try {
+      return await ctx.race(add.done.promise);
+    } catch (error) {
+      if (add.batch === null) {
+        this.#waiting = this.#waiting.filter((other) => other !== add);
+        throw error;
+      }
+      if (!ctx.isDone) throw error;
+      const unknown = outcomeUnknown(this.#description, error);
+      if (--add.batch.callers === 0) add.batch.ctx.cancel(unknown);
+      throw unknown;
+    }
+  }
+
+  async #flush(): Promise<void> {
+    this.#isFlushing = true;
+    // Yield once, so that additions made synchronously after this one join the same batch.
+    await Promise.resolve();
+    while (this.#waiting.length > 0) {
+      const adds = this.#waiting;
+      this.#waiting = [];
+      const batch = { ctx: new OperationContext(this.#clock, { label: this.#description }), callers: adds.length };
+      let sum = 0n;
+      let layout: CounterLayout | undefined;
+      for (const add of adds) {
+        add.batch = batch;
+        sum += add.delta;
+        layout = add.layout ?? layout;
+      }
+      try {
+        let value = await this.#addBatch(sum, batch.ctx, layout);
+        for (const { delta, done } of adds) {
+          done.resolve(value);
+          value += delta;
+        }
+      } catch (error) {
+        for (const { done } of adds) done.reject(error);
+      }
+    }
+    this.#isFlushing = false;
+  }
+}
