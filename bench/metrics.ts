@@ -40,7 +40,8 @@ await using q = await start({ dataDir });
 async function tasksPerSecond(mode: Mode): Promise<number> {
   metrics.disable();
   setMonitorSink(undefined);
-  if (mode === "sdk") metrics.setGlobalMeterProvider(provider);
+  // The peers install another version of the API, whose types differ.
+  if (mode === "sdk") metrics.setGlobalMeterProvider(provider as never);
   const monitor = mode === "monitor" ? createMonitor(q) : null;
   const type = q.tasks.type("bench");
   await Promise.all(Array.from({ length: TASKS }, (_, at) => type.submit(at)));

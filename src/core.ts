@@ -231,6 +231,8 @@ export {
 export { type StoreBarrier, type StoreBarrierOptions, storeBarrier } from "./client/transactions/tcc/store-barrier.ts";
 export { Tcc, TccPlan, type TccService, tcc } from "./client/transactions/tcc/tcc.ts";
 export { type TransactionStats, Transactions } from "./client/transactions/transactions.ts";
+export type { BatchOptions } from "./client/work/batches/options.ts";
+export type { BatchResults } from "./client/work/batches/results.ts";
 export type { DebounceOptions } from "./client/work/debounce.ts";
 export type { HandlerRetry, RetryFunction } from "./client/work/handler-retry.ts";
 export type * from "./client/work/interfaces.ts";
@@ -240,7 +242,13 @@ export { NonRetryableError } from "./client/work/non-retryable.ts";
 export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/work/queue/consumer.ts";
 export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";
 export { Delivery } from "./client/work/queue/delivery.ts";
-export { type Handled, Processor, type ProcessorOptions, type Source } from "./client/work/queue/processor.ts";
+export {
+  type BatchProcessorOptions,
+  type Handled,
+  Processor,
+  type ProcessorOptions,
+  type Source,
+} from "./client/work/queue/processor.ts";
 export type { QueuePurgeOptions } from "./client/work/queue/purge.ts";
 export { Queue, type QueueLength, type QueueOptions, type TransactionQueue } from "./client/work/queue/queue.ts";
 export type { SendOptions, Sent } from "./client/work/queue/sender.ts";
@@ -318,6 +326,7 @@ export {
   TaskType,
   type WorkflowHandler,
 } from "./client/work/tasks/tasks.ts";
+export type { BatchContext, BatchHandler, BatchTask } from "./client/work/tasks/worker/batch-task.ts";
 export { TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
 export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/worker/worker-events.ts";
 export type { TopicFrom } from "./client/work/topics/offset.ts";
@@ -327,6 +336,7 @@ export { Topic, type TopicOptions } from "./client/work/topics/topic.ts";
 export { TopicConsumer, type TopicConsumerOptions, type TopicLoss } from "./client/work/topics/topic-consumer.ts";
 export { type TopicDeadLetter, TopicDeadLetters } from "./client/work/topics/topic-dead-letters.ts";
 export {
+  type TopicBatchOptions,
   TopicGroup,
   type TopicGroupOptions,
   type TopicLag,

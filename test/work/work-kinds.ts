@@ -8,6 +8,15 @@ function processed(source, retry, send) {
   return {
     send,
     work: (handle, options) => source.process((message) => handle(message.value, message), { retry, ...options }),
+    workBatch: (handle, options) =>
+      source.processBatch(
+        (all) =>
+          handle(
+            all.map(({ value }) => value),
+            all,
+          ),
+        { retry, ...options },
+      ),
     failures: () => reasonsOf(source.deadLetters.list()),
   };
 }
@@ -18,6 +27,15 @@ export const KINDS = {
     return {
       send: (values) => type.submitAll(values.map((input) => ({ input }))),
       work: (handle, workerOptions) => type.work(handle, workerOptions),
+      workBatch: (handle, given) =>
+        type.workBatch(
+          (all) =>
+            handle(
+              all.map(({ input }) => input),
+              all,
+            ),
+          given,
+        ),
       failures: async () => {
         const failed = await Array.fromAsync(type.list({ state: "failed" }));
         return await reasonsOf(failed.map(({ id }) => type.handle(id).status()));

@@ -27,7 +27,16 @@ export const CONTENTS = [
       {
         label: "Background jobs",
         items: [
-          ...guides("tasks", "steps", "workflow-state", "workflow-lifecycle", "managing-tasks", "workers", "schedules"),
+          ...guides(
+            "tasks",
+            "steps",
+            "workflow-state",
+            "workflow-lifecycle",
+            "managing-tasks",
+            "workers",
+            "batches",
+            "schedules",
+          ),
           ["Codecs", "docs/guide/codecs.md"],
         ],
       },

@@ -109,6 +109,17 @@ export function traceProcess<T>(destination: Destination, message: Received, run
   return endAfter(span, () => runIn(context, run));
 }
 
+/** Runs a batch handler in a new trace, whose span is linked to the send span of each message. */
+export function traceBatch(destination: Destination, messages: readonly Received[], run: () => unknown): unknown {
+  if (registry().trace === undefined) return run();
+  const producers = messages.map(({ headers }) => extract(EMPTY_CONTEXT, headers));
+  const span = startSpan(destination, "process", EMPTY_CONTEXT, identify(messages), producers);
+  return endAfter(
+    span,
+    async () => await runIn(span === undefined ? EMPTY_CONTEXT : withSpan(EMPTY_CONTEXT, span), run),
+  );
+}
+
 export function processingIn(context: Context): Processing | undefined {
   return context.getValue(PROCESSING) as Processing | undefined;
 }
@@ -143,13 +154,13 @@ function startSpan(
   type: "send" | "process",
   parent: Context,
   extraAttributes: Attributes,
+  producers: readonly Context[] = type === "send" ? [] : [parent],
 ): Span | undefined {
   const isSend = type === "send";
   const operation = isSend ? SEND_OPERATIONS[destination.kind] : type;
-  const producer = isSend ? undefined : spanOf(parent);
   const options = {
     kind: isSend ? PRODUCER : CONSUMER,
-    links: producer === undefined ? [] : [{ context: producer.spanContext() }],
+    links: producers.flatMap((each) => spanOf(each) ?? []).map((span) => ({ context: span.spanContext() })),
     attributes: {
       ...destinationAttributes(destination),
       "messaging.operation.name": operation,

@@ -43,6 +43,8 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
   readonly #closed = new AbortController();
   #failure: { readonly error: unknown } | null = null;
   #isStarted = false;
+  #formsBatches = false;
+  #filledAt = 0;
   #keepAliveTimer: { cancel(): void } | null = null;
 
   constructor(clock: Clock, options: ReceiveBufferOptions<Message>) {
@@ -59,8 +61,19 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
     return this.#messages[0];
   }
 
+  /** Whether a batch handler takes the messages, with `peek` and `take`. */
+  get formsBatches(): boolean {
+    return this.#formsBatches;
+  }
+
+  /** For a batch handler: when the buffer was last empty. */
+  get filledAt(): number {
+    return this.#filledAt;
+  }
+
+  /** The number of receivers that would start a message at once. */
   get waitingReceivers(): number {
-    return this.#receivers.length;
+    return this.#formsBatches ? 0 : this.#receivers.length;
   }
 
   get hasWaitingReceivers(): boolean {
@@ -118,12 +131,7 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
    * `fail`.
    */
   poll(): Message | undefined {
-    if (!this.#isStarted) {
-      this.#isStarted = true;
-      this.#options.start();
-    }
-    this.#options.onPoll?.();
-    if (this.#reports.length > 0) throw this.#reports.shift();
+    this.#onDemand();
     while (this.#messages.length > 0 && !this.isClosed) {
       const message = this.#messages.shift();
       if (message?.held !== true) continue;
@@ -133,12 +141,43 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
     return undefined;
   }
 
+  /** Like `poll`, but returns all messages, and leaves them in the buffer. */
+  peek(): readonly Message[] {
+    this.#formsBatches = true;
+    this.#onDemand();
+    this.#messages = this.#messages.filter(({ held }) => held);
+    return this.isClosed ? [] : this.#messages;
+  }
+
+  /** Removes messages that `peek` has just returned, for the application. */
+  take(messages: readonly Message[]): readonly Message[] {
+    const chosen = new Set(messages);
+    for (const message of this.remove((each) => chosen.has(each))) this.#options.onTake?.(message);
+    return messages;
+  }
+
+  /** For the only receiver: resolves when a message arrives, the buffer ends, or `ms` have passed. */
+  async untilChanged(ms?: number): Promise<void> {
+    const timer = ms === undefined ? null : this.#clock.after(Math.ceil(ms), () => this.#wakeAll());
+    await new Promise<void>((resolve) => this.#addReceiver(resolve));
+    timer?.cancel();
+  }
+
+  #onDemand(): void {
+    if (!this.#isStarted) {
+      this.#isStarted = true;
+      this.#options.start();
+    }
+    this.#options.onPoll?.();
+    if (this.#reports.length > 0) throw this.#reports.shift();
+  }
+
   throwIfFailed(): void {
     if (this.#failure !== null) throw this.#failure.error;
   }
 
   push(message: Message): void {
-    this.#messages.push(message);
+    if (this.#messages.push(message) === 1 && this.#formsBatches) this.#filledAt = this.#clock.now();
     this.#wakeReceiver(0);
   }
 

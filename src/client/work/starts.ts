@@ -4,6 +4,7 @@
  *
  *     first claim, a handler is free ─▶ counted by the claim
  *     first claim, prefetched ────────▶ counted when it fails, or after running for `LATE_COUNT_MS`
+ *     first claim, in a batch ────────▶ counted when it fails
  *     any other, and a last attempt ──▶ counted by a start write, just before its handler
  *
  * A crash can therefore hide at most one run of a message: its first.
@@ -38,13 +39,13 @@ interface Uncounted {
 /** The state that the attempts of one consumer share. */
 export class Starts {
   readonly #clock: Clock;
-  readonly #buffer: Pick<ReceiveBuffer<Startable>, "size" | "waitingReceivers">;
+  readonly #buffer: Pick<ReceiveBuffer<Startable>, "size" | "waitingReceivers" | "formsBatches">;
   /** The number of messages that writes in flight will add to the buffer. */
   #arriving = 0;
   #uncounted: Uncounted[] = [];
   #previousStart: Promise<void> = Promise.resolve();
 
-  constructor(clock: Clock, buffer: Pick<ReceiveBuffer<Startable>, "size" | "waitingReceivers">) {
+  constructor(clock: Clock, buffer: Pick<ReceiveBuffer<Startable>, "size" | "waitingReceivers" | "formsBatches">) {
     this.#clock = clock;
     this.#buffer = buffer;
   }
@@ -60,9 +61,9 @@ export class Starts {
     }
   }
 
-  /** Counts an attempt that has started without a write, if it does not end soon. */
+  /** Counts an attempt that has started without a write, if it does not end soon. In a batch, another item may cause the crash. */
   countLater(attempt: Uncounted): void {
-    if (this.#uncounted.push(attempt) > 1) return;
+    if (this.#buffer.formsBatches || this.#uncounted.push(attempt) > 1) return;
     this.#clock.after(LATE_COUNT_MS, () => {
       for (const uncounted of this.#uncounted.splice(0)) uncounted.countLate();
     });

@@ -49,11 +49,15 @@ test("completing transactions give the exact sum while workers are killed and pa
     const handles = await until("the tasks are submitted", () =>
       type.submitAll(amounts.map((input) => ({ input, id: `${input}` }))),
     );
+    const batched = await until("the batches are submitted", () =>
+      q.tasks.type("deposits").submitAll(amounts.map((input) => ({ input, id: `${input}` }))),
+    );
     await Promise.any(handles.map((handle) => handle.result(LIMIT)));
     await faults[round % faults.length](round % 2);
     assert.deepEqual(await Promise.all(handles.map((handle) => handle.result(LIMIT))), amounts);
+    assert.deepEqual(await Promise.all(batched.map((handle) => handle.result(LIMIT))), amounts);
     for (const handle of handles) repeated += (await handle.status()).attempts - 1;
-    for (const amount of amounts) sum += 2 * amount;
+    for (const amount of amounts) sum += 3 * amount;
     const { rows } = await until("the server responds", () => pool.query("SELECT sum(total)::int FROM balances"));
     assert.equal(rows[0].sum, sum);
   }

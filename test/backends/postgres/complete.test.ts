@@ -21,6 +21,94 @@ describe("tx.complete", { skip: missing(POSTGRES), concurrency: 3, timeout: 240_
   before(async () => (server = await PostgresServer.start()));
   after(() => server?.stop());
 
+  const submitBatch = async (app, inputs) => {
+    const type = app.q.tasks.type("job", { retry: () => 10 });
+    const handles = await type.submitAll(inputs.map((input) => ({ input, id: input })));
+    const work = (handler) => type.workBatch(handler, { size: inputs.length, maxWaitMs: 60_000 });
+    return {
+      type,
+      handles,
+      work,
+      outcomes: () => Promise.all(handles.map((each) => each.result(LIMIT).catch(({ code }) => code))),
+    };
+  };
+  const completingAll = async (app, tasks, level) => {
+    const tx = await app.begin(level);
+    for (const { input } of tasks) await tx.insert(input);
+    await app.q.inTransaction(tx.client).completeAll(
+      tasks,
+      tasks.map(({ input }) => input),
+    );
+    return tx;
+  };
+
+  test("a batch commits once, with two locks, through a cancellation, a rollback and errors after the commit", async () => {
+    await using app = await application(server.connectionString);
+    const { handles, work, outcomes } = await submitBatch(app, [..."abcdefg"]);
+    const locks = [];
+    work(async (tasks) => {
+      if (tasks.length === 7) await handles[0].cancel().then(() => handles[0].result(LIMIT).catch(() => undefined));
+      const tx = await completingAll(app, tasks, LEVELS[2]);
+      locks.push(
+        (await tx.client.query("SELECT FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory'")).rowCount,
+      );
+      await (locks.length === 1 ? tx.client.query("ROLLBACK") : tx.commit());
+      throw new Error("the response was lost");
+    });
+    assert.deepEqual(await outcomes(), ["TASK_CANCELLED", ..."bcdefg"]);
+    assert.deepEqual([(await app.rows()).sort(), locks], [[..."bcdefg"], [2, 2, 2, 2]]);
+  });
+
+  for (const isLostFirst of [true, false]) {
+    test(`a task of a batch that is taken over ${isLostFirst ? "during" : "after"} completeAll is applied once`, async () => {
+      await using app = await application(server.connectionString);
+      await using other = await connect(server.connectionString, {
+        schema: app.schema,
+        connectTimeoutMs: 60_000,
+        ...LIMIT,
+      });
+      const { work, outcomes } = await submitBatch(app, ["a", "b"]);
+      const takeOver = async () => {
+        const claims = await Array.fromAsync(other.kv.range({ prefix: "task/job//c/" }));
+        const { key } = claims.sort((x, y) => (x.key.slice(-27) < y.key.slice(-27) ? -1 : 1))[1];
+        const checked = Promise.withResolvers();
+        const { hasCommitted } = other.store.databaseServer;
+        other.store.databaseServer.hasCommitted = (name, waits, call) =>
+          hasCommitted(name, false, call)
+            .then(checked.resolve)
+            .then(() => hasCommitted(name, waits, call));
+        await other.kv.delete(key);
+        other.tasks
+          .type("job")
+          .work(async (input, task) => await (await completing({ ...app, q: other }, task, input)).commit());
+        await (isLostFirst ? other.tasks.type("job").handle("b").result(LIMIT) : checked.promise);
+      };
+      work(async (tasks) => {
+        if (tasks.length === 1) return void (await (await completingAll(app, tasks)).commit());
+        tasks.sort((x, y) => x.id.localeCompare(y.id));
+        const tx = await app.begin();
+        for (const { input } of tasks) await tx.insert(input);
+        let losing;
+        const query = async (...statement) => (
+          isLostFirst && (await (losing ??= takeOver())), await tx.client.query(...statement)
+        );
+        try {
+          await app.q.inTransaction({ query }).completeAll(tasks, ["a", "b"]);
+          await (losing ?? takeOver());
+        } finally {
+          await tx.commit();
+        }
+      });
+      assert.deepEqual(
+        [await outcomes(), (await app.rows()).sort()],
+        [
+          ["a", "b"],
+          ["a", "b"],
+        ],
+      );
+    });
+  }
+
   for (const kind of ["task", "step"]) {
     const submit = (q, work, options = {}) => {
       const handler = (_, task) => (kind === "task" ? work(task, task) : task.step("s", (step) => work(step, task)));

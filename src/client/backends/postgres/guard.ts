@@ -12,6 +12,7 @@ import { permissionDenied } from "../../drivers/errors.ts";
 import { fenced } from "../../session/errors.ts";
 import { Delivery } from "../../work/queue/delivery.ts";
 import { Attempt } from "../../work/tasks/worker/attempt.ts";
+import { BatchItem } from "../../work/tasks/worker/batch-task.ts";
 import type { Statement } from "./connection/database.ts";
 import { CHECKED, GUARD_RAISED, HELD, TRANSACTION_MARK } from "./sql/guard.ts";
 import { firstValueOf, type SqlClient, sqlStateIn } from "./sql-client.ts";
@@ -30,7 +31,11 @@ type HeldKey = Pick<Hold, "what" | "key" | "fence" | "session" | "held">;
 export function guard(store: PostgresStore, client: SqlClient, held: readonly unknown[]): Promise<void> {
   return failingTransaction(store, client, async () => {
     if (held.length === 0) throw invalidArgument(`tx.guard: an empty guard would allow every write: pass ${EXPECTED}`);
-    await lockAndCheck(store, client, held.flatMap(keysOf));
+    await lockAndCheck(
+      store,
+      client,
+      held.flatMap((each) => keysOf(BatchItem.unwrap(each))),
+    );
   });
 }
 
@@ -81,7 +86,10 @@ function claimOf(delivery: Delivery, isRunning: () => boolean, what = `the messa
 
 async function lockAndCheck(store: PostgresStore, client: SqlClient, keys: readonly HeldKey[]): Promise<void> {
   const { schema, identity } = store.database;
-  const what = keys.map((key) => key.what).join(" and ");
+  const what =
+    keys.length > 10
+      ? `${keys[0]?.what} or one of ${keys.length - 1} others`
+      : keys.map((key) => key.what).join(" and ");
   const assertHeld = (): void => {
     const lost = keys.find(({ held }) => !held);
     if (lost !== undefined) throw fenced(lost.what);

@@ -12,7 +12,7 @@ import type { TaskContext } from "../../work/tasks/steps/attempt-context.ts";
 import type { TaskStepContext } from "../../work/tasks/steps/context.ts";
 import type { SubmitOptions, TaskSubmission } from "../../work/tasks/store/options.ts";
 import type { TaskType } from "../../work/tasks/task-type.ts";
-import { complete } from "./completions.ts";
+import { complete, completeAll } from "./completions.ts";
 import { guard } from "./guard.ts";
 import type { Enqueuer } from "./inbox/enqueuer.ts";
 import type { SqlClient } from "./sql-client.ts";
@@ -64,6 +64,16 @@ export class InTransaction {
   async complete<Result = undefined>(context: TaskContext | TaskStepContext, result?: Result): Promise<Result> {
     await complete(this.#store, this.#client, context, result);
     return result as Result;
+  }
+
+  /**
+   * Like `complete` for each of a batch handler's tasks, with as many statements and locks as for one. A task that is left
+   * out gets its outcome from the handler as usual.
+   * @param results one for each of `tasks`; default: `null` for all
+   * @throws QuorateError the errors of `complete`; `FENCED` if any of the tasks is cancelled or no longer held
+   */
+  completeAll(tasks: readonly TaskContext[], results?: readonly unknown[]): Promise<void> {
+    return completeAll(this.#store, this.#client, tasks, results);
   }
 
   /**

@@ -78,10 +78,15 @@ export function attemptCountOf(kv: Pick<KeyValue, "version" | "value"> | null | 
  * this is the last. A run that may be uncounted is included, because it has cost the messages beside it an attempt.
  */
 export function needsIsolation(prior: StoredCount | null, enqueuedAt: number, lastAttempt: number): boolean {
-  if (prior === null || wasHandedBack(prior) || prior.modRevision < enqueuedAt) return false;
+  if (!mayHaveCrashed(prior, enqueuedAt)) return false;
   const counted = attemptCountOf(prior);
   const mostRuns = counted + (mayHideRun(prior) ? 1 : 0);
   return lastAttempt > 1 && counted < lastAttempt && mostRuns >= lastAttempt - 1;
+}
+
+/** A retry after a delay enqueues the message again, so it is not mistaken for a crash. */
+function mayHaveCrashed(prior: StoredCount | null, enqueuedAt: number): boolean {
+  return prior !== null && !wasHandedBack(prior) && prior.modRevision >= enqueuedAt;
 }
 
 function mayHideRun(prior: StoredCount | null): boolean {
@@ -124,6 +129,10 @@ export class AttemptCount {
   /** Whether the start write must not share a transaction: this is the only attempt, or the first after a crash. */
   get startsAlone(): boolean {
     return this.#rules.lastAttempt === 1 || (this.#prior !== null && !this.hasRunBefore);
+  }
+
+  isSuspect(enqueuedAt: number): boolean {
+    return mayHaveCrashed(this.#prior, enqueuedAt);
   }
 
   get isLast(): boolean {

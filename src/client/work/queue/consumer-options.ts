@@ -50,6 +50,8 @@ export interface ConsumerParts<T> {
   readonly lastAttempt: number;
   /** The number of handlers that the consumer supplies, for the worker registry. Default: the prefetch count. */
   readonly concurrency?: number | undefined;
+  /** Set for a batch handler, in place of the prefetch count. */
+  readonly batchCapacity?: number | undefined;
   /** Returns the rules of a message, if they can differ between messages. */
   readonly rulesOf?: ((value: unknown) => AttemptRules) | undefined;
   /** Checks that the queue's stored settings match this client's. */

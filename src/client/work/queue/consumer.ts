@@ -91,7 +91,8 @@ export class Consumer<T> implements AsyncDisposable {
     };
     const rotation = new Rotation();
     const starts = new Starts(clock, buffer);
-    const window = new PrefetchWindow({ clock, buffer, rotation, capacity: prefetch, visibilityMs, onCapacity });
+    const capacity = queue.batchCapacity ?? prefetch;
+    const window = new PrefetchWindow({ clock, buffer, rotation, capacity, visibilityMs, onCapacity });
     const deliverer = new Deliverer({
       failures: this.failures,
       queue,
@@ -134,7 +135,7 @@ export class Consumer<T> implements AsyncDisposable {
   }
 
   /** @internal Yields messages whose attempts the caller starts, with `Delivery.start`. */
-  unstarted(): AsyncIterable<Delivery<T>> {
+  unstarted(): ReceiveBuffer<Delivery<T>> {
     this.#hasHandler = true;
     return this.#buffer;
   }

@@ -116,6 +116,10 @@ export class Delivery<T = unknown> {
   get isLastAttempt(): boolean {
     return this.#parts.count.isLast;
   }
+  /** @internal See `Batchable`. */
+  get isSuspect(): boolean {
+    return this.#parts.count.isSuspect(this.#parts.message.createRevision);
+  }
   /** @internal Whether the attempt has started, so that its handler may have been called. */
   get isRunning(): boolean {
     return this.#parts.count.hasStarted && this.#starting === null;
@@ -190,6 +194,11 @@ export class Delivery<T = unknown> {
       ? claim.write({ request: { compare: [this.#condition], success: requests, failure: [] } })
       : this.#writeCounted([], requests));
     if (!succeeded) throw this.#state.hasEnded ? fenced(this.#state.description) : claim.markLost();
+  }
+
+  /** @internal Rejects with `FENCED` unless the store still has the claim. */
+  async assertClaimed(): Promise<void> {
+    await this.claim.write({ request: { compare: [], success: [], failure: [] } });
   }
 
   /**

@@ -10,14 +10,15 @@
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { comparison } from "../../kv/requests.ts";
+import { PayloadBudget } from "../batches/payload-budget.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import type { Starts } from "../starts.ts";
 import { type ClaimedCount, needsIsolation } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
 import type { Claimed, ClaimedGroup, ClaimedMessage } from "./claimer.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
-import type { Deliverer } from "./deliverer.ts";
-import type { StoredMessage } from "./delivery-parts.ts";
+import type { Deliverer, HeldMessage } from "./deliverer.ts";
+import type { Settlement, StoredMessage } from "./delivery-parts.ts";
 import { acquireLastAttemptSlot } from "./last-attempts.ts";
 import { type GroupReceiver, runGroup } from "./message-group.ts";
 import type { PauseState } from "./pause.ts";
@@ -26,7 +27,7 @@ import type { Rotation } from "./rotation.ts";
 import { DEFAULT_PRIORITY } from "./sender.ts";
 
 export interface DispatcherOptions {
-  readonly queue: Pick<ConsumerParts<unknown>, "description" | "sessions" | "layout" | "lastAttempt">;
+  readonly queue: Pick<ConsumerParts<unknown>, "description" | "sessions" | "layout" | "lastAttempt" | "batchCapacity">;
   readonly window: PrefetchWindow;
   readonly deliverer: Pick<Deliverer<unknown>, "deliver">;
   readonly pause: Pick<PauseState, "isPaused">;
@@ -38,12 +39,13 @@ export interface DispatcherOptions {
 
 export class Dispatcher {
   readonly #options: DispatcherOptions;
+  readonly #payloads = new PayloadBudget();
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
   }
 
-  /** Resolves when the messages are buffered or released. Does not wait for groups or delayed last attempts. */
+  /** Resolves when the messages are buffered or released. Does not wait for groups, delayed last attempts or the payload budget. */
   async dispatch(claims: readonly Claimed[]): Promise<void> {
     const { window } = this.#options;
     window.acquire(claims.length);
@@ -51,6 +53,7 @@ export class Dispatcher {
     for (const claimed of claims) {
       if (claimed.type === "group") this.#startGroup(claimed);
       else if (this.#needsIsolation(claimed.message, claimed.count)) void this.#startMessage(claimed, true);
+      else if (this.#budgetedChunks(claimed.message) > 0) void this.#startMessage(claimed, false);
       else starting.push(this.#startMessage(claimed, false));
     }
     // A direct handoff and a claim can both take the last free slot, so release any messages beyond the capacity.
@@ -59,7 +62,7 @@ export class Dispatcher {
   }
 
   async #startMessage(claimed: ClaimedMessage, isIsolated: boolean): Promise<void> {
-    const { queue, window, deliverer } = this.#options;
+    const { queue, window } = this.#options;
     const { claim, message, count } = claimed;
     let endIsolation = (): void => undefined;
     const onSettled = (): void => {
@@ -68,24 +71,43 @@ export class Dispatcher {
     };
     try {
       if (isIsolated) endIsolation = await this.#isolate(claim);
+      const { fence, condition } = claim;
+      await this.#deliver({ claim, message, count, fence, condition, inGroup: false }, onSettled);
     } catch {
       // Release the claim, because it would otherwise block the message until the session ends.
       await claim.drop([queue.layout.wake(message.stored.envelope.l)]);
-      return onSettled();
+      onSettled();
     }
-    const { fence, condition } = claim;
-    await deliverer.deliver({ claim, message, count, fence, condition, inGroup: false }, onSettled);
+  }
+
+  /** Rejects only if the consumer or the claim ends while a large payload waits for its budget. */
+  #deliver(held: HeldMessage, onSettled: (settlement: Settlement) => void): Promise<void> {
+    const { queue, signal, deliverer } = this.#options;
+    const chunks = this.#budgetedChunks(held.message);
+    if (!(chunks > 0)) return deliverer.deliver(held, onSettled);
+    return (async () => {
+      using ctx = new OperationContext(queue.sessions.store.clock, { signal }, held.claim);
+      const free = await this.#payloads.acquire(chunks, ctx);
+      await deliverer.deliver(held, (settlement) => {
+        free();
+        onSettled(settlement);
+      });
+    })();
+  }
+
+  #budgetedChunks({ stored }: StoredMessage): number {
+    return this.#options.queue.batchCapacity === undefined ? 0 : (stored.envelope.c ?? 0);
   }
 
   #startGroup(group: ClaimedGroup): void {
-    const { queue, window, deliverer, pause, signal, starts, rotation } = this.#options;
+    const { queue, window, pause, signal, starts, rotation } = this.#options;
     const { claim } = group;
     let isParked = false;
     const consumer: GroupReceiver = {
       deliver: ({ message, count, fence }, onSettled) => {
         // The group's claim outlives an attempt, so the attempt is fenced by the revision of its attempts key.
         const condition = comparison(queue.layout.attempts(message.messageId), { modRevision: fence });
-        return deliverer.deliver({ claim, message, count, fence, condition, inGroup: true }, onSettled);
+        return this.#deliver({ claim, message, count, fence, condition, inGroup: true }, onSettled);
       },
       isClosing: () => signal.aborted || window.isStalled || pause.isPaused,
       park: () => {

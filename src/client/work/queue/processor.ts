@@ -11,11 +11,19 @@ import { reasonOf } from "../../context/error-message.ts";
 import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../context/snooze.ts";
+import type { Destination } from "../../telemetry/attributes.ts";
+import { type Carrier, traceBatch } from "../../telemetry/tracing.ts";
+import { BATCH, type BatchOptions, type BatchSettings } from "../batches/options.ts";
+import { outcomesOf, warnAboutSplit } from "../batches/results.ts";
+import { type Batchable, runBatches } from "../batches/run-batches.ts";
 import { endsDelivery } from "../errors.ts";
 import { type HandlerRetry, handlerRetry, handlerRetryDelayMs, warnBadDelay } from "../handler-retry.ts";
 import type { MessageFailed, MessageFailures } from "../message-failures.ts";
 import { isNonRetryableError } from "../non-retryable.ts";
+import type { ReceiveBuffer } from "../receive-buffer.ts";
+import { Settlements } from "../settlements.ts";
 import type { AttemptFilter } from "../shutdown.ts";
+import type { Startable } from "../starts.ts";
 import { monitorDrain } from "../wait-causes.ts";
 import { AdaptivePrefetch } from "./adaptive-prefetch.ts";
 import type { ConsumerOptions } from "./consumer.ts";
@@ -36,6 +44,26 @@ export const PROCESSING: Spec<Omit<ProcessorOptions, keyof ConsumerOptions>> = {
   replace: addedLater(is.boolean),
   [MISPLACED]: { attempts: "set attempts in the options of the queue or consumer group" },
 };
+
+/** Options of `Queue.processBatch`. */
+export interface BatchProcessorOptions
+  extends BatchOptions,
+    Pick<ProcessorOptions, "retry" | "visibilityMs" | "pollMs"> {}
+
+export const BATCH_PROCESSING: Spec<Omit<BatchProcessorOptions, keyof ConsumerOptions>> = {
+  ...BATCH,
+  retry: handlerRetry,
+};
+
+/** The handler of `processBatch`. */
+interface Batching<Message> {
+  readonly handle: (messages: Message[]) => unknown;
+  readonly settings: BatchSettings;
+  readonly destination: Destination;
+}
+
+/** A message of a queue or topic in the store. */
+type BatchMessage = Startable & Batchable & Controlled & { readonly isRunning: boolean; readonly headers: Carrier };
 
 /** A message that a `Processor` can settle: a queue's `Delivery` or a topic's `TopicMessage`. */
 export interface Handled {
@@ -75,7 +103,6 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   readonly #host: BackgroundHost;
   readonly #pool: HandlerPool;
   readonly #consumer: Source<Message & Controlled>;
-  readonly #handle: (message: Message) => Promise<unknown>;
   readonly #options: ProcessorOptions & { readonly attempts: number };
   /** Null if the prefetch count is fixed. */
   readonly #adaptivePrefetch: AdaptivePrefetch | null;
@@ -86,21 +113,24 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   constructor(
     host: BackgroundHost,
     consumer: Source<Message>,
-    handle: (message: Message) => Promise<unknown>,
+    handle: ((message: Message) => Promise<unknown>) | Batching<Message>,
     options: ProcessorOptions & { readonly attempts: number },
   ) {
     const { concurrency = 1 } = options;
     this.#host = host;
     this.#pool = { concurrency };
     this.#consumer = consumer as Source<Message & Controlled>;
-    this.#handle = handle;
     this.#options = options;
     const setPrefetch = options.prefetch === undefined ? consumer.aim?.bind(consumer) : undefined;
     this.#adaptivePrefetch =
       setPrefetch === undefined
         ? null
         : new AdaptivePrefetch(host.clock, { concurrency, minPrefetch: 2 * concurrency }, setPrefetch);
-    const runs = Array.from({ length: concurrency }, () => outsideHoldScope(() => this.#run()));
+    const runs = outsideHoldScope(() =>
+      typeof handle === "function"
+        ? Array.from({ length: concurrency }, () => this.#run(handle))
+        : [this.#runBatches(handle)],
+    );
     this.ended = endedPromise(host, Promise.all(runs));
   }
 
@@ -147,20 +177,9 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
    * Runs one handler at a time. With a broker backend, the promises created here account for most of the cost of
    * processing a message.
    */
-  async #run(): Promise<void> {
-    const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
-    finished.catch(() => undefined);
-    // The number of settlements in flight, plus one until this loop ends.
-    let pending = 1;
-    const onDone = (): void => {
-      if (--pending === 0) resolve();
-    };
-    const onError = (error: unknown): void => {
-      if (endsDelivery(error)) return onDone();
-      reject(error);
-      void this.#consumer.close();
-    };
+  async #run(handle: (message: Message) => Promise<unknown>): Promise<void> {
     const consumer = this.#consumer;
+    const settlements = new Settlements(consumer, endsDelivery);
     for await (const first of consumer.unstarted?.() ?? consumer) {
       for (let message: typeof first | undefined = first; message !== undefined; message = consumer.poll?.()) {
         const starting = message.start?.();
@@ -171,7 +190,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
         let hasThrown = false;
         const scope = { pool: this.#pool, isActive: true };
         try {
-          outcome = await runInCallerScope(scope, this.#handle.bind(this, message));
+          outcome = await runInCallerScope(scope, handle.bind(this, message));
         } catch (error) {
           outcome = error;
           hasThrown = true;
@@ -181,13 +200,42 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
         if (!message.held) continue;
         // The next handler starts without waiting for this settlement, so settlements are batched. The consumer's
         // prefetch count limits how many are in flight.
-        pending++;
         const isDone = !hasThrown && snoozeDelayOf(outcome) === undefined;
-        (isDone ? message.ack() : this.#retryOrReject(message, outcome)).then(onDone, onError);
+        settlements.add(isDone ? message.ack() : this.#retryOrReject(message, outcome));
       }
     }
-    onDone();
-    await finished;
+    await settlements.finish();
+  }
+
+  async #runBatches({ handle, settings, destination }: Batching<Message>): Promise<void> {
+    const buffer = this.#consumer.unstarted?.() as ReceiveBuffer<Message & BatchMessage>;
+    const settlements = new Settlements(this.#consumer, endsDelivery);
+    await runBatches(buffer, settings, async (taken) => {
+      if (buffer.isClosed) {
+        await Promise.allSettled(taken.map(async (message) => await message.unused()));
+        return [];
+      }
+      await Promise.all(taken.flatMap((message) => (message.isRunning ? [] : (message.start(taken.length > 1) ?? []))));
+      const batch = taken.filter(({ held }) => held);
+      if (batch.length === 0) return [];
+      const scope = { pool: this.#pool, isActive: true };
+      const call = (): unknown => runInCallerScope(scope, () => handle([...batch]));
+      const outcomes = await outcomesOf(() => traceBatch(destination, batch, call), {
+        count: batch.length,
+        storesResults: false,
+      });
+      scope.isActive = false;
+      const again: typeof batch = [];
+      for (const [at, { type, value }] of outcomes.entries()) {
+        const message = batch[at];
+        if (message?.held !== true) continue;
+        if (type === "unattributed" && !message.isLastAttempt) again.push(message);
+        else settlements.add(type === "result" ? message.ack() : this.#retryOrReject(message, value));
+      }
+      if (again.length > 0) warnAboutSplit(settings, outcomes[0]?.value);
+      return again;
+    });
+    await settlements.finish();
   }
 
   async #retryOrReject(message: Controlled, error: unknown): Promise<void> {

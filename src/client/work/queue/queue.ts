@@ -34,6 +34,7 @@ import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/meter.ts";
 import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing.ts";
+import { batchSettings } from "../batches/options.ts";
 import { type MessageCapabilities, STORE_QUEUE } from "../capabilities.ts";
 import { withUsableDebounce } from "../debounce.ts";
 import { mismatch } from "../errors.ts";
@@ -52,7 +53,13 @@ import { sendDebounced } from "./debounced-send.ts";
 import type { Delivery } from "./delivery.ts";
 import { Layout } from "./layout.ts";
 import type { StagedExtras } from "./new-message.ts";
-import { PROCESSING, Processor, type ProcessorOptions } from "./processor.ts";
+import {
+  BATCH_PROCESSING,
+  type BatchProcessorOptions,
+  PROCESSING,
+  Processor,
+  type ProcessorOptions,
+} from "./processor.ts";
 import { purgeQueue, type QueuePurgeOptions } from "./purge.ts";
 import {
   type ExtraOps,
@@ -305,8 +312,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return this.consumerFor(undefined, options);
   }
 
-  /** @internal Creates a consumer that supplies `concurrency` handlers. */
-  consumerFor(concurrency: number | undefined, options?: ConsumerOptions): Consumer<Out> {
+  /** @internal Creates a consumer that supplies handlers with `concurrency` messages at a time. */
+  consumerFor(concurrency: number | undefined, options?: ConsumerOptions, isForBatches = false): Consumer<Out> {
     const { layout } = this;
     const [attempts, lastAttempt] = [this.#attempts, this.#lastAttempt];
     const decode = (payload: string): Out => decodeWith(this.#codec, payload);
@@ -319,6 +326,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       attempts,
       lastAttempt,
       concurrency,
+      batchCapacity: isForBatches ? concurrency : undefined,
       rulesOf: this.#rulesOf,
       checkSettings,
     };
@@ -350,6 +358,23 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       consumer,
       replace: options.replace,
     });
+  }
+
+  /**
+   * Like `process`, but `handle` gets up to `size` messages, with at most one of each key. To fail only some, return an
+   * array with an entry for each message, and an `Error` for those. If `handle` throws, it is called again with each half
+   * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
+   */
+  processBatch(handle: (messages: Delivery<Out>[]) => unknown, options: BatchProcessorOptions = {}): Processor<Out> {
+    is.callback(handle, "queue.processBatch", "handle");
+    const { prefetch: _, ...fetching } = CONSUMER;
+    options = checkOptions("queue.processBatch", options, { ...fetching, ...BATCH_PROCESSING });
+    const [client, attempts] = [this.#sessions.store, this.#attempts];
+    const settings = batchSettings(options, { source: this.#description, clock: client.clock, attempts });
+    const consumer = this.consumerFor(settings.capacity, pick(options, CONSUMER), true);
+    const batching = { handle, settings, destination: this.#destination };
+    const processor = new Processor<Out>(client, consumer, batching, { ...options, attempts });
+    return trackWorker(processor, { ...settings, client, handler: handle, consumer, replace: options.replace });
   }
 
   /**

@@ -10,6 +10,7 @@ import type { SessionSource } from "../../session/session.ts";
 import { sharedLeases } from "../../session/ttl-leases.ts";
 import { observeDepth } from "../../telemetry/meter.ts";
 import { taskMetrics } from "../../telemetry/task-metrics.ts";
+import { BATCH, type BatchOptions, batchSettings } from "../batches/options.ts";
 import { Queue } from "../queue/queue.ts";
 import type { ExtraOps } from "../queue/sender.ts";
 import { trackWorker } from "../running-workers.ts";
@@ -49,8 +50,11 @@ import {
 import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-codec.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
+import type { Handler } from "./worker/attempt.ts";
+import type { BatchHandler } from "./worker/batch-task.ts";
 import { attemptRulesOf } from "./worker/claimed-task.ts";
-import { TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
+import { untracedStateCheck } from "./worker/saved-state.ts";
+import { type TaskBatching, TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
 
 /**
  * Runs a task. The result is stored as JSON, or with the type's codec.
@@ -212,13 +216,38 @@ export class TaskType<In, Out, Parsed = In> {
     options: TaskWorkerOptions = {},
   ): TaskWorker<NoInfer<Out>> {
     is.callback(handler, "task worker", "handler");
-    options = checkOptions("task worker", options, WORKER);
-    const { concurrency = 1 } = options;
+    return this.#startWorker(handler, checkOptions("task worker", options, WORKER));
+  }
+
+  /**
+   * Starts a worker whose handler gets up to `size` tasks, for one bulk insert or API call. It returns a result or an
+   * `Error` for each task, or nothing. If it throws, it is called again with each half of the batch, until the task that
+   * causes the error is alone. Only that one uses an attempt.
+   */
+  workBatch<State = unknown>(
+    handler: BatchHandler<Parsed, Out, State>,
+    options: BatchOptions = {},
+  ): TaskWorker<NoInfer<Out>> {
+    is.callback(handler, "tasks.workBatch", "handler");
+    options = checkOptions("tasks.workBatch", options, BATCH);
+    const { attempts = 5 } = this.#options;
+    const [source, clock] = [describeNamed("task type", this.name), this.#typeContext.store.clock];
+    const settings = batchSettings(options, { source, clock, attempts });
+    return this.#startWorker({ handler: handler as TaskBatching["handler"], settings }, options);
+  }
+
+  #startWorker(work: Handler | TaskBatching, options: TaskWorkerOptions): TaskWorker<Out> {
+    const { handler, settings } = typeof work === "function" ? { handler: work, settings: null } : work;
+    const { sharedStarts = false, concurrency = 1 } = options;
     const { attempts = 5, retry = {}, runMs = Number.POSITIVE_INFINITY } = this.#options;
     const { heartbeatMs = Number.POSITIVE_INFINITY, startMs = null, perKey = {} } = this.#options;
     const { schema, deadlineMs = Number.POSITIVE_INFINITY, errors = [] } = this.#options;
     this.#typeContext.store.databaseServer?.inbox?.define(this.name, this.#options.maxLength);
-    const consumer = this.#queue.consumerFor(concurrency, { prefetch: concurrency });
+    const consumer = this.#queue.consumerFor(
+      settings?.capacity ?? concurrency,
+      { prefetch: concurrency },
+      settings !== null,
+    );
     const worker = new TaskWorker(
       {
         typeContext: this.#typeContext,
@@ -227,13 +256,15 @@ export class TaskType<In, Out, Parsed = In> {
         limits: { runMs, startMs, heartbeatMs },
         perKey,
         attempts,
+        sharedStarts,
+        hasUntracedState: untracedStateCheck(this.#typeContext),
         retry,
         deadlineMs,
         schema,
         errorClasses: new ErrorClasses(errors),
         storeInput: (input, call) => this.storeInput(input as In, call),
       },
-      handler,
+      work,
       options,
     );
     const [client, source] = [this.#typeContext.store, describeNamed("task type", this.name)];

@@ -20,6 +20,8 @@ export interface ReaderParts {
   readonly group: GroupLayout;
   readonly partition: number;
   readonly claim: Claim;
+  /** If so, delivered messages do not count toward the size of the window, which would keep a batch from filling. */
+  readonly formsBatches: boolean;
 }
 
 /** What was stored when the partition was claimed, and the writes that reading needs. */
@@ -72,16 +74,17 @@ export class PartitionReader {
   read(hasCapacity: boolean): Promise<void> | undefined {
     const window = this.#window;
     const now = this.#parts.store.clock.now();
-    if (window.size >= FULL) {
+    const exempt = this.#parts.formsBatches ? window.inFlight : 0;
+    if (window.size - exempt >= FULL) {
       for (const { offset, attempts } of window.park(now, hasCapacity, FULL / 2))
         if (attempts > 0) this.#state.counts.set(offset, attempts);
     }
-    const isFull = window.size >= FULL;
+    const isFull = window.size - exempt >= FULL;
     const isTooFarAhead = window.markerCount >= MAX_OUT_OF_ORDER;
     if (isTooFarAhead) this.#report(`${MAX_OUT_OF_ORDER} later messages have been acknowledged`);
     else if (isFull && hasCapacity && window.parked.isFull)
       this.#report(`${window.parked.size} keys or messages are waiting for a retry`);
-    if (isFull && (!hasCapacity || window.size > MAX_WINDOW - PAGE)) return undefined;
+    if (isFull && (!hasCapacity || window.size - exempt > MAX_WINDOW - PAGE)) return undefined;
 
     let keys = window.resumable(now);
     if (isTooFarAhead) {

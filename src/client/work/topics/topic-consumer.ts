@@ -22,6 +22,7 @@ import { comparison, deleteOp, isAbsent, prefixEnd, prefixRange, putOp } from ".
 import { clientClosed } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
+import { PayloadBudget } from "../batches/payload-budget.ts";
 import { readChunks } from "../chunks.ts";
 import { messagesLost } from "../errors.ts";
 import { MessageFailures } from "../message-failures.ts";
@@ -73,6 +74,8 @@ export interface TopicConsumerParts<T> {
   readonly description: string;
   readonly decode: (payload: ByteString) => T;
   readonly attempts: number;
+  /** Set for a batch handler, in place of the prefetch count. */
+  readonly batchCapacity?: number | undefined;
   /** Creates the group if it does not exist. */
   readonly ensureGroup: (ctx: OperationContext) => Promise<void>;
   /** Applies the topic's retention policy if a trim is due. */
@@ -92,6 +95,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   readonly #runs = new Map<number, PartitionConsumer>();
   readonly #buffer: ReceiveBuffer<TopicMessage<T>>;
   readonly #starts: Starts;
+  readonly #payloads = new PayloadBudget();
   /** Messages that the application has received but not settled. */
   readonly #received = new Set<TopicMessage<T>>();
   /** Wakes the main loop. Null unless the loop is waiting. */
@@ -123,7 +127,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const { prefetch = 64, pollMs = 1_000, onLost } = checkOptions("group.consumer", options, TOPIC_CONSUMER);
     this.#parts = parts;
     this.failures = new MessageFailures(parts.sessions.store.clock, parts.description);
-    this.#options = { prefetch, pollMs };
+    this.#options = { prefetch: parts.batchCapacity ?? prefetch, pollMs };
     this.#onLost = onLost ?? null;
     this.#buffer = new ReceiveBuffer(this.#clock, {
       start: () => this.#start(),
@@ -156,7 +160,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   }
 
   /** @internal Yields messages whose attempts the caller starts, with `TopicMessage.start`. */
-  unstarted(): AsyncIterable<TopicMessage<T>> {
+  unstarted(): ReceiveBuffer<TopicMessage<T>> {
     this.#hasHandler = true;
     return this.#buffer;
   }
@@ -315,6 +319,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
       partition,
       claim,
       starts: this.#starts,
+      formsBatches: this.#buffer.formsBatches,
       maxAttempts: this.#parts.attempts,
       onChange: () => this.#wake(),
       onError: (error) => warnIfLasting(this.#clock, description, "read a partition or record its progress", error),
@@ -337,6 +342,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   #dispatch(): void {
     if (this.#buffer.isClosed) return;
     const runs = [...this.#runs.values()];
+    const before = this.#held;
     this.#rotation += 1;
     for (let at = 0; at < runs.length; at++) {
       const run = runs[(at + this.#rotation) % runs.length] as PartitionConsumer;
@@ -347,15 +353,19 @@ export class TopicConsumer<T> implements AsyncDisposable {
         void this.#deliver(run, entry);
       }
     }
+    // A batch must fill even if all messages are in one partition.
+    if (this.#buffer.formsBatches && this.#held > before) this.#dispatch();
   }
 
   async #deliver(run: PartitionConsumer, entry: Entry): Promise<void> {
     const { decode, attempts } = this.#parts;
     let isSettled = false;
     let message: TopicMessage<T> | null = null;
+    let freePayload: (() => void) | undefined;
     const settled = (): void => {
       if (isSettled) return;
       isSettled = true;
+      freePayload?.();
       if (message !== null) this.#received.delete(message);
       this.#held -= 1;
       this.#wake();
@@ -366,6 +376,11 @@ export class TopicConsumer<T> implements AsyncDisposable {
       if (before >= attempts) {
         await this.#deadLetter(run, entry, before, `delivered ${before} times and never acknowledged`);
         return settled();
+      }
+      const { c: chunks = 0 } = entry.record.envelope;
+      if (chunks > 0 && this.#buffer.formsBatches) {
+        using ctx = new OperationContext(this.#clock, { signal: this.#buffer.signal }, run.claim);
+        freePayload = await this.#payloads.acquire(chunks, ctx);
       }
       let payload: ByteString | undefined;
       let value: T;

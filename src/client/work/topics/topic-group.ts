@@ -17,7 +17,8 @@ import { clusterContext } from "../../session/cluster-context.ts";
 import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
-import { PROCESSING, Processor, type ProcessorOptions } from "../queue/processor.ts";
+import { type BatchOptions, batchSettings } from "../batches/options.ts";
+import { BATCH_PROCESSING, PROCESSING, Processor, type ProcessorOptions } from "../queue/processor.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { trackWorker } from "../running-workers.ts";
 import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
@@ -97,9 +98,13 @@ export class TopicGroup<T> {
 
   /** Joins the group with a consumer, for receiving messages singly or in batches and settling them explicitly. */
   consumer(options?: TopicConsumerOptions): TopicConsumer<T> {
+    return this.#consumerFor(options);
+  }
+
+  #consumerFor(options: TopicConsumerOptions | undefined, batchCapacity?: number): TopicConsumer<T> {
     const { ensurePartitionCount: _, ...parts } = this.#parts;
     return new TopicConsumer(
-      { ...parts, attempts: this.#attempts, ensureGroup: (ctx) => this.#ensureGroup(ctx) },
+      { ...parts, batchCapacity, attempts: this.#attempts, ensureGroup: (ctx) => this.#ensureGroup(ctx) },
       options,
     );
   }
@@ -132,6 +137,31 @@ export class TopicGroup<T> {
       consumer,
       replace: options.replace,
     });
+  }
+
+  /**
+   * Like `process`, but `handle` gets up to `size` messages, with at most one of each key. To fail only some, return an
+   * array with an entry for each message, and an `Error` for those. If `handle` throws, it is called again with each half
+   * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
+   */
+  processBatch(
+    handle: (messages: TopicMessage<T>[]) => unknown,
+    options: TopicBatchOptions = {},
+  ): Processor<T, TopicMessage<T>> {
+    is.callback(handle, "group.processBatch", "handle");
+    const { prefetch: _, ...fetching } = TOPIC_CONSUMER;
+    options = checkOptions("group.processBatch", options, { ...fetching, ...BATCH_PROCESSING });
+    const { sessions, description: source, destination } = this.#parts;
+    const [client, attempts] = [sessions.store, this.#attempts];
+    const settings = batchSettings(options, { source, clock: client.clock, attempts });
+    const consumer = this.#consumerFor(pick(options, TOPIC_CONSUMER), settings.capacity);
+    const processor = new Processor<T, TopicMessage<T>>(
+      client,
+      consumer,
+      { handle, settings, destination },
+      { ...options, attempts },
+    );
+    return trackWorker(processor, { ...settings, client, handler: handle, consumer, replace: options.replace });
   }
 
   /**
@@ -299,3 +329,6 @@ function checkFrom(from: TopicFrom, layout: TopicLayout): void {
   if ("time" in from) offsetBeforeTime(from.time);
   else parseOffset(from.offset, layout.partitions);
 }
+
+/** Options of `TopicGroup.processBatch`. */
+export interface TopicBatchOptions extends BatchOptions, Pick<TopicProcessorOptions, "retry" | "pollMs" | "onLost"> {}

@@ -150,6 +150,11 @@ export class TopicMessage<T = unknown> {
     return this.attempt >= this.#run.maxAttempts;
   }
 
+  /** @internal See `Batchable`. */
+  get isSuspect(): boolean {
+    return this.#entry.isSuspect;
+  }
+
   /** @internal Whether the attempt has started, so that its handler may have been called. */
   get isRunning(): boolean {
     return this.#isRunning;

@@ -54,6 +54,10 @@ export class TaskKeys {
   progress(id: string): ByteString {
     return `${this.#prefix}p/${encodeId(id)}`;
   }
+  /** The prefixes of all progress values and checkpoints. */
+  get savedStates(): readonly ByteString[] {
+    return [`${this.#prefix}p/`, `${this.#prefix}h/`];
+  }
   checkpoint(id: string): ByteString {
     return `${this.#prefix}h/${encodeId(id)}`;
   }

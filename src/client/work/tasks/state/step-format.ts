@@ -158,6 +158,8 @@ export interface Completion {
   readonly step?: Step | undefined;
   readonly attempt: number;
   readonly effects: readonly Effect[];
+  /** The key that the transaction locks, if it completes several tasks. Otherwise it locks the completion's own key. */
+  readonly lock?: ByteString | undefined;
   /** Only in the archive of a task whose result the store has refused. The database forgets the commit. */
   readonly isCommitted?: true;
   readonly value: ByteString;

@@ -27,6 +27,12 @@ export interface Completable {
   [COMPLETE](result: unknown, record: RecordCompletion): Promise<void>;
 }
 
+/** A transaction that completes several tasks of this worker. One check of its outcome serves them all. */
+export interface SharedTransaction {
+  readonly lock: ByteString;
+  hasCommitted?: Promise<boolean | null | undefined>;
+}
+
 export interface StoredCompletion extends Completion {
   readonly path: ByteString;
 }
@@ -43,6 +49,8 @@ export class Completions {
   readonly #pending = new Map<ByteString, StoredCompletion>();
   /** The completions whose `prepare` is in flight. The database does not know their transactions yet. */
   readonly #recording = new Set<StoredCompletion>();
+  /** The transaction of the task's latest completion, if that is shared. */
+  #shared: SharedTransaction | undefined;
   #count = 0;
   #isClosed = false;
 
@@ -71,13 +79,14 @@ export class Completions {
     given: Omit<Completion, "attempt">,
     hasEnded: () => boolean,
     record: (key: ByteString) => Promise<void>,
+    shared?: SharedTransaction,
   ): Promise<void> {
     const { typeContext, delivery, log } = this.#parts;
     const { step } = given;
     const assertRunning = (): void => {
       if (this.#isClosed || hasEnded()) throw fenced(describe(step));
     };
-    const completion = { ...given, attempt: delivery.attempt };
+    const completion = { ...given, attempt: delivery.attempt, lock: shared?.lock };
     const encoded = encodeItem(completion);
     checkSize(encoded.length, `tx.complete: the result of ${describe(step)}, with its effects,`);
     assertRunning();
@@ -93,6 +102,7 @@ export class Completions {
     const path = `${PATHS.completions}${delivery.fence}.${++this.#count}`;
     const stored = { ...completion, path };
     this.#pending.set(targetOf(step), stored);
+    if (step === undefined) this.#shared = shared;
     this.#recording.add(stored);
     try {
       await log.put(new Map([[path, encoded]]));
@@ -136,19 +146,31 @@ export class Completions {
   }
 
   async #resolve(step: Step | undefined, waits: boolean): Promise<StoredCompletion | null> {
-    const { typeContext, delivery, log } = this.#parts;
+    const { log } = this.#parts;
     const completion = this.#pending.get(targetOf(step));
     if (completion === undefined || (!waits && this.#recording.has(completion))) return null;
     if (completion.isCommitted === true) return completion;
-    const key = typeContext.keys.steps(delivery.value.id) + completion.path;
-    // Undefined if a backup has brought the task to another kind of store.
-    const isCommitted = await typeContext.store.databaseServer?.hasCommitted?.(key, waits, { signal: delivery.signal });
+    const shared = step === undefined && waits ? this.#shared : undefined;
+    const checking = shared?.hasCommitted ?? this.#hasCommitted(completion, waits);
+    if (shared !== undefined) shared.hasCommitted = checking;
+    const isCommitted = await checking;
     if (isCommitted === true) return completion;
     if (isCommitted !== null && this.#pending.get(targetOf(step)) === completion) {
       this.#pending.delete(targetOf(step));
       await log.put(new Map([[completion.path, null]]));
     }
     return null;
+  }
+
+  /** Returns undefined if a backup has brought the task to another kind of store. */
+  async #hasCommitted({ path, lock }: StoredCompletion, waits: boolean): Promise<boolean | null | undefined> {
+    const { typeContext, delivery } = this.#parts;
+    const [server, call] = [typeContext.store.databaseServer, { signal: delivery.signal }];
+    if (lock !== undefined && (await server?.hasCommitted?.(lock, waits, call)) === null) return null;
+    const isCommitted = await server?.hasCommitted?.(typeContext.keys.steps(delivery.value.id) + path, waits, call);
+    // The database forgets the commit once a later holder has finished this task. The other tasks must not take that for a rollback.
+    if (lock !== undefined && isCommitted === false) await delivery.assertClaimed();
+    return isCommitted;
   }
 }
 

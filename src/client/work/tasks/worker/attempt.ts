@@ -32,7 +32,7 @@ import { cancels } from "../state/format.ts";
 import { checkSize, type Job, type Suspension } from "../state/record.ts";
 import { PATHS } from "../state/step-format.ts";
 import type { TaskGuard } from "../steps/attempt-context.ts";
-import { type RecordCompletion } from "../steps/completions.ts";
+import { type RecordCompletion, type SharedTransaction } from "../steps/completions.ts";
 import { type ParsedInput, parseOnce } from "../steps/parsed-input.ts";
 import type { StepHost } from "../steps/run-parts.ts";
 import { StepMethods } from "../steps/step-methods.ts";
@@ -90,6 +90,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   #heartbeatTimer: Scheduled | null = null;
   readonly #worker: TaskWorkerParts;
   readonly #task: ClaimedTask;
+  readonly #input: unknown;
   readonly #holds: HoldScope;
   #isPastDeadline = false;
   #onReturn: ((result: unknown) => void) | null = null;
@@ -120,6 +121,8 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     this.#limits = limits;
     this.#saved = new SavedState(typeContext, task, this, checkpoint);
     this.#task = task;
+    // An earlier call of a batch handler may have changed the input.
+    this.#input = task.hasRun ? task.storedInput : delivery.value.input;
     this.dependencies = () => this.#tracked(dependencies());
     this.id = delivery.value.id;
     this.attempt = delivery.attempt;
@@ -298,7 +301,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   #call(handler: (input: unknown, context: WorkflowContext<State>) => unknown): unknown {
     const { typeContext, schema } = this.#worker;
     this.#saved.decode();
-    const input = this.#codec.revive(this.#delivery.value.input, "the input");
+    const input = this.#codec.revive(this.#input, "the input");
     if (schema === undefined) return this.#holds.run(() => handler(input, this));
     const inputOf = (): unknown => this.#codec.revive(this.#task.storedInput, "the input");
     const marker = this.#task.marker(PATHS.input);
@@ -357,7 +360,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   }
 
   /** Like `Completable`, for the task. */
-  async complete(result: unknown, record: RecordCompletion): Promise<void> {
+  async complete(result: unknown, record: RecordCompletion, shared?: SharedTransaction): Promise<void> {
     if (this.#steps?.functions.scope !== undefined) {
       throw invalidArgument(
         "tx.complete: a task cannot be completed inside a step; pass the argument of the step's function",
@@ -366,7 +369,12 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     const value = this.#codec.encodeStep(result ?? null, "tx.complete: the result");
     const hasEnded = (): boolean => this.#isOver || this.#task.isCleaningUp;
     await this.#tracked(
-      this.#task.completions.prepare({ value, effects: this.effectList.all }, hasEnded, (key) => record(key, this)),
+      this.#task.completions.prepare(
+        { value, effects: this.effectList.all },
+        hasEnded,
+        (key) => record(key, this),
+        shared,
+      ),
     );
   }
 

@@ -83,6 +83,12 @@ export class ClaimedTask {
   isCleaningUp = false;
   /** Whether the handler has been called. */
   hasRun = false;
+  /**
+   * - `shared`: its handler was called together with other tasks
+   * - `thrown`: that call has thrown
+   * - `split`: the task is still held, and runs again in a smaller batch
+   */
+  batchState: "alone" | "shared" | "thrown" | "split" = "alone";
   /** Which of its keys the task may have. */
   readonly #mayHave: Record<OptionalKey, boolean>;
   #checkpoints = 0;
@@ -96,8 +102,7 @@ export class ClaimedTask {
     this.#attempts = attemptsOf(delivery.value) ?? parts.attempts;
     const { hasRunBefore, value, stored } = delivery;
     this.#mayHave = {
-      // Version 0.1 handed back a task's only attempt without a trace.
-      state: hasRunBefore || this.maxAttempts === 1,
+      state: hasRunBefore,
       checkpointChunks: hasRunBefore,
       startTime: hasRunBefore,
       inputChunks: stored.stored.envelope.c !== undefined,
@@ -247,6 +252,7 @@ export class ClaimedTask {
     if (value.joins === true) {
       this.#history.after = ((await this.#read(keys.after(value.id))) as readonly TaskReference[] | null) ?? [];
     }
+    if (this.#attempts === 1 && (await this.#parts.hasUntracedState())) this.#mayHave.state = true;
     if (this.#hasSteps) return await this.#loadWithSteps();
     if (attempt > 1) this.#useRecord(await this.#get(keys.record(value.id)));
     return this.#mayHave.state ? await this.#checkpointAt(await this.#get(keys.checkpoint(value.id))) : null;

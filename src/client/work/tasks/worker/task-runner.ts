@@ -16,7 +16,7 @@ import { cancels } from "../state/format.ts";
 import { checkSize, encodeJson, type Job } from "../state/record.ts";
 import { outcomesOf, type TaskOutcome } from "../store/dependencies.ts";
 import { Attempt, Continuation, type Handler } from "./attempt.ts";
-import { ClaimedTask } from "./claimed-task.ts";
+import type { ClaimedTask } from "./claimed-task.ts";
 import type { Resumer } from "./resumer.ts";
 import { StartTimes } from "./start-times.ts";
 import type { Outcome, TaskSettler } from "./task-settler.ts";
@@ -32,9 +32,8 @@ const RATE_RECHECK_MS = 1_000;
 
 export class TaskRunner {
   readonly #parts: TaskWorkerParts;
-  readonly #handler: Handler;
   readonly #settler: TaskSettler;
-  readonly #prefetch: AdaptivePrefetch;
+  readonly #prefetch: AdaptivePrefetch | null;
   readonly #starts: StartLimiter;
   readonly #resumer: Resumer;
   readonly #startTimes: StartTimes;
@@ -45,17 +44,10 @@ export class TaskRunner {
   readonly #singleStarts: Promise<unknown>[] = [];
   #drain = { endsAt: Number.POSITIVE_INFINITY, timeoutMs: 0 };
 
-  constructor(
-    parts: TaskWorkerParts,
-    handler: Handler,
-    settler: TaskSettler,
-    prefetch: AdaptivePrefetch,
-    resumer: Resumer,
-  ) {
+  constructor(parts: TaskWorkerParts, settler: TaskSettler, prefetch: AdaptivePrefetch | null, resumer: Resumer) {
     this.#resumer = resumer;
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
-    this.#handler = handler;
     this.#settler = settler;
     this.#prefetch = prefetch;
     this.#starts = new StartLimiter(parts.typeContext, parts.perKey, () => parts.consumer.closing);
@@ -104,24 +96,22 @@ export class TaskRunner {
   }
 
   /** Resolves when the task's outcome is committed. Calls `onHandled` as soon as the next handler may start. */
-  async process(delivery: Delivery<Job>, onHandled: () => void): Promise<void> {
-    let task: ClaimedTask | null = null;
+  async process(task: ClaimedTask, handler: Handler, onHandled: () => void): Promise<void> {
     try {
-      task = new ClaimedTask(this.#parts, delivery, this.#resumer);
-      await this.#work(task, onHandled);
+      await this.#work(task, handler, onHandled);
     } catch (error) {
-      if (task === null) throw error;
       await this.#settler.handleError(task, error);
     } finally {
       onHandled();
-      if (task !== null) this.#resumer.onReleased(delivery.value.id);
+      if (task.batchState !== "split") this.#resumer.onReleased(task.delivery.value.id);
     }
   }
 
-  async #work(task: ClaimedTask, onHandled: () => void): Promise<void> {
+  async #work(task: ClaimedTask, handler: Handler, onHandled: () => void): Promise<void> {
     const { delivery } = task;
     const { id, queueMs } = delivery.value;
-    const isLate = !delivery.hasRunBefore && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
+    const isFirstRun = !delivery.hasRunBefore && !task.hasRun;
+    const isLate = isFirstRun && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
     const checkpoint = await task.load();
     if (task.hasCompletions && (await this.#settler.completeIfCommitted(task))) return;
     task.isCleaningUp = task.hasCleanups && this.#isCancelled(task);
@@ -166,17 +156,19 @@ export class TaskRunner {
     this.#running.set(id, attempt);
     // It may have arrived after the steps were loaded.
     if (this.#resumer.hasNotices(id)) attempt.notify();
+    const isRepeated = task.hasRun;
     task.recordStart();
     this.#startTimes.add(task);
     const { metrics, typeContext } = this.#parts;
     const timedFrom = timingTarget() === undefined ? null : typeContext.store.clock.now();
-    if (timedFrom !== null) metrics.queueTime.record(task.queuedMs);
+    if (timedFrom !== null && !isRepeated) metrics.queueTime.record(task.queuedMs);
     try {
-      const outcome = await this.#runHandler(delivery, attempt);
+      const outcome = await this.#runHandler(delivery, attempt, handler);
       if (timedFrom !== null) metrics.runTime.record(typeContext.store.clock.now() - timedFrom);
       this.#startTimes.delete(task);
       const closing = attempt.closeSteps(outcome.type === "failed");
       if (closing !== undefined) await closing;
+      if (task.batchState === "thrown" && attempt.reason === null) return await this.#settler.split(task, attempt);
       onHandled();
       await this.#settler.settle(task, attempt, outcome);
     } finally {
@@ -190,7 +182,9 @@ export class TaskRunner {
   #start(task: ClaimedTask): Promise<unknown> | undefined {
     const { delivery } = task;
     const isClosing = (): boolean => this.#parts.consumer.closing;
-    const start = (): Promise<void> | undefined => (isClosing() ? undefined : delivery.start(false, isClosing));
+    const isShared = this.#parts.sharedStarts && task.maxAttempts === 1;
+    const start = (): Promise<void> | undefined =>
+      isClosing() || task.hasRun ? undefined : delivery.start(isShared, isClosing);
     if (this.#parts.perKey.rate === undefined) return start();
     const startWithinRate = async (): Promise<boolean> => {
       if (isClosing()) return true;
@@ -202,7 +196,7 @@ export class TaskRunner {
       await start();
       return true;
     };
-    if (!delivery.startsAlone) return startWithinRate();
+    if (isShared || !delivery.startsAlone) return startWithinRate();
     const previous = this.#singleStarts.length < MAX_SINGLE_STARTS ? undefined : this.#singleStarts.shift();
     const started = Promise.resolve(previous).then(startWithinRate);
     this.#singleStarts.push(started.catch(() => undefined));
@@ -210,15 +204,15 @@ export class TaskRunner {
   }
 
   /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */
-  async #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>): Promise<Outcome> {
-    const ended = this.#prefetch.startHandler();
+  async #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>, handler: Handler): Promise<Outcome> {
+    const ended = this.#prefetch?.startHandler();
     try {
       const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
       const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
       return await traceProcess<Outcome>(destination, message, async () => {
         let result: unknown;
         try {
-          result = await attempt.run(this.#handler);
+          result = await attempt.run(handler);
         } catch (error) {
           if (attempt.suspension === null) throw error;
           return { type: "suspended", suspension: attempt.suspension };
@@ -238,7 +232,7 @@ export class TaskRunner {
       // An aborted handler may throw any error, so the abort reason takes precedence.
       return { type: "failed", thrown: attempt.reason ?? error };
     } finally {
-      ended();
+      ended?.();
     }
   }
 

@@ -8,7 +8,7 @@ import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
-import { isRefusal } from "../../../session/errors.ts";
+import { fenced, isRefusal } from "../../../session/errors.ts";
 import { handlerRetryDelayMs } from "../../handler-retry.ts";
 import { CLOSED_IN_LAST_ATTEMPT, endsWithin } from "../../shutdown.ts";
 import { completeCancellations } from "../changes/cancel.ts";
@@ -96,7 +96,16 @@ export class TaskSettler {
     }
     this.counts.retried += 1;
     this.#parts.metrics.outcomes.retried += 1;
-    await this.#retryLater(task, thrown);
+    // Without a delay, the tasks of a batch that has timed out are suspects, and so each runs alone.
+    await this.#retryLater(task, thrown, task.batchState !== "alone" && reason !== null);
+  }
+
+  /** Ends a run whose batch handler has thrown, and keeps the task for a smaller batch. */
+  async split(task: ClaimedTask, attempt: Attempt<unknown>): Promise<void> {
+    attempt.abort(fenced(`the task ${attempt.id}`));
+    await attempt.flush();
+    if (!task.delivery.held || (task.hasCompletions && (await this.completeIfCommitted(task)))) return;
+    task.batchState = "split";
   }
 
   /** Resolves the task's completions. Returns true if the application's transaction has completed the task itself. */
@@ -125,13 +134,13 @@ export class TaskSettler {
     if (delivery.held) await delivery.unused();
   }
 
-  async #retryLater(task: ClaimedTask, error: unknown): Promise<void> {
+  async #retryLater(task: ClaimedTask, error: unknown, isImmediate: boolean): Promise<void> {
     const { typeContext, retry } = this.#parts;
     const { store, type } = typeContext;
     const { attempt } = task.delivery;
     const { id } = task.delivery.value;
     const reason = reasonOf(error);
-    const delayMs = handlerRetryDelayMs(retry, task.attemptsUsed, error, store);
+    const delayMs = isImmediate ? 0 : handlerRetryDelayMs(retry, task.attemptsUsed, error, store);
     await task.release({ type: "retry", delayMs }, reason);
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
     await this.applyCancellation(id);

@@ -11,9 +11,11 @@ import type { CallOptions } from "../../../connection/store.ts";
 import { endedPromise } from "../../../context/background.ts";
 import { type HandlerPool, runInCallerScope } from "../../../context/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
+import { runBatches } from "../../batches/run-batches.ts";
 import { prefetchCount } from "../../option-rules.ts";
 import { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
+import { Settlements } from "../../settlements.ts";
 import type { AttemptFilter } from "../../shutdown.ts";
 import { monitorDrain } from "../../wait-causes.ts";
 import { KeyLimiter } from "../limits/key-limiter.ts";
@@ -22,10 +24,12 @@ import { taskFailed } from "../state/errors.ts";
 import type { Job } from "../state/record.ts";
 import { ActivityRecorder } from "./activity-recorder.ts";
 import type { Handler } from "./attempt.ts";
+import { ClaimedTask } from "./claimed-task.ts";
 import { watchControlKeys } from "./control-watch.ts";
 import { DependencyResolver } from "./dependency-resolver.ts";
 import { reportOldWorkers } from "./old-workers.ts";
 import { Resumer } from "./resumer.ts";
+import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
 import { TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
 import { type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
@@ -46,13 +50,21 @@ export interface TaskWorkerOptions {
    * were started without an `await` in between.
    */
   readonly replace?: boolean;
+  /**
+   * Records the starts of concurrent tasks with `attempts: 1` in one write, which is much faster; default false. Each
+   * still runs at most once, but a crash can fail up to `concurrency` tasks whose handlers were never called, instead of one.
+   */
+  readonly sharedStarts?: boolean;
 }
 
 export const WORKER: Spec<TaskWorkerOptions> = {
   concurrency: prefetchCount,
   capacity: olderNameOf("concurrency"),
   replace: addedLater(type.boolean),
+  sharedStarts: addedLater(type.boolean),
 };
+
+export type TaskBatching = Pick<TaskBatchParts, "handler" | "settings">;
 
 /** Runs tasks of one type until `drain()` is called. */
 export class TaskWorker<Out = unknown> implements AsyncDisposable {
@@ -67,7 +79,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   readonly #pool: HandlerPool;
 
   /** @internal Use `TaskType.work()` or `TaskDefinition.start()`. */
-  constructor(parts: TaskWorkerParts, handler: Handler, { concurrency = 1 }: TaskWorkerOptions) {
+  constructor(parts: TaskWorkerParts, handler: Handler | TaskBatching, { concurrency = 1 }: TaskWorkerOptions) {
     this.#parts = parts;
     this.#pool = { concurrency, type: parts.typeContext.type };
     const activity = new ActivityRecorder(parts.typeContext);
@@ -82,12 +94,15 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     );
     this.#settler = new TaskSettler(parts, this.#events);
     this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
-    this.#runner = new TaskRunner(parts, handler, this.#settler, prefetch, this.#resumer);
+    this.#runner = new TaskRunner(parts, this.#settler, typeof handler === "function" ? prefetch : null, this.#resumer);
     parts.consumer.onClientClose((reason, isSelected) => this.#runner.interrupt(reason, isSelected));
     const watching = this.#watchControlKeys();
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
-    const runs = Array.from({ length: concurrency }, () => this.#run());
+    const runs =
+      typeof handler === "function"
+        ? Array.from({ length: concurrency }, () => this.#run(handler))
+        : [this.#runBatches(handler)];
     parts.consumer.onStopped(() => activity.close(Promise.allSettled(runs)));
     const work = async (): Promise<void> => {
       await Promise.all(runs);
@@ -152,35 +167,47 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     return this.drain();
   }
 
-  async #run(): Promise<void> {
+  async #run(handler: Handler): Promise<void> {
     const { consumer } = this.#parts;
-    const { promise: finished, resolve, reject } = Promise.withResolvers<void>();
-    finished.catch(() => undefined);
-    // The number of tasks whose outcome is not committed yet, plus one until this loop ends.
-    let pending = 1;
-    const onDone = (): void => {
-      if (--pending === 0) resolve();
-    };
-    const onError = (error: unknown): void => {
-      reject(error);
-      void consumer.close();
-    };
+    const settlements = new Settlements(consumer);
     for await (const first of consumer.unstarted()) {
       for (let next: Delivery<Job> | undefined = first; next !== undefined; next = consumer.poll()) {
-        const delivery = next;
-        // A malformed message has no ID.
-        const scope = { pool: this.#pool, taskId: (delivery.value as Job | null)?.id ?? "", isActive: true };
-        pending++;
+        const task = this.#taskOf(next, settlements);
+        if (task === null) continue;
+        const scope = { pool: this.#pool, taskId: next.value.id, isActive: true };
         // The next handler does not wait for the commit, so outcomes are batched. The prefetch count limits how many
         // are uncommitted.
         await new Promise<void>((onHandled) => {
-          runInCallerScope(scope, () => this.#runner.process(delivery, onHandled)).then(onDone, onError);
+          settlements.add(runInCallerScope(scope, () => this.#runner.process(task, handler, onHandled)));
         });
         scope.isActive = false;
       }
     }
-    onDone();
-    await finished;
+    await settlements.finish();
+  }
+
+  async #runBatches(batching: TaskBatching): Promise<void> {
+    const { consumer } = this.#parts;
+    const settlements = new Settlements(consumer);
+    const parts = { ...batching, settlements, runner: this.#runner, pool: this.#pool };
+    const split = new WeakMap<Delivery<Job>, ClaimedTask>();
+    await runBatches(consumer.unstarted(), batching.settings, async (deliveries) => {
+      const tasks = deliveries.flatMap((each) => split.get(each) ?? this.#taskOf(each, settlements) ?? []);
+      const again = tasks.length === 0 ? [] : await new TaskBatch(parts).run(tasks);
+      for (const task of again) split.set(task.delivery, task);
+      return again.map(({ delivery }) => delivery);
+    });
+    await settlements.finish();
+  }
+
+  /** Stops the worker, and returns null, if the message is not a task. */
+  #taskOf(delivery: Delivery<Job>, settlements: Settlements): ClaimedTask | null {
+    try {
+      return new ClaimedTask(this.#parts, delivery, this.#resumer);
+    } catch (error) {
+      settlements.add(Promise.reject(error));
+      return null;
+    }
   }
 
   async #watchControlKeys(): Promise<void> {

@@ -25,6 +25,9 @@ export interface TaskWorkerParts {
   readonly limits: AttemptLimits;
   readonly perKey: KeyLimits;
   readonly attempts: number;
+  readonly sharedStarts: boolean;
+  /** See `untracedStateCheck`. */
+  readonly hasUntracedState: () => Promise<boolean>;
   readonly retry: HandlerRetry;
   readonly deadlineMs: number;
   readonly errorClasses: ErrorClasses;

@@ -12,16 +12,14 @@ export function completionSql({ id: s }: Schema): string {
 CREATE TABLE ${s}.completion (digest bytea PRIMARY KEY, key bytea NOT NULL) WITH (vacuum_truncate = false);
 
 -- Runs in the user's transaction, after "guard". The commit must be durable before anyone can see the row.
-CREATE FUNCTION ${s}.complete(hex_key text) RETURNS text
+CREATE FUNCTION ${s}.complete(hex_lock text, hex_keys text) RETURNS text
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  completed bytea := decode(hex_key, 'hex');
 BEGIN
   IF current_setting('${TRANSACTION_MARK}', true) IS DISTINCT FROM 'on' THEN
     RAISE 'Quorate cannot complete outside a transaction' USING ERRCODE = '${GUARD_RAISED.noTransaction}';
   END IF;
-  PERFORM pg_advisory_xact_lock_shared(${s}.guard_lock(completed, 0)), ${s}.commit_durably();
-  INSERT INTO ${s}.completion VALUES (sha256(completed), completed);
+  PERFORM pg_advisory_xact_lock_shared(${s}.guard_lock(decode(hex_lock, 'hex'), 0)), ${s}.commit_durably();
+  INSERT INTO ${s}.completion SELECT sha256(key), key FROM string_to_table(hex_keys, ' ') hex_key, decode(hex_key, 'hex') key;
   RETURN 'recorded';
 END $$;
 
