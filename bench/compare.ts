@@ -15,7 +15,7 @@ import { chart } from "./compare/chart.ts";
 import type { Job, System } from "./compare/measure.ts";
 import { AGAINST_BUILD, AGAINST_PEERS, markdownRow, type Result, type Samples, SCALING } from "./compare/results.ts";
 import type { Workload } from "./compare/workload.ts";
-import { workloads } from "./compare/workloads.ts";
+import { listWorkloads } from "./compare/workloads.ts";
 import { describeEnvironment } from "./environment.ts";
 import { buildGoProgram, ETCD_SERVER } from "./go-programs.ts";
 import { installPacked } from "./packed.ts";
@@ -26,6 +26,7 @@ const { values } = parseArgs({
     runs: { type: "string" },
     seconds: { type: "string", default: "3" },
     "warm-up": { type: "string", default: "4" },
+    fresh: { type: "boolean", default: false },
     minutes: { type: "string", default: "20" },
     package: { type: "string" },
     against: { type: "string", default: "peer" },
@@ -45,7 +46,8 @@ const againstPeers = values.against === "peer" && !values.scale;
 if (values.against !== "peer" && (values.scale || values.check))
   exitWithUsageError("--against excludes --scale and --check");
 if (values.chart !== undefined && !againstPeers) exitWithUsageError("--chart excludes --scale and --against");
-const available = workloads.filter(({ scales }) => !values.scale || scales !== undefined);
+if (values.fresh && (values.scale || values.check)) exitWithUsageError("--fresh excludes --scale and --check");
+const available = listWorkloads(values.fresh).filter(({ scales }) => !values.scale || scales !== undefined);
 const selected = values.only?.split(",").map(findWorkload) ?? available.filter(({ optional }) => optional !== true);
 const otherBuild = values.against === "peer" || values.against === "none" ? null : locateBuild(values.against);
 
@@ -55,12 +57,18 @@ const build = locateBuild(values.package ?? (await installPacked(scratch)));
 await preparePrograms();
 
 const layout = values.scale ? SCALING : againstPeers ? AGAINST_PEERS : AGAINST_BUILD;
-console.log(`${describeEnvironment()}, runs of ${durations.seconds} s\n`);
+const condition = values.fresh ? "a new cluster for each run, no warm-up" : `runs of ${durations.seconds} s`;
+console.log(`${describeEnvironment()}, ${condition}\n`);
 console.log(`${markdownRow(layout.head)}\n${markdownRow(layout.head.map(() => "---"))}`);
 const results: Result[] = [];
 for (const workload of selected) {
   const startedAt = performance.now();
-  const samples = await measureInChild({ id: workload.id, systems: systemsOf(workload), ...durations });
+  const samples = await measureInChild({
+    id: workload.id,
+    systems: systemsOf(workload),
+    fresh: values.fresh,
+    ...durations,
+  });
   console.error(`${workload.id} took ${Math.round((performance.now() - startedAt) / 1_000)} s`);
   if (samples === null) {
     console.log(markdownRow([workload.name, "**failed**: see standard error"]));

@@ -24,11 +24,27 @@ interface Load {
   readonly prepare?: (cluster: ClusterUnderTest, scale: number) => Promise<unknown>;
 }
 
-/** Measures the rate of a load. The tool takes a number of requests, not a duration, so the last run's rate sets it. */
-function rateOf(load: Load) {
+async function startCluster(load: Load, setup: Setup): Promise<ClusterUnderTest> {
+  const cluster = await (load.start ?? startQuorateOrEtcd)(setup);
+  await load.prepare?.(cluster, setup.scale);
+  return cluster;
+}
+
+/** Measures the first `total` requests of a new cluster, and stops it. */
+async function firstRequests(load: Load, total: number, setup: Setup): Promise<Report> {
+  await using resources = new AsyncDisposableStack();
+  const cluster = await startCluster(load, { ...setup, resources });
+  return await runAndVerify(cluster, load.command(total, setup.scale), load.writes ? total : 0);
+}
+
+/**
+ * Measures the rate of a load. The tool takes a number of requests, not a duration, so the last run's rate sets it.
+ * @param freshTotal the requests of a run with `--fresh`. It is fixed, because a new member gets faster as it serves them.
+ */
+function rateOf(freshTotal: number, load: Load) {
+  const fresh = (setup: Setup): Promise<Report> => firstRequests(load, freshTotal, setup);
   const open: Workload["open"] = async (setup) => {
-    const cluster = await (load.start ?? startQuorateOrEtcd)(setup);
-    await load.prepare?.(cluster, setup.scale);
+    const cluster = await startCluster(load, setup);
     let perSecond = INITIAL_PER_SECOND;
     return async (seconds) => {
       for (;;) {
@@ -39,7 +55,7 @@ function rateOf(load: Load) {
       }
     };
   };
-  return { peer: "etcd", unit: "/s", tool: ETCD_BENCHMARK, open } as const;
+  return { peer: "etcd", unit: "/s", tool: ETCD_BENCHMARK, open, fresh } as const;
 }
 
 async function runAndVerify(cluster: ClusterUnderTest, command: string, writes: number): Promise<Report> {
@@ -88,11 +104,7 @@ const firstPuts: Workload = {
   target: 1,
   tool: ETCD_BENCHMARK,
   repeat: "cold",
-  open: async (setup) => async () => {
-    await using resources = new AsyncDisposableStack();
-    const cluster = await startQuorateOrEtcd({ ...setup, resources });
-    return await etcdBenchmark(cluster, "put --val-size 256 --key-space-size 100000 --total 2000");
-  },
+  open: async (setup) => () => firstRequests(writing("put --val-size 256 --key-space-size 100000"), 2_000, setup),
 };
 
 /**
@@ -122,25 +134,25 @@ const millionKeys: Workload = {
 };
 
 export const keyValueWorkloads: readonly Workload[] = [
-  { id: "put", name: "Puts of 256 B, 50 connections", target: 2.5, ...rateOf(writing(PUT)) },
-  { id: "put-1", name: "Puts of 256 B, one client", target: 1, ...rateOf(writing("put --val-size 256")) },
+  { id: "put", name: "Puts of 256 B, 50 connections", target: 2.5, ...rateOf(20_000, writing(PUT)) },
+  { id: "put-1", name: "Puts of 256 B, one client", target: 1, ...rateOf(2_000, writing("put --val-size 256")) },
   {
     id: "put-8k",
     name: "Puts of 8 KiB, 50 clients",
     target: 2,
-    ...rateOf(writing("put --clients 50 --conns 10 --val-size 8192 --key-space-size 1000")),
+    ...rateOf(5_000, writing("put --clients 50 --conns 10 --val-size 8192 --key-space-size 1000")),
   },
   {
     id: "put-512k",
     name: "Puts of 512 KiB, 4 clients",
     target: 2,
-    ...rateOf(writing("put --clients 4 --conns 4 --val-size 524288 --key-space-size 64")),
+    ...rateOf(300, writing("put --clients 4 --conns 4 --val-size 524288 --key-space-size 64")),
   },
   firstPuts,
   {
     id: "range",
     name: "Linearizable reads, 50 connections",
-    ...rateOf({
+    ...rateOf(20_000, {
       ...reading("range key --clients 50 --conns 50"),
       prepare: (cluster) => cluster.member(0).client.put("key", "v".repeat(256)),
     }),
@@ -149,29 +161,34 @@ export const keyValueWorkloads: readonly Workload[] = [
     id: "stm",
     name: "STM read-modify-write, 20 clients, 1,000 keys",
     target: 2,
-    ...rateOf(writing(`${STM} --txn-wr-percent 100`)),
+    ...rateOf(5_000, writing(`${STM} --txn-wr-percent 100`)),
   },
   // By default the tool writes half of a transaction's one key, which it rounds down to none.
-  { id: "stm-read", name: "STM without writes, 20 clients, 1,000 keys", ...rateOf(reading(STM)) },
+  { id: "stm-read", name: "STM without writes, 20 clients, 1,000 keys", ...rateOf(20_000, reading(STM)) },
   {
     id: "watch",
     name: "Watch events, 1,000 watchers of one key, 10 writers",
     target: 1.5,
     scales: "watchers",
-    ...rateOf(watching(10)),
+    ...rateOf(500, watching(10)),
   },
-  { id: "watch-1", name: "Watch events, 1,000 watchers of one key, one writer", target: 2, ...rateOf(watching(1)) },
+  {
+    id: "watch-1",
+    name: "Watch events, 1,000 watchers of one key, one writer",
+    target: 2,
+    ...rateOf(300, watching(1)),
+  },
   {
     id: "keepalive",
     name: "Lease keep-alives, 100 clients",
     target: 1.8,
     scales: "leases",
-    ...rateOf({ ...reading("lease-keepalive --clients 100 --conns 10"), prepare: grantLeases }),
+    ...rateOf(20_000, { ...reading("lease-keepalive --clients 100 --conns 10"), prepare: grantLeases }),
   },
   millionKeys,
   ...["paxos", "zab"].map(
     (engine): Workload => ({
-      ...rateOf({ ...writing(PUT), start: startEngineOrRaft(engine) }),
+      ...rateOf(20_000, { ...writing(PUT), start: startEngineOrRaft(engine) }),
       id: `put-${engine}`,
       name: `Puts of 256 B, 50 connections, engine ${engine}`,
       peer: "Raft",

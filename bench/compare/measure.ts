@@ -7,7 +7,7 @@ import { isPrecise } from "../median.ts";
 import { formatNumber } from "../table.ts";
 import { growths, ratios, type Samples } from "./results.ts";
 import type { Build, Run, Workload } from "./workload.ts";
-import { workloads } from "./workloads.ts";
+import { listWorkloads } from "./workloads.ts";
 
 /** Without `--runs`, pairs of runs are added until the ratio is precise, or until there are this many. */
 const MAX_RUNS = 32;
@@ -29,6 +29,7 @@ export interface Job {
   readonly id: string;
   /** Quorate first, and then the system that it is compared with, if any. */
   readonly systems: readonly System[];
+  readonly fresh: boolean;
   readonly runs: number | null;
   readonly seconds: number;
   readonly warmUp: number;
@@ -77,5 +78,5 @@ async function within(seconds: number, title: string, running: Promise<Run>): Pr
 // Exiting also kills the servers.
 process.once("disconnect", () => process.exit(1));
 const job = JSON.parse(process.argv[2] ?? "") as Job;
-const samples = await measure(workloads.find(({ id }) => id === job.id) as Workload, job);
+const samples = await measure(listWorkloads(job.fresh).find(({ id }) => id === job.id) as Workload, job);
 process.send?.(samples, () => process.exit(0));

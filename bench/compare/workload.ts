@@ -24,6 +24,13 @@ export interface Workload {
   readonly optional?: boolean;
   /** Prepares one system, and returns the function that measures one run of about `seconds`. */
   open(setup: Setup): Promise<(seconds: number) => Promise<Run>>;
+  /** Measures one run on a new cluster, for `--fresh`. Absent if the workload does not support that option. */
+  readonly fresh?: (setup: Setup) => Promise<Run>;
+}
+
+/** Returns the variant of a workload for `--fresh`. It has no target, because targets are set for warm clusters. */
+export function onFreshClusters({ target: _target, fresh, ...workload }: Workload): Workload[] {
+  return fresh === undefined ? [] : [{ ...workload, repeat: "cold", open: async (setup) => () => fresh(setup) }];
 }
 
 export interface Setup {

@@ -4,12 +4,16 @@ import { failoverWorkloads } from "./failover.ts";
 import { keyValueWorkloads } from "./key-value.ts";
 import { memoryWorkloads } from "./memory.ts";
 import { queueWorkloads } from "./queues.ts";
-import type { Workload } from "./workload.ts";
+import { onFreshClusters, type Workload } from "./workload.ts";
 
-export const workloads: readonly Workload[] = [
+const workloads: readonly Workload[] = [
   ...failoverWorkloads,
   ...keyValueWorkloads,
   ...coordinationWorkloads,
   ...queueWorkloads,
   ...memoryWorkloads,
 ];
+
+export function listWorkloads(isFresh: boolean): readonly Workload[] {
+  return isFresh ? workloads.flatMap(onFreshClusters) : workloads;
+}
