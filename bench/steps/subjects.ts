@@ -28,19 +28,24 @@ async function workflow(input: Payload, step: RunStep): Promise<Payload> {
   return value;
 }
 
-export const quorate: Subject = {
-  name: "Quorate",
-  async connect({ url }, concurrency) {
-    const q = await connect(url, TIMEOUTS);
-    const type = q.tasks.define(QUEUE, (input: Payload, task) => workflow(input, task.step));
-    type.start({ concurrency });
-    return {
-      run: async (input) => await (await type.submit(input)).result(),
-      isDrained: async () => true,
-      [Symbol.asyncDispose]: () => q.close(),
-    };
-  },
-};
+function quorateWith(name: string, eagerStart: boolean): Subject {
+  return {
+    name,
+    async connect({ url }, concurrency) {
+      const q = await connect(url, TIMEOUTS);
+      const type = q.tasks.define(QUEUE, (input: Payload, task) => workflow(input, task.step));
+      type.start({ concurrency, eagerStart });
+      return {
+        run: async (input) => await (await type.submit(input)).result(),
+        isDrained: async () => true,
+        [Symbol.asyncDispose]: () => q.close(),
+      };
+    },
+  };
+}
+
+export const quorate: Subject = quorateWith("Quorate", false);
+export const quorateEager: Subject = quorateWith("Quorate, eagerStart", true);
 
 type Workflow = (input: Payload) => Promise<Payload>;
 

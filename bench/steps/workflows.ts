@@ -9,12 +9,14 @@ import type { Database } from "../postgres/database.ts";
 import { measure, type Run } from "../postgres/workloads.ts";
 import { formatNumber, table } from "../table.ts";
 import { TEXT } from "../work/subject.ts";
-import { type Client, dbosDirect, dbosQueued, quorate, STEP_NAMES, type Subject } from "./subjects.ts";
+import { type Client, dbosDirect, dbosQueued, quorate, quorateEager, STEP_NAMES, type Subject } from "./subjects.ts";
 
 const MIN_RATIO = 1.5;
+/** A single caller shows the latency. Its target applies to `eagerStart`, which runs in the caller's process as DBOS does. */
+const MIN_SINGLE_RATIO = 0.9;
+const OWN = [quorate, quorateEager];
 const PEERS = [dbosDirect, dbosQueued];
 const CONCURRENCY = 128;
-/** The target applies to throughput. A single caller shows the latency, and has no target. */
 const CALLERS = [CONCURRENCY, 32, 8, 1];
 /** Callers start workflows for this long. A run ends when the last result is stored. */
 const RUN_MS = 1_000;
@@ -24,7 +26,7 @@ const FIRST_WARM_UP_MS = 2_000;
 export async function compareWorkflows(createDatabase: () => Promise<Database>, rounds: number): Promise<string[]> {
   const runs: { readonly subject: Subject; readonly callers: number; readonly run: Run }[] = [];
   for (let round = 1; round <= rounds; round++) {
-    for (const subject of [quorate, ...PEERS]) {
+    for (const subject of [...OWN, ...PEERS]) {
       await using database = await createDatabase();
       await using client = await subject.connect(database, CONCURRENCY);
       // Opens the connections, and in the first round also lets V8 compile the library.
@@ -39,19 +41,22 @@ export async function compareWorkflows(createDatabase: () => Promise<Database>, 
     }
   }
   return CALLERS.flatMap((callers) => {
-    const hasTarget = callers > 1;
+    const [judged, minRatio] = callers > 1 ? [quorate, MIN_RATIO] : [quorateEager, MIN_SINGLE_RATIO];
     const medianOf = (subject: Subject, field: keyof Run): number =>
       median(runs.filter((each) => each.subject === subject && each.callers === callers).map(({ run }) => run[field]));
-    const ratioTo = (peer: Subject): number => medianOf(quorate, "value") / medianOf(peer, "value");
-    const rows = [quorate, ...PEERS].map((subject) => [
+    const ratioOf = (own: Subject, peer: Subject): number => medianOf(own, "value") / medianOf(peer, "value");
+    const rows = [...OWN, ...PEERS].map((subject) => [
       subject.name,
       ...(["value", "clientUs", "serverUs"] as const).map((field) => formatNumber(medianOf(subject, field))),
-      ...(subject === quorate ? [] : [ratioTo(subject).toFixed(2), hasTarget ? `≥ ${MIN_RATIO}` : ""]),
+      ...(OWN.includes(subject)
+        ? []
+        : [...OWN.map((own) => ratioOf(own, subject).toFixed(2)), `${judged.name} ≥ ${minRatio}`]),
     ]);
     const title = `five-step workflows, ${callers} at once`;
-    console.log(`\n${table([[title, "workflows/s", "client µs", "server µs", "Quorate / peer", "target"], ...rows])}`);
-    const ratio = Math.min(...PEERS.map(ratioTo));
-    return hasTarget && !(ratio >= MIN_RATIO) ? [`${title}: ${ratio.toFixed(2)} times DBOS`] : [];
+    const header = [title, "workflows/s", "client µs", "server µs", "Quorate / peer", "eagerStart / peer", "target"];
+    console.log(`\n${table([header, ...rows])}`);
+    const ratio = Math.min(...PEERS.map((peer) => ratioOf(judged, peer)));
+    return ratio >= minRatio ? [] : [`${title}: ${ratio.toFixed(2)} times DBOS`];
   });
 }
 

@@ -140,6 +140,11 @@ export class Consumer<T> implements AsyncDisposable {
     return this.#buffer;
   }
 
+  /** @internal Lets this client's sends claim messages for the consumer (`eager-start.ts`). Call it before receiving. */
+  allowEagerStarts(): void {
+    this.#fetcher.isEager = true;
+  }
+
   /** @internal Replaces how running attempts end when the client closes. `interrupt` must get them settled. */
   onClientClose(interrupt: ActiveConsumer["interrupt"]): void {
     this.#interrupt = interrupt;

@@ -13,9 +13,12 @@ import type { Session } from "../../session/session.ts";
 import { MAX_BATCH_WRITES, sharedBatcher } from "../../session/txn-batcher.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import type { Starts } from "../starts.ts";
+import type { ClaimedMessage } from "./claimer.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
 import type { Delivery } from "./delivery.ts";
 import type { Dispatcher } from "./dispatcher.ts";
+import { EagerConsumer } from "./eager-start.ts";
+import type { IdlePartitions } from "./handoff.ts";
 import { Inbox } from "./inbox.ts";
 import { watchWakeUps } from "./notifications.ts";
 import type { Partitions } from "./partitions.ts";
@@ -27,9 +30,12 @@ import type { Rotation } from "./rotation.ts";
 import { Scanner } from "./scanner.ts";
 
 export interface FetcherOptions {
-  readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "lastAttempt" | "concurrency">;
-  readonly buffer: Pick<ReceiveBuffer<Delivery>, "signal" | "hasWaitingReceivers" | "remove">;
-  readonly window: Pick<PrefetchWindow, "capacity" | "claimable">;
+  readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "description" | "lastAttempt" | "concurrency">;
+  readonly buffer: Pick<
+    ReceiveBuffer<Delivery>,
+    "signal" | "size" | "waitingReceivers" | "hasWaitingReceivers" | "remove"
+  >;
+  readonly window: Pick<PrefetchWindow, "capacity" | "claimable" | "acquire" | "release">;
   readonly dispatcher: Dispatcher;
   readonly partitions: Partitions;
   readonly pause: PauseState;
@@ -39,11 +45,15 @@ export interface FetcherOptions {
 }
 
 export class Fetcher {
+  /** Whether the consumer takes eager starts. Set it before `run`. */
+  isEager = false;
   readonly #options: FetcherOptions;
   readonly #clock: Clock;
   readonly #polling: Polling;
   /** Wakes the fetch loop. Null unless the loop is sleeping. */
   #wakeUp: (() => void) | null = null;
+  /** While the loop sleeps because it found nothing: when the next delayed message is due, or Infinity. Otherwise null. */
+  #idleUntil: number | null = null;
   /** Counts watch notifications, so that the loop does not sleep after one that arrived during a scan. */
   #notifications = 0;
   /** Resolves when the claims of the latest scan are dispatched. */
@@ -76,18 +86,24 @@ export class Fetcher {
   /** Registers the consumer under `session`, and claims messages until the session ends or the consumer closes. */
   async run(session: Session): Promise<void> {
     const { queue, buffer, window, dispatcher, partitions, pause, starts, rotation } = this.#options;
-    const { layout } = queue;
+    const { layout, description } = queue;
     const { store } = queue.sessions;
     const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
     const batcher = sharedBatcher(store, session, layout.writers);
     const scanner = new Scanner({ batcher, layout, partitions, consumerId, pause, starts, rotation });
     using ctx = new OperationContext(this.#clock, { signal: buffer.signal }, session);
-    const inbox = new Inbox(batcher, layout, consumerId, (message) => {
+    const accept = (message: ClaimedMessage): void => {
       const dispatched = dispatcher.dispatch([message]);
       this.#handoffsDispatched = Promise.all([this.#handoffsDispatched, dispatched]).then(() => undefined);
-    });
+    };
+    const inbox = new Inbox(batcher, layout, consumerId, accept);
     const registeredAt = await scanner.register(window.capacity, queue.concurrency ?? window.capacity);
     partitions.wakeAll(this.#clock.now());
+    const idle = this.#idleForEagerStart.bind(this);
+    const eager =
+      this.isEager && queue.lastAttempt > 1
+        ? new EagerConsumer({ batcher, layout, description, consumerId, registeredAt, window, starts, idle, accept })
+        : null;
     try {
       while (!ctx.isDone) {
         if (pause.isPaused) {
@@ -121,6 +137,7 @@ export class Fetcher {
         }
       }
     } finally {
+      if (eager !== null) await eager.close();
       await inbox.withdraw();
       const registered = [layout.consumer(consumerId), layout.registration(consumerId)];
       await Promise.all(registered.map((key) => batcher.discard(key, registeredAt)));
@@ -136,6 +153,17 @@ export class Fetcher {
     await Promise.all(prefetched.map((delivery) => delivery.unused().catch(() => undefined)));
   }
 
+  #idleForEagerStart(reserved: number): IdlePartitions | null {
+    const { buffer, window, partitions } = this.#options;
+    if (this.#idleUntil === null || this.#idleUntil <= this.#clock.wallClock() || buffer.signal.aborted) return null;
+    if (buffer.waitingReceivers <= buffer.size + reserved || window.claimable() === 0) return null;
+    // Messages that other consumers have left waiting come first too.
+    if (partitions.graceLeftMs(this.#clock.now()) === 0) return null;
+    if (partitions.dirtyExcept([]).some((partition) => partitions.isOwn(partition))) return null;
+    // Among many consumers, some own no partition.
+    return partitions.idle() ?? { revision: 0, partitions: [] };
+  }
+
   /**
    * Sleeps until the next `wake`, until a poll or delayed message is due, or until other consumers' messages may be
    * stolen.
@@ -143,9 +171,11 @@ export class Fetcher {
   async #sleepUntilPoll(nextDue: number | null, ctx: OperationContext): Promise<void> {
     const timer = this.#clock.after(this.#polling.nextDelayMs(nextDue), () => this.wake());
     timer.deferrable?.(this.#polling.deferral(nextDue));
+    this.#idleUntil = nextDue ?? Number.POSITIVE_INFINITY;
     try {
       await this.#sleep(ctx);
     } finally {
+      this.#idleUntil = null;
       timer.cancel();
     }
     this.#polling.pollIfDue();

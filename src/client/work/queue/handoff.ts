@@ -3,7 +3,7 @@
  * This file is the sender's side and `inbox.ts` the consumer's. `docs/internals/work.md` describes the protocol.
  */
 
-import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { comparison, isAbsent, prefixRange, putOp } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
@@ -57,11 +57,46 @@ export class Streak {
   }
 }
 
-interface Offer {
-  readonly kv: KeyValue;
+/** A new message that any consumer may claim at once. */
+export interface ReadyMessage {
+  readonly partition: number;
+  readonly key: ByteString;
+  readonly value: ByteString;
+}
+
+/** A consumer, and the conditions under which a message may be claimed for it. */
+interface Recipient {
   readonly consumer: ByteString;
+  readonly lease: LeaseId;
   readonly compare: readonly Compare[];
+}
+
+interface Offer extends Recipient {
   expiresAt: number;
+}
+
+/** Returns comparisons that hold if the queue is not paused and no other message is waiting for the consumer. */
+export function idleConditions(layout: Layout, { revision, partitions }: IdlePartitions): readonly Compare[] {
+  const compare = [isAbsent(layout.paused)];
+  // One comparison covers adjacent partitions.
+  for (const first of partitions.filter((partition) => !partitions.includes(partition - 1))) {
+    let end = first + 1;
+    while (partitions.includes(end)) end++;
+    compare.push(comparison(layout.wake(first), { modRevision: revision + 1 }, "<", layout.wake(end)));
+  }
+  return compare;
+}
+
+/** Returns an operation that claims the message and applies `extraOps` or, if a condition fails, puts the wake-up key. */
+export function handoffOp(
+  layout: Layout,
+  { partition, key }: ReadyMessage,
+  { consumer, lease, compare }: Recipient,
+  extraOps: readonly RequestOp[],
+): RequestOp {
+  const success = [putOp(layout.claim(partition, messageIdOf(key)), consumer, lease), ...extraOps];
+  const failure = [putOp(layout.wake(partition), key.slice(layout.ready(partition).length))];
+  return { type: "txn", request: { compare, success, failure } };
 }
 
 export class Handoff {
@@ -79,12 +114,13 @@ export class Handoff {
   }
 
   /**
-   * Returns an operation that hands the new message at `key` to a consumer or, if the offer no longer holds, puts the
+   * Returns an operation that hands the new message to a consumer or, if the offer no longer holds, puts the
    * wake-up key. Returns null if handoffs are disabled, single messages are not being sent steadily, the partition has
    * no valid offer, or the message is too large.
    * @param isSingle whether no other send of this client is in flight
    */
-  operation(partition: number, key: ByteString, value: ByteString, isSingle: boolean): RequestOp | null {
+  operation(message: ReadyMessage, isSingle: boolean): RequestOp | null {
+    const { partition, key, value } = message;
     if (this.#isDisabled) return null;
     const now = this.#store.clock.now();
     this.#streak.record(now, isSingle);
@@ -94,15 +130,12 @@ export class Handoff {
     if (offer === undefined || now >= offer.expiresAt || value.length > MAX_HANDOFF_BYTES) return null;
     offer.expiresAt = now;
     const layout = this.#layout;
-    const { consumer, compare, kv } = offer;
     const messageId = messageIdOf(key);
     const name = key.slice(layout.ready(partition).length);
-    const success = [
-      putOp(layout.claim(partition, messageId), consumer, kv.lease),
+    return handoffOp(layout, message, offer, [
       putOp(layout.attempts(messageId), PREFETCHED),
-      putOp(layout.inbox(consumer), `${partition} ${name} ${value}`, kv.lease),
-    ];
-    return { type: "txn", request: { compare, success, failure: [putOp(layout.wake(partition), name)] } };
+      putOp(layout.inbox(offer.consumer), `${partition} ${name} ${value}`, offer.lease),
+    ]);
   }
 
   /** Turns off handoffs. Used when the sender lacks permission to attach keys to its consumers' leases. */
@@ -144,15 +177,9 @@ export class Handoff {
     const compare = [
       comparison(kv.key, { modRevision: kv.modRevision }),
       isAbsent(layout.inbox(consumer)),
-      isAbsent(layout.paused),
+      ...idleConditions(layout, { revision, partitions }),
     ];
-    // Require that no other message is waiting for the consumer. One comparison covers adjacent partitions.
-    for (const first of partitions.filter((partition) => !partitions.includes(partition - 1))) {
-      let end = first + 1;
-      while (partitions.includes(end)) end++;
-      compare.push(comparison(layout.wake(first), { modRevision: revision + 1 }, "<", layout.wake(end)));
-    }
-    const offer = { kv, consumer, compare, expiresAt: this.#store.clock.now() + OFFER_MS };
+    const offer = { consumer, lease: kv.lease, compare, expiresAt: this.#store.clock.now() + OFFER_MS };
     for (const partition of partitions) this.#offers.set(partition, offer);
   }
 }

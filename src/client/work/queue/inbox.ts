@@ -9,7 +9,7 @@ import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import { Claim } from "./claim.ts";
 import type { ClaimedMessage } from "./claimer.ts";
 import { decodeLenient } from "./envelope.ts";
-import { encodeOffer, type IdlePartitions, Streak } from "./handoff.ts";
+import { encodeOffer, type IdlePartitions, type ReadyMessage, Streak } from "./handoff.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 
 export class Inbox {
@@ -119,16 +119,22 @@ export class Inbox {
     const [digits = "", name = ""] = value.split(" ", 2);
     const partition = Number(digits);
     const key = `${this.#layout.ready(partition)}${name}`;
-    const messageId = messageIdOf(name);
-    const stored = decodeLenient(key, value.slice(digits.length + name.length + 2), partition);
-    const claim = new Claim(
-      this.#batcher,
-      this.#layout.claim(partition, messageId),
-      createRevision,
-      `the message ${messageId}`,
-    );
+    const message = { partition, key, value: value.slice(digits.length + name.length + 2) };
     this.recordClaims(1);
-    const message = { key, createRevision, messageId, stored };
-    this.#accept({ type: "message", claim, message, count: { prior: null, startsAtOnce: false } });
+    this.#accept(handedOff(this.#batcher, this.#layout, message, createRevision, false));
   }
+}
+
+/** Returns a message that its sender has stored and claimed at `createRevision`. */
+export function handedOff(
+  batcher: TxnBatcher,
+  layout: Layout,
+  { partition, key, value }: ReadyMessage,
+  createRevision: number,
+  startsAtOnce: boolean,
+): ClaimedMessage {
+  const messageId = messageIdOf(key);
+  const claim = new Claim(batcher, layout.claim(partition, messageId), createRevision, `the message ${messageId}`);
+  const message = { key, createRevision, messageId, stored: decodeLenient(key, value, partition) };
+  return { type: "message", claim, message, count: { prior: null, startsAtOnce } };
 }

@@ -3,6 +3,7 @@
 import { assert } from "../../../errors.ts";
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { StagedPut, StagedWrite } from "../../kv/staging.ts";
+import type { Claim } from "./claim.ts";
 import { entryOf } from "./entry.ts";
 import { type Envelope, encodeStored } from "./envelope.ts";
 import type { Layout } from "./layout.ts";
@@ -16,6 +17,8 @@ export interface ExtraOps {
    * that has just crashed.
    */
   readonly hasOneAttempt?: boolean;
+  /** Permits an eager start (`eager-start.ts`), and is called with its claim. */
+  readonly onEagerStart?: ((claim: Claim) => void) | undefined;
   /** Stores the message at `key` instead of enqueuing it, and puts `wakeKeys`. The queue's owner enqueues it later. */
   readonly deferred?: { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] };
 }

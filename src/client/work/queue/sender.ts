@@ -30,9 +30,10 @@ import { type DebounceOptions, debounceOptions, rejectDebounceInTransaction } fr
 import { messageHeaders } from "../option-rules.ts";
 import { withMessageId } from "../result-aliases.ts";
 import { Capacity } from "./capacity.ts";
+import { type EagerConsumer, eagerConsumersOf } from "./eager-start.ts";
 import { entryOf } from "./entry.ts";
 import { encodeStored } from "./envelope.ts";
-import { Handoff } from "./handoff.ts";
+import { Handoff, type ReadyMessage } from "./handoff.ts";
 import { hiddenPartition, type Layout, LOWEST_PRIORITY, sequenceOf } from "./layout.ts";
 import { type ExtraOps, type MessageLocation, newMessage, type StagedExtras, stagedWriteOf } from "./new-message.ts";
 
@@ -117,6 +118,7 @@ interface Writer {
   batcher: TxnBatcher | null;
   nextPartition: number;
   readonly handoff: Handoff;
+  readonly eagerConsumers: ReadonlySet<EagerConsumer>;
   /** Sends in progress. */
   sending: number;
 }
@@ -148,6 +150,7 @@ export class Sender {
       batcher: null,
       nextPartition: store.random.uint32(),
       handoff: new Handoff(store, layout),
+      eagerConsumers: eagerConsumersOf(store, layout),
       sending: 0,
     }));
     this.#orderedIds = this.#writer.orderedIds;
@@ -310,6 +313,7 @@ export class Sender {
     const { dueMs = 0 } = location;
     const extra = extraOps(location);
     let dedupeOps = await this.#dedupeOps(dedupeKey, messageId, ctx);
+    let mayHandOff = chunks.count === 0 && extra.hasOneAttempt !== true;
     for (let sequence = messageId; ; sequence = this.#orderedIds.next()) {
       const entry =
         extra.deferred === undefined
@@ -332,18 +336,20 @@ export class Sender {
         ...(entry.readLast === null ? [] : [entry.readLast]),
       ];
       ctx.throwIfDone();
-      const writer = this.#writer;
-      const mayHandOff = entry.wakeHint !== null && chunks.count === 0 && extra.hasOneAttempt !== true;
-      const handoff = mayHandOff ? writer.handoff.operation(partition, entry.key, value, writer.sending === 1) : null;
-      if (handoff !== null) success.push(handoff);
-      const request = { compare, success, failure };
-      const write = handoff === null ? { request, wakeKeys: entry.wakeKeys, wakeHint: entry.wakeHint } : { request };
+      const { key, wakeKeys, wakeHint } = entry;
+      const handoff =
+        mayHandOff && wakeHint !== null
+          ? this.#handOff({ partition, key, value }, extra, (op) =>
+              batcher.add({ request: { compare, success: [...success, op], failure } }, ctx),
+            )
+          : null;
       let result: WriteResult;
       try {
-        result = await batcher.add(write, ctx);
+        result = await (handoff ?? batcher.add({ request: { compare, success, failure }, wakeKeys, wakeHint }, ctx));
       } catch (error) {
         if (handoff !== null && isRefusal(error)) {
-          writer.handoff.disable();
+          this.#writer.handoff.disable();
+          mayHandOff = false;
           continue;
         }
         if (dedupeKey === null || !hasCode(error, "LEASE_NOT_FOUND")) throw error;
@@ -357,6 +363,25 @@ export class Sender {
         return withMessageId({ token: await this.#originalMessageId(result, dedupeKey), duplicate: true });
       }
     }
+  }
+
+  /** Calls `send` with an operation that claims the message for a waiting consumer. Returns null if there is none. */
+  #handOff(
+    message: ReadyMessage,
+    { onEagerStart }: ExtraOps,
+    send: (op: RequestOp) => Promise<WriteResult>,
+  ): Promise<WriteResult> | null {
+    const { handoff, eagerConsumers, sending } = this.#writer;
+    // Concurrent sends go through the queue, which orders them by priority and spreads them over the consumers.
+    const isSingle = sending === 1;
+    if (isSingle && onEagerStart !== undefined) {
+      for (const consumer of eagerConsumers) {
+        const sent = consumer.trySend(message, send, onEagerStart);
+        if (sent !== null) return sent;
+      }
+    }
+    const op = handoff.operation(message, isSingle);
+    return op === null ? null : send(op);
   }
 
   async #dedupeOps(

@@ -59,12 +59,15 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
    * client lacks the result's codec
    */
   async result(options?: CallOptions): Promise<Out> {
-    options = checkOptions("task.result", options, is.CALL);
+    return await this.#result(checkOptions("task.result", options, is.CALL), "waitForOutcome");
+  }
+
+  async #result(options: CallOptions, wait: "waitFor" | "waitForOutcome"): Promise<Out> {
     const { store, keys, codec, completionWatcherFor } = this.#typeContext;
     using ctx = new OperationContext(store.clock, tryOnceIfZeroTimeout(options));
     if (options.timeoutMs === 0 && (await this.#read(ctx.callOptions())).record.state === "open") ctx.beforeBlocking();
     using _monitor = monitorTask(this.#typeContext, this.id);
-    const record = await completionWatcherFor(this.type).waitFor(this.id, ctx);
+    const record = await completionWatcherFor(this.type)[wait](this.id, ctx);
     if (record.state === "failed") {
       // Report the failure even if its cause cannot be read.
       const history = await readHistory(this.#typeContext, this.id, record, ctx).catch(() => null);
@@ -206,8 +209,8 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
     ctx.signal.addEventListener("abort", () => end.abort(), { once: true });
     const [progress, record] = [keys.progress(this.id), keys.record(this.id)];
     // The record determines when the task has finished. It is written in the same revision that deletes the progress
-    // key.
-    const ended = this.result({ signal: end.signal }).then(
+    // key. A local outcome could overtake the last progress value.
+    const ended = this.#result({ signal: end.signal }, "waitFor").then(
       () => end.abort(),
       () => end.abort(),
     );

@@ -13,6 +13,7 @@ import type { Destination } from "../../telemetry/attributes.ts";
 import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import { type DebouncedOptions, rejectDebounceInTransaction, withUsableDebounce } from "../debounce.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
+import type { Claim } from "../queue/claim.ts";
 import type { Queue } from "../queue/queue.ts";
 import type { ExtraOps, MessageLocation, OwnerSendOptions } from "../queue/sender.ts";
 import { submitDebounced } from "./changes/debounced-submit.ts";
@@ -228,8 +229,8 @@ export class Submitter<In, Out> {
 /** Returns the writes that accompany a task's message, and where that message waits if it cannot be enqueued yet. */
 function taskWrites(
   typeContext: TaskTypeContext,
-  { key, attempts, parent }: Job,
-  { after = [], join = "all" }: SubmitOptions,
+  { id, key, attempts, parent }: Job,
+  { after = [], join = "all", affinity }: SubmitOptions,
   message: MessageLocation,
   { task, deadline, extraOps }: Submitting,
 ): ExtraOps {
@@ -237,9 +238,14 @@ function taskWrites(
   const change = changeOf(typeContext, task, { type: "submit", location, parent, after, join, deadline });
   assert(change !== null, "a submission replaces a task that is neither failed nor pending");
   const { compare, success, messageKey, wakeKeys } = change;
+  // Retries, and submissions with other writes such as a schedule's, are left to any worker.
+  const mayStartEagerly = affinity === undefined && task.record === null && extraOps.success.length === 0;
   return {
     compare: [...compare, ...(extraOps.compare ?? [])],
     hasOneAttempt: attempts === 1,
+    onEagerStart: mayStartEagerly
+      ? (claim: Claim): void => typeContext.completionWatcherFor(typeContext.type).localRuns.add(id, claim)
+      : undefined,
     success: [...success, ...extraOps.success],
     ...(messageKey !== undefined && { deferred: { key: messageKey, wakeKeys } }),
   };

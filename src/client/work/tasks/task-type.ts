@@ -248,6 +248,7 @@ export class TaskType<In, Out, Parsed = In> {
       { prefetch: concurrency },
       settings !== null,
     );
+    if (options.eagerStart === true && settings === null) consumer.allowEagerStarts();
     const worker = new TaskWorker(
       {
         typeContext: this.#typeContext,

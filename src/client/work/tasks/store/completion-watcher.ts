@@ -22,6 +22,7 @@ import { taskUnknown } from "../state/errors.ts";
 import { decodeRecord } from "../state/format.ts";
 import { TaskKeys } from "../state/keys.ts";
 import type { FinishedRecord } from "../state/record.ts";
+import { LocalRuns } from "./local-runs.ts";
 
 /** Receives the outcome of one task. It stays registered until it is removed. */
 export interface Waiter {
@@ -35,9 +36,12 @@ export interface Waiter {
 const READ_BATCH_SIZE = 100;
 /** How long the watch stays open after the last waiter leaves, so that consecutive waits can reuse it. */
 const LINGER_MS = 1_000;
+/** An unused watch still receives every record, so it is closed early after this many local outcomes in a row. */
+const MAX_LOCAL_STREAK = 4;
 
 export class CompletionWatcher {
   readonly type: string;
+  readonly localRuns: LocalRuns;
   readonly #store: Store;
   readonly #keys: TaskKeys;
   readonly #waiters = new Map<ByteString, Set<Waiter>>();
@@ -46,11 +50,13 @@ export class CompletionWatcher {
   #watchController: AbortController | null = null;
   #isEstablished = false;
   #isReading = false;
+  #localStreak = 0;
   #linger: Scheduled | null = null;
 
   constructor(store: Store, type: string) {
     this.type = type;
     this.#store = store;
+    this.localRuns = new LocalRuns(store.clock);
     this.#keys = new TaskKeys(namePrefix("task", type));
   }
 
@@ -69,7 +75,17 @@ export class CompletionWatcher {
     }
   }
 
+  /** Like `waitFor`, but the outcome of an eager start may come before this client's watches have seen the task's writes. */
+  async waitForOutcome(id: string, ctx: OperationContext): Promise<FinishedRecord> {
+    const local = this.localRuns.outcomeOf(id);
+    const record = local === undefined ? null : await ctx.race(local);
+    if (record === null) return await this.waitFor(id, ctx);
+    if (++this.#localStreak >= MAX_LOCAL_STREAK && this.#waiters.size === 0) this.#watchController?.abort();
+    return record;
+  }
+
   add(waiter: Waiter): void {
+    this.#localStreak = 0;
     const key = this.#keys.record(waiter.id);
     waiter.readAt = null;
     this.#waiters.set(key, (this.#waiters.get(key) ?? new Set()).add(waiter));

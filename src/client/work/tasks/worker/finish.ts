@@ -1,12 +1,13 @@
 /** Commits the outcome of a claimed task: writes its final record in the transaction that deletes its message. */
 
 import { logOf } from "../../../../shared/arguments/warning.ts";
-import type { Compare, LeaseId } from "../../../../shared/wire/kv.ts";
+import type { ByteString, Compare, LeaseId } from "../../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { comparison, putOp } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { cancelChildrenIn } from "../changes/cancel.ts";
 import type { Change, Finishing } from "../state/events.ts";
+import { decodeRecord } from "../state/format.ts";
 import type { FinishedRecord, History, Job } from "../state/record.ts";
 import { delaySendersOp } from "../state/step-archive.ts";
 import { pendingIn } from "../state/step-format.ts";
@@ -34,11 +35,13 @@ export async function finishTask(task: FinishingTask, record: FinishedRecord, op
     using ctx = contextOf(task);
     await cancelChildrenIn(typeContext, log.data, ctx);
   }
+  const localRun = typeContext.completionWatcherFor(typeContext.type).localRuns.beginFinish(delivery.value.id);
   let { parent } = delivery.value;
   for (let hasLostLease = false; ; ) {
     try {
       const lease = resultLeases.tryLease() ?? (await grantLease(task));
-      await write(task, { ...options, record, lease, parent });
+      const change = await write(task, { ...options, record, lease, parent });
+      if (localRun !== undefined) localRun.record = storedRecord(keys.record(delivery.value.id), change);
       break;
     } catch (error) {
       if (hasCode(error, "CONFLICT")) {
@@ -72,7 +75,7 @@ function warnAboutParent({ type, store }: TaskTypeContext, { id, parent }: Job):
 async function write(
   { delivery, history, log, hasNotices, plan }: FinishingTask,
   ending: Omit<Finishing, "type" | "history" | "archive">,
-): Promise<void> {
+): Promise<Change> {
   const { record, lease } = ending;
   const archive =
     log === null ? null : await log.archive({ isFailed: record.state === "failed", lease, mayHaveNotices: hasNotices });
@@ -87,6 +90,13 @@ async function write(
     if (isResultKept.length === 0) isResultKept.push(comparison(key, { modRevision: revision }));
   }
   await delivery.settleWith({ ...change, compare: [...change.compare, ...isResultKept] });
+  return change;
+}
+
+/** Returns the final record as a reader decodes it, so that it shares no objects with the handler. */
+function storedRecord(key: ByteString, { success }: Change): FinishedRecord | null {
+  const put = success.filter((op) => op.type === "put").find(({ request }) => request.key === key);
+  return put === undefined ? null : (decodeRecord(key, put.request.value) as FinishedRecord);
 }
 
 async function grantLease(task: FinishingTask): Promise<LeaseId> {

@@ -55,6 +55,11 @@ export interface TaskWorkerOptions {
    * still runs at most once, but a crash can fail up to `concurrency` tasks whose handlers were never called, instead of one.
    */
   readonly sharedStarts?: boolean;
+  /**
+   * Starts a task that this client submits directly on this worker, if it has a free handler and no other task is waiting
+   * for it; default false. This lowers the latency, but other workers get fewer of this client's tasks.
+   */
+  readonly eagerStart?: boolean;
 }
 
 export const WORKER: Spec<TaskWorkerOptions> = {
@@ -62,6 +67,7 @@ export const WORKER: Spec<TaskWorkerOptions> = {
   capacity: olderNameOf("concurrency"),
   replace: addedLater(type.boolean),
   sharedStarts: addedLater(type.boolean),
+  eagerStart: addedLater(type.boolean),
 };
 
 export type TaskBatching = Pick<TaskBatchParts, "handler" | "settings">;
