@@ -43,16 +43,12 @@ export const workSingly =
   (type, concurrency, handle) =>
     type.work(handle, { concurrency, ...options });
 
-interface BatchApi {
-  workBatch(handler: (tasks: readonly { input: Payload }[]) => Promise<void>, options: object): ReturnType<StartWorker>;
-}
-
 /** Runs one whole batch at a time, whatever the concurrency. */
 export const workInBatches: StartWorker = (type, _concurrency, handle) =>
-  (type as unknown as BatchApi).workBatch(
-    async (tasks) => void (await Promise.all(tasks.map(({ input }) => handle(input)))),
-    { size: BATCH_SIZE, concurrency: 1 },
-  );
+  type.workBatch(async (tasks) => void (await Promise.all(tasks.map(({ input }) => handle(input)))), {
+    size: BATCH_SIZE,
+    concurrency: 1,
+  });
 
 /** Creates the subject for Quorate's tasks. Unlike a message, each task stores its result. */
 export function taskSubject(

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Clock } from "../../environment.ts";
-import { ORDERED_ID_LENGTH, OrderedIds, STAMP_LENGTH } from "./ordered-ids.ts";
+import { hex, ORDERED_ID_LENGTH, OrderedIds, STAMP_LENGTH } from "./ordered-ids.ts";
 
 /** Creates a generator with a fixed clock and a fixed random value, and counts its calls to `uint64`. */
 function createGenerator(randomValue: bigint) {
@@ -27,4 +27,12 @@ test("two generators produce different IDs in the same millisecond, and each gen
   }
   assert.deepEqual([one.randomCalls(), two.randomCalls()], [1, 1]);
   assert.equal(createGenerator(2n ** 64n - 1n).orderedIds.next().length, ORDERED_ID_LENGTH);
+});
+
+test("hex formats numbers of every size", () => {
+  for (let bits = 0; bits <= 60; bits++) {
+    for (const number of [2 ** bits - 1, 2 ** bits, 2 ** bits + 1]) {
+      for (const digits of [2, 8, 14]) assert.equal(hex(number, digits), number.toString(16).padStart(digits, "0"));
+    }
+  }
 });

@@ -70,6 +70,12 @@ export function decodeKeyTime(part: ByteString): number {
   return Number.parseInt(part, 16);
 }
 
+const HEX_SPLIT_DIGITS = 7;
+const HEX_SPLIT = 16 ** HEX_SPLIT_DIGITS;
+
 export function hex(number: number, digits: number): ByteString {
-  return number.toString(16).padStart(digits, "0");
+  if (number < HEX_SPLIT || !Number.isSafeInteger(number)) return number.toString(16).padStart(digits, "0");
+  // V8 formats two small integers much faster than one large number.
+  const high = Math.floor(number / HEX_SPLIT);
+  return hex(high, digits - HEX_SPLIT_DIGITS) + hex((number - high * HEX_SPLIT) | 0, HEX_SPLIT_DIGITS);
 }

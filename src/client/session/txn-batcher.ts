@@ -253,11 +253,11 @@ export class TxnBatcher {
 
   async #run(batch: readonly PendingWrite[], slot: number): Promise<void> {
     const { session } = this;
-    const wakeValues = new Map(
-      batch.flatMap(({ write }) => write.wakeKeys ?? []).map((key): [ByteString, ByteString[]] => [key, []]),
-    );
-    for (const { write } of batch)
+    const wakeValues = new Map<ByteString, ByteString[]>();
+    for (const { write } of batch) {
+      for (const key of write.wakeKeys ?? []) if (!wakeValues.has(key)) wakeValues.set(key, []);
       if (write.wakeHint) wakeValues.get(write.wakeHint.key)?.push(write.wakeHint.messageName);
+    }
     const writes = batch.map(({ write }): RequestOp => ({ type: "txn", request: write.request }));
     const isGrouped = writes.length > GROUP_SIZE + 1;
     const success = [

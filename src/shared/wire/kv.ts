@@ -138,6 +138,11 @@ export interface TxnRequest {
   readonly compare: readonly Compare[];
   readonly success: readonly RequestOp[];
   readonly failure: readonly RequestOp[];
+  /**
+   * @internal States that the keys that `success` itself puts are absent if the comparisons hold, so that PostgreSQL need
+   * not look them up. It fails the request if one exists. It is not sent to a cluster.
+   */
+  readonly putsNewKeys?: boolean;
 }
 
 export interface CompactionRequest {

@@ -43,6 +43,21 @@ describe("the store on PostgreSQL", { skip: missing(POSTGRES), concurrency: 4, t
     assert.deepEqual(revisionsOf(await take(slow, 64)), written);
   });
 
+  test("submitAll gives each task its own outcome, beside duplicates and a task that is refused", async () => {
+    await using q = await open(url, { maxRequestBytes: 40_000 });
+    const type = q.tasks.type("bulk");
+    const tasks = upTo(100).map((input) => ({ input, id: `${input}` }));
+    const withLarge = [{ input: "x".repeat(50_000) }, ...tasks.slice(0, 50)];
+    await assert.rejects(type.submitAll(withLarge), { code: "REQUEST_TOO_LARGE" });
+    const handles = await type.submitAll(tasks);
+    assert.deepEqual(
+      handles.map(({ duplicate }) => duplicate),
+      upTo(100).map((at) => at < 50),
+    );
+    type.work(async (input) => input, { concurrency: 50 });
+    assert.deepEqual(await Promise.all(handles.map((handle) => handle.result())), upTo(100));
+  });
+
   test("a paused watch delivers its buffer and then fails, if the rest was compacted", async () => {
     await using q = await open(url);
     const [slow, reference] = [watchPrefix(q, "k"), watchPrefix(q, "k")];

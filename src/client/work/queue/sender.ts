@@ -15,11 +15,12 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { delay } from "../../../shared/arguments/times.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode, type OperationContext } from "../../context/operation-context.ts";
+import { hasCode, type OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { identifier, keyPart } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { getOp, isAbsent, putOp, rangeRequest } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
@@ -29,6 +30,7 @@ import { type Chunks, isChunked, putChunks, splitPayload } from "../chunks.ts";
 import { type DebounceOptions, debounceOptions, rejectDebounceInTransaction } from "../debounce.ts";
 import { messageHeaders } from "../option-rules.ts";
 import { withMessageId } from "../result-aliases.ts";
+import { allFinished, areSmall, type BulkMessage, bulkWriteOf } from "./bulk-send.ts";
 import { Capacity } from "./capacity.ts";
 import { type EagerConsumer, eagerConsumersOf } from "./eager-start.ts";
 import { entryOf } from "./entry.ts";
@@ -112,6 +114,8 @@ const DEDUPE_MARGIN_MS = 900_000;
 /** Maximum total size of the payloads and headers in one batch of `sendInOrder`. */
 const BATCH_BYTES = 700_000;
 
+const NO_CHUNKS: Chunks = { count: 0, compare: [], detach: [], discard: async () => undefined };
+
 /** The send state that all of a client's handles of one queue share, regardless of their options. */
 interface Writer {
   readonly orderedIds: OrderedIds;
@@ -125,6 +129,12 @@ interface Writer {
 
 const writers = new SharedState<Writer>();
 const capacities = new SharedState<Capacity>();
+const senders = new WeakMap<Layout, Sender>();
+
+/** Returns the sender of the `Queue` object that has this layout, for the queue's owner. */
+export function senderOf(layout: Layout): Sender {
+  return senders.get(layout) as Sender;
+}
 
 export class Sender {
   readonly #layout: Layout;
@@ -136,6 +146,7 @@ export class Sender {
   readonly #capacity: Capacity;
 
   constructor(layout: Layout, sessions: SessionSource, description: string, options: SenderOptions) {
+    senders.set(layout, this);
     this.#layout = layout;
     this.#sessions = sessions;
     const { store } = sessions;
@@ -190,6 +201,37 @@ export class Sender {
     } finally {
       this.#writer.sending -= 1;
       if (!needsNoCapacity) this.#capacity.finishSend();
+    }
+  }
+
+  /** Like concurrent calls of `send`. Returns for each message whether its comparisons held. */
+  async sendBulk(messages: readonly BulkMessage[], call: CallOptions): Promise<boolean[]> {
+    const { store } = this.#sessions;
+    if (this.#capacity.isLimited || !areSmall(messages)) {
+      const sendOne = async ({ payload, options, extraOps }: BulkMessage): Promise<boolean> => {
+        using own = clusterContext(store, tryOnceIfZeroTimeout(call));
+        return !(await this.send(payload, { ...options, ...call }, own, extraOps)).duplicate;
+      };
+      return await allFinished(messages.map(sendOne));
+    }
+    using ctx = clusterContext(store, tryOnceIfZeroTimeout(call));
+    // This reserves nothing, but takes as long as in `send`, so that the messages do not overtake an earlier call.
+    await this.#capacity.reserve(ctx, false);
+    this.#writer.sending += messages.length;
+    try {
+      const batcher = this.#batcherFor(await this.#sessions.current(ctx.callOptions()));
+      const at = store.clock.wallClock();
+      const writes = messages.map(({ payload, options, extraOps }) => {
+        const chosen = this.#choosePartition(options.affinity ?? null);
+        const partition = options.isHidden === true ? hiddenPartition(chosen) : chosen;
+        const location = { partition, priority: checkedPriority(options), messageId: this.#orderedIds.next() };
+        const message = newMessage(location, payload, 0, options, at);
+        return bulkWriteOf(store, this.#layout, message, extraOps(message.location));
+      });
+      ctx.throwIfDone();
+      return (await allFinished(writes.map((write) => batcher.add(write, ctx)))).map(({ succeeded }) => succeeded);
+    } finally {
+      this.#writer.sending -= messages.length;
     }
   }
 
@@ -285,7 +327,10 @@ export class Sender {
   async #put(send: PendingSend): Promise<Required<Sent>> {
     const { batcher, ctx, payload } = send;
     const messageId = this.#orderedIds.next();
-    const chunks = await putChunks(batcher.session, (n) => this.#layout.chunk(messageId, n), payload, ctx);
+    // A plain message reaches the batcher without another await, so that `sendBulk` cannot overtake it.
+    const chunks = isChunked(payload)
+      ? await putChunks(batcher.session, (n) => this.#layout.chunk(messageId, n), payload, ctx)
+      : NO_CHUNKS;
     try {
       return await this.#enqueue(send, messageId, chunks);
     } catch (error) {
@@ -312,7 +357,7 @@ export class Sender {
     );
     const { dueMs = 0 } = location;
     const extra = extraOps(location);
-    let dedupeOps = await this.#dedupeOps(dedupeKey, messageId, ctx);
+    let dedupeOps = dedupeKey === null ? [] : await this.#dedupeOps(dedupeKey, messageId, ctx);
     let mayHandOff = chunks.count === 0 && extra.hasOneAttempt !== true;
     for (let sequence = messageId; ; sequence = this.#orderedIds.next()) {
       const entry =
@@ -384,12 +429,8 @@ export class Sender {
     return op === null ? null : send(op);
   }
 
-  async #dedupeOps(
-    dedupeKey: ByteString | null,
-    messageId: ByteString,
-    ctx: OperationContext,
-  ): Promise<readonly RequestOp[]> {
-    return dedupeKey === null ? [] : [putOp(dedupeKey, messageId, await this.#dedupeLeases.lease(ctx))];
+  async #dedupeOps(dedupeKey: ByteString, messageId: ByteString, ctx: OperationContext): Promise<readonly RequestOp[]> {
+    return [putOp(dedupeKey, messageId, await this.#dedupeLeases.lease(ctx))];
   }
 
   /**

@@ -5,6 +5,7 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
+import { encodeWith } from "../../kv/codec.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
@@ -13,9 +14,10 @@ import type { Destination } from "../../telemetry/attributes.ts";
 import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import { type DebouncedOptions, rejectDebounceInTransaction, withUsableDebounce } from "../debounce.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
+import { allFinished } from "../queue/bulk-send.ts";
 import type { Claim } from "../queue/claim.ts";
 import type { Queue } from "../queue/queue.ts";
-import type { ExtraOps, MessageLocation, OwnerSendOptions } from "../queue/sender.ts";
+import { type ExtraOps, type MessageLocation, type OwnerSendOptions, senderOf } from "../queue/sender.ts";
 import { submitDebounced } from "./changes/debounced-submit.ts";
 import { namesItself, requireDuplicate, warnAboutCycle } from "./changes/dependency-cycles.ts";
 import { type QueueTimeouts, queueTimeoutsOf } from "./changes/queue-timeouts.ts";
@@ -26,6 +28,7 @@ import { absentTask } from "./state/stage.ts";
 import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./store/options.ts";
 import { parseInput } from "./store/schema.ts";
 import { changeOf } from "./store/stored-task.ts";
+import { JOB } from "./store/task-codec.ts";
 import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
 
 /** Maximum number of submissions that `submitAll` has in flight. */
@@ -44,6 +47,11 @@ export interface TransactionTasks<In, Out> {
 
 /** What a submission commits with: additional operations, or a distributed transaction. */
 type CommitWith = ExtraOps | Staging;
+
+interface CheckedTask {
+  readonly input: unknown;
+  readonly own: SubmitOptions;
+}
 
 export class Submitter<In, Out> {
   readonly #typeContext: TaskTypeContext;
@@ -98,25 +106,44 @@ export class Submitter<In, Out> {
   ): Promise<TaskHandle<Out, In>[]> {
     is.arrayOf(is.objectWith("an object { input, ...options }", "input"))(tasks, "tasks.submitAll", "tasks");
     options = checkOptions("tasks.submitAll", options, is.CALL);
-    const checked: { readonly input: unknown; readonly own: SubmitOptions }[] = [];
+    const checked: CheckedTask[] = [];
     for (const [at, { input, ...own }] of tasks.entries()) {
       const call = `tasks.submitAll: tasks[${at}]`;
       const task = { own: withUsableDebounce(call, checkOptions(call, own, SUBMIT)), input: this.#store(call, input) };
       if (this.#options.schema !== undefined) await this.#validate(call, task.input);
-      const checking = this.checkKeys(task.own, options);
+      // The first check covers the type's name, which is all that a task without these options needs.
+      const hasKeys = at === 0 || (task.own.id ?? task.own.key ?? task.own.debounce) !== undefined;
+      const checking = hasKeys ? this.checkKeys(task.own, options) : undefined;
       if (checking !== undefined) await checking;
       checked.push(task);
     }
     const handles: TaskHandle<Out, In>[] = [];
     while (checked.length > 0) {
-      const batch = checked
-        .splice(0, SUBMIT_BATCH)
-        .map(({ input, own }) => this.#submit(input, { ...own, ...options }, staging ?? { success: [] }));
-      // Wait for the whole batch first, so that no submission is still in flight if the call rejects.
-      await Promise.allSettled(batch);
-      handles.push(...(await Promise.all(batch)));
+      const batch = checked.splice(0, SUBMIT_BATCH);
+      const isBulk =
+        batch.length > 1 && staging === undefined && !needsSendSpan(this.#destination) && batch.every(isOneWrite);
+      const submitting = isBulk
+        ? this.#submitBulk(batch, options)
+        : allFinished(
+            batch.map(({ input, own }) => this.#submit(input, { ...own, ...options }, staging ?? { success: [] })),
+          );
+      handles.push(...(await submitting));
     }
     return handles;
+  }
+
+  async #submitBulk(batch: readonly CheckedTask[], call: CallOptions): Promise<TaskHandle<Out, In>[]> {
+    const typeContext = this.#typeContext;
+    const messages = batch.map(({ input, own }) => {
+      const job = jobOf(own.id ?? this.#orderedIds.next(), input, own);
+      const extraOps = (location: MessageLocation): ExtraOps => {
+        const task = absentTask(typeContext, job.id, own.id !== undefined);
+        return taskWrites(typeContext, job, own, location, { task, extraOps: { success: [] } });
+      };
+      return { id: job.id, payload: encodeWith(JOB, job), options: sendOptions(job, own), extraOps };
+    });
+    const areNew = await senderOf(this.#queue.layout).sendBulk(messages, call);
+    return messages.map(({ id }, at) => new TaskHandle(typeContext, id, areNew[at] !== true));
   }
 
   /** See `checkKeyLengths`. The slot of an admitted task contains both its limit key and its ID. */
@@ -160,15 +187,12 @@ export class Submitter<In, Out> {
         this.#submit(input, options, extraOps, { ...origin, trace: headers }),
       );
     }
-    const { id = this.#orderedIds.next(), queueMs, key, after = [], delayMs = 0 } = options;
+    const { id = this.#orderedIds.next(), queueMs, delayMs = 0 } = options;
     if (namesItself(this.#typeContext, options)) {
       await requireDuplicate(this.#typeContext, id, tryOnceIfZeroTimeout(options));
       return new TaskHandle(this.#typeContext, id, true);
     }
-    // JSON cannot represent Infinity.
-    const attempts = options.attempts && Math.min(options.attempts, Number.MAX_SAFE_INTEGER);
-    const { trace, parent } = origin;
-    const job: Job = { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined, parent };
+    const job = jobOf(id, input, options, origin);
     if (!("success" in extraOps))
       return new TaskHandle(this.#typeContext, id, await this.#stage(job, options, extraOps));
     const { debounce } = options;
@@ -224,6 +248,23 @@ export class Submitter<In, Out> {
     );
     return !duplicate;
   }
+}
+
+/** Whether a submission is one write of new keys, with no deadline of its own. */
+function isOneWrite({ own }: CheckedTask): boolean {
+  return (own.after ?? own.debounce ?? own.queueMs ?? own.signal ?? own.timeoutMs) === undefined;
+}
+
+function jobOf(
+  id: string,
+  input: unknown,
+  options: SubmitOptions,
+  { trace, parent }: Pick<Job, "trace" | "parent"> = {},
+): Job {
+  const { queueMs, key, after = [] } = options;
+  // JSON cannot represent Infinity.
+  const attempts = options.attempts && Math.min(options.attempts, Number.MAX_SAFE_INTEGER);
+  return { id, input, queueMs, key, attempts, trace, joins: after.length > 0 ? true : undefined, parent };
 }
 
 /** Returns the writes that accompany a task's message, and where that message waits if it cannot be enqueued yet. */

@@ -26,7 +26,10 @@ const LEVELS_PER_ROUND = 3;
 const KINDS = Object.keys(STEP).length;
 /** Fewer inserts join the puts of their level, because another statement would cost more than they save. */
 const MIN_SEPARATE_INSERTS = 32;
-const NO_COMPARISONS: readonly Compare[] = [];
+
+/** What is known about the keys if a branch runs. */
+type Known = Pick<TxnRequest, "compare" | "putsNewKeys">;
+const NOTHING_KNOWN: Known = { compare: [] };
 
 /**
  * Transactions and operations are numbered from 1 and 0, depth first and with the failure branch before the success
@@ -128,12 +131,13 @@ class Planner {
     return { request, parameters, txnCount: this.#parents.length, operations, putBranches: this.#putBranches };
   }
 
-  #addTxn({ compare, success, failure }: TxnRequest, parent: number): void {
+  #addTxn(request: TxnRequest, parent: number): void {
+    const { compare, success, failure } = request;
     const number = this.#parents.push(parent);
     for (const comparison of compare) this.#addCompare(comparison, number);
     // Only one branch runs, so their order is free. A failure branch usually reads what the other would write.
-    for (const op of failure) this.#addOp(op, 2 * number + 1, NO_COMPARISONS);
-    for (const op of success) this.#addOp(op, 2 * number, compare);
+    for (const op of failure) this.#addOp(op, 2 * number + 1, NOTHING_KNOWN);
+    for (const op of success) this.#addOp(op, 2 * number, request);
   }
 
   #addCompare(compare: Compare, txn: number): void {
@@ -144,23 +148,18 @@ class Planner {
       .withArguments(flags, comparedNumber(compare), target === CompareTarget.value ? compare.value : "");
   }
 
-  /** @param held the comparisons that hold if this branch runs */
-  #addOp(op: RequestOp, branch: number, held: readonly Compare[]): void {
+  #addOp(op: RequestOp, branch: number, known: Known): void {
     assert(op.type !== "empty", "an empty operation passed validation");
     if (op.type === "txn") this.#addTxn(op.request, branch);
-    else if (op.type === "put") this.#addPut(op.request, branch, held);
+    else if (op.type === "put") this.#addPut(op.request, branch, known);
     else if (op.type === "deleteRange") this.#addDelete(op.request, branch);
     else this.#addRead(op.request, branch);
   }
 
-  #addPut(
-    { key, value, lease, prevKv, ignoreValue, ignoreLease }: PutRequest,
-    branch: number,
-    held: readonly Compare[],
-  ): void {
+  #addPut({ key, value, lease, prevKv, ignoreValue, ignoreLease }: PutRequest, branch: number, known: Known): void {
     const options =
       (prevKv ? FLAG.prevKv : 0) | (ignoreValue ? FLAG.keepValue : 0) | (ignoreLease ? FLAG.keepLease : 0);
-    const isNew = provesAbsent(held, key) && (this.#keys.get(key)?.written ?? -1) < 0;
+    const isNew = provesAbsent(known, key) && (this.#keys.get(key)?.written ?? -1) < 0;
     const kind = isNew && options === 0 ? STEP.insert : STEP.put;
     const operation = this.#operationCount++;
     this.#group(this.#levelOf("put", key, ""), kind)
@@ -232,8 +231,9 @@ function comparedNumber({ target, version, createRevision, modRevision, lease }:
   return target === CompareTarget.version ? version : 0;
 }
 
-function provesAbsent(held: readonly Compare[], key: ByteString): boolean {
-  for (const compare of held) {
+function provesAbsent(known: Known, key: ByteString): boolean {
+  if (known.putsNewKeys === true) return true;
+  for (const compare of known.compare) {
     const { target, result, createRevision, rangeEnd, leasedOnly } = compare;
     if (createRevision !== 0 || target !== CompareTarget.create || result !== CompareResult.equal) continue;
     if (rangeEnd === "" ? compare.key === key : leasedOnly !== true && compare.key <= key && key < endOf(compare)) {
