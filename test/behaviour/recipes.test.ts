@@ -208,6 +208,24 @@ describe("recipes on a cluster", { skip }, () => {
     assert.equal(await client(1).counter("parts").get(), 7n);
   });
 
+  test("a per-writer addition recovers its lost result after a set and a compaction", async (t) => {
+    const { store } = client(0);
+    const counter = client(0).counter("recovered", { layout: "per-writer" });
+    const other = client(1).counter("recovered");
+    await counter.add(10);
+    await other.add(10);
+    const send = store.txn.bind(store);
+    const loseResponse: typeof send = async (...call) => {
+      await send(...call);
+      for (let i = 0; i < 3; i++) await other.add(100);
+      await other.set(0);
+      await store.compact((await client(1).kv.put("compacted", "")).revision);
+      throw new QuorateError("OUTCOME_UNKNOWN", 2, "the response was lost");
+    };
+    t.mock.method(store, "txn", loseResponse, { times: 1 });
+    assert.deepEqual([await counter.add(), await counter.add()], [21n, 1n]);
+  });
+
   test("leadership passes to the next candidate on resignation, and another client sees the current leader", async () => {
     const first = await client(0).election("office").campaign("zero", { timeoutMs: 10_000 });
     const next = client(1).election("office").campaign("one", { timeoutMs: 30_000 });
