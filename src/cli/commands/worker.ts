@@ -141,10 +141,10 @@ function startAll(
   handlers: ReadonlyMap<string, TaskWork>,
   concurrency: number | undefined,
 ): ReadonlyMap<string, TaskWorker> {
-  const definitions = [...handlers].map(([type, { handler, concurrency: moduleConcurrency, capacity, ...options }]) => {
-    const workerOptions = (
-      concurrency === undefined ? { concurrency: moduleConcurrency, capacity } : { concurrency }
-    ) as TaskWorkerOptions;
+  const definitions = [...handlers].map(([type, work]) => {
+    const { handler, concurrency: moduleConcurrency, capacity, eagerStart, sharedStarts, ...options } = work;
+    const size = concurrency === undefined ? { concurrency: moduleConcurrency, capacity } : { concurrency };
+    const workerOptions = { ...size, eagerStart, sharedStarts } as TaskWorkerOptions;
     return { type, workerOptions, definition: q.tasks.define(type, handler, options) };
   });
   // Workers start only after every type is defined, so that an invalid definition fails before any task is claimed.
