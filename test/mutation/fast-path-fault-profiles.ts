@@ -1,5 +1,5 @@
 /** Fault profiles in which one optimization is always active, with the faults that expose bugs in it. */
-import { withHandoffs, withWork } from "../../src/simulator/cluster/plan/draw-work.ts";
+import { withEagerStarts, withHandoffs, withWork } from "../../src/simulator/cluster/plan/draw-work.ts";
 import { type FaultProfile, QUIET } from "./fault-profile.ts";
 
 export type FastPathProfileName =
@@ -8,6 +8,7 @@ export type FastPathProfileName =
   | "trimmed logs"
   | "paced watches"
   | "delayed commits"
+  | "eager starts"
   | "handoffs";
 
 const KIB = 1024;
@@ -113,6 +114,23 @@ export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile
       const work = { ...recipes.work, visibilityMs: 150, failing: 0.3, attempts: 5 };
       const faults = recipes.faults.filter((_, at) => at % 4 === 0);
       return { ...rest, recipes: withHandoffs({ ...recipes, recipes: ["queue"], work, faults }) };
+    },
+  },
+
+  /** Idle workers start their own clients' tasks, and connections are reset so often that responses are lost. */
+  "eager starts": {
+    faults: [],
+    members: [1, 1],
+    forMs: [3_000, 5_000],
+    shape: (plan) => {
+      const { recipes, ...rest } = withWork(plan);
+      if (recipes === null) return { ...rest, recipes };
+      const faults = Array.from(
+        { length: Math.floor(plan.durationMs / 50) },
+        (_, n) =>
+          ({ kind: "resetWays", at: 50 * n, forMs: 0, target: n % recipes.programs, members: 1, amount: 0 }) as const,
+      );
+      return { ...rest, recipes: withEagerStarts({ ...recipes, recipes: ["tasks"], thinkMs: 100, faults }) };
     },
   },
 };

@@ -1,6 +1,7 @@
 /** Tests durable steps on simulated clusters, with fixed seeds. */
 import { test } from "node:test";
 import { SCENARIOS } from "../../src/simulator/cluster/plan/steps-plan.ts";
+import { EAGER_START_COUNTER } from "../../src/simulator/cluster/work/handoffs.ts";
 import { assertReached, simulate } from "./simulate.ts";
 
 test("durable steps violate no guarantee in a fixed batch of seeds", () => {
@@ -16,6 +17,7 @@ test("durable steps violate no guarantee in a fixed batch of seeds", () => {
     "steps: workflow purged",
     "tasks: debounced input replaced",
     "tasks: transaction committed",
+    EAGER_START_COUNTER,
     ...SCENARIOS.map((name) => `steps: scenario ${name}`),
   ]);
 });

@@ -259,6 +259,21 @@ export const fastPaths: readonly Mutant[] = [
     patches: [{ file: handoff, text: "      comparison(kv.key, { modRevision: kv.modRevision }),\n", replacement: "" }],
   },
   {
+    name: "eager-claim-not-recovered",
+    module: "work",
+    description: "A worker ignores an eager start whose response was lost: the task stays claimed, and never runs.",
+    source: "docs/internals/work.md, eager start",
+    engine: "any",
+    profile: "eager starts",
+    patches: [
+      {
+        file: "src/client/work/queue/eager-start.ts",
+        text: "return await this.#readClaim(message);",
+        replacement: "return null;",
+      },
+    ],
+  },
+  {
     name: "handoff-overwrites-inbox",
     module: "work",
     description:

@@ -27,6 +27,7 @@ export function withSteps(plan: Plan): Plan {
     scenarios: SCENARIOS.slice(first, first + 2),
     atOnce: pick(random, [2, 3, 5]),
     capacity: pick(random, [1, 2, 4]),
+    eagerStart: plan.seed % 2 === 0,
     attempts: pick(random, [1, 2, 4]),
     failing: pick(random, [0.05, 0.2, 0.4]),
     cancelling: pick(random, [0, 0.2, 0.6]),

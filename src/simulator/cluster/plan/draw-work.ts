@@ -19,7 +19,21 @@ export function withWork(plan: Plan): Plan {
   const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: workNames, maxClients: 3 });
   const recipes = { ...programs, ...pace, work: drawWork(random) };
   const handoffs = new SeededRandom(plan.seed ^ 0x68616e64).bernoulli(0.3);
-  return withClientProcesses(plan, handoffs ? withHandoffs(recipes) : recipes);
+  if (handoffs) return withClientProcesses(plan, withHandoffs(recipes));
+  return withClientProcesses(plan, plan.seed % 4 === 2 ? withEagerStarts(recipes) : recipes);
+}
+
+/** Adjusts a plan so that eager starts occur. They need a worker that has nothing else to claim. */
+export function withEagerStarts(plan: RecipePlan): RecipePlan {
+  const { recipes, thinkMs, holdMs, work } = plan;
+  if (work === null) return plan;
+  return {
+    ...plan,
+    recipes: recipes.includes("tasks") ? recipes : ["tasks", ...recipes.slice(1)],
+    thinkMs: Math.min(thinkMs, 300),
+    holdMs: Math.min(holdMs, 20),
+    work: { ...work, eagerStart: true, sharedIds: Math.min(work.sharedIds, 0.3), featureShare: 0.1 },
+  };
 }
 
 /**
@@ -56,6 +70,7 @@ function drawWork(random: SeededRandom): WorkPlan {
     visibilityMs: pick(random, [null, null, 150, 600]),
     prefetch: pick(random, [1, 3, 16]),
     capacity: pick(random, [1, 2, 4]),
+    eagerStart: false,
     failing: pick(random, [0, 0.1, 0.3]),
     retryMs: pick(random, [0, 30, 400]),
     sharedIds: pick(random, [0, 0.3, 0.8]),

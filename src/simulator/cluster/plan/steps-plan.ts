@@ -22,6 +22,7 @@ export interface StepsPlan {
   readonly atOnce: number;
   /** The number of tasks of each type that a worker runs concurrently. */
   readonly capacity: number;
+  readonly eagerStart: boolean;
   readonly attempts: number;
   /** The fraction of steps that throw. */
   readonly failing: number;

@@ -16,6 +16,7 @@ export interface WorkPlan {
   readonly prefetch: number;
   /** The number of tasks that a worker runs concurrently. */
   readonly capacity: number;
+  readonly eagerStart: boolean;
   /** The fraction of attempts that fail. */
   readonly failing: number;
   /** The maximum retry delay of a message, and the base retry delay of a task. */

@@ -148,7 +148,8 @@ export function workOnWorkflows(name: TypeName): BackgroundJob {
 export async function runWorkers<In, Out>(ctx: ClientContext, type: TaskDefinition<In, Out>): Promise<void> {
   const { random, shared, incarnation } = ctx;
   for (;;) {
-    const worker = type.start({ concurrency: stepsPlanOf(ctx).capacity });
+    const { capacity, eagerStart } = stepsPlanOf(ctx);
+    const worker = type.start({ concurrency: capacity, eagerStart });
     // Tasks fail on purpose here. The listener keeps them out of the output.
     worker.on("failed", () => undefined);
     worker.ended.catch((error: unknown) => shared.reportUnexpected(incarnation, `the worker of ${type.name}`, error));

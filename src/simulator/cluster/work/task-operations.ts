@@ -151,7 +151,8 @@ export function startWorker<In, Out, State>(
   ctx: ClientContext,
   definition: TaskDefinition<In, Out, State>,
 ): TaskWorker {
-  const worker = definition.start({ concurrency: workPlanOf(ctx).capacity });
+  const { capacity, eagerStart } = workPlanOf(ctx);
+  const worker = definition.start({ concurrency: capacity, eagerStart });
   // Tasks fail on purpose here, and the checkers read their records. The listener keeps them out of the output.
   worker.on("failed", () => undefined);
   worker.ended.catch((error: unknown) =>
