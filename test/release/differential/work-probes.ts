@@ -137,7 +137,7 @@ export const WORK: readonly Probe[] = [
   [falsy, (c, codec) => task(c, () => 1, { define: { codec } })],
   [result, (c, value) => task(c, () => value, { define: { codec: c.api.json() } })],
   [falsy, (c, perKey) => task(c, () => 1, { define: { perKey } })],
-  [text, (c, eagerStart) => task(c, () => 1, { work: { eagerStart } })],
+  [flag, (c, eagerStart) => task(c, () => 1, { work: { eagerStart } })],
   [few, (c, capacity) => task(c, () => 1, { work: { capacity } })],
   [
     short,
