@@ -91,8 +91,10 @@ test("the documented sizes are current", (t) => {
 test("import and require() return the same module, whose export, class and function names match the sources", async () => {
   const require = createRequire(app.path("package.json"));
   const names = (module) => Object.entries(module).map(([key, value]) => [key, value?.name]);
+  app.write("import.mjs", "export default (specifier) => import(specifier);");
+  const { default: importInApp } = await import(pathToFileURL(app.path("import.mjs")));
   for (const [index, entry] of libraryEntries.entries()) {
-    const built = await import(pathToFileURL(app.path(`node_modules/quorate/dist/${entry}.js`)));
+    const built = await importInApp(SPECIFIERS[index]);
     assert.deepEqual(names(built), names(await import(`../src/${entry}.ts`)));
     assert.equal(require(SPECIFIERS[index]), built);
   }
@@ -105,6 +107,20 @@ test("requiring the library loads none of the built-in Node modules that are slo
   const isLoaded = (name) => loaded.includes(`NativeModule ${name}`);
   assert.ok(isLoaded("fs"));
   assert.deepEqual([...ON_FIRST_CALL, "perf_hooks", "stream", "v8", "worker_threads"].filter(isLoaded), []);
+});
+
+test("a feature's code loads on its first use, and not for start(), keys, locks or close()", () => {
+  const program = `import { createRequire } from "node:module";
+    import { start } from "quorate";
+    const { cache } = createRequire(import.meta.url);
+    for (const use of [(q) => q.lock("a").run(() => q.kv.put("a", "1")), (q) => q.tasks.type("a").submit(1)]) {
+      const q = await start({ dataDir: "lazy-data" });
+      await use(q);
+      await q.close();
+      console.log(JSON.stringify(Object.keys(cache).flatMap((path) => /feature-(\\w+)-\\w+.cjs$/.exec(path)?.[1] ?? [])));
+    }`;
+  app.write("lazy.mjs", program);
+  assert.equal(app.run(node, ["lazy.mjs"]), '[]\n["work"]');
 });
 
 test("only quorate/postgres loads the store on PostgreSQL", () => {
@@ -180,13 +196,15 @@ test("Node 20: the CLI and every entry point report the required Node version", 
   }
 });
 
-for (const [format, file, minify] of [
+for (const [format, file, minify, conditions = ["module"]] of [
   ["esm", "main.mjs", false],
   ["cjs", "main.cjs", true],
+  // Without the condition "module", a bundler gets the chunks that load features on first use.
+  ["esm", "main.mjs", true, []],
 ]) {
-  test(`an esbuild bundle in ${format} format runs without node_modules, and does not load the application's own worker.js`, async () => {
-    const cwd = join(temporary, format);
-    const options = { bundle: true, platform: "node", format, minify, outfile: join(cwd, file) };
+  test(`an esbuild bundle in ${format} format with the conditions [${conditions}] runs without node_modules, and does not load the application's own worker.js`, async () => {
+    const cwd = mkdtempSync(join(temporary, format));
+    const options = { bundle: true, platform: "node", format, minify, conditions, outfile: join(cwd, file) };
     const { warnings } = await requireTool("esbuild").build({ entryPoints: [app.path("main.mjs")], ...options });
     assert.deepEqual(warnings, []);
     writeFileSync(join(cwd, "worker.js"), 'throw new Error("the worker.js of the application ran");');
