@@ -9,6 +9,7 @@ export type FastPathProfileName =
   | "paced watches"
   | "delayed commits"
   | "eager starts"
+  | "batches"
   | "handoffs";
 
 const KIB = 1024;
@@ -114,6 +115,19 @@ export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile
       const work = { ...recipes.work, visibilityMs: 150, failing: 0.3, attempts: 5 };
       const faults = recipes.faults.filter((_, at) => at % 4 === 0);
       return { ...rest, recipes: withHandoffs({ ...recipes, recipes: ["queue"], work, faults }) };
+    },
+  },
+
+  /** Batch handlers with a backlog, beside single handlers. */
+  batches: {
+    faults: [],
+    members: [1, 1],
+    forMs: [3_000, 5_000],
+    shape: (plan) => {
+      const { recipes, ...rest } = withWork(plan);
+      if (recipes === null || recipes.work === null) return { ...rest, recipes };
+      const work = { ...recipes.work, batches: true };
+      return { ...rest, recipes: { ...recipes, recipes: ["tasks", "queue"], thinkMs: 100, work } };
     },
   },
 

@@ -105,15 +105,19 @@ for (const [name, kind] of Object.entries(KINDS)) {
       assert.deepEqual(calls.slice(1).flat().sort(), ["a:1", "b:1"]);
     });
 
-    test("errors that cannot be matched to items fail the batch without repeating it", async () => {
-      const { world, calls, work, failures } = await setUp(["a", "b"]);
-      work(() => [new Error("which?")], { maxWaitMs: 500 });
-      await world.advance(3_000);
-      assert.equal(calls.length, 1);
-      assert.deepEqual(
-        (await failures()).map((reason) => /1 entries for 2 items/.test(reason)),
-        [true, true],
-      );
+    test("entries that cannot be matched to items fail the batch without repeating it", async () => {
+      for (const [handle, problem] of [
+        [() => [new Error("which?")], /1 entries for 2 items/],
+        [(_, items) => items.slice(1), /1 entries for 2 items/],
+        [(_, items) => items.reverse().map(() => 1), /reordered/],
+        [() => new Map(), /not an array/],
+        [() => ({ batchItemFailures: [] }), /not an array/],
+      ]) {
+        const { world, calls, work, failures } = await setUp(["a", "b"]);
+        work(handle, { maxWaitMs: 500 });
+        await world.advance(3_000);
+        assert.deepEqual([calls.length, ...(await failures()).map((reason) => problem.test(reason))], [1, true, true]);
+      }
     });
 
     test("a drain releases a batch that is filling, and a close one that is running or being split", async () => {

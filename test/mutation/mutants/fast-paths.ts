@@ -274,6 +274,51 @@ export const fastPaths: readonly Mutant[] = [
     ],
   },
   {
+    name: "batch-error-charged-to-all",
+    module: "work",
+    description: "Every task of a batch whose handler throws uses an attempt.",
+    source: "docs/guide/batches.md",
+    engine: "any",
+    profile: "batches",
+    patches: [
+      {
+        file: "src/client/work/tasks/worker/task-batch.ts",
+        text: 'task.batchState = "thrown";',
+        replacement: 'task.batchState = "shared";',
+      },
+    ],
+  },
+  {
+    name: "batch-results-misaligned",
+    module: "work",
+    description: "The tasks of a batch get the results of one another.",
+    source: "docs/guide/batches.md",
+    engine: "any",
+    profile: "batches",
+    patches: [
+      {
+        file: "src/client/work/tasks/worker/task-batch.ts",
+        text: "members[at] as Member",
+        replacement: "members.at(at - 1) as Member",
+      },
+    ],
+  },
+  {
+    name: "batch-acknowledged-after-error",
+    module: "work",
+    description: "The messages of a batch whose handler throws are acknowledged.",
+    source: "docs/guide/batches.md",
+    engine: "any",
+    profile: "batches",
+    patches: [
+      {
+        file: "src/client/work/queue/processor.ts",
+        text: "again.push(message);",
+        replacement: "settlements.add(message.ack());",
+      },
+    ],
+  },
+  {
     name: "handoff-overwrites-inbox",
     module: "work",
     description:

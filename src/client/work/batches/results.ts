@@ -23,32 +23,40 @@ export interface ItemOutcome {
   readonly value: unknown;
 }
 
-interface Call {
-  readonly count: number;
-  /** False for messages, whose results are ignored. */
-  readonly storesResults: boolean;
-}
-
-/** Calls a batch handler, and returns `count` outcomes. Never rejects. */
-export async function outcomesOf(
-  handle: () => unknown,
-  { count, storesResults }: Call,
+/** Calls a batch handler, and returns an outcome for each item. Never rejects. */
+export async function outcomesOf<Item>(
+  items: readonly Item[],
+  handle: (items: readonly Item[]) => unknown,
 ): Promise<readonly ItemOutcome[]> {
+  const count = items.length;
   const forAll = (type: ItemOutcome["type"], value?: unknown): ItemOutcome[] =>
     Array.from({ length: count }, () => ({ type, value }));
+  // Another attempt would repeat work that is probably done.
+  const unmatched = (problem: string): ItemOutcome[] =>
+    forAll(
+      "error",
+      new NonRetryableError(
+        `the batch handler ${problem}: return an array with one entry for each item, in the original order, or nothing`,
+      ),
+    );
   try {
-    const returned = await handle();
+    const given = [...items];
+    const returned = await handle(given);
     if (isError(returned)) throw returned;
-    if (!Array.isArray(returned)) return forAll("result");
+    if (!Array.isArray(returned))
+      return mayListFailures(returned) ? unmatched("returned a collection that is not an array") : forAll("result");
     const outcomes = (await Promise.allSettled(returned)).map(outcomeOf);
-    if (outcomes.length === count) return outcomes;
-    if (!storesResults && outcomes.every(({ type }) => type === "result")) return forAll("result");
-    // Another attempt would repeat work that is probably done.
-    const problem = `the batch handler returned ${outcomes.length} entries for ${count} items`;
-    return forAll("error", new NonRetryableError(`${problem}: return one for each item, in order, or nothing`));
+    if (outcomes.length !== count) return unmatched(`returned ${outcomes.length} entries for ${count} items`);
+    const isReordered = given.length === count && given.some((item, at) => item !== items[at]);
+    return isReordered ? unmatched("reordered its items instead of a copy") : outcomes;
   } catch (error) {
     return forAll(count === 1 || snoozeDelayOf(error) !== undefined ? "error" : "unattributed", error);
   }
+}
+
+/** `batchItemFailures` is how AWS Lambda's handlers report them. */
+function mayListFailures(value: unknown): boolean {
+  return value instanceof Map || value instanceof Set || "batchItemFailures" in Object(value);
 }
 
 function outcomeOf(settled: PromiseSettledResult<unknown>): ItemOutcome {

@@ -7,6 +7,7 @@ import { isRefusal } from "../../session/errors.ts";
 import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
 import type { Starts } from "../starts.ts";
 import { type ClaimedCount, claimCountOp, firstCountOp, readPriorCount } from "./attempt-count.ts";
+import { allFinished } from "./bulk-send.ts";
 import { Claim } from "./claim.ts";
 import type { StoredMessage } from "./delivery-parts.ts";
 import { decodeLenient } from "./envelope.ts";
@@ -136,7 +137,8 @@ export class Claimer {
     } catch (error) {
       if (run.length === 1 || !isRefusal(error)) throw error;
       // The write may have exceeded a low --max-txn-ops on the server, so claim the messages one by one.
-      return await allFinished(run.map((candidate) => this.#claimRun([candidate], round)));
+      await allFinished(run.map((candidate) => this.#claimRun([candidate], round)));
+      return;
     }
     const { responses, revision } = result;
     if (!result.succeeded) {
@@ -211,9 +213,4 @@ function stillUnclaimed(run: Run, responses: WriteResult["responses"]): readonly
   const free = new Set(rangeAt(responses, 0).kvs.map(({ key }) => messageIdOf(key)));
   for (const { key } of rangeAt(responses, 1).kvs) free.delete(messageIdOf(key));
   return run.filter(({ kv }) => free.has(messageIdOf(kv.key)));
-}
-
-/** Like `Promise.all`, but waits for all promises to settle before it rejects. */
-async function allFinished(promises: readonly Promise<void>[]): Promise<void> {
-  for (const result of await Promise.allSettled(promises)) if (result.status === "rejected") throw result.reason;
 }

@@ -140,6 +140,11 @@ export class Consumer<T> implements AsyncDisposable {
     return this.#buffer;
   }
 
+  /** @internal See `PrefetchWindow.claimsInBulk`. */
+  claimInBulk(): void {
+    this.#window.claimsInBulk = true;
+  }
+
   /** @internal Lets this client's sends claim messages for the consumer (`eager-start.ts`). Call it before receiving. */
   allowEagerStarts(): void {
     this.#fetcher.isEager = true;

@@ -29,6 +29,8 @@ export interface PrefetchWindowOptions {
 }
 
 export class PrefetchWindow {
+  /** Claims only once the buffer runs low, so that small claims do not compete with start writes. */
+  claimsInBulk = false;
   readonly #options: PrefetchWindowOptions;
   #capacity: number;
   #inFlight = 0;
@@ -69,7 +71,8 @@ export class PrefetchWindow {
 
   /** Returns how many messages to claim now, which is 0 while the application is stalled. */
   claimable(): number {
-    return this.isStalled ? 0 : Math.max(0, this.#capacity - this.#inFlight);
+    const free = Math.max(0, this.#capacity - this.#inFlight);
+    return this.isStalled || (this.claimsInBulk && this.#options.buffer.size > free) ? 0 : free;
   }
 
   /** Takes slots for claims that were already made, even beyond the capacity. See `releaseSurplus`. */

@@ -57,7 +57,7 @@ export const BATCH_PROCESSING: Spec<Omit<BatchProcessorOptions, keyof ConsumerOp
 
 /** The handler of `processBatch`. */
 interface Batching<Message> {
-  readonly handle: (messages: Message[]) => unknown;
+  readonly handle: (messages: readonly Message[]) => unknown;
   readonly settings: BatchSettings;
   readonly destination: Destination;
 }
@@ -219,11 +219,9 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       const batch = taken.filter(({ held }) => held);
       if (batch.length === 0) return [];
       const scope = { pool: this.#pool, isActive: true };
-      const call = (): unknown => runInCallerScope(scope, () => handle([...batch]));
-      const outcomes = await outcomesOf(() => traceBatch(destination, batch, call), {
-        count: batch.length,
-        storesResults: false,
-      });
+      const outcomes = await outcomesOf(batch, (given) =>
+        traceBatch(destination, batch, () => runInCallerScope(scope, () => handle(given))),
+      );
       scope.isActive = false;
       const again: typeof batch = [];
       for (const [at, { type, value }] of outcomes.entries()) {

@@ -46,6 +46,7 @@ import type { RelaySource } from "../relay/source.ts";
 import { type StubResult, withAlias } from "../result-aliases.ts";
 import { trackWorker } from "../running-workers.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../workers.ts";
+import type { BulkMessage } from "./bulk-send.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
 import { CONSUMER, type ConsumerParts } from "./consumer-options.ts";
 import { DeadLetters } from "./dead-letters.ts";
@@ -312,6 +313,11 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return this.consumerFor(undefined, options);
   }
 
+  /** @internal See `Sender.sendBulk`. */
+  sendBulk(messages: readonly BulkMessage[], call: CallOptions): Promise<boolean[]> {
+    return this.#sender.sendBulk(messages, call);
+  }
+
   /** @internal Creates a consumer that supplies handlers with `concurrency` messages at a time. */
   consumerFor(concurrency: number | undefined, options?: ConsumerOptions, isForBatches = false): Consumer<Out> {
     const { layout } = this;
@@ -365,7 +371,10 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * array with an entry for each message, and an `Error` for those. If `handle` throws, it is called again with each half
    * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
    */
-  processBatch(handle: (messages: Delivery<Out>[]) => unknown, options: BatchProcessorOptions = {}): Processor<Out> {
+  processBatch(
+    handle: (messages: readonly Delivery<Out>[]) => unknown,
+    options: BatchProcessorOptions = {},
+  ): Processor<Out> {
     is.callback(handle, "queue.processBatch", "handle");
     const { prefetch: _, ...fetching } = CONSUMER;
     options = checkOptions("queue.processBatch", options, { ...fetching, ...BATCH_PROCESSING });

@@ -129,12 +129,6 @@ interface Writer {
 
 const writers = new SharedState<Writer>();
 const capacities = new SharedState<Capacity>();
-const senders = new WeakMap<Layout, Sender>();
-
-/** Returns the sender of the `Queue` object that has this layout, for the queue's owner. */
-export function senderOf(layout: Layout): Sender {
-  return senders.get(layout) as Sender;
-}
 
 export class Sender {
   readonly #layout: Layout;
@@ -146,7 +140,6 @@ export class Sender {
   readonly #capacity: Capacity;
 
   constructor(layout: Layout, sessions: SessionSource, description: string, options: SenderOptions) {
-    senders.set(layout, this);
     this.#layout = layout;
     this.#sessions = sessions;
     const { store } = sessions;

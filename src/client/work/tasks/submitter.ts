@@ -17,7 +17,7 @@ import { checkKeyLengths } from "../key-lengths.ts";
 import { allFinished } from "../queue/bulk-send.ts";
 import type { Claim } from "../queue/claim.ts";
 import type { Queue } from "../queue/queue.ts";
-import { type ExtraOps, type MessageLocation, type OwnerSendOptions, senderOf } from "../queue/sender.ts";
+import { type ExtraOps, type MessageLocation, type OwnerSendOptions } from "../queue/sender.ts";
 import { submitDebounced } from "./changes/debounced-submit.ts";
 import { namesItself, requireDuplicate, warnAboutCycle } from "./changes/dependency-cycles.ts";
 import { type QueueTimeouts, queueTimeoutsOf } from "./changes/queue-timeouts.ts";
@@ -142,7 +142,7 @@ export class Submitter<In, Out> {
       };
       return { id: job.id, payload: encodeWith(JOB, job), options: sendOptions(job, own), extraOps };
     });
-    const areNew = await senderOf(this.#queue.layout).sendBulk(messages, call);
+    const areNew = await this.#queue.sendBulk(messages, call);
     return messages.map(({ id }, at) => new TaskHandle(typeContext, id, areNew[at] !== true));
   }
 

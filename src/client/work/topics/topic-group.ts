@@ -145,7 +145,7 @@ export class TopicGroup<T> {
    * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
    */
   processBatch(
-    handle: (messages: TopicMessage<T>[]) => unknown,
+    handle: (messages: readonly TopicMessage<T>[]) => unknown,
     options: TopicBatchOptions = {},
   ): Processor<T, TopicMessage<T>> {
     is.callback(handle, "group.processBatch", "handle");

@@ -17,7 +17,7 @@ export function withWork(plan: Plan): Plan {
   // transactions.
   const pace = { thinkMs: pick(random, [100, 300, 1_000]), holdMs: pick(random, [2, 20, 100, 300]) };
   const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: workNames, maxClients: 3 });
-  const recipes = { ...programs, ...pace, work: drawWork(random) };
+  const recipes = { ...programs, ...pace, work: { ...drawWork(random), batches: plan.seed % 8 === 3 } };
   const handoffs = new SeededRandom(plan.seed ^ 0x68616e64).bernoulli(0.3);
   if (handoffs) return withClientProcesses(plan, withHandoffs(recipes));
   return withClientProcesses(plan, plan.seed % 4 === 2 ? withEagerStarts(recipes) : recipes);
@@ -62,7 +62,7 @@ export function withHandoffs(plan: RecipePlan): RecipePlan {
   };
 }
 
-function drawWork(random: SeededRandom): WorkPlan {
+function drawWork(random: SeededRandom): Omit<WorkPlan, "batches"> {
   return {
     lanes: pick(random, [1, 2, 4]),
     keys: 1 + random.below(3),

@@ -17,6 +17,8 @@ export interface WorkPlan {
   /** The number of tasks that a worker runs concurrently. */
   readonly capacity: number;
   readonly eagerStart: boolean;
+  /** Whether most workers and consumers have batch handlers. */
+  readonly batches: boolean;
   /** The fraction of attempts that fail. */
   readonly failing: number;
   /** The maximum retry delay of a message, and the base retry delay of a task. */

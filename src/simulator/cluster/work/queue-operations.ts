@@ -10,6 +10,7 @@ import type { RequestOp } from "../../../shared/wire/kv.ts";
 import type { WorkPlan } from "../plan/work-plan.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
+import { processBatches, usesBatches } from "./batch-operations.ts";
 import { type DeliveryRecord, DONE_PREFIX, GUARDED_PREFIX, REJECTED_PREFIX } from "./history.ts";
 import type { Message } from "./recorder.ts";
 
@@ -102,6 +103,12 @@ export function consume(name: string): BackgroundJob {
     const { clock } = ctx.incarnation;
     const held = visibilityMs === null ? {} : { visibilityMs };
     for (;;) {
+      if (usesBatches(ctx)) {
+        await processBatches(ctx, queueOf(ctx, name), { pollMs: POLL_MS, ...held }, (each) =>
+          processMessage(ctx, name, each),
+        );
+        continue;
+      }
       const consumer = queueOf(ctx, name).consumer({ prefetch, pollMs: POLL_MS, ...held });
       // The listener keeps the expected dead letters out of the output.
       consumer.failures.on("failed", () => undefined);

@@ -1,4 +1,5 @@
 /** Workload operations that submit, await, reschedule, cancel and execute tasks. */
+
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { snooze } from "../../../client/context/snooze.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
@@ -9,6 +10,7 @@ import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
 import type { TaskWorker } from "../../../client/work/tasks/worker/task-worker.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
+import { startBatchWorker, usesBatches } from "./batch-operations.ts";
 import { useFeature } from "./feature-operations.ts";
 import { EFFECT_PREFIX, GUARDED_PREFIX, KEY_CONCURRENCY, type Submission, type TaskRun } from "./history.ts";
 import { workPlanOf } from "./queue-operations.ts";
@@ -137,7 +139,9 @@ export const workOnTasks: BackgroundJob = async (ctx) => {
     taskOptions(ctx),
   );
   for (;;) {
-    const worker = startWorker(ctx, definition);
+    const worker = usesBatches(ctx)
+      ? startBatchWorker<Input, Result, TaskState>(ctx, definition, (task) => attempt(ctx, task.input, task))
+      : startWorker(ctx, definition);
     await ctx.sleep(MAX_WORKER_LIFETIME_MS);
     const limit = random.bernoulli(0.5) ? { timeoutMs: random.between(1, MAX_DRAIN_TIMEOUT_MS) } : {};
     await worker.drain(limit).catch((error: unknown) => {

@@ -20,7 +20,7 @@ export interface BatchContext {
 
 /** Runs several tasks at once. If it returns nothing, all are done with the result `null`. */
 export type BatchHandler<In, Out, State = unknown> = (
-  tasks: BatchTask<In, State>[],
+  tasks: readonly BatchTask<In, State>[],
   batch: BatchContext,
 ) => Promise<BatchResults<Out> | void> | BatchResults<Out> | void;
 

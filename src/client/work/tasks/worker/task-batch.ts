@@ -90,16 +90,16 @@ export class TaskBatch {
     if (members.length > 1) for (const { task } of members) task.batchState = "shared";
     const items = members.map(({ input, attempt }) => new BatchItem(input, attempt));
     const scope = { pool, isActive: true };
-    const call = (): unknown => runInCallerScope(scope, () => handler(items, contextOf(members, signal)));
+    const call = (given: readonly BatchItem[]): unknown =>
+      runInCallerScope(scope, () => handler(given, contextOf(members, signal)));
     const destination = { system: "quorate", kind: "task", name: pool.type ?? "" } as const;
     const traced = members.map(({ task: { delivery } }) => ({
       headers: delivery.value.trace,
       attempt: delivery.attempt,
     }));
-    const outcomes = await outcomesOf(() => traceBatch(destination, traced, () => outsideHoldScope(call)), {
-      count: members.length,
-      storesResults: true,
-    });
+    const outcomes = await outcomesOf(items, (given) =>
+      traceBatch(destination, traced, () => outsideHoldScope(() => call(given))),
+    );
     scope.isActive = false;
     this.#hasEnded = true;
     for (const [at, { type, value }] of outcomes.entries()) {
