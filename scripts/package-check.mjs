@@ -202,7 +202,7 @@ for (const [format, file, minify, conditions = ["module"]] of [
   // Without the condition "module", a bundler gets the chunks that load features on first use.
   ["esm", "main.mjs", true, []],
 ]) {
-  test(`an esbuild bundle in ${format} format with the conditions [${conditions}] runs without node_modules, and does not load the application's own worker.js`, async () => {
+  test(`an esbuild bundle in ${String(format)} format with the conditions [${String(conditions)}] runs without node_modules, and does not load the application's own worker.js`, async () => {
     const cwd = mkdtempSync(join(temporary, format));
     const options = { bundle: true, platform: "node", format, minify, conditions, outfile: join(cwd, file) };
     const { warnings } = await requireTool("esbuild").build({ entryPoints: [app.path("main.mjs")], ...options });

@@ -34,7 +34,7 @@ for (const [reason, feature, rest, eager] of [
   ["writes a variable", "let n = 0; function add() { n++; }", "function use() { add(); return n; }"],
   ["an eager class calls", "function a() { return 1; }", "class Q { n = a(); } const use = () => new Q().n;", ["Q"]],
 ]) {
-  test(`a declaration that ${reason} stays`, () => {
+  test(`a declaration that ${String(reason)} stays`, () => {
     const chunk = evaluate(feature, rest, eager);
     assert.deepEqual([chunk.run("use()"), chunk.loads], [1, 0]);
   });

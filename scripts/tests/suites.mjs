@@ -6,7 +6,7 @@ export const SUITES = { quick: "npm test", integration: "npm run test:integratio
 
 /** Self-contained tests of 4 to 20 CPU seconds. `npm test` has no time for them, but `--changed` and every CI run do. */
 export const BESIDE_QUICK = [
-  "src/client/coordination/swarm.test.ts",
+  "src/{client/placement/placement,simulator/testkit/steps}.test.ts",
   "src/server/{consensus/failover,persistence/crash,replica/replica,state-machine/watch-hub}.test.ts",
   "src/server/member/access/{passwords,revocation,tokens}.test.ts",
   "src/simulator/cluster/{checkers/linearizability,recipes/run,regressions}.test.ts",
@@ -68,6 +68,7 @@ export const RULES = [
   ["integration", "test/{coordinator/submissions,embedded/exit,files/swarm,sagas/faults}.test.ts"],
   ["integration", "test/{template/cli,work/queue-cost}.test.ts"],
   ["integration", "src/cli/backup/{incomplete,snapshot-restore}.test.ts"],
+  ["integration", "src/client/coordination/swarm.test.ts"],
   ["integration", "src/client/api/many-schedules.test.ts"],
   ["integration", "src/client/transactions/protocol/three-phase/exhaustive.test.ts"],
   ["integration", "src/server/persistence/corruption.test.ts"],

@@ -11,7 +11,7 @@ test(`${release} sees, cancels and takes over the tasks of a batch`, { skip: mis
   const api = await importEntryPoint(checkOut(release, ["src", "package.json"]), "./core");
   const world = new MemoryWorld();
   const old = new api.Quorate(world.client().store).tasks.type("job");
-  const handles = await world.runUntil(old.submitAll([..."abcd"].map((input) => ({ input }))));
+  const handles = await world.runUntil(old.submitAll("abcd".split("").map((input) => ({ input }))));
   const { q, process } = addClient(world);
   let batch;
   q.tasks.type("job").workBatch((tasks) => new Promise(() => void (batch = tasks)), { size: 4 });
@@ -27,5 +27,8 @@ test(`${release} sees, cancels and takes over the tasks of a batch`, { skip: mis
   );
   process.kill();
   await world.advance(15_000);
-  assert.deepEqual(ran.sort(), ["b", "c", "d"]);
+  assert.deepEqual(
+    ran.sort((a, b) => a.localeCompare(b)),
+    ["b", "c", "d"],
+  );
 });

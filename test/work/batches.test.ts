@@ -52,7 +52,13 @@ for (const [name, kind] of Object.entries(KINDS)) {
       };
       work((batch) => (calls.length > 1 ? undefined : batch.map((value) => entries[value]())), { maxWaitMs: 500 });
       await world.advance(8_000);
-      assert.deepEqual(calls.slice(1).flat().sort(), ["error:2", "later:1", "rejected:2", "settled:2"]);
+      assert.deepEqual(
+        calls
+          .slice(1)
+          .flat()
+          .sort((a, b) => a.localeCompare(b)),
+        ["error:2", "later:1", "rejected:2", "settled:2"],
+      );
       assert.match((await failures()).join(), /^[^,]*final$/);
     });
 
@@ -64,7 +70,10 @@ for (const [name, kind] of Object.entries(KINDS)) {
         maxWaitMs: 1_000,
       });
       await world.advance(8_000);
-      assert.deepEqual([...done, "7"].sort(), numbers(32).sort());
+      assert.deepEqual(
+        [...done, "7"].sort((a, b) => a.localeCompare(b)),
+        numbers(32).sort((a, b) => a.localeCompare(b)),
+      );
       assert.deepEqual(
         calls.flat().filter((run) => !run.endsWith(":1")),
         ["7:2", "7:3"],
@@ -102,7 +111,13 @@ for (const [name, kind] of Object.entries(KINDS)) {
       await world.advance(2_000);
       assert.equal(calls.length, 1);
       await world.advance(3_000);
-      assert.deepEqual(calls.slice(1).flat().sort(), ["a:1", "b:1"]);
+      assert.deepEqual(
+        calls
+          .slice(1)
+          .flat()
+          .sort((a, b) => a.localeCompare(b)),
+        ["a:1", "b:1"],
+      );
     });
 
     test("entries that cannot be matched to items fail the batch without repeating it", async () => {
@@ -133,7 +148,10 @@ for (const [name, kind] of Object.entries(KINDS)) {
       assert.deepEqual(sizes(calls.splice(0)), [4, 2]);
       work(() => undefined);
       await world.advance(2_000);
-      assert.deepEqual(calls.flat().sort(), ["0:1", "1:1", "2:1", "3:1"]);
+      assert.deepEqual(
+        calls.flat().sort((a, b) => a.localeCompare(b)),
+        ["0:1", "1:1", "2:1", "3:1"],
+      );
     });
 
     test("limits are checked first", async () => {

@@ -158,7 +158,9 @@ for (const late of ["request", "response"]) {
     const { type, run, store, sleep } = await world.worker();
     const txn = store.txn.bind(store);
     const slow: typeof txn = (request) =>
-      late === "request" ? sleep(50).then(() => txn(request)) : txn(request).finally(() => sleep(50));
+      late === "request"
+        ? sleep(50).then(() => txn(request))
+        : txn(request).then((reply) => sleep(50).then(() => reply));
     t.mock.method(store, "txn", slow, { times: 1 });
     await assert.rejects(world.runUntil(type.submit("a", { timeoutMs: 10 })), { code: "OUTCOME_UNKNOWN" });
     await world.advance(100);
@@ -229,7 +231,7 @@ test("result() does not return the outcome of a task that was removed before the
   const { type, store, sleep } = await world.worker();
   const task = await world.runUntil(type.submit("a"));
   const txn = store.txn.bind(store);
-  const slow: typeof txn = (request) => txn(request).finally(() => sleep(50));
+  const slow: typeof txn = (request) => txn(request).then((reply) => sleep(50).then(() => reply));
   t.mock.method(store, "txn", slow);
   await world.advance(10);
   assert.equal(await world.runUntil(world.submitter().type.handle(task.id).remove()), true);

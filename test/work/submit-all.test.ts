@@ -13,7 +13,10 @@ function setUp(options = {}) {
     const { key, rangeEnd } = prefixRange(`task/mail//${kind}`);
     return (await world.runUntil(store.range(rangeRequest(key, { rangeEnd })))).kvs;
   };
-  const inputs = async () => (await stored("m/")).map(({ value }) => JSON.parse(value.split("\n")[1]).input).sort();
+  const inputs = async () =>
+    (await stored("m/"))
+      .map(({ value }) => JSON.parse(value.split("\n")[1]).input)
+      .sort((a, b) => String(a).localeCompare(String(b)));
   return { world, store, type, stored, inputs };
 }
 

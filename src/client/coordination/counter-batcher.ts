@@ -8,8 +8,8 @@
 
 import type { Clock } from "../../environment.ts";
 import { OperationContext } from "../context/operation-context.ts";
+import type { CounterLayout } from "./counter-options.ts";
 import { outcomeUnknown } from "./errors.ts";
-import type { CounterLayout } from "./interfaces.ts";
 
 /** Adds `sum` and returns the value just before. `layout` is the last one that an addition of the batch asked for. */
 type AddBatch = (sum: bigint, ctx: OperationContext, layout: CounterLayout | undefined) => Promise<bigint>;

@@ -11,8 +11,8 @@
 
 import type { ByteString, KeyValue, LeaseId, RangeRequest, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
 import { comparison, deletePrefixOp, prefixEnd, putOp, putRequest, rangeRequest } from "../kv/requests.ts";
+import type { CounterLayout } from "./counter-options.ts";
 import { mismatch } from "./errors.ts";
-import type { CounterLayout } from "./interfaces.ts";
 
 /** A fold has one operation per part, and a transaction may have 128. */
 export const MAX_PARTS = 64;

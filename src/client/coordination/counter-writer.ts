@@ -16,9 +16,9 @@ import { rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { CounterBatcher } from "./counter-batcher.ts";
 import { CounterKeys, type CounterState, valueAt } from "./counter-layout.ts";
+import type { CounterLayout } from "./counter-options.ts";
 import { outcomeUnknown } from "./errors.ts";
 import { ATTEMPTS_BEFORE_BACKOFF, attemptOnce, conflictBackoff } from "./exactly-once-key.ts";
-import type { CounterLayout } from "./interfaces.ts";
 
 /**
  * How long a writer waits for another writer's fold, before it assumes a crash and folds the counter itself. It allows

@@ -26,10 +26,10 @@ import type { SessionSource } from "../session/session.ts";
 import { SharedState } from "../session/shared-state.ts";
 import { CounterBatcher } from "./counter-batcher.ts";
 import { isPerWriter } from "./counter-layout.ts";
+import type { CounterLayout, CounterOptions } from "./counter-options.ts";
 import { type CounterUpdate, CounterWriter, updated } from "./counter-writer.ts";
 import { mismatch } from "./errors.ts";
 import { ExactlyOnceKey } from "./exactly-once-key.ts";
-import type { CounterLayout, CounterOptions } from "./interfaces.ts";
 
 const COUNTER: Spec<CounterOptions> = { layout: addedLater(is.oneOf("single", "per-writer")) };
 

@@ -1,7 +1,9 @@
 /** Backend-neutral interfaces. `Quorate` and the clients for Redis, ZooKeeper, Consul and Kubernetes satisfy them. */
+
 import type { LockHolder } from "../../errors.ts";
 import type { CallOptions, StoreState } from "../connection/store.ts";
 import type { Capabilities } from "./capabilities.ts";
+import type { CounterLayout, CounterOptions } from "./counter-options.ts";
 import type { HeldLock } from "./held-lock.ts";
 import type { LeaderWork } from "./keep-leading.ts";
 import type { RateLimiterOptions } from "./rate-limiter.ts";
@@ -90,18 +92,7 @@ export interface DistributedElection {
   observe(options?: Pick<CallOptions, "signal">): AsyncGenerator<ElectedLeader | null, void, undefined>;
 }
 
-/** How a counter is stored: in a single key, or in one key per writing client, so that additions do not conflict. */
-export type CounterLayout = "single" | "per-writer";
-
-/** Options for a counter. */
-export interface CounterOptions {
-  /**
-   * The layout that each update through this object converts the counter to. By default a counter keeps its layout,
-   * which is initially `"single"`. Clients older than 0.3 fail with `MISMATCH` on a `"per-writer"` counter.
-   * It has no effect on Redis, ZooKeeper and Consul, which have one layout each.
-   */
-  readonly layout?: CounterLayout;
-}
+export type { CounterLayout, CounterOptions };
 
 /** A counter on any backend. */
 export interface DistributedCounter {

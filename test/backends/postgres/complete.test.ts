@@ -44,7 +44,7 @@ describe("tx.complete", { skip: missing(POSTGRES), concurrency: 3, timeout: 240_
 
   test("a batch commits once, with two locks, through a cancellation, a rollback and errors after the commit", async () => {
     await using app = await application(server.connectionString);
-    const { handles, work, outcomes } = await submitBatch(app, [..."abcdefg"]);
+    const { handles, work, outcomes } = await submitBatch(app, "abcdefg".split(""));
     const locks = [];
     work(async (tasks) => {
       if (tasks.length === 7) await handles[0].cancel().then(() => handles[0].result(LIMIT).catch(() => undefined));
@@ -55,8 +55,11 @@ describe("tx.complete", { skip: missing(POSTGRES), concurrency: 3, timeout: 240_
       await (locks.length === 1 ? tx.client.query("ROLLBACK") : tx.commit());
       throw new Error("the response was lost");
     });
-    assert.deepEqual(await outcomes(), ["TASK_CANCELLED", ..."bcdefg"]);
-    assert.deepEqual([(await app.rows()).sort(), locks], [[..."bcdefg"], [2, 2, 2, 2]]);
+    assert.deepEqual(await outcomes(), ["TASK_CANCELLED", ..."bcdefg".split("")]);
+    assert.deepEqual(
+      [(await app.rows()).sort((a, b) => a.localeCompare(b)), locks],
+      ["bcdefg".split(""), [2, 2, 2, 2]],
+    );
   });
 
   for (const isLostFirst of [true, false]) {
@@ -100,7 +103,7 @@ describe("tx.complete", { skip: missing(POSTGRES), concurrency: 3, timeout: 240_
         }
       });
       assert.deepEqual(
-        [await outcomes(), (await app.rows()).sort()],
+        [await outcomes(), (await app.rows()).sort((a, b) => a.localeCompare(b))],
         [
           ["a", "b"],
           ["a", "b"],

@@ -30,7 +30,7 @@ import type { DeliveryParts, OwnerSettlement, Settlement, StoredMessage } from "
 import { DeliveryState } from "./delivery-state.ts";
 import { cleanupOps } from "./entry.ts";
 import { encodeStored } from "./envelope.ts";
-import type { MessageLocation } from "./sender.ts";
+import type { MessageLocation } from "./new-message.ts";
 
 /** A received queue message. Settle it with `ack`, `retry` or `reject`. */
 export class Delivery<T = unknown> {
