@@ -40,8 +40,7 @@ await using q = await start({ dataDir });
 async function tasksPerSecond(mode: Mode): Promise<number> {
   metrics.disable();
   setMonitorSink(undefined);
-  // The peers install another version of the API, whose types differ.
-  if (mode === "sdk") metrics.setGlobalMeterProvider(provider as never);
+  if (mode === "sdk") metrics.setGlobalMeterProvider(provider);
   const monitor = mode === "monitor" ? createMonitor(q) : null;
   const type = q.tasks.type("bench");
   await Promise.all(Array.from({ length: TASKS }, (_, at) => type.submit(at)));

@@ -178,6 +178,7 @@ export const workloads: readonly Workload[] = [
       [bullMq, 1],
       [graphileWorker, 1],
     ]),
+    otherPeers: [graphileBatched],
     run: processing(5),
   },
   {

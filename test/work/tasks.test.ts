@@ -303,6 +303,8 @@ test("no handler starts after drain(), even if its task was claimed and is loadi
   const [one, two] = [addClient(world), addClient(world)];
   const type = one.q.tasks.define("job", () => "one", { attempts: 1 });
   const task = await world.runUntil(type.submit(null));
+  // Version 0.1 left a checkpoint without an attempt count when it handed such a task back.
+  await world.runUntil(one.q.kv.put(`task/job//h/${task.id}`, "7"));
   const loading = Promise.withResolvers<void>();
   const loaded = Promise.withResolvers<void>();
   const { store } = one.q;
@@ -319,8 +321,8 @@ test("no handler starts after drain(), even if its task was claimed and is loadi
   const drained = worker.drain();
   loaded.resolve();
   await world.runUntil(drained);
-  const other = two.q.tasks.define("job", (_, { attempt }) => `two, ${attempt}`, { attempts: 1 }).start();
-  assert.equal(await world.runUntil(task.result()), "two, 1");
+  const other = two.q.tasks.define("job", (_, { attempt, state }) => ["two", attempt, state], { attempts: 1 }).start();
+  assert.deepEqual(await world.runUntil(task.result()), ["two", 1, 7]);
   await world.runUntil(other.drain());
 });
 

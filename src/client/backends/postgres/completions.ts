@@ -48,11 +48,11 @@ export function completeAll(store: PostgresStore, client: SqlClient, tasks: unkn
     if (results !== undefined) checkResults(results, attempts.length);
     const [first] = attempts;
     if (first === undefined) return;
-    const { session } = first.delivery.claim;
+    const { session, key: claimKey } = first.delivery.claim;
     if (attempts.some(({ delivery }) => delivery.claim.session.store !== session.store)) {
       throw invalidArgument("tx.completeAll: the tasks are from several clients: pass those of one batch");
     }
-    const shared = { lock: `batch/${session.id.toString(16)}.${session.nextNumber()}` };
+    const shared = { lock: `${claimKey}.${session.id.toString(16)}.${session.nextNumber()}` };
     const keys: string[] = [];
     const stored = Promise.withResolvers<void>();
     const recorded = stored.promise.then(async () => {
