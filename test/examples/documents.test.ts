@@ -63,9 +63,15 @@ test("the README's throughput ratios are those of the performance page", () => {
     return row.replaceAll(",", "").split("|").slice(2, -1).map(Number);
   };
   const ratio = (label: string) => figures(label).at(-1);
-  const [quorate, bullmq, , pgBoss] = figures("Empty handlers");
+  const [quorate, bullmq, , graphile, pgBoss] = figures("Empty handlers");
+  const first = rows.findIndex((line) => line.startsWith("| Puts of 256 B"));
+  const range = (column: number): string => {
+    const ratios = rows.slice(first, rows.indexOf("", first)).map((line) => Number(line.split("|")[column]));
+    return `${Math.min(...ratios).toFixed(1)} to ${Math.max(...ratios).toFixed(1)}`;
+  };
   for (const claim of [
-    `${ratio("The first 2,000 puts")} to ${ratio("Puts of 256 B")} times the throughput`,
+    `${range(4)} times the throughput when warm and ${range(5)} when fresh`,
+    `${(quorate / graphile).toFixed(1)} times as fast as with graphile-worker`,
     `single submits ${ratio("Single submits, 32")} times`,
     `${ratio("Uncontended lock, embedded")} times as fast embedded`,
     `${ratio("The same, three members")} times on three members (${ratio("One lock")} under contention)`,

@@ -101,7 +101,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#settler = new TaskSettler(parts, this.#events);
     this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
     this.#runner = new TaskRunner(parts, this.#settler, typeof handler === "function" ? prefetch : null, this.#resumer);
-    if (parts.sharedStarts && typeof handler === "function") parts.consumer.claimInBulk();
+    if ((parts.sharedStarts || parts.attempts === 1) && typeof handler === "function") parts.consumer.claimInBulk();
     parts.consumer.onClientClose((reason, isSelected) => this.#runner.interrupt(reason, isSelected));
     const watching = this.#watchControlKeys();
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
