@@ -26,7 +26,8 @@ const BATCH = 1_000;
 /** A backlog is sized to drain in `seconds`. A slower side is stopped after this many times as long. */
 const MAX_OVERRUN = 2;
 const STALL_MS = 30_000;
-const SEND_GAP_MS = 2;
+/** Longer than a consumer needs to acknowledge a message and renew its offer, without which there is no handoff. */
+const SEND_GAP_MS = 10;
 
 export function describe(workload: Workload): string {
   if (workload.type === "latency") return "single sends, p50 µs";
