@@ -136,6 +136,8 @@ async function timePages(database: Database, rounds: number, suffix: string): Pr
       Promise.all([getTaskType.run({ type: QUEUE }, context), listTasks.run(filter, context)]),
     );
   }
+  // The search must skip every finished task with the prefix.
+  pages.set("waiting tasks by ID prefix", () => listTasks.run({ type: QUEUE, state: "waiting", prefix: "0" }, context));
   const results: PageTime[] = [];
   for (const [page, load] of pages) {
     const times: number[] = [];
