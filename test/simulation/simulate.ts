@@ -18,6 +18,7 @@ export function simulate(...args: readonly string[]): string {
   });
   const report = `${run.stderr.trim()}\n${run.stdout.trim()}`;
   console.log(report);
+  assert.doesNotMatch(run.stderr, /QuorateWarning/, "the report includes warnings of the simulated clients");
   if (run.status === 0) return report;
   const found = report.split("\n").filter((line) => FAILURE_LINE.test(line));
   assert.fail(`quorate simulate ${args.join(" ")} exited with ${run.status ?? run.signal}\n${found.join("\n")}`);

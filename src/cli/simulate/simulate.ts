@@ -7,6 +7,7 @@ import { runSeed, type SeedOptions, type SeedResult } from "../../simulator/clus
 import { shrink } from "../../simulator/cluster/shrink.ts";
 import { table } from "../format/table.ts";
 import type { Terminal } from "../terminal.ts";
+import { hideClientWarnings } from "./client-warnings.ts";
 import { runPool } from "./pool.ts";
 import type { Run } from "./run.ts";
 import { type SeedSummary, Totals } from "./summary.ts";
@@ -22,6 +23,7 @@ const SHRINK_MS = 60_000;
 
 /** @returns true if no run violated a guarantee */
 export async function simulate(run: Run, terminal: Terminal): Promise<boolean> {
+  hideClientWarnings();
   const totals = new Totals();
   const startedAt = performance.now();
   let next = run.first;

@@ -1,0 +1,11 @@
+/**
+ * Stops this thread from printing the library's warnings. The workloads provoke them on purpose, and they would read
+ * like findings of the simulation. Node's own warnings are still printed.
+ */
+export function hideClientWarnings(): void {
+  const listeners = process.listeners("warning");
+  process.removeAllListeners("warning");
+  process.on("warning", (warning) => {
+    if (warning.name !== "QuorateWarning") for (const listener of listeners) listener(warning);
+  });
+}
