@@ -194,6 +194,6 @@ function printResult(description: string, result: string): void {
 }
 
 function checkTarget(description: string, met: boolean): void {
-  console.log(`${met ? "kept  " : "BROKEN"}  ${description}`);
+  console.log(`${met ? "met   " : "MISSED"}  ${description}`);
   if (!met && values.check) process.exitCode = 1;
 }

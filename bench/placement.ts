@@ -177,7 +177,7 @@ function checkTargets(): void {
     if (moved > 1 / count + MAX_EXTRA_MOVED) misses.push(`${name}: ${percent(moved)} moved`);
     if (between > 0) misses.push(`${name}: ${percent(between)} moved between nodes that stay`);
   }
-  for (const line of misses) console.error(`broken: ${line}`);
+  for (const line of misses) console.error(`missed: ${line}`);
   if (misses.length > 0) process.exitCode = 1;
 }
 

@@ -192,7 +192,7 @@ function checkTarget(description: string, few: readonly number[], many: readonly
   const ratio = median(many.map((rate, index) => rate / (few[index] ?? rate)));
   const met = ratio >= MIN_RATIO;
   const limit = formatNumber(depths[1]);
-  console.log(`${met ? "kept  " : "BROKEN"}  ${description} with ${limit}: within 20 %; it is ${ratio.toFixed(2)}`);
+  console.log(`${met ? "met   " : "MISSED"}  ${description} with ${limit}: within 20 %; it is ${ratio.toFixed(2)}`);
   if (!met && values.check) process.exitCode = 1;
 }
 

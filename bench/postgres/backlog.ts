@@ -136,8 +136,9 @@ async function timePages(database: Database, rounds: number, suffix: string): Pr
       Promise.all([getTaskType.run({ type: QUEUE }, context), listTasks.run(filter, context)]),
     );
   }
-  // The search must skip every finished task with the prefix.
-  pages.set("waiting tasks by ID prefix", () => listTasks.run({ type: QUEUE, state: "waiting", prefix: "0" }, context));
+  // Only the tasks of `addDoneTasks` have this prefix, so the search finds nothing but finished tasks to skip.
+  const search = { type: QUEUE, state: "waiting", prefix: "0".repeat(10) } as const;
+  pages.set("waiting tasks by ID prefix", () => listTasks.run(search, context));
   const results: PageTime[] = [];
   for (const [page, load] of pages) {
     const times: number[] = [];
