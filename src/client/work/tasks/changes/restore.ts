@@ -55,7 +55,9 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
   const isLater = ({ started }: Step): boolean => first !== undefined && started > (first.finished ?? first.started);
   const discarded = steps.filter((step) => isLater(step) || (step === first && step.state !== "failed"));
   const orphans = unfinishedChildren(discarded, data);
-  for (const step of steps) {
+  // A step without an outcome may have run, and so have used its key.
+  const interrupted = all.filter((step) => step.state === "reset" && step.kind === "step" && isLater(step));
+  for (const step of [...steps, ...interrupted]) {
     const { state, finished = 0, isFatal, child, message, value } = step;
     const put = (changes: Partial<Step>): void =>
       void data.set(PATHS.step(step), encodeItem({ ...step, attempt: undefined, isFatal: undefined, ...changes }));
