@@ -1,7 +1,10 @@
 /** Tests durable steps on simulated clusters, with fixed seeds. */
+import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SCENARIOS } from "../../src/simulator/cluster/plan/steps-plan.ts";
+import { runPlan } from "../../src/simulator/cluster/run-seed.ts";
 import { EAGER_START_COUNTER } from "../../src/simulator/cluster/work/handoffs.ts";
+import { planOf } from "../mutation/fault-profiles.ts";
 import { assertReached, simulate } from "./simulate.ts";
 
 test("durable steps violate no guarantee in a fixed batch of seeds", () => {
@@ -20,4 +23,9 @@ test("durable steps violate no guarantee in a fixed batch of seeds", () => {
     EAGER_START_COUNTER,
     ...SCENARIOS.map((name) => `steps: scenario ${name}`),
   ]);
+});
+
+test("durable steps violate no guarantee if workers are paused for longer than their session TTL", async () => {
+  // Seed 1 retries a task with an interrupted compensation. In seed 195, a former holder starts after its successor.
+  for (const seed of [1, 195]) assert.equal((await runPlan(planOf(seed, "raft", "paused workflows"))).failure, null);
 });

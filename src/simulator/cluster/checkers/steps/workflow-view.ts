@@ -45,6 +45,7 @@ export interface TaskView {
   readonly claims: readonly KeyLifetime[];
   readonly cancellations: readonly KeyLifetime[];
   readonly stepWrites: readonly (Committed & { readonly step: Step })[];
+  /** Sorted by fencing token, because a paused former holder may start its run after its successor. */
   readonly runs: readonly HandlerRun[];
 }
 
@@ -113,7 +114,7 @@ export class WorkflowView {
         stepWrites: puts
           .filter(({ key }) => key.startsWith(stepPrefix))
           .map(({ key, value, revision, timestamp }) => ({ revision, timestamp, step: decodeItem<Step>(key, value) })),
-        runs: this.history.runs.filter((run) => run.id === id),
+        runs: this.history.runs.filter((run) => run.id === id).toSorted((a, b) => a.fence - b.fence),
       });
     }
   }
