@@ -26,6 +26,5 @@ test("durable steps violate no guarantee in a fixed batch of seeds", () => {
 });
 
 test("durable steps violate no guarantee if workers are paused for longer than their session TTL", async () => {
-  // Seed 1 retries a task with an interrupted compensation. In seed 195, a former holder starts after its successor.
-  for (const seed of [1, 195]) assert.equal((await runPlan(planOf(seed, "raft", "paused workflows"))).failure, null);
+  for (const seed of [1, 195, 861]) assert.equal((await runPlan(planOf(seed, "raft", "paused workflows"))).failure, null);
 });

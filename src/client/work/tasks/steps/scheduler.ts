@@ -173,12 +173,17 @@ export class Scheduler {
     this.#onChange();
   }
 
-  hasMessage(name: string): boolean {
-    return this.#messageIndex.first(name) !== undefined;
+  /** Resolves when the log has every message that was sent before this call. */
+  async refreshMessages(name: string): Promise<void> {
+    // A read in flight may have missed the latest message.
+    await this.#reading;
+    // A loop over a backlog must not read all of it for each message.
+    const hasBacklog = this.#messageIndex.first(name) !== undefined;
+    if (!hasBacklog || (await this.#parts.log.hasUnreadMessages())) await this.#readInbox();
   }
 
   /** Reads the inbox. Concurrent calls share a read. */
-  readInbox(): Promise<void> {
+  #readInbox(): Promise<void> {
     if (this.#reading !== null) return this.#reading;
     const startedAt = this.#now;
     this.#hasNotice = false;
@@ -266,7 +271,7 @@ export class Scheduler {
     const isStale = (this.#hasNotice && !isReadFresh) || log.seenRevision === null;
     const needsRead = ({ step: { kind, dueAt = NEVER } }: Wait): boolean =>
       needsInbox({ kind }) && (isStale || (dueAt <= now && dueAt > this.#readAt));
-    if (waits.some(needsRead)) return this.perform(this.readInbox());
+    if (waits.some(needsRead)) return this.perform(this.#readInbox());
     const endings = endingsOf(waits, log, this.#messageIndex, { now, readAt: this.#readAt, isIdle });
     for (const [wait, ending] of endings) {
       this.#waits.delete(wait);

@@ -5,7 +5,7 @@
 
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { malformed } from "../../../kv/errors.ts";
-import { deleteOp, isAbsent, putOp } from "../../../kv/requests.ts";
+import { deleteOp, isAbsent, putOp, rangeRequest } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import { generationOf, splitValue } from "../state/large-value.ts";
@@ -102,6 +102,12 @@ export class StepLog {
       if (path.startsWith(PATHS.inbox)) this.inboxPaths.add(path);
     }
     this.seenRevision = Math.max(this.seenRevision ?? 0, seenRevision);
+  }
+
+  /** Whether a message has been sent since the last read. */
+  async hasUnreadMessages(): Promise<boolean> {
+    const [totals] = await this.#delivery.claim.read(rangeRequest(this.#root + PATHS.totals));
+    return totals?.value !== this.data.get(PATHS.totals);
   }
 
   /** Resolves when this change and all earlier ones are stored. After one has failed, all later ones fail. */

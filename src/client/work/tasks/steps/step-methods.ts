@@ -60,8 +60,7 @@ export class StepMethods {
         const { scheduler, parts } = this.#runner;
         const { timeoutMs = Number.POSITIVE_INFINITY } = options ?? {};
         if (timeoutMs === Number.POSITIVE_INFINITY) return await this.#runner.storeWait(step, call);
-        // Otherwise a loop over a backlog would read all of it for each message.
-        if (!scheduler.hasMessage(name)) await scheduler.readInbox();
+        await scheduler.refreshMessages(name);
         const seen = totalsOf(parts.log.data.get(PATHS.totals)).messages;
         await this.#runner.storeWait({ ...step, dueAt: step.startedAt + timeoutMs, seen }, call);
       },
