@@ -26,5 +26,7 @@ test("durable steps violate no guarantee in a fixed batch of seeds", () => {
 });
 
 test("durable steps violate no guarantee if workers are paused for longer than their session TTL", async () => {
-  for (const seed of [1, 195, 861]) assert.equal((await runPlan(planOf(seed, "raft", "paused workflows"))).failure, null);
+  for (const seed of [1, 195, 861]) {
+    assert.equal((await runPlan(planOf(seed, "raft", "paused workflows"))).failure, null);
+  }
 });
