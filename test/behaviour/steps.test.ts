@@ -159,6 +159,20 @@ describe("durable steps", { skip, timeout: 300_000 }, () => {
       assert.deepEqual(await task.result(LIMIT), [numbers(10), null]);
       await untilClean(type);
     });
+
+    test("receives with a timeout take a backlog, and the messages that were added to it", async (t) => {
+      const type = serve(t, "backlog", async (_, { id, step, receive }) => {
+        const send = (n) => step("send", () => type.handle(id).send("m", n, { id: `m${n}`, ...LIMIT }));
+        const poll = () => receive("m", { timeoutMs: 0 });
+        for (const n of numbers(3)) await send(n);
+        const first = [await poll(), await poll()];
+        await send(3);
+        return [...first, ...(await Promise.all([poll(), poll(), poll()]))];
+      });
+      const task = await type.submit(null);
+      assert.deepEqual(await task.result(LIMIT), [...numbers(4), null]);
+      await untilClean(type);
+    });
   });
 
   test("orders with a sleep, a message, a child and a limit key complete while the leader is killed", async (t) => {
