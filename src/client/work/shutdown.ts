@@ -13,6 +13,7 @@ import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { REVOKE_TIMEOUT_MS, type SessionSource } from "../session/session.ts";
+import { builtIn } from "./added-members.ts";
 
 /** Lets a handler end that has itself caused the close. */
 export const SHORT_GRACE_MS = 100;
@@ -66,8 +67,8 @@ export async function shutDownConsumers(sessions: SessionSource, options: CallOp
   const stopsBy = (ms: number): Promise<boolean> =>
     endsWithin(clock, stopped, { ...options, timeoutMs: Math.max(0, startedAt + ms - clock.now()) });
   let extraMs = 0;
-  const isRepeatable: AttemptFilter = ({ isLastAttempt, isAbortable }, hasHandler) => {
-    const isSelected = !isLastAttempt && (isAbortable || !hasHandler);
+  const isRepeatable: AttemptFilter = (attempt, hasHandler) => {
+    const isSelected = !builtIn(attempt, "isLastAttempt") && (builtIn(attempt, "isAbortable") || !hasHandler);
     if (!isSelected) extraMs = graceMs;
     return isSelected;
   };

@@ -12,6 +12,7 @@
 import type { Clock } from "../../environment.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
+import { builtIn } from "./added-members.ts";
 import type { ReceiveBuffer } from "./receive-buffer.ts";
 
 /** The longest time for which an attempt runs before its count is sent. Faster handlers need no write. */
@@ -65,7 +66,7 @@ export class Starts {
   countLater(attempt: Uncounted): void {
     if (this.#buffer.formsBatches || this.#uncounted.push(attempt) > 1) return;
     this.#clock.after(LATE_COUNT_MS, () => {
-      for (const uncounted of this.#uncounted.splice(0)) uncounted.countLate();
+      for (const uncounted of this.#uncounted.splice(0)) builtIn(uncounted, "countLate").call(uncounted);
     });
   }
 

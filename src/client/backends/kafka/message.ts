@@ -1,5 +1,6 @@
 import { decodeHeaders } from "../../drivers/messages/encoding.ts";
 import { BrokerMessage, type Settlement } from "../../drivers/messages/message.ts";
+import { allowAssignment } from "../../work/added-members.ts";
 import type { TopicDeadLetter } from "../../work/topics/topic-dead-letters.ts";
 import type { Assignment } from "./assignment.ts";
 import { formatOffset } from "./layout.ts";
@@ -19,6 +20,10 @@ export interface Taken {
 export type Settle = (taken: Taken, how: Settlement) => Promise<void> | void;
 
 export class Message<T> extends BrokerMessage<T> implements KafkaRecordMessage<T> {
+  static {
+    allowAssignment(this.prototype, ["rawKey", "rawHeaders", "description"]);
+  }
+
   readonly #taken: Taken;
   readonly #settle: Settle;
   #headers: Readonly<Record<string, string>> | undefined;
@@ -66,7 +71,7 @@ export class Message<T> extends BrokerMessage<T> implements KafkaRecordMessage<T
     return super.held && this.#taken.assignment.isValid;
   }
 
-  protected get description(): string {
+  get description(): string {
     return `the message ${this.offset}`;
   }
 

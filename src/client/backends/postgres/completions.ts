@@ -7,7 +7,7 @@ import { OperationContext } from "../../context/operation-context.ts";
 import { warnIfLasting } from "../../work/retried-errors.ts";
 import { COMPLETE, type Completable, type RecordCompletion } from "../../work/tasks/steps/completions.ts";
 import { Attempt } from "../../work/tasks/worker/attempt.ts";
-import { BatchItem } from "../../work/tasks/worker/batch-task.ts";
+import { attemptOf } from "../../work/tasks/worker/handler-context.ts";
 import type { Statement } from "./connection/database.ts";
 import { failingTransaction, guard } from "./guard.ts";
 import { COMPLETION, COMPLETIONS_PER_SWEEP } from "./sql/v3/completions.ts";
@@ -25,7 +25,7 @@ export function complete(store: PostgresStore, client: SqlClient, context: unkno
     await guard(store, client, [task]);
     await insert(store, client, key, [key]);
   };
-  context = BatchItem.unwrap(context);
+  context = attemptOf(context);
   return failingTransaction(store, client, async () => {
     if (context instanceof Attempt) return await context.complete(result, record);
     if (COMPLETE in Object(context)) return await (context as Completable)[COMPLETE](result, record);
@@ -72,7 +72,7 @@ export function completeAll(store: PostgresStore, client: SqlClient, tasks: unkn
 }
 
 function attemptsOf(tasks: unknown): readonly Attempt<unknown>[] {
-  const attempts = Array.isArray(tasks) ? Array.from(tasks, (task) => BatchItem.unwrap(task)) : [null];
+  const attempts = Array.isArray(tasks) ? Array.from(tasks, (task) => attemptOf(task)) : [null];
   if (attempts.every((each) => each instanceof Attempt)) return attempts;
   throw badValue(tasks, "tx.completeAll", "tasks", "give an array of the tasks that a batch handler has received");
 }

@@ -10,9 +10,10 @@ import { Hold } from "../../coordination/hold.ts";
 import { MultiHold } from "../../coordination/multi-lock.ts";
 import { permissionDenied } from "../../drivers/errors.ts";
 import { fenced } from "../../session/errors.ts";
+import { builtIn } from "../../work/added-members.ts";
 import { Delivery } from "../../work/queue/delivery.ts";
 import { Attempt } from "../../work/tasks/worker/attempt.ts";
-import { BatchItem } from "../../work/tasks/worker/batch-task.ts";
+import { attemptOf } from "../../work/tasks/worker/handler-context.ts";
 import type { Statement } from "./connection/database.ts";
 import { CHECKED, GUARD_RAISED, HELD, TRANSACTION_MARK } from "./sql/guard.ts";
 import { firstValueOf, type SqlClient, sqlStateIn } from "./sql-client.ts";
@@ -34,7 +35,7 @@ export function guard(store: PostgresStore, client: SqlClient, held: readonly un
     await lockAndCheck(
       store,
       client,
-      held.flatMap((each) => keysOf(BatchItem.unwrap(each))),
+      held.flatMap((each) => keysOf(attemptOf(each))),
     );
   });
 }
@@ -69,8 +70,12 @@ function keysOf(value: unknown): readonly HeldKey[] {
   throw invalidArgument(`tx.guard: cannot guard ${describe(value)}: ${hint}`);
 }
 
-function claimOf(delivery: Delivery, isRunning: () => boolean, what = `the message ${delivery.messageId}`): HeldKey {
-  const { claim } = delivery;
+function claimOf(
+  delivery: Delivery,
+  isRunning: () => boolean,
+  what = `the message ${builtIn(delivery, "messageId")}`,
+): HeldKey {
+  const claim = builtIn(delivery, "claim");
   claim.isGuarded = true;
   const { key, session } = claim;
   return {

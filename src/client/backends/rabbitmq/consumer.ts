@@ -8,6 +8,7 @@ import { BrokerConsumer } from "../../drivers/messages/consumer.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
 import { Activity } from "../../drivers/policy/failure-policy.ts";
 import type { Codec } from "../../kv/codec.ts";
+import { builtIn } from "../../work/added-members.ts";
 import { endsDelivery } from "../../work/errors.ts";
 import { MessageFailures } from "../../work/message-failures.ts";
 import type { ReceiveOptions } from "../../work/queue/consumer.ts";
@@ -97,7 +98,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
   }
 
   protected override onCapacity(message: RabbitMessage<T>): void {
-    if (this.#isolated === null) return this.#flow?.onSettled(message.receivedAt);
+    if (this.#isolated === null) return this.#flow?.onSettled(builtIn(message, "receivedAt"));
     if (this.#isolated.held) return;
     this.#isolated = null;
     // The next message may need isolation too.

@@ -7,6 +7,7 @@
 
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { builtIn } from "../../work/added-members.ts";
 import type { MessageConsumer } from "../../work/interfaces.ts";
 import type { MessageFailures } from "../../work/message-failures.ts";
 import type { ReceiveOptions } from "../../work/queue/consumer.ts";
@@ -146,14 +147,20 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
     if (this.held === 0 || (await isIdleWithin(SHORT_GRACE_MS))) return;
     this.loseAll(
       reason,
-      (message) => !message.isSettling && !isLast(message) && (message.isAbortable || !this.#hasHandler),
+      (message) =>
+        !builtIn(message, "isSettling") && !isLast(message) && (builtIn(message, "isAbortable") || !this.#hasHandler),
     );
     if (await isIdleWithin(LONG_GRACE_MS - SHORT_GRACE_MS)) return;
-    this.loseAll(reason, (message) => !message.isSettling && !isLast(message));
-    for (const message of this.#held.keys().filter(({ isSettling }) => !isSettling)) {
-      const { messageId, offset } = message as Partial<Record<"messageId" | "offset", string>>;
+    this.loseAll(reason, (message) => !builtIn(message, "isSettling") && !isLast(message));
+    for (const message of this.#held.keys().filter((each) => !builtIn(each, "isSettling"))) {
+      const ids = message as Partial<Record<"messageId" | "offset", string>>;
       const report = (): void =>
-        this.failures.deadLettered(messageId ?? offset ?? "", message.attempt, CLOSED_IN_LAST_ATTEMPT, reason);
+        this.failures.deadLettered(
+          builtIn(ids, "messageId") ?? ids.offset ?? "",
+          message.attempt,
+          CLOSED_IN_LAST_ATTEMPT,
+          reason,
+        );
       message.reject(CLOSED_IN_LAST_ATTEMPT).then(report, () => message.lose(reason));
     }
     await isIdleWithin(LONG_GRACE_MS);

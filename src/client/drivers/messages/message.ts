@@ -4,6 +4,7 @@ import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import { delay } from "../../../shared/arguments/times.ts";
 import { reasonOf } from "../../context/error-message.ts";
+import { allowAssignment, builtIn } from "../../work/added-members.ts";
 import { endsDelivery, fenced } from "../../work/errors.ts";
 import type { ReceivedMessage } from "../../work/interfaces.ts";
 import { REDELIVER } from "../../work/option-rules.ts";
@@ -16,6 +17,10 @@ export type Settlement =
 const ACK: Settlement = { type: "ack" };
 
 export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
+  static {
+    allowAssignment(this.prototype, ["isAbortable", "isSettling"]);
+  }
+
   readonly value: T;
   readonly attempt: number;
   #state: "held" | "settling" | "over" = "held";
@@ -35,7 +40,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   abstract get headers(): Readonly<Record<string, string>>;
 
   /** Names the message in errors. */
-  protected abstract get description(): string;
+  abstract get description(): string;
 
   /**
    * Sends the settlement to the broker. After an error the message stays held, unless `endsDelivery` returns true for
@@ -118,7 +123,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   }
 
   #error(): QuorateError {
-    return this.#reason ?? fenced(this.description);
+    return this.#reason ?? fenced(builtIn<BrokerMessage, "description">(this, "description"));
   }
 
   #finish(reason?: QuorateError): Promise<void> | undefined {

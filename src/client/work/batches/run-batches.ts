@@ -7,6 +7,8 @@
  *
  * Items stay in the buffer until their batch starts, so a pause or a drain releases them like any prefetched message.
  */
+
+import { builtIn } from "../added-members.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import type { BatchSettings } from "./options.ts";
 
@@ -38,11 +40,11 @@ export async function runBatches<Item extends Batchable>(
       if (whole.length === 0) return;
       const parts = [whole];
       for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
-        for (const item of part) item.setWaiting?.(false);
+        for (const item of part) builtIn(item, "setWaiting")?.call(item, false);
         const again = await run(part);
         const middle = again.length >> 1;
         parts.push(...[again.slice(middle), again.slice(0, middle)].filter(({ length }) => length > 0));
-        for (const item of parts.flat()) item.setWaiting?.(true);
+        for (const item of parts.flat()) builtIn(item, "setWaiting")?.call(item, true);
       }
     }
   };

@@ -15,6 +15,7 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { clientClosed } from "../../session/errors.ts";
+import { builtIn } from "../added-members.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
 import { MessageFailures } from "../message-failures.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
@@ -58,7 +59,8 @@ export class Consumer<T> implements AsyncDisposable {
   #hasHandler = false;
   #interrupt: ActiveConsumer["interrupt"] = (reason, isSelected) => {
     for (const delivery of this.#deliverer.unsettled()) {
-      if (isSelected(delivery, this.#hasHandler)) void delivery.interrupt(reason, this.failures);
+      if (isSelected(delivery, this.#hasHandler))
+        void builtIn(delivery, "interrupt").call(delivery, reason, this.failures);
     }
   };
 
@@ -212,7 +214,7 @@ export class Consumer<T> implements AsyncDisposable {
       if (!this.closing) this.#buffer.fail(clientClosed());
       this.#buffer.close();
       for (const delivery of this.#deliverer.unsettled())
-        if (!delivery.isRunning) void delivery.handBack(clientClosed());
+        if (!builtIn(delivery, "isRunning")) void delivery.handBack(clientClosed());
       return idle;
     };
     const interrupt = this.interruptAttempts.bind(this);

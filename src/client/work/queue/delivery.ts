@@ -19,6 +19,7 @@ import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isCreatedAt, putOp } from "../../kv/requests.ts";
 import type { WriteResult } from "../../session/txn-batcher.ts";
+import { allowAssignment, builtIn } from "../added-members.ts";
 import { conditionFailed, fenced } from "../errors.ts";
 import type { MessageFailures } from "../message-failures.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
@@ -34,6 +35,21 @@ import type { MessageLocation } from "./new-message.ts";
 
 /** A received queue message. Settle it with `ack`, `retry` or `reject`. */
 export class Delivery<T = unknown> {
+  static {
+    allowAssignment(this.prototype, [
+      "messageId",
+      "priority",
+      "claim",
+      "hasRunBefore",
+      "isAbortable",
+      "isLastAttempt",
+      "isSuspect",
+      "isRunning",
+      "startsAlone",
+      "stored",
+    ]);
+  }
+
   readonly value: T;
   readonly attempt: number;
   #parts: DeliveryParts;
@@ -61,7 +77,7 @@ export class Delivery<T = unknown> {
   }
   /** Older name of `messageId`. */
   get token(): string {
-    return this.messageId;
+    return this.#parts.message.messageId;
   }
   /** The deduplication ID passed to `send`, or null. */
   get id(): string | null {
@@ -167,7 +183,7 @@ export class Delivery<T = unknown> {
 
   /** @internal Stores the count of an attempt that started without a write, if it is still running. */
   countLate(): void {
-    if (!this.#parts.count.isCounted) this.writeLate([]);
+    if (!this.#parts.count.isCounted) builtIn(this, "writeLate").call(this, []);
   }
 
   /** @internal Counts the attempt and writes in the background, if the attempt is still running. */
@@ -205,7 +221,7 @@ export class Delivery<T = unknown> {
 
   /** @internal Rejects with `FENCED` unless the store still has the claim. */
   async assertClaimed(): Promise<void> {
-    await this.claim.write({ request: { compare: [], success: [], failure: [] } });
+    await this.#parts.claim.write({ request: { compare: [], success: [], failure: [] } });
   }
 
   /**
@@ -294,7 +310,7 @@ export class Delivery<T = unknown> {
    */
   async handBack(reason: QuorateError): Promise<void> {
     if (this.#state.isSettling || !this.held) return;
-    const isCounted = this.isLastAttempt && this.isRunning;
+    const isCounted = this.#parts.count.isLast && builtIn(this, "isRunning");
     this.#state.beginSettlement();
     this.#state.lose(() => reason);
     const released = isCounted ? this.#commitSettlement("requeued", this.#parts.count.countOps()) : this.#release();
@@ -303,12 +319,12 @@ export class Delivery<T = unknown> {
 
   /** @internal Like `handBack`, for a closing client. A last attempt leaves a dead letter. */
   async interrupt(reason: QuorateError, failures: MessageFailures): Promise<void> {
-    if (this.#state.isSettling || !this.held || !this.isLastAttempt || !this.isRunning)
-      return await this.handBack(reason);
+    if (this.#state.isSettling || !this.held || !this.#parts.count.isLast || !builtIn(this, "isRunning"))
+      return await builtIn(this, "handBack").call(this, reason);
     const settled = this.#settle(this.#deadLetterOps(CLOSED_IN_LAST_ATTEMPT));
     this.#state.lose(() => reason);
     await settled.then(
-      () => failures.deadLettered(this.messageId, this.attempt, CLOSED_IN_LAST_ATTEMPT, reason),
+      () => failures.deadLettered(this.#parts.message.messageId, this.attempt, CLOSED_IN_LAST_ATTEMPT, reason),
       () => undefined,
     );
   }

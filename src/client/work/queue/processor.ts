@@ -13,6 +13,7 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../context/snooze.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, traceBatch } from "../../telemetry/tracing.ts";
+import { builtIn } from "../added-members.ts";
 import { BATCH, type BatchOptions, type BatchSettings } from "../batches/options.ts";
 import { outcomesOf, warnAboutSplit } from "../batches/results.ts";
 import { type Batchable, runBatches } from "../batches/run-batches.ts";
@@ -166,7 +167,10 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
    * attempt continues, because it must not start twice.
    */
   abortHandlers(reason: QuorateError): void {
-    this.#consumer.interruptAttempts?.(reason, ({ isAbortable, isLastAttempt }) => isAbortable && !isLastAttempt);
+    this.#consumer.interruptAttempts?.(
+      reason,
+      (each) => builtIn(each, "isAbortable") && !builtIn(each, "isLastAttempt"),
+    );
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -215,7 +219,9 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
         await Promise.allSettled(taken.map(async (message) => await message.unused()));
         return [];
       }
-      await Promise.all(taken.flatMap((message) => (message.isRunning ? [] : (message.start(taken.length > 1) ?? []))));
+      await Promise.all(
+        taken.flatMap((message) => (builtIn(message, "isRunning") ? [] : (message.start(taken.length > 1) ?? []))),
+      );
       const batch = taken.filter(({ held }) => held);
       if (batch.length === 0) return [];
       const scope = { pool: this.#pool, isActive: true };
@@ -227,7 +233,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       for (const [at, { type, value }] of outcomes.entries()) {
         const message = batch[at];
         if (message?.held !== true) continue;
-        if (type === "unattributed" && !message.isLastAttempt) again.push(message);
+        if (type === "unattributed" && !builtIn(message, "isLastAttempt")) again.push(message);
         else settlements.add(type === "result" ? message.ack() : this.#retryOrReject(message, value));
       }
       if (again.length > 0) warnAboutSplit(settings, outcomes[0]?.value);
@@ -246,7 +252,13 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       const backoffMs = handlerRetryDelayMs(retry, attempt, error, this.#host);
       await this.#redeliver(message, backoffMs, (delayMs) => message.retry({ delayMs }));
     } else await message.reject(reason);
-    this.#consumer.failures?.emit({ id: message.messageId ?? message.offset ?? "", attempt, reason, error, willRetry });
+    this.#consumer.failures?.emit({
+      id: builtIn(message, "messageId") ?? message.offset ?? "",
+      attempt,
+      reason,
+      error,
+      willRetry,
+    });
   }
 
   /** Calls `settle` with `delayMs`, or with the default backoff if that exceeds a broker's limit on delays. */

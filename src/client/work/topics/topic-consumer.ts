@@ -22,6 +22,7 @@ import { isAbsent, prefixEnd, prefixRange, putOp } from "../../kv/requests.ts";
 import { clientClosed } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
+import { builtIn } from "../added-members.ts";
 import { PayloadBudget } from "../batches/payload-budget.ts";
 import { readChunks } from "../chunks.ts";
 import { messagesLost } from "../errors.ts";
@@ -182,12 +183,12 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const stop = async (): Promise<void> => {
       if (!this.#buffer.isClosed) this.#buffer.fail(clientClosed());
       this.#buffer.close();
-      for (const message of this.#received) if (!message.isRunning) message.unused(clientClosed());
+      for (const message of this.#received) if (!builtIn(message, "isRunning")) message.unused(clientClosed());
       await released;
     };
     const interrupt: ActiveConsumer["interrupt"] = (reason, isSelected) => {
       for (const message of this.#received) {
-        if (isSelected(message, this.#hasHandler)) message.interrupt(reason, this.failures);
+        if (isSelected(message, this.#hasHandler)) builtIn(message, "interrupt").call(message, reason, this.failures);
       }
     };
     const holdsMessages = (): boolean => [...this.#runs.values()].some(({ claim }) => claim.held);

@@ -16,6 +16,7 @@ import { delay } from "../../../shared/arguments/times.ts";
 import type { Compare } from "../../../shared/wire/kv.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
+import { allowAssignment, builtIn } from "../added-members.ts";
 import { fenced } from "../errors.ts";
 import type { MessageFailures } from "../message-failures.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
@@ -27,6 +28,10 @@ import type { Entry } from "./window.ts";
 
 /** A topic message delivered to a consumer group. Settle it with `ack`, `retry` or `reject`. */
 export class TopicMessage<T = unknown> {
+  static {
+    allowAssignment(this.prototype, ["isAbortable", "isLastAttempt", "isSuspect", "isRunning"]);
+  }
+
   readonly value: T;
   /** Attempt number, starting at 1. A first run that crashes its consumer at once may not be counted. */
   readonly attempt: number;
@@ -177,7 +182,7 @@ export class TopicMessage<T = unknown> {
 
   /** @internal Like `unused`, for a closing client. It aborts the attempt, and a last attempt leaves a dead letter. */
   interrupt(reason: QuorateError, failures: MessageFailures): void {
-    if (this.#settling || !this.held || !this.isLastAttempt || !this.#isRunning) return this.unused(reason);
+    if (this.#settling || !this.held || !builtIn(this, "isLastAttempt") || !this.#isRunning) return this.unused(reason);
     this.reject(CLOSED_IN_LAST_ATTEMPT).then(
       () => failures.deadLettered(this.offset, this.attempt, CLOSED_IN_LAST_ATTEMPT, reason),
       () => undefined,

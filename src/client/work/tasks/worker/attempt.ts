@@ -42,6 +42,7 @@ import type { WorkflowContext } from "../steps/workflow-context.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
 import type { TaskCodec } from "../store/task-codec.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
+import { contextFor } from "./handler-context.ts";
 import { LogWriter } from "./log-writer.ts";
 import { SavedState } from "./saved-state.ts";
 import type { AttemptLimits, TaskWorkerParts } from "./worker-parts.ts";
@@ -302,13 +303,13 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     const { typeContext, schema } = this.#worker;
     this.#saved.decode();
     const input = this.#codec.revive(this.#input, "the input");
-    if (schema === undefined) return this.#holds.run(() => handler(input, this));
+    if (schema === undefined) return this.#holds.run(() => handler(input, contextFor(this)));
     const inputOf = (): unknown => this.#codec.revive(this.#task.storedInput, "the input");
     const marker = this.#task.marker(PATHS.input);
     return parseOnce(typeContext, schema, { input, inputOf, marker }).then(({ value, markerOf }) => {
       if (this.#reason !== null) throw this.#reason;
       this.#inputMarkerOf = markerOf;
-      return this.#holds.run(() => handler(value, this));
+      return this.#holds.run(() => handler(value, contextFor(this)));
     });
   }
 

@@ -1,8 +1,11 @@
 /** What a batch handler of tasks receives. */
+
+import { allowAssignment } from "../../added-members.ts";
 import type { BatchResults } from "../../batches/results.ts";
 import type { TaskContext, TaskGuard } from "../steps/attempt-context.ts";
 import type { WorkflowContext } from "../steps/workflow-context.ts";
 import type { Attempt } from "./attempt.ts";
+import { attemptOf, setAttempt } from "./handler-context.ts";
 
 /** A task in a batch: its input and its context. It has no durable steps. */
 export interface BatchTask<In = unknown, State = unknown> extends TaskContext<State> {
@@ -24,56 +27,69 @@ export type BatchHandler<In, Out, State = unknown> = (
   batch: BatchContext,
 ) => Promise<BatchResults<Out> | void> | BatchResults<Out> | void;
 
+function sourceOf(item: BatchItem): Attempt<unknown> {
+  return attemptOf(item) as Attempt<unknown>;
+}
+
 export class BatchItem implements BatchTask {
+  static {
+    allowAssignment(this.prototype, [
+      "fence",
+      "signal",
+      "state",
+      "dependencies",
+      "checkpoint",
+      "progress",
+      "heartbeat",
+      "effect",
+      "log",
+      "guard",
+    ]);
+  }
+
   readonly id: string;
   readonly input: unknown;
   readonly attempt: number;
-  readonly #context: Attempt<unknown>;
 
   constructor(input: unknown, context: Attempt<unknown>) {
     this.id = context.id;
     this.input = input;
     this.attempt = context.attempt;
-    this.#context = context;
-  }
-
-  /** Returns the `Attempt` of a task in a batch, and any other value unchanged. */
-  static unwrap(value: unknown): unknown {
-    return value instanceof BatchItem ? value.#context : value;
+    setAttempt(this, context);
   }
 
   get fence(): bigint {
-    return this.#context.fence;
+    return sourceOf(this).fence;
   }
   get signal(): AbortSignal {
-    return this.#context.signal;
+    return sourceOf(this).signal;
   }
   get state(): unknown {
-    return this.#context.state;
+    return sourceOf(this).state;
   }
   get dependencies(): BatchTask["dependencies"] {
-    return this.#context.dependencies;
+    return sourceOf(this).dependencies;
   }
   get checkpoint(): BatchTask["checkpoint"] {
-    return this.#context.checkpoint;
+    return sourceOf(this).checkpoint;
   }
   get progress(): BatchTask["progress"] {
-    return this.#context.progress;
+    return sourceOf(this).progress;
   }
   get heartbeat(): BatchTask["heartbeat"] {
-    return this.#context.heartbeat;
+    return sourceOf(this).heartbeat;
   }
   get effect(): BatchTask["effect"] {
-    return this.#context.effect;
+    return sourceOf(this).effect;
   }
   get log(): BatchTask["log"] {
-    return this.#context.log;
+    return sourceOf(this).log;
   }
 
   /** The claim outlives a batch that is split, so it cannot fence the handler that has thrown. */
   get guard(): TaskGuard {
     const current = (): TaskGuard => {
-      const { reason, guard } = this.#context;
+      const { reason, guard } = sourceOf(this);
       if (reason?.code === "FENCED") throw reason;
       return guard;
     };

@@ -12,6 +12,7 @@ import type { Settlements } from "../../settlements.ts";
 import type { Attempt, Handler } from "./attempt.ts";
 import { type BatchContext, type BatchHandler, BatchItem } from "./batch-task.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
+import { attemptOf } from "./handler-context.ts";
 import type { TaskRunner } from "./task-runner.ts";
 
 export interface TaskBatchParts {
@@ -78,7 +79,7 @@ export class TaskBatch {
             "it has durable steps, which a batch handler cannot run: retry() it with a worker from work()",
           );
         }
-        this.#members[at] = { task, attempt: context as unknown as Attempt<unknown>, input, resolve, reject };
+        this.#members[at] = { task, attempt: attemptOf(context) as Attempt<unknown>, input, resolve, reject };
         onReady();
       });
     task.batchState = "alone";

@@ -1,0 +1,57 @@
+/** The object that a task handler receives. The worker uses only the `Attempt` behind it, so a handler may change any member. */
+import { allowAssignment } from "../../added-members.ts";
+import type { WorkflowContext } from "../steps/workflow-context.ts";
+
+/** A private field would be out of reach through a proxy or `Object.create()`. */
+const ATTEMPT = Symbol("attempt");
+
+/** Makes `attempt` the source of the members that `context` forwards. */
+export function setAttempt(context: object, attempt: object): void {
+  Object.defineProperty(context, ATTEMPT, { value: attempt, configurable: true });
+}
+
+/** Returns the `Attempt` of a handler's context or of a task in a batch, and any other value unchanged. */
+export function attemptOf(value: unknown): unknown {
+  return (value as { readonly [ATTEMPT]?: unknown } | null | undefined)?.[ATTEMPT] ?? value;
+}
+
+class HandlerContext {
+  static {
+    // Inherited, so that `{ log, ...task }` keeps the application's member, and a spread starts nothing.
+    const names = [
+      "signal",
+      "state",
+      "step",
+      "sleep",
+      "receive",
+      "call",
+      "spawn",
+      "race",
+      "onCancel",
+      "patched",
+      "publish",
+      "append",
+      "log",
+      "continueWith",
+    ] as const;
+    for (const name of names) {
+      Object.defineProperty(this.prototype, name, {
+        configurable: true,
+        get(this: { readonly [ATTEMPT]?: WorkflowContext }) {
+          return this[ATTEMPT]?.[name];
+        },
+      });
+    }
+    allowAssignment(this.prototype, names);
+  }
+
+  constructor(source: WorkflowContext) {
+    const { id, attempt, fence, guard, dependencies, checkpoint, progress, heartbeat, effect } = source;
+    Object.assign(this, { id, attempt, fence, guard, dependencies, checkpoint, progress, heartbeat, effect });
+    setAttempt(this, source);
+  }
+}
+
+export function contextFor<State>(attempt: WorkflowContext<State>): WorkflowContext<State> {
+  return new HandlerContext(attempt) as WorkflowContext<State>;
+}
