@@ -1,16 +1,20 @@
 /** Describes and reads the contents of a fixture. The release that wrote the fixture records them in contents.json. */
 import { createHash } from "node:crypto";
 import type { KeyValue, Quorate } from "../../src/index.ts";
+import { completions } from "./scenarios/completions.ts";
 import { coordination } from "./scenarios/coordination.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
 import { taskFeatures } from "./scenarios/task-features.ts";
 import { transactions } from "./scenarios/transactions.ts";
 import { work } from "./scenarios/work.ts";
+import { workflows } from "./scenarios/workflows.ts";
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...coordination,
   ...transactions,
   ...taskFeatures,
+  ...workflows,
+  completions,
   ...work,
 };
 export const ROOT = { name: "root", password: "root password" };

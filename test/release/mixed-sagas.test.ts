@@ -5,11 +5,11 @@ import { pathToFileURL } from "node:url";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { saga } from "../../src/core.ts";
 import { addClient } from "../work/program.ts";
-import { checkOut, missingHistory } from "./releases.ts";
+import { checkOut, missingHistory, releasesSince, V0_3 } from "./releases.ts";
 
 const LARGE = { id: 7, rows: "x".repeat(1_000_000) };
 
-for (const release of ["597440a", "ec2a199"]) {
+for (const release of releasesSince("597440a")) {
   test(`${release} finishes a saga with chunks, which then expire`, { skip: missingHistory(release) }, async () => {
     const old = await import(pathToFileURL(`${checkOut(release, ["src", "package.json"])}/src/core.ts`).href);
     const world = new MemoryWorld();
@@ -25,7 +25,8 @@ for (const release of ["597440a", "ec2a199"]) {
 
     const resumed = plan(old.saga, (_, { outputs }) => outputs.a.id);
     const orders = new old.Quorate(world.client().store).sagas.define("order", resumed, { keepMs: 60_000 });
-    assert.deepEqual(await world.runUntil(orders.handle("1").result()), { a: { id: 7, rows: null }, b: 7 });
+    const a = releasesSince(V0_3[0]).includes(release) ? LARGE : { id: 7, rows: null };
+    assert.deepEqual(await world.runUntil(orders.handle("1").result()), { a, b: 7 });
     assert.equal((await world.runUntil(Array.fromAsync(orders.operations.list()))).length, 1);
     assert.deepEqual(await world.runUntil(later.q.sagas.type("order").handle("1").result()), { a: LARGE, b: 7 });
 

@@ -1,13 +1,12 @@
-/** Workflows, encoded values and large results pass between the workers of the latest release and current ones. */
+/** Workflows, encoded values and large results pass between the workers of a release and current ones. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { structured } from "../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import * as current from "../../src/core.ts";
 import { captureWarnings } from "../arguments/support.ts";
-import { checkOut, importEntryPoint, missingHistory, releases } from "./releases.ts";
+import { checkOut, importEntryPoint, missingHistory, releasesSince, V0_2 } from "./releases.ts";
 
-const RELEASE = releases().at(-1);
 const IDS = ["backoff", "keyed", "keyed backoff", "killed", "parent", "receiving", "sleeping", "snoozed", "delayed"];
 
 const load = (release) => importEntryPoint(checkOut(release, ["src", "package.json"]), "./core");
@@ -61,40 +60,43 @@ async function setUp(first, second) {
   return { run, q, type: q.tasks.type("job", options), steps, startWorkers: () => startWorkers(second), assertClean };
 }
 
-describe(`tasks beside ${RELEASE}`, { skip: missingHistory(RELEASE) }, () => {
-  for (const direction of ["released ones take over", "current ones take over"]) {
-    const libraries = async () => {
-      const released = await load(RELEASE);
-      return direction.startsWith("released") ? [current, released] : [released, current];
-    };
+for (const release of releasesSince(V0_2[0])) {
+  describe(`tasks beside ${release}`, { skip: missingHistory(release) }, () => {
+    for (const direction of ["released ones take over", "current ones take over"]) {
+      const libraries = async () => {
+        const released = await load(release);
+        return direction.startsWith("released") ? [current, released] : [released, current];
+      };
 
-    test(`each step runs once when ${direction}`, async () => {
-      const { run, type, steps, startWorkers, assertClean } = await setUp(...(await libraries()));
-      assert.equal((await run(type.handle("receiving").status())).waitingFor[0].name, "go");
-      await run(type.handle("receiving").send("go"));
-      assert.equal(await run(type.handle("failed").retry()), true);
-      startWorkers();
-      for (const id of ["failed", ...IDS]) assert.equal(await run(type.handle(id).result()), 2n, id);
-      assert.deepEqual([steps.length, new Set(steps)], [IDS.length + 2, new Set(["child", "failed", ...IDS])]);
-      await assertClean();
+      test(`each step runs once when ${direction}`, async () => {
+        const { run, type, steps, startWorkers, assertClean } = await setUp(...(await libraries()));
+        assert.equal((await run(type.handle("receiving").status())).waitingFor[0].name, "go");
+        await run(type.handle("receiving").send("go"));
+        assert.equal(await run(type.handle("failed").retry()), true);
+        startWorkers();
+        for (const id of ["failed", ...IDS]) assert.equal(await run(type.handle(id).result()), 2n, id);
+        assert.deepEqual([steps.length, new Set(steps)], [IDS.length + 2, new Set(["child", "failed", ...IDS])]);
+        await assertClean();
+      });
+
+      test(`cancellations reach every stage when ${direction}`, async () => {
+        const { run, q, type, assertClean } = await setUp(...(await libraries()));
+        assert.equal(await run(type.cancelAll()), IDS.length);
+        assert.equal((await run(q.tasks.type("child").counts())).cancelled, 1);
+        await assertClean();
+      });
+    }
+
+    test("a released client gets the whole value or an error, not a shortened value, for a result in chunks", async () => {
+      const world = new MemoryWorld();
+      const old = new (await load(release)).Quorate(world.client().store);
+      new current.Quorate(world.client().store).tasks.define("job", () => "x".repeat(2_000_000)).start();
+      const task = await world.runUntil(old.tasks.type("job").submit(null));
+      if (V0_2.includes(release)) await assert.rejects(world.runUntil(task.result()), { code: "MALFORMED" });
+      else assert.ok((await world.runUntil(task.result())) === "x".repeat(2_000_000));
     });
-
-    test(`cancellations reach every stage when ${direction}`, async () => {
-      const { run, q, type, assertClean } = await setUp(...(await libraries()));
-      assert.equal(await run(type.cancelAll()), IDS.length);
-      assert.equal((await run(q.tasks.type("child").counts())).cancelled, 1);
-      await assertClean();
-    });
-  }
-
-  test("a released client gets an error, not a shortened value, for a result in chunks", async () => {
-    const world = new MemoryWorld();
-    const old = new (await load(RELEASE)).Quorate(world.client().store);
-    new current.Quorate(world.client().store).tasks.define("job", () => "x".repeat(2_000_000)).start();
-    const task = await world.runUntil(old.tasks.type("job").submit(null));
-    await assert.rejects(world.runUntil(task.result()), { code: "MALFORMED" });
   });
-});
+}
 
 test("a worker of 0.1 is reported", { skip: missingHistory("597440a") }, async (t) => {
   const warnings = captureWarnings(t);

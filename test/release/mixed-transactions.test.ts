@@ -1,63 +1,63 @@
-/** Clients of the last release recover transactions, and run sagas, beside current clients. */
+/** Clients of a release recover transactions, and run sagas, beside current clients. */
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { saga } from "../../src/client/transactions/saga/plan.ts";
 import { never } from "../coordinator/three-phase-world.ts";
 import { TransactionWorld } from "../coordinator/world.ts";
-import { checkOut, missingHistory } from "./releases.ts";
+import { checkOut, missingHistory, releasesSince } from "./releases.ts";
 
-const RELEASE = "597440a";
-
-describe(`beside clients of ${RELEASE}`, { skip: missingHistory(RELEASE) }, () => {
-  let old;
-  before(async () => {
-    old = await import(pathToFileURL(`${checkOut(RELEASE, ["src", "package.json"])}/src/core.ts`).href);
-  });
-
-  for (const protocol of ["2pc", "3pc"]) {
-    test(`submissions survive recovery by the release (${protocol})`, async () => {
-      const world = new TransactionWorld();
-      const [app, host] = [world.startProcess(), world.startProcess()];
-      // The coordinator stops before any participant has committed.
-      const txn = app.store.txn.bind(app.store);
-      const isCommit = ({ success }) => success.some((op) => op.request?.key?.startsWith("txn/outbox/"));
-      app.store.txn = (request, call) => (isCommit(request) ? never() : txn(request, call));
-      app.orders.commit = never;
-      const work = async (tx) => {
-        await tx.on(app.orders).set("1", "placed");
-        await tx.on(app.q.tasks.type("mail")).submit("é".repeat(50_000), { id: "1" });
-      };
-      void app.q.transaction(work, { protocol });
-      await world.advance(1_000);
-      app.die();
-      assert.equal(world.keys("txn/branch/").length, 1);
-
-      const released = new old.Quorate(host.store);
-      released.transactions.use(host.orders);
-      const mail = released.tasks.define("mail", (text) => text.length);
-      mail.start();
-      await world.advance(30_000);
-      world.assertClean();
-      assert.equal(world.orders.values.size, 1);
-
-      const { q, orders } = world.startProcess();
-      q.transactions.use(...(protocol === "3pc" ? [orders] : []));
-      await world.advance(1_000);
-      assert.equal(await world.runUntil(mail.handle("1").result()), 50_000);
+for (const release of releasesSince("597440a")) {
+  describe(`beside clients of ${release}`, { skip: missingHistory(release) }, () => {
+    let old;
+    before(async () => {
+      old = await import(pathToFileURL(`${checkOut(release, ["src", "package.json"])}/src/core.ts`).href);
     });
-  }
 
-  test("the release resumes a saga that was reported as stuck", async (t) => {
-    t.mock.method(process, "emitWarning", () => undefined);
-    const world = new TransactionWorld();
-    const [first, second, host] = [world.startProcess(), world.startProcess(), world.startProcess()];
-    await world.runUntil(first.q.sagas.define("order", saga().step("a", { run: never })).start(null, { id: "1" }));
-    first.die();
-    const order = second.q.sagas.define("order", saga().step("b", { run: never })).handle("1");
-    await world.advance(20_000);
-    assert.equal((await world.runUntil(order.status())).state, "stuck");
-    new old.Quorate(host.store).sagas.define("order", old.saga().step("a", { run: () => 1 }));
-    assert.deepEqual(await world.runUntil(order.result()), { a: 1 });
+    for (const protocol of ["2pc", "3pc"]) {
+      test(`submissions survive recovery by the release (${protocol})`, async () => {
+        const world = new TransactionWorld();
+        const [app, host] = [world.startProcess(), world.startProcess()];
+        // The coordinator stops before any participant has committed.
+        const txn = app.store.txn.bind(app.store);
+        const isCommit = ({ success }) => success.some((op) => op.request?.key?.startsWith("txn/outbox/"));
+        app.store.txn = (request, call) => (isCommit(request) ? never() : txn(request, call));
+        app.orders.commit = never;
+        const work = async (tx) => {
+          await tx.on(app.orders).set("1", "placed");
+          await tx.on(app.q.tasks.type("mail")).submit("é".repeat(50_000), { id: "1" });
+        };
+        void app.q.transaction(work, { protocol });
+        await world.advance(1_000);
+        app.die();
+        assert.equal(world.keys("txn/branch/").length, 1);
+
+        const released = new old.Quorate(host.store);
+        released.transactions.use(host.orders);
+        const mail = released.tasks.define("mail", (text) => text.length);
+        mail.start();
+        await world.advance(30_000);
+        world.assertClean();
+        assert.equal(world.orders.values.size, 1);
+
+        const { q, orders } = world.startProcess();
+        q.transactions.use(...(protocol === "3pc" ? [orders] : []));
+        await world.advance(1_000);
+        assert.equal(await world.runUntil(mail.handle("1").result()), 50_000);
+      });
+    }
+
+    test("the release resumes a saga that was reported as stuck", async (t) => {
+      t.mock.method(process, "emitWarning", () => undefined);
+      const world = new TransactionWorld();
+      const [first, second, host] = [world.startProcess(), world.startProcess(), world.startProcess()];
+      await world.runUntil(first.q.sagas.define("order", saga().step("a", { run: never })).start(null, { id: "1" }));
+      first.die();
+      const order = second.q.sagas.define("order", saga().step("b", { run: never })).handle("1");
+      await world.advance(20_000);
+      assert.equal((await world.runUntil(order.status())).state, "stuck");
+      new old.Quorate(host.store).sagas.define("order", old.saga().step("a", { run: () => 1 }));
+      assert.deepEqual(await world.runUntil(order.result()), { a: 1 });
+    });
   });
-});
+}

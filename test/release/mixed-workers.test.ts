@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import * as current from "../../src/index.ts";
 import { eventually } from "../support/eventually.ts";
-import { CURRENT, checkOut, missingHistory, releases } from "./releases.ts";
+import { CURRENT, checkOut, missingHistory, releasesSince, V0_2 } from "./releases.ts";
 import { Server } from "./server.ts";
 
 const OPTIONS = { attempts: 3, retry: { baseMs: 5 }, perKey: { concurrency: 2, rate: { limit: 60, windowMs: 1_000 } } };
@@ -18,7 +18,7 @@ interface Input {
   readonly fails: boolean | undefined;
 }
 
-for (const release of releases().slice(-1)) {
+for (const release of releasesSince(V0_2[0])) {
   describe(`task workers of ${release} beside current ones`, {
     skip: missingHistory(release),
     timeout: 300_000,

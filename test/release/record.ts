@@ -10,6 +10,7 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, globSync, mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import type { Pool } from "pg";
 import type { Quorate } from "../../src/index.ts";
 import { PostgresServer } from "../support/postgres-server.ts";
 import { type Contents, READER, ROOT, type Run, readHistory, readKeys, SCENARIOS } from "./contents.ts";
@@ -97,8 +98,9 @@ async function recordPostgres(): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const server = stack.adopt(await PostgresServer.start(), (started) => started.stop());
   const q = await (await importEntryPoint(checkout, "./postgres")).connect(server.connectionString, CLIENT);
+  const pool = stack.adopt(server.pool({ max: 1 }), (opened) => opened.end());
   const compactedAt = await compact(q);
-  const contents = await readContents(q, await writeScenarios(q, "postgres"), compactedAt);
+  const contents = await readContents(q, await writeScenarios(q, "postgres", pool), compactedAt);
   await crashWithInboxRows(q, server);
   await dump(server, join(directory, "dump.sql"));
   pack("postgres", directory, contents);
@@ -160,11 +162,12 @@ async function compact(q: Quorate): Promise<number> {
   return revision;
 }
 
-async function writeScenarios(q: Quorate, prefix: string): Promise<Run[]> {
+async function writeScenarios(q: Quorate, prefix: string, pool?: Pool): Promise<Run[]> {
   const runs: Run[] = [];
   for (const [scenario, steps] of Object.entries(SCENARIOS)) {
+    if (steps.needsPostgres === true && pool === undefined) continue;
     const name = `${prefix}-${scenario}`;
-    runs.push({ scenario, name, saved: (await steps.write({ api, codecs, q, name })) ?? "" });
+    runs.push({ scenario, name, saved: (await steps.write({ api, codecs, q, name, pool })) ?? "" });
   }
   return runs;
 }

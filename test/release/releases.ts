@@ -16,8 +16,23 @@ export const ENGINES = ["raft", "paxos", "zab"] as const;
 const scratch = mkdtempSync(join(tmpdir(), "quorate-release-"));
 process.once("exit", () => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
 
+export const V0_1 = ["e0cf9c7", "597440a"] as const;
+export const V0_2 = ["ec2a199"] as const;
+export const V0_3 = ["c2809dd"] as const;
+const RELEASES: readonly string[] = [...V0_1, ...V0_2, ...V0_3];
+
+/** Returns the releases, oldest first. */
 export function releases(): string[] {
-  return readdirSync(FIXTURES).filter((name) => !name.startsWith("."));
+  const unlisted = readdirSync(FIXTURES).find((name) => !name.startsWith(".") && !RELEASES.includes(name));
+  if (unlisted !== undefined)
+    throw new Error(`${unlisted} has fixtures: add it to RELEASES in ${import.meta.filename}`);
+  return [...RELEASES];
+}
+
+/** Returns a release and all later ones. */
+export function releasesSince(first: string): string[] {
+  if (!RELEASES.includes(first)) throw new Error(`${first} is not a release: use one of ${RELEASES.join(", ")}`);
+  return releases().slice(RELEASES.indexOf(first));
 }
 
 /** Returns the releases that have an entry point, such as `quorate/postgres`. */

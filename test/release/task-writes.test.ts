@@ -113,19 +113,7 @@ async function writesOf(root, scenario) {
   const wait = () => new Promise((resolve) => store.clock.after(5_000, resolve));
   const type = (handler, options) => q.tasks.define("job", handler, options);
   await world.runUntil(scenario({ type, wait, q, library }).then(wait));
-  return [...revisions.values()].map((writes) =>
-    withNumberedIds(writes)
-      .map(current)
-      .sort((a, b) => a.localeCompare(b)),
-  );
-}
-
-/** The marker of a message's ID now holds its number, here 0, which also makes the archive one byte longer. */
-function withNumberedIds(writes) {
-  const numbered = writes.map((write) => write.replace(/^put \S+\/id\/m $/, "$&0"));
-  if (!writes.some((write) => write.includes(" id/m 0 "))) return numbered;
-  const size = /(?<=\/\/archive\/\w+\/|"stepBytes":)\d+/;
-  return numbered.map((write) => write.replace(" id/m 0 ", " id/m 1 0").replace(size, (bytes) => Number(bytes) + 1));
+  return [...revisions.values()].map((writes) => writes.map(current).sort((a, b) => a.localeCompare(b)));
 }
 
 /** Masks IDs and times, orders the fields of records, and replaces the encodings that only 0.1 needed. */

@@ -29,8 +29,7 @@ export interface World {
 
 export type Scenario = Expectation & { run(world: World): Promise<unknown> };
 
-export const V0_1 = ["e0cf9c7", "597440a"] as const;
-export const V0_2 = ["ec2a199"] as const;
+export { V0_1, V0_2, V0_3 } from "../releases.ts";
 
 /** Checks the side effects of the current code, and that exactly the releases in `differs` have others. */
 export function assertEffects(expectation: Expectation, { current, released }: Versions<unknown>): void {

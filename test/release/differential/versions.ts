@@ -1,5 +1,4 @@
 /** Loads the releases and the current code side by side. */
-import { execFileSync } from "node:child_process";
 import { after, test } from "node:test";
 import type { Quorate } from "../../../src/index.ts";
 import type * as Testing from "../../../src/simulator/testkit/index.ts";
@@ -22,10 +21,6 @@ export interface Versions<T> {
 
 export const CLUSTER = { members: 1, clock: "manual" } as const;
 
-function commitsUpTo(release: string): number {
-  return Number(execFileSync("git", ["-C", CURRENT, "rev-list", "--count", release], { encoding: "utf8" }));
-}
-
 /** Returns the directory of each version. Declares a skipped test for each release that the git history lacks. */
 export function checkOutVersions(): Versions<string> {
   const available: string[] = [];
@@ -34,7 +29,6 @@ export function checkOutVersions(): Versions<string> {
     if (skip) void test(`comparisons with ${release}`, { skip });
     else available.push(release);
   }
-  available.sort((a, b) => commitsUpTo(a) - commitsUpTo(b));
   return {
     current: CURRENT,
     released: new Map(available.map((release) => [release, checkOut(release, ["src", "package.json"])])),

@@ -81,6 +81,28 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       assert.equal(await q.rateLimiter(name, { limit: 1, windowMs: HOUR_MS }).tryAcquire(), !hasLeases);
     },
   },
+  "rate-limiter-windows": {
+    async write({ q, name }) {
+      for (const hours of [1, 2]) await q.rateLimiter(name, { limit: 3, windowMs: hours * HOUR_MS }).acquire();
+    },
+    async resume({ q, name }) {
+      const limiter = q.rateLimiter(name, { limit: 3, windowMs: 2 * HOUR_MS });
+      assert.deepEqual([await limiter.tryAcquire(), await limiter.tryAcquire()], [true, false]);
+    },
+  },
+  "per-writer-counter": {
+    async write({ api, q, name }) {
+      await q.counter(name).add(1);
+      for (const amount of [10, 100])
+        await new api.Quorate(q.store).counter(name, { layout: "per-writer" }).add(amount);
+    },
+    async resume({ q, name }) {
+      const counter = q.counter(name, { layout: "per-writer" });
+      assert.equal(await counter.get(), 111n);
+      await counter.add(1_000);
+      assert.equal(await q.counter(name, { layout: "single" }).add(0), 1_111n);
+    },
+  },
   holders: {
     async write({ q, name }) {
       const session = await q.session({ ttlMs: HOUR_MS });
@@ -150,6 +172,23 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       const { size, checksum } = JSON.parse(saved) as { size: number; checksum: string };
       await files.rename("reports/año.txt", "renamed.txt");
       assert.partialDeepStrictEqual(await collect(files.list()), [{ path: "renamed.txt", size, checksum }]);
+    },
+  },
+  "drained-service": {
+    async write({ api, q, name }) {
+      const { services } = new api.Quorate(q.store, { sessionTtlMs: HOUR_MS });
+      await services.register({ service: name, id: "a", address: "127.0.0.1", port: 80 });
+      await q.services.drain(name, "a");
+    },
+    async resume({ q, name, hasSessions, isBackup }) {
+      if (isBackup || !hasSessions) {
+        // A drain applies to one registration, so a new one gets calls.
+        await q.services.register({ service: name, id: "a", address: "127.0.0.1", port: 80 });
+      } else {
+        assert.partialDeepStrictEqual(await q.services.instances(name, { states: "all" }), [{ state: "draining" }]);
+        await q.services.resume(name, "a");
+      }
+      assert.equal((await q.services.instances(name)).length, 1);
     },
   },
   services: {

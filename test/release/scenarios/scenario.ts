@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import type { Pool } from "pg";
 import type * as Codecs from "../../../src/client/codec/index.ts";
 import type * as Library from "../../../src/index.ts";
+import { eventually } from "../../support/eventually.ts";
 
 export type Api = typeof Library;
 
@@ -15,6 +17,8 @@ export interface Context {
 export interface WriteContext extends Context {
   /** The release's `quorate/codec`. */
   readonly codecs: typeof Codecs;
+  /** Connections to the store's database, if that is PostgreSQL. */
+  readonly pool?: Pool;
 }
 
 export interface ResumeContext extends Context {
@@ -30,6 +34,7 @@ export interface ResumeContext extends Context {
 
 /** State that a release writes and the current code resumes from. The result must not depend on the date. */
 export interface Scenario {
+  readonly needsPostgres?: boolean;
   /** Writes the state. It may leave work in flight, because the client then disconnects as if it had crashed. */
   write(context: WriteContext): Promise<string | void>;
   resume(context: ResumeContext): Promise<void>;
@@ -40,6 +45,10 @@ export const CENTURY_MS = 100 * 365 * 24 * HOUR_MS;
 export const WAIT = { timeoutMs: 120_000 };
 
 export const notAgain = (): never => assert.fail("a completed step ran again");
+
+export const until = (what, check) => eventually(what, check, { withinMs: WAIT.timeoutMs });
+export const untilSuspended = (task) =>
+  until("the task is suspended", async () => assert.equal((await task.status()).waitingFor?.length, 1));
 
 /** Resolves once `begin` has called `hang`, which never returns. */
 export function untilHanging(begin: (hang: () => Promise<never>) => Promise<unknown>): Promise<void> {

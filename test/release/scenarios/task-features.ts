@@ -1,12 +1,7 @@
 /** State that only 0.2 and later releases write: suspended tasks, task options, codecs and schedule options. */
 import assert from "node:assert/strict";
 import { structured } from "../../../src/client/codec/index.ts";
-import { eventually } from "../../support/eventually.ts";
-import { CENTURY_MS, HOUR_MS, notAgain, type Scenario, untilHanging, WAIT } from "./scenario.ts";
-
-const until = (what, check) => eventually(what, check, { withinMs: WAIT.timeoutMs });
-const untilSuspended = (task) =>
-  until("the task is suspended", async () => assert.equal((await task.status()).waitingFor?.length, 1));
+import { CENTURY_MS, HOUR_MS, notAgain, type Scenario, until, untilHanging, untilSuspended, WAIT } from "./scenario.ts";
 
 /** Each input names what the workflow waits for between its two steps. */
 function workflow(q, name, first) {

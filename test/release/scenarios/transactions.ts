@@ -105,17 +105,13 @@ function withOutbox(): Scenario {
   };
 }
 
-export const transactions: Readonly<Record<string, Scenario>> = {
-  "decided-transaction": inDoubt("commit", "commit"),
-  "undecided-transaction": inDoubt("prepare", "abort"),
-  "three-phase-transaction": inDoubt("commit", "commit", "3pc"),
-  outbox: withOutbox(),
-  saga: {
+function interruptedSaga(output: string): Scenario {
+  return {
     async write({ api, q, name }) {
       await untilHanging((hang) => {
         const plan = api
           .saga<number>()
-          .step("first", { run: () => "old", compensate: () => undefined })
+          .step("first", { run: () => output, compensate: () => undefined })
           .step("second", { run: hang, timeoutMs: HOUR_MS });
         return q.sagas.define(name, plan).start(42, { id: "s" });
       });
@@ -126,9 +122,18 @@ export const transactions: Readonly<Record<string, Scenario>> = {
         .step("first", { run: notAgain, compensate: () => undefined })
         .step("second", { run: (input) => input });
       await using definition = q.sagas.define(name, plan);
-      assert.deepEqual(await definition.handle("s").result(WAIT), { first: "old", second: 42 });
+      assert.deepEqual(await definition.handle("s").result(WAIT), { first: output, second: 42 });
     },
-  },
+  };
+}
+
+export const transactions: Readonly<Record<string, Scenario>> = {
+  "decided-transaction": inDoubt("commit", "commit"),
+  "undecided-transaction": inDoubt("prepare", "abort"),
+  "three-phase-transaction": inDoubt("commit", "commit", "3pc"),
+  outbox: withOutbox(),
+  saga: interruptedSaga("old"),
+  "large-saga-output": interruptedSaga("0123456789".repeat(100_000)),
   "compensating-saga": {
     async write({ api, q, name }) {
       await untilHanging((hang) => {
