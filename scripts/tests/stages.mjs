@@ -79,6 +79,8 @@ export function findStages(root, engines, env) {
       stages.push({ ...stage, name: `${name}-${target}`, env: { QUORATE_TEST_TARGET: target } });
     }
   }
+  const onMysql = filesOf("test").filter(usesMysql);
+  stages.push({ ...cpuBoundStage("mysql-9", onMysql, 15), cpuBound: false, env: { QUORATE_TEST_MYSQL: "9" } });
   const properties = [...new Set(stages.flatMap(({ files }) => files))].filter(usesFastCheck);
   stages.push({ ...cpuBoundStage("properties", properties, 15), env: { QUORATE_PROPERTY_SEED: "sources" } });
   return stages.sort((a, b) => a.name.localeCompare(b.name));
@@ -123,6 +125,11 @@ function onPackage(stage, directory) {
 /** Whether a test file contains property-based tests. */
 export function usesFastCheck(file) {
   return readFileSync(file, "utf8").includes('from "fast-check"');
+}
+
+/** Whether a test file starts MySQL, itself or through the participants' list of databases. */
+function usesMysql(file) {
+  return /\bMYSQL\b|participants\/accounts\.ts/.test(readFileSync(file, "utf8"));
 }
 
 function userOverrides({ QUORATE_CHAOS_ROUNDS: rounds }) {

@@ -37,6 +37,7 @@ export const RULES = [
   ["soak", "test/mutation/sample.test.ts"],
   ["soak", "{chaos,conformance,interop}-*"],
   ["soak", "behaviour-{paxos,zab,pgbouncer}"],
+  ["soak", "mysql-9"],
 
   // Fast, self-contained tests that the rules below would otherwise assign to the integration suite.
   ["quick", "behaviour-embedded"],

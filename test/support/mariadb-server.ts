@@ -1,12 +1,13 @@
 import { join } from "node:path";
 import mysql from "mysql2/promise";
 import { eventually } from "./eventually.ts";
+import { fromConda } from "./install.ts";
 import { freePorts } from "./ports.ts";
 import type { Program } from "./programs.ts";
-import { ServerProcess } from "./server-process.ts";
+import { ServerProcess, type ServerSettings } from "./server-process.ts";
 
 /** A server that implements the MySQL protocol, and how to set it up. */
-interface MysqlKind extends Program {
+interface MysqlKind extends Program, ServerSettings {
   readonly server: string;
   /** Returns the command that initializes the data directory `data`. */
   setUp(data: string): readonly [string, ...string[]];
@@ -14,13 +15,17 @@ interface MysqlKind extends Program {
 }
 
 const MARIADBD = "/usr/sbin/mariadbd";
-const MYSQLD = process.env["QUORATE_MYSQLD"] ?? "mysqld";
+const MYSQL_VERSIONS: ReadonlyMap<string, string> = new Map([
+  ["8.4", "8.4.2"],
+  ["9", "9.6.0"],
+]);
 
 export const MARIADB: MysqlKind = {
   name: "MariaDB",
   package: "mariadb-server",
   probe: [MARIADBD, "--version"],
   server: MARIADBD,
+  user: "mysql",
   setUp: (data) => [
     "mariadb-install-db",
     "--no-defaults",
@@ -31,16 +36,25 @@ export const MARIADB: MysqlKind = {
   flags: ["--skip-name-resolve"],
 };
 
-/** Debian has no MySQL package. The probe checks that `mysqld` is not MariaDB's binary of the same name. */
-export const MYSQL: MysqlKind = {
-  name: "MySQL",
-  advice: "install MySQL Server, or set QUORATE_MYSQLD to the path of its mysqld",
-  probe: ["sh", "-c", '"$0" --version | grep -v MariaDB', MYSQLD],
-  optional: true,
-  server: MYSQLD,
-  setUp: (data) => [MYSQLD, "--no-defaults", "--initialize-insecure", `--datadir=${data}`],
-  flags: ["--mysqlx=OFF"],
-};
+/** The release series that `QUORATE_TEST_MYSQL` selects. The stage `mysql-9` repeats the tests on the newer one. */
+export const MYSQL: MysqlKind = mysqlOf(process.env["QUORATE_TEST_MYSQL"] ?? "8.4");
+
+function mysqlOf(series: string): MysqlKind {
+  const version = MYSQL_VERSIONS.get(series);
+  if (version === undefined) {
+    throw new Error(`QUORATE_TEST_MYSQL is "${series}": use ${[...MYSQL_VERSIONS.keys()].join(" or ")}`);
+  }
+  const program = fromConda("MySQL", [`mysql-server=${version}`]);
+  const server = join(program.directory, "bin", "mysqld");
+  // The server runs as the tests' user, because another user may be unable to read the tests' cache.
+  const user = process.getuid?.() === 0 ? ["--user=root"] : [];
+  return {
+    ...program,
+    server,
+    setUp: (data) => [server, "--no-defaults", ...user, "--initialize-insecure", `--datadir=${data}`],
+    flags: [...user, "--mysqlx=OFF"],
+  };
+}
 
 const READY_WITHIN_MS = 60_000;
 const DATABASE = "bank";
@@ -62,7 +76,7 @@ export class MariadbServer {
   private constructor(port: number, { kind = MARIADB, flags = [] }: MariadbServerOptions) {
     this.port = port;
     this.#kind = kind;
-    this.#process = new ServerProcess({ name: kind.name, user: "mysql" });
+    this.#process = new ServerProcess(kind);
     this.#flags = flags;
   }
 
