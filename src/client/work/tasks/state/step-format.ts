@@ -33,6 +33,8 @@ import type { TaskError } from "./task-error.ts";
 /** Limits of one task, until it continues with a new input. Every run of the handler reads all its steps. */
 export const MAX_STEPS = 10_000;
 export const MAX_STEP_BYTES: number = 16 << 20;
+/** For the results of children that are stored in chunks. They do not count toward `MAX_STEP_BYTES`. */
+export const MAX_CHUNKED_BYTES: number = 128 << 20;
 export const MAX_MESSAGES = 10_000;
 export const MAX_MAILBOX_BYTES: number = 16 << 20;
 export const MAX_MESSAGE_BYTES: number = 256 << 10;
@@ -85,6 +87,8 @@ export const PATHS = {
   /** The number of registered cleanup steps. */
   cleanups: "k/cleanups",
   patch: (name: string): ByteString => `k/patch/${encodeURIComponent(name)}`,
+  /** A step was added after the failure at this position; see `replay.ts`. A continuation deletes it with the patches. */
+  addedAfter: (position: number): ByteString => `k/patch//${position}`,
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */
   firstStart: "first-start",
   delays: "w/",
@@ -216,6 +220,11 @@ export function chunkPathsOf({ child, value }: Pick<Step, "child" | "value">): B
 /** Returns the size of a step's value, including its chunks. */
 export function sizeOf(value: ByteString): number {
   return chunkRangeOf("", value)?.bytes ?? value.length;
+}
+
+/** Returns the size of a value's chunks, or 0 if it has none. */
+export function chunkedBytesOf(value: ByteString): number {
+  return chunkRangeOf("", value)?.bytes ?? 0;
 }
 
 export function totalsOf(stored: ByteString | undefined): Totals {

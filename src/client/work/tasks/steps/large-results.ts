@@ -1,19 +1,20 @@
-/** Reads the large results of a task's children, as far as the limit on the size of its steps allows. */
+/** Reads the large results of a task's children, as far as its limits allow. */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { getOp, rangeAt } from "../../../kv/requests.ts";
 import { batchesOf } from "../../bulk.ts";
 import type { Claim } from "../../queue/claim.ts";
 import {
   type ChildOutcome,
+  chunkedBytesOf,
   chunkPathsOf,
   decodeItem,
   encodeItem,
   hasLargeResult,
+  MAX_CHUNKED_BYTES,
   MAX_STEP_BYTES,
   PATHS,
   type Step,
   type StepData,
-  sizeOf,
   valueBytesOf,
 } from "../state/step-format.ts";
 
@@ -38,15 +39,17 @@ export async function readLargeResults(
     }
   }
   if (pending.length === 0) return;
-  let bytes = resultBytesIn(found) + resultBytesIn(known);
+  let { bytes, chunkedBytes } = resultBytesIn(new Map([...known, ...found]));
   while (pending.length > 0) {
     const ids = pending.splice(0, RESULTS_PER_READ);
     const reads = ids.map((id) => getOp(root + PATHS.largeResult(id)));
     const responses = bytes < MAX_STEP_BYTES ? await claim.readAll(reads) : null;
     for (const [at, id] of ids.entries()) {
       const kv = responses === null ? undefined : rangeAt(responses, at).kvs[0];
-      if (bytes >= MAX_STEP_BYTES) {
-        const problem = `does not fit: its parent's results have ${bytes} bytes, limit is ${MAX_STEP_BYTES}`;
+      const inChunks = chunkedBytesOf(kv?.value ?? "");
+      const [used, limit] = inChunks > 0 ? [chunkedBytes, MAX_CHUNKED_BYTES] : [bytes, MAX_STEP_BYTES];
+      if (used >= limit) {
+        const problem = `does not fit: its parent's results have ${used} bytes, limit is ${limit}`;
         fail(found, id, "INVALID_ARGUMENT", `${problem}; store the data separately and return a reference`);
       } else if (
         kv === undefined ||
@@ -55,7 +58,8 @@ export async function readLargeResults(
         fail(found, id, "MALFORMED", "was deleted from its parent's keys; retry() the parent");
       } else {
         found.set(PATHS.largeResult(id), kv.value);
-        bytes += sizeOf(kv.value);
+        bytes += kv.value.length;
+        chunkedBytes += inChunks;
       }
     }
   }
@@ -79,13 +83,15 @@ async function readChunksInto(
   return true;
 }
 
-function resultBytesIn(data: StepData): number {
-  let bytes = 0;
+function resultBytesIn(data: StepData): { readonly bytes: number; readonly chunkedBytes: number } {
+  let [bytes, chunkedBytes] = [0, 0];
   for (const [path, stored] of data) {
     if (path.startsWith(PATHS.steps)) bytes += valueBytesOf(stored);
-    else if (path.startsWith(PATHS.largeResults)) bytes += stored.length;
+    if (!path.startsWith(PATHS.largeResults)) continue;
+    if (path.includes("/", PATHS.largeResults.length)) chunkedBytes += stored.length;
+    else bytes += stored.length;
   }
-  return bytes;
+  return { bytes, chunkedBytes };
 }
 
 function fail(found: StepData, id: string, code: string, problem: string): void {

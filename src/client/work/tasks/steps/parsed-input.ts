@@ -2,8 +2,9 @@
  * Keeps the output of a task's schema the same in every run. A schema may generate defaults or check the time, so the
  * first step stores how its output differs from the input.
  *
- * Later runs still apply the schema, but take from it only what was not stored: instances of the application's classes,
- * and fields that a deploy has added.
+ * Later runs still apply the schema, but take from it only what the stored output cannot supply: instances of the
+ * application's classes, and fields that a deploy has added or given another type. Any other difference may come from the
+ * time or from random numbers, and could make a replay repeat or skip steps.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../context/error-message.ts";
@@ -11,7 +12,7 @@ import { checkSize } from "../state/record.ts";
 import { valueOf } from "../state/step-format.ts";
 import { parseInput, type StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import { warnInputNotStored } from "./step-warnings.ts";
+import { warnInputKept, warnInputNotStored } from "./step-warnings.ts";
 
 /** A copy of a value as JSON. `same` stands for that part of the input, and `other` for what cannot be copied. */
 type Copy =
@@ -21,6 +22,25 @@ type Copy =
   | readonly ["same" | "undefined" | "other"];
 
 const SAME: Copy = ["same"];
+
+/** The first output as a `Copy`, followed by the output after the latest change of a type. Version 0.3 ignores the latter. */
+type Marker = readonly [kind: Copy[0], content?: unknown, retyped?: Copy];
+
+/** A part of the input, and what the schema makes of it now. */
+interface Part {
+  readonly path: string;
+  readonly input: unknown;
+  readonly fresh: PromiseSettledResult<unknown>;
+  /** False in an array whose elements may have moved. */
+  readonly isAligned: boolean;
+}
+
+/** How the schema's output differs from a stored one. */
+interface Differences {
+  isRetyped?: true;
+  /** The path of the first submitted value whose new conversion was not applied. */
+  kept?: string;
+}
 
 export interface ParsedInput {
   readonly value: unknown;
@@ -44,25 +64,36 @@ export async function parseOnce(
   const { codec } = typeContext;
   const description = "the output of the schema";
   const parsing = parseInput(schema, input, "the input");
-  if (marker !== undefined) {
-    const [fresh] = await Promise.allSettled([parsing]);
-    const copy = marker === "" ? SAME : (codec.revive(valueOf({ value: marker }), description) as Copy);
-    return { value: restore(copy, inputOf(), fresh), markerOf: null };
-  }
-  const value = await parsing;
-  const copy = copyOf(value, new Set());
-  const markerOf = (): ByteString | undefined => {
-    try {
-      const changes = without(copy, inputOf());
-      const encoded = changes === SAME ? "" : codec.encodeStep(changes, description);
-      checkSize(encoded.length, description);
-      return encoded;
-    } catch (error) {
-      warnInputNotStored(typeContext, reasonOf(error));
-      return undefined;
-    }
+  const toStore = (value: unknown, markerFor: (changes: Copy) => Marker): ParsedInput => {
+    const copy = copyOf(value, new Set());
+    const markerOf = (): ByteString | undefined => {
+      try {
+        const content = markerFor(without(copy, inputOf()));
+        const encoded = content === SAME ? "" : codec.encodeStep(content, description);
+        checkSize(encoded.length, description);
+        return encoded;
+      } catch (error) {
+        warnInputNotStored(typeContext, reasonOf(error));
+        return undefined;
+      }
+    };
+    return { value, markerOf };
   };
-  return { value, markerOf };
+  if (marker === undefined) return toStore(await parsing, (changes) => changes);
+  const [fresh] = await Promise.allSettled([parsing]);
+  const stored: Marker = marker === "" ? SAME : (codec.revive(valueOf({ value: marker }), description) as Marker);
+  const [kind, content = null, retyped] = stored;
+  const restoreFrom = (copy: Copy): Differences & { readonly value: unknown } => {
+    const differences: Differences = {};
+    const value = restore(copy, { path: "input", input: inputOf(), fresh, isAligned: true }, differences);
+    return { ...differences, value };
+  };
+  // The first output stays for workers with the first schema, during a rolling deploy or after a rollback.
+  const first = restoreFrom([kind, content] as Copy);
+  const usesRetyped = retyped !== undefined && (first.isRetyped === true || fresh.status === "rejected");
+  const { value, isRetyped, kept } = usesRetyped ? restoreFrom(retyped) : first;
+  if (kept !== undefined) warnInputKept(typeContext, kept);
+  return isRetyped === true ? toStore(value, (changes) => [kind, content, changes]) : { value, markerOf: null };
 }
 
 function containerOf(value: unknown): "array" | "object" | null {
@@ -101,34 +132,83 @@ function without(copy: Copy, input: unknown): Copy {
   return isSame ? SAME : [copy[0], fields];
 }
 
-function restore(copy: Copy, input: unknown, fresh: PromiseSettledResult<unknown>): unknown {
+/** Returns null for null and undefined, which a field of any type may hold. */
+function typeOf(value: unknown): string | null {
+  if (value === null || value === undefined) return null;
+  if (typeof value !== "object") return typeof value;
+  return containerOf(value) ?? (value instanceof Date ? "date" : "instance");
+}
+
+/** Describes the types in a copy, regardless of the order of elements. */
+function typesIn(copy: Copy, input?: unknown): string {
+  if (copy[0] === "same") return typesIn(copyOf(input, new Set()));
+  if (copy[0] !== "array" && copy[0] !== "object") return copy[0] === "json" ? typeof copy[1] : copy[0];
+  const fields = copy[1].map(
+    ([name, field]) => `${copy[0] === "array" ? "" : name}:${typesIn(field, fieldOf(input, name))}`,
+  );
+  return `${copy[0]}(${fields.sort().join()})`;
+}
+
+function restore(copy: Copy, part: Part, differences: Differences): unknown {
+  const { path, input, fresh } = part;
+  if (copy[0] === "same") return restore(copyOf(input, new Set()), part, differences);
+  if (copy[0] === "other") {
+    if (fresh.status === "rejected") throw fresh.reason;
+    return fresh.value;
+  }
+  const current = fresh.status === "fulfilled" ? fresh.value : undefined;
+  const stored = shallowValueOf(copy);
+  const [before, now] = [typeOf(stored), typeOf(current)];
+  // An empty value that the schema has chosen is an outcome, such as that of a check of the time.
+  if (part.isAligned && now !== null && now !== before && (before !== null || stored === input)) {
+    differences.isRetyped = true;
+    return current;
+  }
+  const keep = (): void => {
+    if (fresh.status === "fulfilled" && typeOf(input) !== null) differences.kept ??= path;
+  };
+  if (copy[0] !== "array" && copy[0] !== "object") {
+    const isEqual =
+      before === now && (now === "date" ? Object.is(Number(stored), Number(current)) : Object.is(stored, current));
+    if (!isEqual) keep();
+    return stored;
+  }
+  let { isAligned } = part;
+  if (Array.isArray(current)) {
+    if (current.length !== copy[1].length) keep();
+    isAligned &&= current.length === copy[1].length && typesIn(copy, input) !== typesIn(copyOf(current, new Set()));
+  }
+  const restored = Object.fromEntries(
+    copy[1].map(([name, field]) => {
+      const inner = fresh.status === "fulfilled" ? { ...fresh, value: fieldOf(current, name) } : fresh;
+      return [
+        name,
+        restore(field, { path: `${path}.${name}`, input: fieldOf(input, name), fresh: inner, isAligned }, differences),
+      ];
+    }),
+  );
+  if (copy[0] === "array") return Object.assign([], restored);
+  return now === "object" ? { ...restored, ...(current as object), ...restored } : restored;
+}
+
+/** Returns the value of a copy, without its fields or elements. */
+function shallowValueOf(copy: Copy): unknown {
   switch (copy[0]) {
-    case "same":
-      return restore(copyOf(input, new Set()), input, fresh);
     case "json":
       return copy[1];
-    case "undefined":
-      return undefined;
     case "number":
       return Number(copy[1]);
     case "bigint":
       return BigInt(copy[1]);
     case "date":
       return new Date(Number(copy[1]));
-    case "other":
-      if (fresh.status === "rejected") throw fresh.reason;
-      return fresh.value;
     case "array":
-    case "object": {
-      const current = fresh.status === "fulfilled" ? fresh.value : undefined;
-      const restored = Object.fromEntries(
-        copy[1].map(([name, field]) => {
-          const inner = fresh.status === "fulfilled" ? { ...fresh, value: fieldOf(current, name) } : fresh;
-          return [name, restore(field, fieldOf(input, name), inner)];
-        }),
-      );
-      if (copy[0] === "array") return Object.assign([], restored);
-      return containerOf(current) === "object" ? { ...restored, ...(current as object), ...restored } : restored;
-    }
+      return [];
+    case "object":
+      return {};
+    case "same":
+    case "other":
+    case "undefined":
+      return undefined;
   }
 }

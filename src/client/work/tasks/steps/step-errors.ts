@@ -2,7 +2,7 @@
 import { GrpcStatus, isError, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { NonRetryableError } from "../../non-retryable.ts";
-import { MAX_STEP_BYTES, MAX_STEPS, type Step, type ThrownValue } from "../state/step-format.ts";
+import { MAX_CHUNKED_BYTES, MAX_STEP_BYTES, MAX_STEPS, type Step, type ThrownValue } from "../state/step-format.ts";
 import { type TaskError, toTaskError } from "../state/task-error.ts";
 
 const CHILD_STATUS: Readonly<Record<string, GrpcStatus | undefined>> = {
@@ -93,7 +93,7 @@ export function errorOf({ error = { name: "Error", message: "" }, thrown }: Step
 
 function revive(
   { message, cause, errors, ...fields }: TaskError,
-  { className = fields.name, properties = {} }: Partial<Exclude<ThrownValue, { value: unknown }>> = {},
+  { className = fields.name, properties = {}, subclasses }: Partial<Exclude<ThrownValue, { value: unknown }>> = {},
 ): Error {
   const options = cause && { cause: revive(cause) };
   const { code = "" } = fields;
@@ -102,7 +102,9 @@ function revive(
       ? new QuorateError(code, CHILD_STATUS[code] ?? GrpcStatus.unknown, message, options)
       : className === "AggregateError"
         ? new AggregateError([], message, options)
-        : new (CLASSES.get(className) ?? Error)(message, options);
+        : subclasses?.includes("DOMException") === true
+          ? domException(message, fields.name, options)
+          : new (CLASSES.get(className) ?? Error)(message, options);
   const all = { ...fields, ...(errors && { errors: errors.map((inner) => revive(inner)) }), ...properties };
   for (const [name, value] of Object.entries(all)) {
     const enumerable = !COPIED_ELSEWHERE.has(name);
@@ -111,15 +113,22 @@ function revive(
   return error;
 }
 
+function domException(message: string, name: string, options: { readonly cause: Error } | undefined): Error {
+  const error = new DOMException(message, name);
+  if (options === undefined) return error;
+  return Object.defineProperty(error, "cause", { value: options.cause, writable: true, configurable: true });
+}
+
 /** @throws QuorateError `INVALID_ARGUMENT` if a task with this many steps and bytes may start no other */
-export function checkCapacity(name: string, steps: number, bytes: number): void {
+export function checkCapacity(name: string, steps: number, bytes: number, chunkedBytes: number): void {
   const subject = `the step ${JSON.stringify(name)} cannot start`;
   if (steps >= MAX_STEPS) throw invalidArgument(`${subject}: a task has at most ${MAX_STEPS} steps; ${REMEDY}`);
   checkBytes(subject, bytes);
+  checkBytes(subject, chunkedBytes, MAX_CHUNKED_BYTES);
 }
 
 /** @throws QuorateError `INVALID_ARGUMENT` */
-export function checkBytes(subject: string, bytes: number): void {
-  if (bytes < MAX_STEP_BYTES) return;
-  throw invalidArgument(`${subject}: the task's results have ${bytes} bytes, limit is ${MAX_STEP_BYTES}; ${REMEDY}`);
+export function checkBytes(subject: string, bytes: number, limit: number = MAX_STEP_BYTES): void {
+  if (bytes < limit) return;
+  throw invalidArgument(`${subject}: the task's results have ${bytes} bytes, limit is ${limit}; ${REMEDY}`);
 }

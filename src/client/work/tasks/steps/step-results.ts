@@ -8,12 +8,12 @@ import { reasonOf } from "../../../context/error-message.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { encodeJson, type StepKind } from "../state/record.ts";
-import { type Step, type StepWrites, sizeOf, valueOf } from "../state/step-format.ts";
+import { chunkedBytesOf, MAX_STEP_BYTES, type Step, type StepWrites, valueOf } from "../state/step-format.ts";
 import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { checkBytes, checkCapacity, errorOf, failureOf } from "./step-errors.ts";
 import type { StepPromise } from "./step-promise.ts";
-import { warnUnawaitedFailure } from "./step-warnings.ts";
+import { warnLargeResults, warnUnawaitedFailure, warnUndeclaredError } from "./step-warnings.ts";
 import type { Ending } from "./waits.ts";
 
 /** A result up to this size is stored even if steps that ran beside it have used up the task's limit. */
@@ -43,6 +43,7 @@ export class StepResults {
   #lastStoredStart = 0;
   #count = 0;
   #bytes = 0;
+  #chunkedBytes = 0;
 
   /** @param onResult called just before the handler gets a result */
   constructor(parts: StepRunnerParts, scheduler: Scheduler, onResult: (step: Step, call: Call) => void) {
@@ -53,7 +54,7 @@ export class StepResults {
       this.#position = Math.max(this.#position, step.finished ?? step.started);
       this.#lastStoredStart = Math.max(this.#lastStoredStart, step.started);
       if (step.state !== "reset") this.#count += 1;
-      this.#bytes += bytesOf(step);
+      this.#addBytes(step);
     }
   }
 
@@ -62,7 +63,7 @@ export class StepResults {
    * @throws QuorateError `INVALID_ARGUMENT` if the task has reached a limit
    */
   begin(name: string): Pick<Step, "started" | "startedAt"> {
-    checkCapacity(name, this.#count, this.#bytes);
+    checkCapacity(name, this.#count, this.#bytes, this.#chunkedBytes);
     this.#count += 1;
     return { started: ++this.#position, startedAt: this.#now };
   }
@@ -85,7 +86,7 @@ export class StepResults {
     const { log, delivery } = this.#parts;
     const attempt = fields.state === "failed" ? undefined : delivery.attempt;
     const step = { ...started, ...fields, ...this.#finishTimes(), attempt, restoredFrom: undefined };
-    if (step.kind !== "step") this.#bytes += bytesOf(step);
+    if (step.kind !== "step") this.#addBytes(step);
     const prepare = (): Promise<() => void> => {
       tracer?.recordWait(step);
       return this.#prepare(step, call);
@@ -110,11 +111,10 @@ export class StepResults {
     this.#parts.errorClasses.remember(step, thrown);
     this.#storedFailures.set(thrown, step);
     this.#finalFailures.set(step, call);
-    this.#bytes += bytesOf(step);
     const hand = this.#hand(step, call, () => call.promise.fail(thrown));
     this.#scheduler.deliver(
       step.finished,
-      this.#parts.log.write({ step }).then(() => hand),
+      this.#storeFailure(step).then(() => hand),
     );
   }
 
@@ -136,8 +136,7 @@ export class StepResults {
     const writes = caught.map(([step, { thrown }]) => {
       this.#unstored.delete(step);
       this.#storedFailures.set(thrown, step);
-      this.#bytes += bytesOf(step);
-      return this.#parts.log.write({ step });
+      return this.#storeFailure(step);
     });
     return Promise.all(writes);
   }
@@ -181,6 +180,21 @@ export class StepResults {
     if (refusal?.promise.wasAwaited === false) warnUnawaitedFailure(typeContext, "a step", reasonOf(refusal.error));
   }
 
+  #addBytes(step: Step): void {
+    this.#bytes += bytesOf(step);
+    this.#chunkedBytes += chunkedBytesOf(step.value);
+    if (this.#chunkedBytes >= MAX_STEP_BYTES) warnLargeResults(this.#parts.typeContext, this.#chunkedBytes);
+  }
+
+  #storeFailure(step: Step): Promise<void> {
+    const { errorClasses, typeContext, log } = this.#parts;
+    // A failed assertion is a bug to fix, not a class to declare.
+    const className = step.error?.code === "ERR_ASSERTION" ? undefined : errorClasses.undeclared(step);
+    if (className !== undefined) warnUndeclaredError(typeContext, step, className);
+    this.#addBytes(step);
+    return log.write({ step });
+  }
+
   get #now(): number {
     return this.#parts.typeContext.store.clock.wallClock();
   }
@@ -216,7 +230,7 @@ function wasSeen({ isHanded, promise }: Call): boolean {
   return isHanded && promise.wasAwaited;
 }
 
-/** Returns what a step counts toward the task's limit. */
+/** Returns what a step counts toward `MAX_STEP_BYTES`. */
 export function bytesOf({
   value,
   effects,
@@ -224,6 +238,6 @@ export function bytesOf({
   thrown,
 }: Pick<Step, "value" | "effects" | "error" | "thrown">): number {
   return (
-    sizeOf(value) + (effects === undefined && error === undefined ? 0 : encodeJson([effects, error, thrown]).length)
+    value.length + (effects === undefined && error === undefined ? 0 : encodeJson([effects, error, thrown]).length)
   );
 }

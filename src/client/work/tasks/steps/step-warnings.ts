@@ -1,6 +1,6 @@
 /** Warns about handlers that work, but probably not as intended. Each warning appears once per task type. */
 import { logOf } from "../../../../shared/arguments/warning.ts";
-import type { Step } from "../state/step-format.ts";
+import { MAX_CHUNKED_BYTES, type Step } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 function warn({ type, store }: TaskTypeContext, code: string, topic: string, problem: string): void {
@@ -29,6 +29,16 @@ export function warnUncaughtCopy(typeContext: TaskTypeContext, { name }: Step): 
   warn(typeContext, "QUORATE_STEP_ERROR", "uncaught copy", problem);
 }
 
+export function warnUndeclaredError(typeContext: TaskTypeContext, { name }: Step, className: string): void {
+  const problem = `the error of the step ${JSON.stringify(name)} is stored, but its class ${className} is not declared. On another worker, instanceof ${className} can be false for it, so a replay may fail or take another branch; add the class to the task type's option errors`;
+  warn(typeContext, "QUORATE_UNDECLARED_ERROR", `undeclared ${className}`, problem);
+}
+
+export function warnLargeResults(typeContext: TaskTypeContext, bytes: number): void {
+  const problem = `the large results of its children have ${bytes} bytes. Every replay reads them, and the task fails at ${MAX_CHUNKED_BYTES}; store the data separately and return a reference`;
+  warn(typeContext, "QUORATE_LARGE_RESULTS", "large results", problem);
+}
+
 export function warnNotRetried(typeContext: TaskTypeContext, { name }: Step): void {
   const problem = `the step ${JSON.stringify(name)} has failed its task without using the remaining attempts, because a step in catch or finally ran after it and may have undone earlier work. To retry it first, give the step the option attempts; 1 turns this warning off`;
   warn(typeContext, "QUORATE_STEP_NOT_RETRIED", "step not retried", problem);
@@ -53,6 +63,11 @@ export function warnEndlessHandler(typeContext: TaskTypeContext): void {
   const problem =
     "its handler keeps calling steps after its run has ended, so they no longer settle; leave the loop if task.signal is aborted";
   warn(typeContext, "QUORATE_STEP_ERROR", "endless handler", problem);
+}
+
+export function warnInputKept(typeContext: TaskTypeContext, path: string): void {
+  const problem = `its schema now gives another value for ${path}, but a task that has started keeps the earlier one. Give a changed conversion a new field name, and compute values that depend on the time in a step`;
+  warn(typeContext, "QUORATE_CHANGED_PATH", "input kept", problem);
 }
 
 export function warnInputNotStored(typeContext: TaskTypeContext, reason: string): void {
