@@ -288,6 +288,14 @@ const DISCOVERY: readonly Probe[] = [
       return new Set(NODES.map(() => balancer.pick({ now: 0 })?.instance.id));
     },
   ],
+  [
+    flag,
+    ({ api }, shuffle) => {
+      const balancer = api.balancer({ policy: "roundRobin", shuffle });
+      balancer.update(NODES, 0);
+      return new Set(NODES.map(() => balancer.pick({ now: 0 })?.instance.id)).size;
+    },
+  ],
   [few, ({ api }, factor) => api.locateBounded(api.ring(NODES), "k", () => 1, { factor })?.id],
   [few, ({ api }, n) => api.replicas(api.ring(NODES), "k", n).length],
   [

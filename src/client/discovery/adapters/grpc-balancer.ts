@@ -3,6 +3,7 @@ import type { BalancerOptions } from "../../placement/balance/balancer.ts";
 import type { PickResult } from "../../placement/balance/policy.ts";
 import { CANCELLED, outcomeOfGrpcStatus, serviceBalancer } from "../registry/call-policy.ts";
 import type { Instance } from "../registry/instance.ts";
+import { observeResponse, type Subchannel } from "./grpc-response.ts";
 
 export type StatusOr<T> =
   | { readonly ok: true; readonly value: T }
@@ -24,7 +25,7 @@ interface PickArgs {
 }
 
 interface Picker {
-  pick(args: PickArgs): object;
+  pick(args: PickArgs): { readonly subchannel?: Subchannel | null };
 }
 
 interface Helper {
@@ -66,7 +67,10 @@ export function registerBalancer(
 
   class ServiceBalancer {
     readonly #helper: Helper;
-    readonly #balancer = serviceBalancer({ policy: "roundRobin", ...options }, Math.floor(Math.random() * 2 ** 32));
+    readonly #balancer = serviceBalancer(
+      { policy: "roundRobin", shuffle: true, ...options },
+      Math.floor(Math.random() * 2 ** 32),
+    );
     /** The IDs of the instances that each call has tried. */
     readonly #tried = new WeakMap<object, Set<string>>();
     /** The picks whose call has not started, with their times, oldest first. */
@@ -118,7 +122,7 @@ export function registerBalancer(
       this.#isUpdating = true;
       const previous = this.#leaves;
       this.#leaves = new Map();
-      for (const endpoint of endpoints) {
+      for (const endpoint of options.shuffle === false ? endpoints : inConnectionOrder(endpoints)) {
         const address = addressOf(endpoint.instance);
         if (this.#leaves.has(address)) continue;
         const leaf = previous.get(address) ?? new api.LeafLoadBalancer(endpoint, helper, channel, note);
@@ -161,8 +165,10 @@ export function registerBalancer(
       if (picked === null) return new api.QueuePicker(this).pick(args);
       this.#tried.set(args.extraPickInfo, tried.add(picked.instance.id));
       this.#starting.set(picked, now);
+      const result = this.#leaves.get(addressOf(picked.instance))?.getPicker().pick(args);
       return {
-        ...this.#leaves.get(addressOf(picked.instance))?.getPicker().pick(args),
+        ...result,
+        subchannel: result?.subchannel && observeResponse(result.subchannel, () => picked.responded?.()),
         onCallStarted: () => this.#starting.delete(picked),
         onCallEnded: (code: number) => picked.ended({ now: performance.now(), ...outcomeOfGrpcStatus(code) }),
       };
@@ -172,6 +178,14 @@ export function registerBalancer(
   const config = { getLoadBalancerName: () => name, toJsonObject: () => ({ [name]: {} }) };
   api.registerLoadBalancerType(name, ServiceBalancer, { createFromJson: () => config });
   return name;
+}
+
+/** A new channel's first call takes the first connection that is ready, so each channel connects in a random order. */
+function inConnectionOrder(endpoints: readonly Endpoint[]): Endpoint[] {
+  return endpoints
+    .map((endpoint) => ({ endpoint, rank: Math.random() }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ endpoint }) => endpoint);
 }
 
 function addressOf({ address, port }: Instance): string {

@@ -37,7 +37,7 @@ interface State {
   consecutiveFailures: number;
   /** Failures that neither its own successes nor the failures of other instances make up for. */
   excessFailures: number;
-  /** The number of calls sent since the last success, and the time of the first. */
+  /** The number of calls sent since the last success or `recordResponse`, and the time of the first. */
   unanswered: number;
   silentSince: number;
   ejection: Ejection | null;
@@ -76,6 +76,13 @@ export class AdaptiveOutliers<Slot> implements OutlierDetector<Slot> {
     if (this.isEjected(slot, now)) return Number.POSITIVE_INFINITY;
     state.ejection = { ...ejection, at: now, picks: this.#picks, probes: ejection.probes + 1, isProbing: true };
     return Math.max(MIN_PROBE_TIMEOUT_MS, SILENCE_FACTOR * (this.#meanMs ?? Number.POSITIVE_INFINITY));
+  }
+
+  /** Keeps the failure counts, so a probe that responds and then fails ejects the instance again. */
+  recordResponse(slot: Slot, isProbe: boolean): void {
+    const state = this.#stateOf(slot);
+    state.unanswered = 0;
+    if (isProbe || state.ejection?.isForSilence === true) state.ejection = null;
   }
 
   recordOutcome(slot: Slot, call: EndedCall, total: number): void {

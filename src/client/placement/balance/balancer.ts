@@ -17,6 +17,7 @@ import { peakEwma } from "./peak-ewma.ts";
 import type { Balancer, Policy } from "./policy.ts";
 import { Pool, type PoolOptions } from "./pool.ts";
 import { roundRobin } from "./round-robin.ts";
+import { shuffledSortKey, withRandomStart } from "./shuffle.ts";
 import { SLOW_START } from "./slow-start.ts";
 import { smoothWeighted } from "./smooth-weighted.ts";
 
@@ -37,12 +38,18 @@ export interface BalancerOptions extends PoolOptions {
    * the load, and a small instance gets no calls under light load. Default: true in service clients or with `slowStart`.
    */
   readonly proportional?: boolean;
+  /**
+   * Whether `seed` decides the order of a rotation and of ties, so that clients do not all begin with the same instance.
+   * Default: true on gRPC channels, and in other service clients with `leastLoaded` or `consistentHash`.
+   */
+  readonly shuffle?: boolean;
 }
 
 export const BALANCER: Spec<BalancerOptions> = {
   policy: is.oneOf("roundRobin", "smoothWeighted", "leastLoaded", "peakEwma", "consistentHash"),
   seed: is.numeric("a finite number", Number.isFinite),
   proportional: addedLater(is.boolean),
+  shuffle: addedLater(is.boolean),
   zone: validZone,
   outliers: outlierOptions,
   slowStart: nested(SLOW_START),
@@ -60,7 +67,10 @@ export const BALANCER: Spec<BalancerOptions> = {
  */
 export function balancer<T extends PlacementNode>(options: BalancerOptions = {}): Balancer<T> {
   options = checkOptions("balancer", options, BALANCER);
-  return new Pool<T>(policyNamed<T>(options), options);
+  const policy = policyNamed<T>(options);
+  if (options.shuffle !== true) return new Pool<T>(policy, options);
+  const seed = (options.seed ?? 0) >>> 0;
+  return new Pool<T>(withRandomStart(policy, seed), options, (id) => shuffledSortKey(id, seed));
 }
 
 function policyNamed<T extends PlacementNode>({

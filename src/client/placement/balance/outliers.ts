@@ -70,6 +70,8 @@ export interface OutlierDetector<Slot> {
   awaitsProbe?(slot: Slot): boolean;
   /** Returns the timeout of the call if it is a probe. */
   recordPick?(slot: Slot, now: number): number | undefined;
+  /** Called when a call that has not ended gets a response. */
+  recordResponse?(slot: Slot, isProbe: boolean): void;
   /** @param total the number of instances in the pool */
   recordOutcome(slot: Slot, call: EndedCall, total: number): void;
   remove(slot: Slot): void;

@@ -19,6 +19,8 @@ export interface PickResult<T extends PlacementNode> {
   readonly instance: T;
   /** Set if the call probes an ejected instance: how long to wait before retrying an idempotent call elsewhere. */
   readonly probeTimeoutMs?: number;
+  /** Reports that a call which stays open, such as a stream, has a response. It then does not count as a hang. */
+  responded?(): void;
   /**
    * Reports the outcome. You must call this when the call finishes; repeated reports are ignored. Adaptive outlier
    * detection counts a `cancelled` call as unanswered, whatever `ok` is.
@@ -44,6 +46,8 @@ export interface Balancer<T extends PlacementNode> {
 export interface Slot<T extends PlacementNode> {
   /** The instance's latest description. */
   instance: T;
+  /** Orders the pool. It is the instance's ID, unless the pool is shuffled. */
+  readonly sortKey: string;
   /** The effective weight, which is below the configured weight during slow start. */
   weight: number;
   /** The number of calls in flight. */
@@ -63,7 +67,7 @@ export interface Policy<T extends PlacementNode> {
   readonly usesKeys?: boolean;
   /** Called when an ejected instance has responded again. */
   onRecovered?(slot: Slot<T>, now: number): void;
-  /** @param available the instances to choose from, sorted by ID and never empty */
+  /** @param available the instances to choose from, sorted by `sortKey` and never empty */
   choose(available: readonly Slot<T>[], request: PickRequest<T>): Slot<T>;
   /** Called when a call ends. `tookMs` is the time since the instance was picked. */
   onCallEnded?(slot: Slot<T>, call: { readonly now: number; readonly tookMs: number; readonly ok: boolean }): void;

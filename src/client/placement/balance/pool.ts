@@ -1,6 +1,6 @@
 import { checkOptions, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { checkNodes, type PlacementNode, sortedById, weightOf } from "../placement.ts";
+import { checkNodes, type PlacementNode, weightOf } from "../placement.ts";
 import { AdaptiveOutliers } from "./adaptive-outliers.ts";
 import { type OutlierDetector, type OutlierOptions, Outliers } from "./outliers.ts";
 import type { Balancer, PickRequest, PickResult, Policy, Slot } from "./policy.ts";
@@ -35,10 +35,12 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
   readonly #zone: string | undefined;
   readonly #outliers: OutlierDetector<Slot<T>> | null;
   readonly #slowStart: SlowStart<Slot<T>> | null;
-  /** Sorted by instance ID. */
+  readonly #sortKeyOf: (id: string) => string;
+  /** Sorted by `sortKey`. */
   #slots: Slot<T>[] = [];
 
-  constructor(policy: Policy<T>, options: PoolOptions) {
+  constructor(policy: Policy<T>, options: PoolOptions, sortKeyOf: (id: string) => string = (id) => id) {
+    this.#sortKeyOf = sortKeyOf;
     this.#policy = policy;
     this.#zone = options.zone;
     const Detector = options.outliers?.adaptive === true ? AdaptiveOutliers : Outliers;
@@ -51,18 +53,24 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     instances = checkNodes(instances, "balancer.update");
     const known = new Map(this.#slots.map((slot) => [slot.instance.id, slot]));
     const isFirst = known.size === 0;
-    this.#slots = sortedById(instances).map((instance) => {
+    this.#slots = instances.map((instance) => {
       const slot = known.get(instance.id);
       known.delete(instance.id);
       if (slot === undefined) {
-        const joined: Slot<T> = { instance: instance as T, weight: weightOf(instance), calls: 0 };
+        const joined: Slot<T> = {
+          instance,
+          sortKey: this.#sortKeyOf(instance.id),
+          weight: weightOf(instance),
+          calls: 0,
+        };
         // Skip slow start if the pool was empty, because no warm instance could take the load.
         if (!isFirst) this.#slowStart?.add(joined, now);
         return joined;
       }
-      slot.instance = instance as T;
+      slot.instance = instance;
       return slot;
     });
+    this.#slots.sort((a, b) => (a.sortKey < b.sortKey ? -1 : 1));
     for (const slot of known.values()) {
       this.#policy.onRemoved?.(slot);
       this.#outliers?.remove(slot);
@@ -90,6 +98,9 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     return {
       instance: slot.instance,
       ...(isProbe ? { probeTimeoutMs } : {}),
+      responded: () => {
+        if (!hasEnded && this.#slots.includes(slot)) outliers?.recordResponse?.(slot, isProbe);
+      },
       ended: ({ now: end, ok, cancelled }) => {
         end = time(end, "picked.ended", "now");
         ok = is.boolean(ok ?? false, "picked.ended", "ok");

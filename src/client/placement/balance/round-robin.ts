@@ -1,7 +1,7 @@
 import { type PlacementNode, weightOf } from "../placement.ts";
 import type { Policy, Slot } from "./policy.ts";
 
-/** Picks instances in ID order, ignoring weights. Adding or removing an instance does not restart the cycle. */
+/** Picks instances in the pool's order, ignoring weights. Adding or removing an instance does not restart the cycle. */
 export function roundRobin<T extends PlacementNode>(): Policy<T> {
   let last = "";
   /** An instance in slow start earns a fraction of a call in each cycle, and is skipped until it has a whole one. */
@@ -14,7 +14,7 @@ export function roundRobin<T extends PlacementNode>(): Policy<T> {
       for (
         let n = Math.max(
           0,
-          available.findIndex(({ instance }) => instance.id > last),
+          available.findIndex(({ sortKey }) => sortKey > last),
         );
         ;
         n++
@@ -23,7 +23,7 @@ export function roundRobin<T extends PlacementNode>(): Policy<T> {
         const earned = (credit.get(slot) ?? 0) + partOf(slot) / largest;
         credit.set(slot, earned % 1);
         if (earned < 1) continue;
-        last = slot.instance.id;
+        last = slot.sortKey;
         return slot;
       }
     },
