@@ -5,6 +5,7 @@
  */
 import { SeededRandom } from "../../src/server/consensus/random.ts";
 import { drawPlan } from "../../src/simulator/cluster/plan/draw.ts";
+import { withOutages } from "../../src/simulator/cluster/plan/draw-outages.ts";
 import { withRecipes } from "../../src/simulator/cluster/plan/draw-recipes.ts";
 import { withRepeatedPauses } from "../../src/simulator/cluster/plan/draw-repeated-pauses.ts";
 import { drawCutAtDecision, withTransactions } from "../../src/simulator/cluster/plan/draw-transactions.ts";
@@ -46,6 +47,7 @@ export type ProfileName =
   | "migrated leaders, five members"
   | "lease expiry"
   | "repeated pauses"
+  | "outages"
   | "watches"
   | "quiet watches"
   | "paused watches"
@@ -270,6 +272,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 
   "repeated pauses": { faults: [], shape: withRepeatedPauses },
+  outages: { faults: [], shape: withOutages },
 
   "migrated leaders": migratedLeaders(3),
   "migrated leaders, five members": migratedLeaders(5),

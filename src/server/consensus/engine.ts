@@ -314,6 +314,11 @@ export interface Status {
   readonly diskStalled: boolean;
   /** The progress of each other member. Empty unless this member is the leader. */
   readonly peers: ReadonlyMap<MemberId, PeerProgress>;
+  /**
+   * The latest time since which the leader has heard from a commit quorum, or -Infinity if too few members are trusted.
+   * On any other member, it is the time of the last step.
+   */
+  readonly quorumContactAt?: number;
   /** Number of peer messages dropped since the engine started. */
   readonly droppedMessages: number;
 }

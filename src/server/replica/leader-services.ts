@@ -4,6 +4,7 @@ import type { Input } from "../consensus/engine.ts";
 import type { Replica } from "./interface.ts";
 import { LeaderCalls } from "./leader-calls.ts";
 import { type LeaderPorts, LeaseCarryOver } from "./lease-carry-over.ts";
+import { LeaseClock } from "./lease-clock.ts";
 import { Leasing } from "./leasing.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { Operation, type PeerRpc } from "./peer-rpc.ts";
@@ -18,24 +19,35 @@ interface Ports {
 
 export function leaderServices(
   replica: Replica,
-  { environment: { clock }, engine, strictReconfigCheck, maxLearners, callTimeoutMs }: ReplicaOptions,
+  {
+    environment: { clock },
+    engine,
+    strictReconfigCheck,
+    maxLearners,
+    callTimeoutMs,
+    tickMs,
+    heartbeatMs = 100,
+  }: ReplicaOptions,
   { rpc, step, wake, stopped }: Ports,
 ): {
   readonly leasing: Leasing;
+  readonly leaseClock: LeaseClock;
   readonly carryOver: LeaseCarryOver;
   readonly reconfigurations: Reconfigurations;
   readonly calls: LeaderCalls;
 } {
   const { counters } = replica;
   const reconfigurations = new Reconfigurations(step);
+  const leaseClock = new LeaseClock(clock, Math.max(heartbeatMs, tickMs));
   const shared: LeaderPorts = {
-    clock,
     keyspace: () => replica.keyspace,
     leaderEpoch: () => (engine.status.role === "leader" && !stopped() ? engine.status.epoch : 0),
     linearize: (done) => replica.linearize(done),
   };
   const carryOver: LeaseCarryOver = new LeaseCarryOver({
     ...shared,
+    clock,
+    leaseClock,
     members: () => replica.keyspace.members.list().map(({ id }) => id),
     requestReport: (member, request) =>
       member === replica.memberId
@@ -44,6 +56,7 @@ export function leaderServices(
   });
   const leasing = new Leasing({
     ...shared,
+    clock: leaseClock,
     carryOver,
     propose: (command, epoch, done) => replica.propose(command, done, { onlyInEpoch: epoch }),
     expired: () => {
@@ -67,5 +80,5 @@ export function leaderServices(
     maxLearners,
     timeoutMs: callTimeoutMs,
   });
-  return { leasing, carryOver, reconfigurations, calls };
+  return { leasing, leaseClock, carryOver, reconfigurations, calls };
 }

@@ -18,7 +18,6 @@ export const CARRY_OVER_MS = 60_000;
 const RETRY_MS = 1_000;
 
 export interface LeaderPorts {
-  readonly clock: Clock;
   readonly keyspace: () => Keyspace;
   /** Returns the current epoch if the engine is the leader, otherwise 0. */
   readonly leaderEpoch: () => number;
@@ -27,6 +26,9 @@ export interface LeaderPorts {
 }
 
 export interface CarryOverPorts extends LeaderPorts {
+  readonly clock: Clock;
+  /** The clock of the deadlines that `keep` receives. */
+  readonly leaseClock: Pick<Clock, "now">;
   /** The members that may have led the previous epoch, including this one. */
   readonly members: () => readonly MemberId[];
   /** Calls `report` on a member. */
@@ -41,6 +43,8 @@ export interface ReportRequest {
 interface ReportPage {
   readonly leases: readonly (readonly [id: string, remainingMs: number])[];
   readonly more: boolean;
+  /** Absent from the reports of 0.3, which count the time for which the leader was frozen. They are ignored. */
+  readonly excludesOutages: true;
 }
 
 interface Report {
@@ -73,14 +77,14 @@ export class LeaseCarryOver {
 
   /** Keeps the deadlines with which this member's leadership of `epoch` has ended. */
   keep(epoch: number, deadlines: Iterable<{ readonly id: LeaseId; readonly deadline: number }>): void {
-    const now = this.#ports.clock.now();
+    const now = this.#ports.leaseClock.now();
     const registry = this.#ports.keyspace().leases;
     const leases = Array.from(deadlines, ({ id, deadline }) => ({
       id,
       stored: registry.get(id),
       remainingMs: Math.max(0, Math.ceil(deadline - now)),
     }));
-    this.#report = { epoch, keptUntil: now + CARRY_OVER_MS, leases };
+    this.#report = { epoch, keptUntil: this.#ports.clock.now() + CARRY_OVER_MS, leases };
   }
 
   tick(): void {
@@ -99,7 +103,11 @@ export class LeaseCarryOver {
     const end = offset + LEASES_PER_PAGE;
     // An ID may have been revoked and granted again, which replaces the stored object.
     const unchanged = leases.slice(offset, end).filter(({ id, stored }) => registry.get(id) === stored);
-    return { leases: unchanged.map(({ id, remainingMs }) => [id.toString(), remainingMs]), more: end < leases.length };
+    return {
+      leases: unchanged.map(({ id, remainingMs }) => [id.toString(), remainingMs]),
+      more: end < leases.length,
+      excludesOutages: true,
+    };
   }
 
   /** Asks for the predecessor's report in the background, and passes its leases to `shorten` while leading `epoch`. */
@@ -128,8 +136,8 @@ export class LeaseCarryOver {
 }
 
 function isPage(value: unknown): value is ReportPage {
-  const leases = (value as { readonly leases?: unknown } | null)?.leases;
+  const { leases, excludesOutages } = (value ?? {}) as Record<string, unknown>;
   const isLease = (lease: unknown): boolean =>
     Array.isArray(lease) && typeof lease[0] === "string" && /^-?\d{1,20}$/.test(lease[0]) && Number.isInteger(lease[1]);
-  return Array.isArray(leases) && leases.every(isLease);
+  return excludesOutages === true && Array.isArray(leases) && leases.every(isLease);
 }

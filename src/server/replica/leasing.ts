@@ -6,6 +6,7 @@
  * The leader serves renewals and time-to-live requests only after confirming its leadership, because a deposed leader
  * must not extend a lease that its successor lets expire.
  */
+import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
@@ -20,6 +21,8 @@ const MAX_EXPIRED_PER_TICK = 100;
 const SOLE_MEMBER_CHECKPOINT_MS = 1_000;
 
 export interface LeasingPorts extends LeaderPorts {
+  /** The time that counts against leases (`lease-clock.ts`). */
+  readonly clock: Pick<Clock, "now">;
   /**
    * Proposes a command that is valid only in `epoch`. A decision based on one leader's clock must not take effect under
    * the next leader.

@@ -35,6 +35,8 @@ export interface ReplicaOptions {
   readonly maxLearners?: number | undefined;
   readonly callTimeoutMs: number;
   readonly tickMs: number;
+  /** The engine's heartbeat interval. Default: 100. */
+  readonly heartbeatMs?: number;
   /** Enables failure detection before the election timeout. Default: null. */
   readonly silence?: SilenceOptions | null;
   readonly commitDelay: CommitDelayPolicy;

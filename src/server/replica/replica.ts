@@ -34,6 +34,7 @@ import { leaderHandlers } from "./leader-handlers.ts";
 import { leaderServices } from "./leader-services.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
 import { Transfers } from "./leadership-transfers.ts";
+import type { LeaseClock } from "./lease-clock.ts";
 import type { Leasing } from "./leasing.ts";
 import { Maintenance } from "./maintenance.ts";
 import type { ReplicaOptions } from "./options.ts";
@@ -77,6 +78,7 @@ export class GroupReplica implements Replica {
   readonly #reconfigurations: Reconfigurations;
   readonly #transfers: Transfers;
   readonly #leaderCalls: LeaderCalls;
+  readonly #leaseClock: LeaseClock;
   readonly #maintenance: Maintenance;
   readonly #snapshots: Snapshots;
   readonly #peers: Peers;
@@ -113,6 +115,7 @@ export class GroupReplica implements Replica {
       iteration: () => this.#runIteration(),
       tick: () => this.#tick(),
       earlyTick: () => this.#step({ type: "tick" }),
+      skipped: (ms) => this.#leaseClock.skip(ms),
     });
     const wake = (): void => this.#scheduler.wake();
     this.watches = new WatchHub(options.keyspace, wake);
@@ -150,6 +153,7 @@ export class GroupReplica implements Replica {
     this.#rpc = new PeerRpc(options, new Map([...handlers, ...maintenance.handlers]));
     const leader = leaderServices(this, options, { rpc: this.#rpc, step, wake, stopped: () => this.#stopped });
     this.leasing = leader.leasing;
+    this.#leaseClock = leader.leaseClock;
     this.#reconfigurations = leader.reconfigurations;
     this.#leaderCalls = leader.calls;
     this.#peers = new Peers({ self: memberId, transport, clock, logger, known: options.knownPeers });
@@ -279,7 +283,7 @@ export class GroupReplica implements Replica {
     this.#diskFull = isFull;
   }
 
-  /** Fails proposals and lease renewals with `error`, until this is called with null. */
+  /** Fails proposals and lease renewals with `error`, and stops the lease clock, until this is called with null. */
   refuseWrites(error: QuorateError | null): void {
     this.#refusal = error;
     if (error === null) return;
@@ -470,6 +474,7 @@ export class GroupReplica implements Replica {
     if (this.#stopped) return;
     this.counters.proposalsFailed += this.#proposer.expire(now, this.#leaderTracker.hasLeader, this.keyspace.revision);
     this.counters.slowReadIndexes += this.#reads.expire(now);
+    if (this.#refusal === null) this.#leaseClock.tick(this.#engine.status.quorumContactAt ?? now);
     this.leasing.tick();
     this.#snapshots.tick();
     this.#peers.tick();

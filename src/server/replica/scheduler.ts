@@ -7,6 +7,8 @@ export interface SchedulerEvents {
   tick(): void;
   /** Called when the timer set by `wakeAt` fires. */
   earlyTick(): void;
+  /** Called when the test cluster skips idle time, and the ticks in it. */
+  skipped?(ms: number): void;
 }
 
 /**
@@ -32,7 +34,7 @@ export class Scheduler {
   start(): void {
     if (this.#isStopped) return;
     this.#ticker = this.#clock.after(this.#tickMs, () => this.start());
-    this.#ticker.deferrable?.();
+    this.#ticker.deferrable?.({ onDeferred: (ms) => this.#events.skipped?.(ms) });
     this.#events.tick();
   }
 

@@ -3,11 +3,13 @@
 import { isError } from "../../errors.ts";
 import { historyCheckers } from "./checkers/index.ts";
 import { leaseExpiry } from "./checkers/lease-expiry.ts";
+import { leaseOutages } from "./checkers/lease-outages.ts";
 import { Workload } from "./clients/workload.ts";
 import { damageMajority } from "./faults/majority-damage.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { Liveness } from "./liveness.ts";
 import { drawPlan, type PlanOptions } from "./plan/draw.ts";
+import { outagesOf } from "./plan/draw-outages.ts";
 import type { Plan } from "./plan/plan.ts";
 import { RecipeRun } from "./recipes/run.ts";
 import { settle } from "./settle.ts";
@@ -94,9 +96,10 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
 /** Checks the clients' history against the reference history, and reports the first violation. */
 function checkHistory(world: World): void {
   const { recorder, reference } = world.observer;
-  const { maxLeaseDelayMs, durationMs } = world.plan;
+  const { maxLeaseDelayMs, durationMs, checksOutages, cluster } = world.plan;
   const checkers = [...historyCheckers];
   if (maxLeaseDelayMs !== undefined) checkers.push(leaseExpiry(maxLeaseDelayMs, durationMs));
+  if (checksOutages === true) checkers.push(leaseOutages(outagesOf(world.plan), cluster.heartbeatMs));
   for (const checker of checkers) {
     const violation = checker.check(recorder, reference);
     if (violation !== null) return world.violated(violation.property, violation.message);

@@ -147,6 +147,48 @@ export const leases: readonly Mutant[] = [
     patches: [{ file: lessor, text: "entry.deadline, now, true);", replacement: "entry.deadline, now, false);" }],
   },
   {
+    name: "outage-counts-against-leases",
+    module: "replica",
+    description: "A frozen leader counts its pause against leases, so they expire although no client could renew them.",
+    source: "Quorate 0.3",
+    engine: "any",
+    profile: "outages",
+    patches: [
+      {
+        file: "src/server/replica/lease-clock.ts",
+        text: "SILENT_HEARTBEATS * heartbeatMs;",
+        replacement: "Number.POSITIVE_INFINITY;",
+      },
+    ],
+  },
+  {
+    name: "carry-over-counts-outage",
+    module: "replica",
+    description:
+      "A leader that was frozen subtracts its pause from the remaining time that it reports to its successor.",
+    source: "Quorate 0.3",
+    engine: "any",
+    profile: "outages",
+    patches: [
+      {
+        file: "src/server/replica/lease-carry-over.ts",
+        text: "this.#ports.leaseClock.now();",
+        replacement: "this.#ports.clock.now();",
+      },
+    ],
+  },
+  {
+    name: "leases-run-without-quorum",
+    module: "replica",
+    description: "A leader that no quorum responds to counts down leases until it steps down.",
+    source: "Quorate 0.3",
+    engine: "any",
+    profile: "outages",
+    patches: [
+      { file: "src/server/replica/replica.ts", text: "this.#engine.status.quorumContactAt ?? now", replacement: "now" },
+    ],
+  },
+  {
     name: "carry-over-shortens-renewed-lease",
     module: "replica",
     description: "The former leader's report shortens a lease that the new leader has already renewed.",

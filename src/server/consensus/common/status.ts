@@ -5,7 +5,7 @@ import type { PeerProgress, Role, Status } from "../engine.ts";
 import type { Membership } from "../membership.ts";
 import type { EngineState } from "./state.ts";
 
-/** The engine's status. `peers` is computed on demand, because the replica reads the other fields far more often. */
+/** The engine's status. The getters compute on demand, because the replica reads the other fields far more often. */
 export class EngineStatus implements Status {
   readonly id: MemberId;
   readonly role: Role;
@@ -49,6 +49,17 @@ export class EngineStatus implements Status {
   get peers(): ReadonlyMap<MemberId, PeerProgress> {
     this.#peers ??= peersOf(this.#state);
     return this.#peers;
+  }
+
+  get quorumContactAt(): number {
+    const s = this.#state;
+    const leadership = s.activeLeadership;
+    if (leadership === null) return s.now;
+    return s.commitQuorumValue((id) => {
+      if (id === s.id) return s.now;
+      const p = leadership.progress.get(id);
+      return p === undefined || p.untrusted ? Number.NEGATIVE_INFINITY : p.lastResponseAt;
+    });
   }
 }
 

@@ -15,7 +15,7 @@ import { Attachments, LeaseTerms } from "./lease-terms.ts";
 
 const NAME = "lease safety";
 /** Tolerance for rounding errors in clock arithmetic. */
-const ROUNDING_MS = 0.001;
+export const ROUNDING_MS = 0.001;
 
 export const leaseSafety: HistoryChecker = {
   name: NAME,
@@ -144,7 +144,7 @@ function checkNotEarly(history: History, reference: ReferenceHistory): Violation
 }
 
 /** Returns true if a client's revoke call may have revoked the lease. */
-function revokedByClient({ calls }: History, { id, granted }: CommittedLease, end: number): boolean {
+export function revokedByClient({ calls }: History, { id, granted }: CommittedLease, end: number): boolean {
   return calls.some(
     (call) =>
       call.request.type === "leaseRevoke" &&
@@ -156,7 +156,7 @@ function revokedByClient({ calls }: History, { id, granted }: CommittedLease, en
 }
 
 /** Returns the last renewal invoked before `end` that returned a positive TTL, or null if there is none. */
-function lastRenewal({ calls }: History, { id, granted }: CommittedLease, end: number): SuccessfulCall | null {
+export function lastRenewal({ calls }: History, { id, granted }: CommittedLease, end: number): SuccessfulCall | null {
   let last: SuccessfulCall | null = null;
   for (const call of calls) {
     if (!isSuccessful(call) || call.outcome.result.type !== "leaseKeepAlive" || call.outcome.result.ttl <= 0) continue;

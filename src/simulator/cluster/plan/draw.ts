@@ -10,6 +10,7 @@ import type { TransportLimits } from "../../../server/peers/limits.ts";
 import { drawFaults } from "../faults/draw.ts";
 import type { FaultKind } from "../faults/fault.ts";
 import { type FastPaths, withFastPaths } from "./draw-fast-paths.ts";
+import { drawsOutages, withOutages } from "./draw-outages.ts";
 import { recipeDurationMs, withRecipes } from "./draw-recipes.ts";
 import { drawsRepeatedPauses, withRepeatedPauses } from "./draw-repeated-pauses.ts";
 import { stepsDefaults, withSteps } from "./draw-steps.ts";
@@ -77,6 +78,7 @@ export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
   let whole: Plan = plan;
   if (addClients !== null) whole = withWriteErrors(addClients(plan));
   else if (isUnconstrained && drawsRepeatedPauses(seed)) whole = withRepeatedPauses(plan);
+  else if (isUnconstrained && drawsOutages(seed)) whole = withOutages(plan);
   return options.keep === undefined ? whole : withFaults(whole, options.keep);
 }
 

@@ -48,6 +48,9 @@ export interface ClusterPlan {
   readonly syncMs: number;
 }
 
+/** A period in which no quorum can communicate. */
+export type Outage = Pick<Fault, "at" | "forMs">;
+
 export interface Plan {
   readonly seed: number;
   /** The duration of the fault phase, in ms. It is followed by a phase in which the cluster must converge. */
@@ -58,6 +61,8 @@ export interface Plan {
   readonly faults: readonly Fault[];
   /** How long after its TTL a lease must be gone. Default: no bound. */
   readonly maxLeaseDelayMs?: number;
+  /** Whether to check that outages do not count against leases. See `outagesOf`. Default: false. */
+  readonly checksOutages?: boolean;
   /** The plan for client processes that run the library, or null if the run has only key-value clients. */
   readonly recipes: RecipePlan | null;
 }
