@@ -36,6 +36,8 @@ export function withRepeatedPauses(plan: Plan): Plan {
       ...plan.cluster,
       members: pick(random, [3, 3, 5]),
       phase2Quorum: null,
+      // A former leader that installs a snapshot cannot tell which leases were granted again, and reports none.
+      snapshotCatchupEntries: 5_000,
       electionMs: ELECTION_MS,
       heartbeatMs: HEARTBEAT_MS,
       maxDelayMs: Math.min(plan.cluster.maxDelayMs, 2),
