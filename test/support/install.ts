@@ -14,6 +14,7 @@ const CACHE = process.env["QUORATE_TEST_CACHE"] ?? join(homedir(), ".cache", "qu
 const PREREQUISITES: Readonly<Record<string, Program>> = {
   mvn: { name: "Maven and a JDK", package: "maven default-jdk-headless", probe: ["which", "mvn", "javac"] },
   python3: { name: "Python's venv", package: "python3-venv", probe: ["python3", "-c", "import ensurepip"] },
+  debootstrap: { name: "debootstrap", package: "debootstrap", probe: ["which", "debootstrap"] },
 };
 
 export interface Installable extends Program {
@@ -52,6 +53,15 @@ export function fromPip(name: string, requirements: readonly string[]): Installa
 /** npm packages, such as `acorn@8.19.0`, in `<directory>/node_modules`. Their install scripts are not run. */
 export function fromNpm(name: string, packages: readonly string[]): Installable {
   return installable(name, "npm", 'npm install --prefix "$DIR" --ignore-scripts --no-audit --no-fund "$@"', packages);
+}
+
+/** A minimal root file system of a Debian release, in `<directory>/root.tar`. Unlike the others, this needs root. */
+export function fromDebootstrap(name: string, release: string): Installable {
+  // In its own mount namespace, an interrupted debootstrap leaves nothing mounted in the cache.
+  const script = `mkdir "$DIR"; cd "$DIR"; unshare --mount debootstrap --variant=minbase "$1" root
+    tar -cf root.tar -C root --exclude='./dev/*' --exclude='./var/cache/apt/*' --exclude='./var/lib/apt/lists/*' .
+    rm -r root`;
+  return installable(name, "debootstrap", script, [release]);
 }
 
 function installable(name: string, tool: string, script: string, args: readonly string[]): Installable {
