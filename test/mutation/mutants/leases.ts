@@ -6,6 +6,13 @@ const lessor = "src/server/state-machine/lessor.ts";
 const leaderServices = "src/server/replica/leader-services.ts";
 const txn = "src/server/state-machine/txn.ts";
 
+/** A deposed leader's lease clock has usually stopped, which hides mistakes in how its revocations are discarded. */
+const leaseClockNeverStops = {
+  file: "src/server/replica/lease-clock.ts",
+  text: "SILENT_HEARTBEATS * heartbeatMs;",
+  replacement: "Number.POSITIVE_INFINITY;",
+};
+
 export const leases: readonly Mutant[] = [
   {
     name: "lease-revived",
@@ -70,6 +77,7 @@ export const leases: readonly Mutant[] = [
     engine: "any",
     profile: "leases",
     patches: [
+      leaseClockNeverStops,
       {
         file: leaderServices,
         text: "    propose: (command, epoch, done) => replica.propose(command, done, { onlyInEpoch: epoch }),",
@@ -85,6 +93,7 @@ export const leases: readonly Mutant[] = [
     engine: "any",
     profile: "leases",
     patches: [
+      leaseClockNeverStops,
       {
         file: leasing,
         text: "    return this.#epoch !== 0 && this.#ports.leaderEpoch() === this.#epoch ? this.#epoch : 0;",
@@ -153,13 +162,7 @@ export const leases: readonly Mutant[] = [
     source: "Quorate 0.3",
     engine: "any",
     profile: "outages",
-    patches: [
-      {
-        file: "src/server/replica/lease-clock.ts",
-        text: "SILENT_HEARTBEATS * heartbeatMs;",
-        replacement: "Number.POSITIVE_INFINITY;",
-      },
-    ],
+    patches: [leaseClockNeverStops],
   },
   {
     name: "carry-over-counts-outage",
