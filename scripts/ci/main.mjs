@@ -9,7 +9,7 @@ import { jobsOf, longestFirst } from "../tests/jobs.mjs";
 import { DURATIONS, ResultLog, readDurations, recordDurations } from "../tests/results.mjs";
 import { allStages } from "../tests/stages.mjs";
 import { TestRun } from "../tests/test-run.mjs";
-import { BACKENDS, costOf, LIMIT_SECONDS, planRun, split, timeGuard } from "./plan.mjs";
+import { BACKENDS, costOf, LIMIT_SECONDS, planRun, RESERVE_SECONDS, split, timeGuard } from "./plan.mjs";
 import { runSections } from "./sections.mjs";
 
 const USAGE = `.ci/run              static checks, the package, the core tests, recently changed backends and one slice of the rest
@@ -45,17 +45,22 @@ async function runAll() {
   const wanted = { checks: options.part === 1, installation: jobs.some(needsPackage) };
   const { isInstalled } = await runSections(run, log, { root, application, ...wanted });
 
+  const isLimited = options.slice === undefined;
+  const secondsLeft = () => LIMIT_SECONDS - RESERVE_SECONDS - elapsedSeconds();
+  const deadline = AbortSignal.timeout(1_000 * Math.max(0, Math.floor(secondsLeft())));
   const inTime = timeGuard(
     core.filter((job) => share.has(job) && !log.hasPassed(job.id)),
-    () => (options.slice === undefined ? LIMIT_SECONDS - elapsedSeconds() : Number.POSITIVE_INFINITY),
+    () => (isLimited ? secondsLeft() : Number.POSITIVE_INFINITY),
   );
   const notRun = [];
-  await run.run(jobs, async (job) => {
+  const mayStart = async (job) => {
     const lacksPackage = needsPackage(job) && !(await isInstalled);
     const starts = inTime(job) && !lacksPackage;
     if (!starts) notRun.push(`  ${job.id} (${lacksPackage ? "the package is not installed" : "out of time"})`);
     return starts;
-  });
+  };
+  const stopped = await run.run(jobs, mayStart, (job) => (isLimited && extra.includes(job) ? deadline : undefined));
+  notRun.push(...stopped.map(({ id }) => `  ${id} (stopped at the time limit)`));
   await isInstalled;
 
   const commits = new Set(Array.from(log.results.values(), ({ commit }) => commit));

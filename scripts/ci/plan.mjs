@@ -6,6 +6,8 @@ import { BESIDE_QUICK, matches, suiteOf } from "../tests/suites.mjs";
 /** The planned time of each part on the reference machine, in seconds. The rest of the limit is for slower machines. */
 export const BUDGET = { quick: 285, core: 960, backends: 150, slice: 270 };
 export const LIMIT_SECONDS = 30 * 60;
+/** Jobs outside the core are stopped this long before the limit. */
+export const RESERVE_SECONDS = 60;
 /** The reference machine has two cores, of which a run uses this much, and runs this many jobs at a time. */
 const REFERENCE = { busyCores: 1.75, jobs: 6 };
 /** A job that takes longer than this could not finish within the limit after the core has started. */
@@ -14,9 +16,9 @@ const MAX_JOB_SECONDS = 15 * 60;
 /** The core is the quick suite, and the integration tests that these globs match by stage name or path. */
 export const CORE = [
   ...BESIDE_QUICK,
-  "test/release/{data,differential,postgres-data,surface,types}.test.ts",
-  "{behaviour,behaviour-postgres,simulation}",
-  "test/chaos/kill.test.ts",
+  "test/release/{data,differential,edited-tests,flag-defaults,planted-change,postgres-data,surface,types}.test.ts",
+  "{behaviour,behaviour-postgres}",
+  "test/simulation/{partition-latency,recipes,seeds,steps,three-phase,work}.test.ts",
 ];
 
 /** Maps each folder of `test/backends` that tests one backend to that backend's folder in `src/client/backends`. */

@@ -5,6 +5,9 @@ import { basename, join, relative, resolve, sep } from "node:path";
 const MINUTE_MS = 60_000;
 /** This file runs once per file of mutants, as `mutants-<file>`. */
 const MUTANT_DETECTION = "test/mutation/detection.soak.test.ts";
+/** This file runs in parts, as `released-<part>`, so that each fits a slice of CI. */
+const RELEASED_TESTS = "test/release/edited-tests.soak.test.ts";
+export const RELEASED_PARTS = 8;
 const CPU_BOUND_STAGES = ["simulation", "mutation"];
 /** These stages run once per consensus engine: as `<stage>` with the default one, and as `<stage>-<engine>` with the others. */
 const ENGINE_STAGES = ["conformance", "interop", "behaviour", "chaos"];
@@ -52,8 +55,13 @@ export function findStages(root, engines, env) {
     const group = basename(file, ".ts");
     stages.push({ ...cpuBoundStage(`mutants-${group}`, [detection], 15), env: { QUORATE_TEST_MUTANTS: group } });
   }
+  const [released] = globSync(RELEASED_TESTS, { cwd: root }).map((file) => join(root, file));
+  for (let part = 1; released !== undefined && part <= RELEASED_PARTS; part++) {
+    const stage = cpuBoundStage(`released-${part}`, [released], 15);
+    stages.push({ ...stage, cpuBound: false, env: { QUORATE_TEST_PART: `${part}/${RELEASED_PARTS}` } });
+  }
   const byFolder = Map.groupBy(
-    filesOf("test").filter((file) => file !== detection),
+    filesOf("test").filter((file) => file !== detection && file !== released),
     (file) => (isSteadyLoad(file) ? "steady-load" : relative(root, file).split(sep)[1]),
   );
   for (const [name, files] of byFolder) {

@@ -53,9 +53,13 @@ export class TestRun {
    * Runs the jobs that the log does not show as passed. A failure does not stop the others.
    * @param {readonly import("./jobs.mjs").Job[]} jobs
    * @param {(job: import("./jobs.mjs").Job) => boolean | Promise<boolean>} [mayStart] called when it is the job's turn
+   * @param {(job: import("./jobs.mjs").Job) => AbortSignal | undefined} [deadlineOf] stops a job, which then has no
+   *   result unless one of its tests has already failed
+   * @returns {Promise<import("./jobs.mjs").Job[]>} the jobs that were stopped without a result
    */
-  async run(jobs, mayStart = () => true) {
+  async run(jobs, mayStart = () => true, deadlineOf = () => undefined) {
     const { signal } = this;
+    const stopped = [];
     const remaining = jobs.filter(({ id }) => !this.#log.hasPassed(id));
     if (remaining.length < jobs.length) {
       this.print(`\nresuming: ${jobs.length - remaining.length} of ${jobs.length} files have already passed\n`);
@@ -66,17 +70,22 @@ export class TestRun {
     await runInParallel(remaining, { cores: availableParallelism(), signal }, async (job) => {
       if (!(await mayStart(job))) return;
       await this.measure(job.id, async () => {
-        const events = await runJob(job, { cwd: this.#root, signal });
-        return () => this.#reportEvents(job, events);
+        const deadline = deadlineOf(job);
+        const events = await runJob(job, { cwd: this.#root, signal: AbortSignal.any([signal, deadline ?? signal]) });
+        const hasFailed = events.some(({ type, data }) => type === "test:fail" && data.name !== job.file);
+        if (hasFailed || !deadline?.aborted) return () => this.#reportEvents(job, events);
+        stopped.push(job);
+        return undefined;
       });
     });
+    return stopped;
   }
 
   /**
    * Times `work`, and logs and reports its result under `id`. Output is printed only afterwards, so that the output of
    * parallel jobs does not interleave.
    * @param {() => Promise<() => { passed: boolean, reasons: string[], skipped?: number }>} work resolves with a
-   *   function that prints the output and returns the outcome
+   *   function that prints the output and returns the outcome, or with undefined if there is none
    */
   async measure(id, work) {
     const started = performance.now();
@@ -87,6 +96,7 @@ export class TestRun {
     }));
     const seconds = (performance.now() - started) / 1_000;
     const cpuSeconds = takeChildCpuSeconds();
+    if (report === undefined) return false;
     this.print(`\n== ${id}, ${seconds.toFixed(1)} s\n`);
     const { passed, reasons, skipped = 0 } = report();
     // A job that was interrupted has no result.

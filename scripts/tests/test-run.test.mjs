@@ -22,3 +22,31 @@ test("a file that is deleted during a run fails with its reason, and the other f
   assert.equal(status, 1);
   assert.match(stdout, /\nFAILED:\n {2}example: deleted\.test\.mjs\n {4}cannot run it: ENOENT.*\n$/);
 });
+
+test("a deadline stops a running file, which neither passes nor fails", (t) => {
+  const cwd = mkdtempSync(join(tmpdir(), "quorate-run-"));
+  t.after(() => rmSync(cwd, { recursive: true }));
+  const endless = `
+    import { test } from "node:test";
+    test("never ends", () => new Promise(() => {
+      setInterval(() => {}, 1_000);
+      process.kill(process.ppid, "SIGUSR2");
+    }));`;
+  writeFileSync(join(cwd, "endless.test.mjs"), endless);
+  const program = `
+    import { jobsOf } from "${import.meta.resolve("./jobs.mjs")}";
+    import { ResultLog } from "${import.meta.resolve("./results.mjs")}";
+    import { TestRun } from "${import.meta.resolve("./test-run.mjs")}";
+    const deadline = new AbortController();
+    process.once("SIGUSR2", () => deadline.abort());
+    const stage = { name: "example", files: [process.cwd() + "/endless.test.mjs"], timeout: 60_000, env: {} };
+    const log = new ResultLog("log", { resume: false });
+    const run = new TestRun(process.cwd(), log);
+    const stopped = await run.run(jobsOf([stage], process.cwd()), () => true, () => deadline.signal);
+    await run.finish();
+    console.log("stopped", stopped[0].path, "with", log.results.size, "results");`;
+  writeFileSync(join(cwd, "main.mjs"), program);
+  const { status, stdout } = spawnSync(process.execPath, ["main.mjs"], { cwd, encoding: "utf8" });
+  assert.match(stdout, /stopped endless\.test\.mjs with 0 results/);
+  assert.equal(status, 0);
+});

@@ -1,0 +1,98 @@
+// Runs the released version of each test of public behaviour that has since been edited or deleted, against the working tree.
+// CONTRIBUTING.md describes the rules.
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { inspect } from "node:util";
+import { runJob } from "../tests/jobs.mjs";
+import { Checkout } from "./checkout.mjs";
+import { link } from "./link.mjs";
+import { bridgesOf, REWORDED, SEQUENTIAL, tiersOf } from "./scope.mjs";
+import { selectTests } from "./select.mjs";
+import { replaceNodes } from "./syntax.mjs";
+import { withoutWording } from "./wording.mjs";
+
+const TIMEOUT_MS = 300_000;
+const HANG_MS = 3_000;
+const EXCEPTIONS = "test/release/exceptions.ts";
+const REASONS = ["corrected", "conflict", "unpromised", "flaky"];
+
+/**
+ * Selects the tests, and rewrites the releases' checkouts so that they run only those, on the tree.
+ * @param {Map<string, string>} directories a disposable checkout of each release, the newest first
+ */
+export function prepare(directories, root, bridges) {
+  const tree = new Checkout(root);
+  const releases = new Map(Array.from(directories, ([release, directory]) => [release, new Checkout(directory)]));
+  const [newest] = releases.keys();
+  const selections = selectTests(releases, tree, bridges);
+  const tiers = tiersOf(selections, newest);
+  for (const [release, checkout] of releases) link(checkout, tree, bridgesOf(release, bridges));
+  return selections.map(({ release, checkout, path, others }, at) => {
+    const module = checkout.module(path);
+    const replacements = [
+      ...(SEQUENTIAL.test(path) ? [] : others.map((node) => [node, ";"])),
+      ...(REWORDED.includes(release) ? withoutWording(module) : []),
+    ];
+    writeFileSync(join(checkout.root, path), replaceNodes(module.text, replacements));
+    const env = path.startsWith("test/behaviour/") && release !== newest ? { QUORATE_TEST_TARGET: "embedded" } : {};
+    return { release, path, directory: checkout.root, tier: tiers[at], env };
+  });
+}
+
+/** Returns a line for each exception that gives no reason, or whose file has no test to run. */
+export function invalidExceptions(files, exceptions) {
+  return exceptions.flatMap((exception) => {
+    const unused = Object.keys(exception.tests).filter((id) => !files.some((file) => idOf(file) === id));
+    const problems = unused.map((id) => `stale exception: no test of ${id} is selected; remove it from ${EXCEPTIONS}`);
+    if (REASONS.filter((kind) => exception[kind]?.trim()).length === 1) return problems;
+    return [...problems, `the exception for ${inspect(exception.tests)} needs one of ${REASONS.join(", ")}`];
+  });
+}
+
+/** Returns a name that `git show` accepts. */
+export function idOf({ release, path }) {
+  return `${release}:${path}`;
+}
+
+/**
+ * Runs a prepared file. A failure of the file itself, such as an import that cannot be resolved, has no exception.
+ * @returns {Promise<{ problems: string[], passed: number, skipped: string[] }>}
+ */
+export async function runFile(prepared, exceptions, signal) {
+  const { directory, path, env } = prepared;
+  const file = join(directory, path);
+  const excepted = exceptions.flatMap(({ tests, ...rest }) =>
+    (tests[idOf(prepared)] ?? []).map((title) => ({ title, ...rest })),
+  );
+  for (const title of excepted.filter(({ hangs }) => hangs).map(({ title }) => JSON.stringify(title))) {
+    writeFileSync(file, readFileSync(file, "utf8").replace(title, `$&, { timeout: ${HANG_MS} }`));
+  }
+  // With this variable, `run()` of node:test would assume a nested call and run nothing.
+  delete process.env.NODE_TEST_CONTEXT;
+  const events = await runJob(
+    { file, stage: { timeout: TIMEOUT_MS, env } },
+    { cwd: directory, signal, forceExit: true },
+  );
+  const dataOf = (wanted) => events.filter(({ type }) => type === wanted).map(({ data }) => data);
+  const failed = dataOf("test:fail").filter(({ details }) => details.error.failureType !== "subtestsFailed");
+  const ended = dataOf("test:pass").filter(({ name }) => name !== file);
+  const skipped = ended.filter(({ skip }) => skip !== undefined).map(({ name, skip }) => `${name}: ${skip}`);
+  const passed = ended.filter(({ skip, details }) => skip === undefined && details.type !== "suite");
+
+  const matches = (title, name) => (title instanceof RegExp ? title.test(name) : title === name);
+  const output = [...dataOf("test:stderr"), ...dataOf("test:diagnostic")].map(({ message }) => message.trimEnd());
+  const problems = failed
+    .filter(({ name }) => name === file || !excepted.some(({ title }) => matches(title, name)))
+    .map(({ name, details: { error } }) =>
+      name === file
+        ? `the file failed: ${error.message}\n${output.join("\n")}`
+        : `"${name}" failed: ${inspect(error.cause ?? error)}`,
+    );
+  for (const { title, flaky } of excepted) {
+    const isIn = (results) => results.some(({ name }) => matches(title, name));
+    if (isIn(failed) || (isIn(passed) ? flaky : skipped.length > 0)) continue;
+    problems.push(`stale exception: "${title}" does not fail; remove it from ${EXCEPTIONS}`);
+  }
+  if (failed.length + ended.length === 0) problems.push("the file ran no test");
+  return { problems, passed: passed.length, skipped };
+}

@@ -1,0 +1,88 @@
+// Says which released tests count as tests of public behaviour, and which of them CI's core runs.
+
+/** Tests of the server's internals, of the simulator and of the repository. `examples.test.ts` runs released examples. */
+const NOT_PUBLIC = [
+  /^src\/(server|shared|simulator\/(cluster|virtual))\//,
+  /^test\/(examples|fuzz|mutation|release|simulation|storage|support|transport)\//,
+  // Tests of pages of the manual. `flag-defaults.test.ts` compares the defaults in the configuration reference.
+  /\/(errors-page|serve\/reference)\.test\./,
+  // The server and the simulator in the layout of e0cf9c7.
+  /^src\/(consensus|grpc|keyspace|node|replica|sim|storage|transport|virtual|wire)\//,
+];
+
+/** Exports that tests of internals use too. */
+const VOCABULARY = /^(QuorateError|InvariantViolation|GrpcStatus|Compare(Result|Target)|Sort(Order|Target))$/;
+
+/**
+ * Internals through which released tests reach public behaviour, or that share state with public classes. Each is found by its
+ * name in the paths that match `folder`. After renaming one, write "released as current". `except` lists the
+ * releases whose tests cannot call the current one.
+ */
+export const BRIDGES = [
+  { folder: /\/drivers\//, names: ["createClient"], except: ["597440a", "ec2a199"] },
+  { folder: /\/backends\//, names: ["parseRedisUrl", "settingsOf"] },
+  {
+    folder: /^src\/(?!client\/(backends|drivers))/,
+    names: ["SharedSession", "connectStore", "logOf", "nextTime", "fromQuorate"],
+  },
+  { folder: /\/cli\//, names: ["run", "createProgram", "compileTemplate", "TemplateError"] },
+  { folder: /\/cli\/serve\//, names: ["flags", "configure", "serveConfig", "collectSettings", "withEtcdSettings"] },
+].flatMap(({ folder, names, except }) =>
+  names.map((text) => text.split(" as ")).map(([name, current = name]) => ({ folder, name, current, except })),
+);
+
+/** Files that start clusters, outside servers or many processes, or that search at length. */
+const SLOW = [
+  /^test\/(backends|chaos|conformance|e2e|etcd|frameworks|interop|operations|store|transactions)\//,
+  /^test\/template\/(cli|escaping|haproxy|nginx)\./,
+  /^test\/dashboard\/(commands|frameworks)\./,
+  /\b(browser|swarm|processes|sql-barrier|exhaustion)\.test\./,
+];
+
+/** Files that take several CPU seconds. The core has no time for their versions of 0.1, of which nearly every test is selected. */
+const MODERATE =
+  /^test\/(arguments|behaviour|coordinator|dashboard|discovery|embedded|files|telemetry|template)\/|(cost|faults|placement)\.test\./;
+
+/** Files whose tests use what earlier ones have stored in a shared cluster, and which therefore run whole. */
+export const SEQUENTIAL = /^test\/(conformance|interop|store)\//;
+
+/** The releases before every message was reworded. Wording is not promised, so their tests do not compare it. */
+export const REWORDED = ["e0cf9c7", "597440a"];
+
+/** One edit of a common helper selects hundreds of files. The core runs this many, and the rotation the others. */
+const HELPER_FILES_IN_CORE = 20;
+
+/**
+ * Says where each selected file runs. Every new edit changes a test of the newest release, so the core runs those at any cost.
+ * @param {import("./select.mjs").Selection[]} selections
+ * @returns {("core" | "rotation" | "manual")[]}
+ */
+export function tiersOf(selections, newest) {
+  let helperFiles = 0;
+  return selections.map(({ release, path, isEdited }) => {
+    const isSlow = SLOW.some((pattern) => pattern.test(path));
+    if (path.includes(".soak.")) return release === newest && isEdited ? "rotation" : "manual";
+    if (release === newest) {
+      const isCore = isEdited || (!isSlow && helperFiles++ < HELPER_FILES_IN_CORE);
+      return isCore ? "core" : "rotation";
+    }
+    const isReworded = REWORDED.includes(release);
+    if (isSlow) return isEdited && !isReworded ? "rotation" : "manual";
+    return isEdited && !(isReworded && MODERATE.test(path)) ? "core" : "rotation";
+  });
+}
+
+export function bridgesOf(release, bridges) {
+  return bridges.filter(({ except }) => !except?.includes(release));
+}
+
+export function isInScope(path) {
+  return /\.test\.(ts|mjs)$/.test(path) && !NOT_PUBLIC.some((pattern) => pattern.test(path));
+}
+
+/** Whether a test, or a helper of it, uses an export of the package, a bridge, a source file's path or a child process. */
+export function isPublic(uses, linked) {
+  const names = [...linked, "*"].filter((name) => !VOCABULARY.test(name));
+  if (names.some((name) => uses.has(`import ${name}`))) return true;
+  return uses.values().some((string) => /^node:child_process |src\/.*\.ts/.test(string));
+}

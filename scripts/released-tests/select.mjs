@@ -1,0 +1,39 @@
+// Selects the released tests of public behaviour that the working tree no longer has unchanged.
+import { testsOf } from "./fingerprints.mjs";
+import { bridgesOf, isInScope, isPublic } from "./scope.mjs";
+
+/**
+ * @typedef {object} Selection the tests to run from one file of one release
+ * @property {string} release
+ * @property {import("./checkout.mjs").Checkout} checkout
+ * @property {string} path
+ * @property {object[]} others the statements of the file's other tests
+ * @property {boolean} isEdited false if only helpers in other files have changed
+ */
+
+/**
+ * A test that several releases share is selected from the newest.
+ * @param {Map<string, import("./checkout.mjs").Checkout>} releases the newest first
+ * @returns {Selection[]}
+ */
+export function selectTests(releases, tree, bridges) {
+  const filesOf = (checkout) => [...checkout.paths].filter(isInScope).map((path) => [path, testsOf(checkout, path)]);
+  const known = new Set();
+  const remember = (files) => {
+    for (const { own, whole } of files.flatMap(([, tests]) => tests)) known.add(`own ${own}`).add(whole);
+  };
+  remember(filesOf(tree));
+  return [...releases].flatMap(([release, checkout]) => {
+    const files = filesOf(checkout);
+    const linked = [...checkout.publicExports(), ...bridgesOf(release, bridges)].map(({ name }) => name);
+    const selections = files.flatMap(([path, tests]) => {
+      if (tests.length === 0) throw new Error(`found no test in ${release}:${path}: extend testsOf() for its syntax`);
+      const chosen = tests.filter(({ whole, uses }) => !known.has(whole) && isPublic(uses, linked));
+      const others = tests.filter((test) => !chosen.includes(test)).map(({ node }) => node);
+      const isEdited = chosen.some(({ own }) => !known.has(`own ${own}`));
+      return chosen.length === 0 ? [] : [{ release, checkout, path, others, isEdited }];
+    });
+    remember(files);
+    return selections;
+  });
+}

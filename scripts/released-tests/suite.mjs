@@ -1,0 +1,50 @@
+// Registers the check of this repository's releases as tests, one for each released file.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import { EXCEPTIONS } from "../../test/release/exceptions.ts";
+import { CURRENT, checkOut, missingHistory, releases } from "../../test/release/releases.ts";
+import { idOf, invalidExceptions, prepare, runFile } from "./check.mjs";
+import { BRIDGES } from "./scope.mjs";
+
+/** Registers the files of a tier, or one of `parts` shares of them. `QUORATE_RELEASED` selects from every tier instead. */
+export function releasedTests(tier, part = 1, parts = 1) {
+  const skip = releases().map(missingHistory).find(Boolean);
+  if (skip) {
+    assert.notEqual(process.env.CI, "true", skip);
+    test("released tests", { skip });
+    return;
+  }
+  process.env.NODE_COMPILE_CACHE ??= join(CURRENT, "node_modules", ".cache", "compile");
+  const files = prepare(checkOutReleases(), CURRENT, BRIDGES);
+  const pattern = process.env.QUORATE_RELEASED;
+  const chosen = files.filter((file) =>
+    pattern ? new RegExp(pattern).test(`${file.tier} ${idOf(file)}`) : file.tier === tier,
+  );
+  assert.ok(!pattern || chosen.length > 0, `QUORATE_RELEASED=${pattern} matches no file with an edited test`);
+
+  test("each exception has a reason and a selected file", () =>
+    assert.deepEqual(invalidExceptions(files, EXCEPTIONS), []));
+  describe("released tests pass on the working tree", { concurrency: 2, timeout: Number.POSITIVE_INFINITY }, () => {
+    for (const file of chosen.filter((_, at) => at % parts === part - 1)) {
+      test(idOf(file), async (t) => {
+        const { problems, passed, skipped } = await runFile(file, EXCEPTIONS, t.signal);
+        t.diagnostic(`${passed} passed`);
+        if (problems.length > 0) throw new Error(problems.join("\n\n"));
+        if (skipped.length > 0) t.skip(skipped.join("; "));
+      });
+    }
+  });
+}
+
+function checkOutReleases() {
+  const commitsOf = (release) => Number(execFileSync("git", ["-C", CURRENT, "rev-list", "--count", release]));
+  const newestFirst = releases().sort((a, b) => commitsOf(b) - commitsOf(a));
+  const directories = new Map(newestFirst.map((release) => [release, checkOut(release)]));
+  for (const directory of directories.values()) {
+    symlinkSync(join(CURRENT, "tools", "node_modules"), join(directory, "tools", "node_modules"));
+  }
+  return directories;
+}

@@ -1,0 +1,126 @@
+/** Plants changes, edits the tests to match, and expects the check of released tests to notice. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { invalidExceptions, prepare, runFile } from "../../scripts/released-tests/check.mjs";
+import { checkOut, missingHistory, temporaryDirectory } from "./releases.ts";
+
+function edit(root, path, before, after) {
+  const text = readFileSync(join(root, path), "utf8");
+  assert.ok(text.includes(before), `${path} lacks ${before}`);
+  writeFileSync(join(root, path), text.replace(before, after));
+}
+
+async function problemsOf(t, release, tree, exceptions = []) {
+  const files = prepare(new Map([["1.0", release]]), tree, []).filter(({ tier }) => tier === "core");
+  const problems = invalidExceptions(files, exceptions);
+  for (const file of files) problems.push(...(await runFile(file, exceptions, t.signal)).problems);
+  return problems.join("\n");
+}
+
+test("a changed default of Quorate fails, although its edited test passes", {
+  skip: missingHistory("c2809dd"),
+}, async (t) => {
+  const path = "test/work/eager-start.test.ts";
+  const title = "a worker starts no task eagerly by default";
+  const [release, tree] = [1, 2].map(() => {
+    const root = checkOut("c2809dd", ["package.json", "bin", "src", "test/work"]);
+    for (const file of globSync("{src,test}/**/*.test.ts", { cwd: root })) if (file !== path) rmSync(join(root, file));
+    return root;
+  });
+  edit(tree, "src/client/work/tasks/task-type.ts", "options.eagerStart === true", "options.eagerStart !== false");
+  edit(tree, path, "world.worker(undefined, {})", "world.worker(undefined, { eagerStart: false })");
+
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
+  const edited = spawnSync(process.execPath, [`--test-name-pattern=${title}`, path], {
+    cwd: tree,
+    env,
+    encoding: "utf8",
+  });
+  assert.match(edited.stdout, /pass 1\n.* fail 0\n/);
+  assert.match(await problemsOf(t, release, tree), new RegExp(`^"${title}" failed: AssertionError`));
+});
+
+const TEST = "src/retry.test.ts";
+const PROJECT = {
+  "package.json": '{ "type": "module", "exports": { ".": { "default": "./dist/index.js" } } }',
+  "src/index.ts": 'export * from "./retry.ts";',
+  "src/retry.ts": "export function attempts(given = 3) { return given; }",
+  "src/testing/expected.json": "3",
+  "src/testing/helper.ts": `
+    import { readFileSync } from "node:fs";
+    import { attempts } from "../retry.ts";
+    export const measure = () => attempts();
+    export const expected = () => Number(readFileSync(new URL("expected.json", import.meta.url)));`,
+  [TEST]: `
+    import assert from "node:assert/strict";
+    import { before, describe, test } from "node:test";
+    import { expected, measure } from "./testing/helper.ts";
+    let offset = 0;
+    describe("retries", () => {
+      for (const factor of [1]) {
+        test("default", () => { const actual = measure(); assert.equal(actual, factor * expected() + offset); });
+      }
+    });`,
+};
+
+function project(files = {}) {
+  const root = temporaryDirectory();
+  for (const [path, text] of Object.entries({ ...PROJECT, ...files })) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), text);
+  }
+  return root;
+}
+
+/** A tree in which the default has changed, and its module has moved. */
+const CHANGED = {
+  "src/moved.ts": "export function attempts(given = 6) { return given; }",
+  "src/retry.ts": 'export { attempts } from "./moved.ts";',
+};
+
+for (const [how, hide] of Object.entries({
+  "an edited constant": (tree) => edit(tree, TEST, "offset = 0", "offset = 3"),
+  "an edited table": (tree) => edit(tree, TEST, "[1]", "[2]"),
+  "a new hook": (tree) => edit(tree, TEST, "describe(", "before(() => { offset = 3; }); describe("),
+  "an edited helper": (tree) => edit(tree, "src/testing/helper.ts", "attempts()", "attempts(3)"),
+  "an edited data file": (tree) => edit(tree, "src/testing/expected.json", "3", "6"),
+  "a changed snapshot": (tree) => writeFileSync(join(tree, `${TEST}.snapshot`), "6"),
+  "a skipped test": (tree) => edit(tree, TEST, "test(", "test.skip("),
+  "a skipped suite": (tree) => edit(tree, TEST, '"retries",', '"retries", { skip: true },'),
+  "a deleted file": (tree) => rmSync(join(tree, TEST)),
+  "a move to the soak suite": (tree) => renameSync(join(tree, TEST), join(tree, "src/retry.soak.test.ts")),
+})) {
+  test(`${how} does not hide a changed default`, async (t) => {
+    const tree = project(CHANGED);
+    hide(tree);
+    assert.match(await problemsOf(t, project(), tree), /^"default" failed: .*6 !== 3/s);
+  });
+}
+
+test("comments, types, titles, variable names, file names and added tests select nothing", () => {
+  const tree = project({ [TEST]: PROJECT[TEST].replaceAll("actual", "count") });
+  edit(tree, TEST, 'test("default"', 'test("added", () => {});\n// A comment.\ntest("renamed"');
+  edit(tree, TEST, "let offset", "let offset: number");
+  renameSync(join(tree, TEST), join(tree, "src/other.test.ts"));
+  assert.deepEqual(prepare(new Map([["1.0", project()]]), tree, []), []);
+});
+
+test("an exception needs a reason and a test that fails", async (t) => {
+  const tests = { [`1.0:${TEST}`]: ["default"] };
+  const check = (files, corrected) => problemsOf(t, project(), project(files), [{ corrected, tests }]);
+  assert.equal(await check({ ...CHANGED, [TEST]: "" }, "It counted half."), "");
+  assert.match(await check({ ...CHANGED, [TEST]: "" }, ""), /needs one of corrected/);
+  assert.match(await check({ [TEST]: "" }, "It counted half."), /stale exception: "default" does not fail/);
+  assert.match(await check({}, "It counted half."), /stale exception: no test of/);
+});
+
+test("a file that cannot load, a removed export and a missing bridge fail", async (t) => {
+  const broken = project({ [TEST]: "", "src/retry.ts": `import "./gone.ts"; ${PROJECT["src/retry.ts"]}` });
+  assert.match(await problemsOf(t, project(), broken), /the file failed.*ERR_MODULE_NOT_FOUND/s);
+  await assert.rejects(problemsOf(t, project(), project({ "src/index.ts": "" })), /no longer exports attempts/);
+  const bridge = { folder: /src/, name: "gone", current: "gone" };
+  assert.throws(() => prepare(new Map([["1.0", project()]]), project(), [bridge]), /released tests need gone/);
+});
