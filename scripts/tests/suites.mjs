@@ -30,7 +30,7 @@ export const BESIDE_QUICK = [
 export const RULES = [
   // Tests whose seeds change with the source code, long-running searches, and repeated runs on the non-default engines.
   ["soak", "properties"],
-  ["soak", "test/**/*.soak.test.ts"],
+  ["soak", "{src,test}/**/*.soak.test.ts"],
   ["soak", "test/simulation/source-seeds.test.ts"],
   ["soak", "src/server/consensus/**/swarm.test.ts"],
   ["soak", "src/client/transactions/protocol/exhaustive.test.ts"],
