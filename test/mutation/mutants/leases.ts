@@ -53,7 +53,7 @@ export const leases: readonly Mutant[] = [
       "A renewal does not invalidate the previous checkpoint, so the next leader expires the lease far too early.",
     source: "etcd-io/etcd#9395 (remaining TTL at an election)",
     engine: "any",
-    profile: "leases",
+    profile: "outages",
     patches: [
       {
         // Shortens the interval, so that the simulator's leases of a few seconds are checkpointed too.
