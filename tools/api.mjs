@@ -39,6 +39,7 @@ const INTERNAL_TYPES = [
   "ExactlyOnceWriter",
   "OperationContext",
   "StubResult",
+  "HandlerParameter",
 ];
 
 const application = await Application.bootstrap({

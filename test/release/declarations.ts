@@ -9,7 +9,7 @@ export interface OneWayTypes {
   readonly inputs: RegExp;
   /** Types that are only returned by the library, so they may gain required members. */
   readonly outputs: RegExp;
-  /** Members of classes and outputs, by type name, that a stub of an earlier release no longer has to match. */
+  /** Members of classes and outputs, by type name, that a stub of this release no longer has to match. */
   readonly outputMembers: Readonly<Record<string, readonly string[]>>;
 }
 
@@ -29,6 +29,10 @@ type MemberNames<T> = T extends object ? keyof T : never;
 type Call<F> = F extends (...args: infer A) => unknown ? (...args: A) => unknown : unknown;
 // Mapping unknown would give {}, to which unknown is not assignable.
 type Calls<T> = unknown extends T ? unknown : { [K in keyof T]: Call<T[K]> };
+// An index signature hides the declared names from keyof.
+type Names<T> = keyof { [K in keyof T as string extends K ? never : number extends K ? never : K]: 1 };
+type Picked<T, K> = Pick<T, K & keyof T>;
+type OptionalNames<T, K> = K extends unknown ? ({} extends Picked<T, K> ? K : never) : never;
 `;
 
 /**
@@ -133,6 +137,10 @@ function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTyp
     }
     // Assignability alone misses the removal of an optional member.
     pairs.push(`MemberNames<${released}>, MemberNames<${current}>`);
+    // It also misses an optional member that an index signature has replaced, which `Pick` makes required.
+    if (kind !== "class" && !oneWay.outputs.test(name)) {
+      pairs.push(`OptionalNames<${released}, Names<${released}>>, OptionalNames<${current}, Names<${released}>>`);
+    }
     if (!oneWay.inputs.test(name)) pairs.push(`${current}, ${released}`, `${current}, Calls<${released}>`);
     if (kind !== "class" && !oneWay.outputs.test(name)) {
       pairs.push(`${released}, ${current}`);

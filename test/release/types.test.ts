@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { output, run } from "../support/programs.ts";
 import { compatibilityChecks, eraseClasses, type OneWayTypes } from "./declarations.ts";
-import { CURRENT, checkOut, entryPoints, missingHistory, releases } from "./releases.ts";
+import { CURRENT, checkOut, entryPoints, missingHistory, releases, V0_1, V0_2 } from "./releases.ts";
 
 const TSC = join(CURRENT, "node_modules/.bin/tsc");
 const LIMIT = { timeoutMs: 300_000 };
@@ -15,17 +15,25 @@ const LIMIT = { timeoutMs: 300_000 };
  */
 const ONE_WAY: OneWayTypes = {
   inputs: /Options$/,
-  outputs: /^(RunningMember|TransactionStats|QueueLength|KafkaGroup|RabbitMqClient)$/,
+  outputs: /^(RunningMember|TransactionStats|QueueLength)$/,
   outputMembers: {
     // Instances of internal classes, which a program cannot create.
     RunningMember: ["replica"],
     Session: ["writes"],
-    // Programs of 0.2 call members of these results and handler arguments that a stub of 0.1 does not supply.
+  },
+};
+
+/**
+ * Programs of 0.2 call members of these results that a stub of 0.1 does not supply. An exception names the releases that
+ * it applies to, or it would hide the next break of the same member.
+ */
+const ONE_WAY_IN_0_1: OneWayTypes = {
+  ...ONE_WAY,
+  outputs: new RegExp(`${ONE_WAY.outputs.source}|^(KafkaGroup|RabbitMqClient)$`),
+  outputMembers: {
+    ...ONE_WAY.outputMembers,
     KafkaGroup: ["deadLetters", "consumer", "process"],
     RabbitMqClient: ["queue"],
-    Tasks: ["define"],
-    TaskType: ["work"],
-    TaskDefinition: ["work"],
   },
 };
 
@@ -39,8 +47,18 @@ const UNOBTAINABLE_CLASSES = ["Wait", "Entrance"];
 const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   e0cf9c7: ["stubs-0.1.ts"],
   "597440a": ["stubs-0.1.ts"],
-  ec2a199: ["stubs-0.2.ts"],
+  ec2a199: ["stubs-0.2.ts", "retry-0.2.ts"],
+  c2809dd: ["stubs-0.1.ts", "stubs-0.2.ts", "stubs-0.3.ts"],
 };
+
+/** Returns mocks.ts, which uses the types of 0.1, with the types that a user of the release would write. */
+function mocksOf(release: string): string {
+  const source = readFileSync(join(import.meta.dirname, "programs/mocks.ts"), "utf8");
+  if (V0_1.includes(release)) return source;
+  return source
+    .replaceAll(/\bTask(?=Context|Handler)/g, V0_2.includes(release) ? "Durable" : "Workflow")
+    .replaceAll(": TaskWorker", ": TaskWorker<number>");
+}
 
 /** Emits a checkout's published declarations. Returns the file for each import specifier. */
 async function emitDeclarations(checkout: string, outDir: string): Promise<Record<string, string>> {
@@ -75,11 +93,12 @@ for (const release of releases()) {
     for (const program of PROGRAMS[release] ?? Object.values(PROGRAMS).flat()) {
       cpSync(join(import.meta.dirname, "programs", program), join(project, "programs", program));
     }
+    writeFileSync(join(project, "programs/mocks.ts"), mocksOf(release));
     const onRelease = await typeCheck(project, released, ["programs"]);
     assert.equal(onRelease.code, 0, `the programs must compile on ${release} itself:\n${onRelease.stdout}`);
     eraseClasses(released, UNOBTAINABLE_CLASSES);
     const current = await emitDeclarations(CURRENT, join(project, "current"));
-    const checks = compatibilityChecks(released, ONE_WAY);
+    const checks = compatibilityChecks(released, V0_1.includes(release) ? ONE_WAY_IN_0_1 : ONE_WAY);
     writeFileSync(join(project, "checks.ts"), checks);
     const { code, stdout, stderr } = await typeCheck(project, current, ["checks.ts", "examples", "programs"]);
     const lines = checks.split("\n");

@@ -17,11 +17,22 @@ export interface RetryOptions {
   readonly mostMs?: number;
 }
 
+declare enum SecondKey {
+  maxMs = "maxMs",
+}
+
 /**
- * Older name of `RetryOptions`, without the type check of `maxMs` and of unknown names. An index signature stands for
- * `maxMs`, so that `Required<RetryPolicy>` accepts the fields of both 0.1 and 0.2.
+ * An optional `maxMs` that `Pick` finds and `Required` does not demand: TypeScript does not enumerate a property that two
+ * key types have declared. Programs of 0.2 pick it, and programs of 0.1 omit it from `Required<RetryPolicy>`.
  */
-export interface RetryPolicy extends Omit<RetryOptions, "maxMs"> {
+// oxlint-disable-next-line typescript/no-explicit-any -- programs of 0.3 read it as if it were required
+type UnlistedMaxMs = { readonly [Name in "maxMs" | SecondKey.maxMs]?: any };
+
+/**
+ * Older name of `RetryOptions`, without the type check of `maxMs` and of unknown names, so that `Required<RetryPolicy>`
+ * accepts the fields of both 0.1 and 0.2.
+ */
+export interface RetryPolicy extends Omit<RetryOptions, "maxMs">, UnlistedMaxMs {
   // oxlint-disable-next-line typescript/no-explicit-any -- interfaces and classes are assignable only to an index signature of `any`
   readonly [name: string]: any;
 }

@@ -25,6 +25,7 @@ import {
   type TaskPurgeOptions,
 } from "./bulk-changes.ts";
 import { TaskHandle } from "./handle.ts";
+import type { HandlerParameter, WorkflowHandler } from "./handler-parameter.ts";
 import { readBacklog } from "./listing/backlog.ts";
 import type { TaskStages } from "./listing/counts.ts";
 import { countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
@@ -38,7 +39,6 @@ import type { TaskContext } from "./steps/attempt-context.ts";
 import type { ChildType } from "./steps/children.ts";
 import type { DurableContext } from "./steps/context.ts";
 import { ErrorClasses } from "./steps/error-classes.ts";
-import type { WorkflowContext } from "./steps/workflow-context.ts";
 import type { CompletionWatcher } from "./store/completion-watcher.ts";
 import {
   type SubmitOptions,
@@ -71,16 +71,8 @@ export type DurableHandler<In, Out, State = unknown> = (
   context: DurableContext<State>,
 ) => Promise<Out> | Out;
 
-/** Runs a task, and may use the whole context. Every `DurableHandler` is one. */
-export type WorkflowHandler<In, Out, State = unknown> = (
-  input: In,
-  context: WorkflowContext<State>,
-) => Promise<Out> | Out;
+export type { WorkflowHandler };
 
-/**
- * Extra retention time for results. Resolving a write's unknown outcome can take a while, and results must outlive that
- * delay.
- */
 const RETENTION_MARGIN_MS = 60_000;
 const DAY_MS = 86_400_000;
 
@@ -211,8 +203,8 @@ export class TaskType<In, Out, Parsed = In> {
   }
 
   /** Starts a worker that runs tasks of this type with `handler`. */
-  work<State = unknown>(
-    handler: WorkflowHandler<Parsed, Out, State>,
+  work<State = unknown, Use extends string = "call">(
+    handler: HandlerParameter<Parsed, Out, State, Use>,
     options: TaskWorkerOptions = {},
   ): TaskWorker<NoInfer<Out>> {
     is.callback(handler, "task worker", "handler");

@@ -22,6 +22,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { listNames } from "../../kv/list-names.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
+import type { HandlerParameter } from "./handler-parameter.ts";
 import { CompletionWatcher } from "./store/completion-watcher.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./store/options.ts";
 import {
@@ -84,15 +85,15 @@ export class Tasks {
   }
 
   /** Defines a task type whose input is validated and typed by `options.schema`. */
-  define<In, Out, State = unknown, Parsed = In>(
+  define<In, Out, State = unknown, Parsed = In, Use extends string = "call">(
     name: string,
-    handler: WorkflowHandler<NoInfer<Parsed>, Out, State>,
+    handler: HandlerParameter<NoInfer<Parsed>, Out, State, Use>,
     options: ValidatedTaskOptions<In, Parsed>,
   ): TaskDefinition<In, Out, State, Parsed>;
   /** Defines a task type and its handler. Use the same options in every client. */
-  define<In, Out, State = unknown>(
+  define<In, Out, State = unknown, Use extends string = "call">(
     name: string,
-    handler: WorkflowHandler<In, Out, State>,
+    handler: HandlerParameter<In, Out, State, Use>,
     options?: TaskOptions,
   ): TaskDefinition<In, Out, State>;
   define<In, Out, State = unknown>(

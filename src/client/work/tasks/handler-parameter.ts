@@ -1,0 +1,31 @@
+/**
+ * The type of the `handler` parameter of `work()` and `define()`.
+ *
+ * A caller's handler may use the whole `WorkflowContext`. A mock of these methods, however, calls the handler with a
+ * context of its own, which lacks the members that were added after the mock was written. The parameter therefore has one
+ * type for calls and another for mocks.
+ */
+import type { WorkflowContext } from "./steps/workflow-context.ts";
+
+/** Runs a task, and may use the whole context. Every `DurableHandler` is one. */
+export type WorkflowHandler<In, Out, State = unknown> = (
+  input: In,
+  context: WorkflowContext<State>,
+) => Promise<Out> | Out;
+
+/** A function of this type sees a `WorkflowContext`, but its caller may pass any context. */
+// oxlint-disable-next-line typescript/no-explicit-any -- no other default satisfies the constraint and accepts a partial context
+type MockedHandler<In, Out, State> = <Context extends WorkflowContext<State> = any>(
+  input: In,
+  context: NoInfer<Context>,
+) => Promise<Out> | Out;
+
+/**
+ * A `WorkflowHandler`. The method declares `Use extends string = "call"`: a call gets that default, whereas mocks and
+ * `Parameters` get the constraint. The outer condition makes TypeScript apply the constraint inside a mock's body too.
+ */
+export type HandlerParameter<In, Out, State, Use extends string> = Use extends unknown
+  ? string extends Use
+    ? MockedHandler<In, Out, State>
+    : WorkflowHandler<In, Out, State>
+  : never;
