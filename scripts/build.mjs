@@ -5,7 +5,7 @@
 //   dist/cjs/   the library for loaders that cannot require an ES module (jest), and all declarations: TypeScript lets
 //               both module systems import CommonJS declarations.
 import { spawnSync } from "node:child_process";
-import { copyFileSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { bundle } from "./package/bundle.mjs";
 import { licenseNotices } from "./package/licenses.mjs";
@@ -28,4 +28,3 @@ for (const entry of libraryEntries) {
   const declarations = posix.relative(posix.dirname(entry), `cjs/${entry}.js`).replace(/^(?!\.)/, "./");
   writeFileSync(join(dist, `${entry}.d.ts`), `export * from "${declarations}";\n`);
 }
-copyFileSync(join(dist, "core.d.ts"), join(dist, "core.node.d.ts"));

@@ -22,6 +22,7 @@ import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { Application } from "./package/application.mjs";
 import { checkCli } from "./package/check-cli.mjs";
+import { LATE_MODULES, lateModules } from "./package/late-modules.mjs";
 import { ON_FIRST_CALL } from "./package/lazy-loading.mjs";
 import { entryBySpecifier, libraryEntries, manifest, requireTool, root } from "./package/project.mjs";
 import { compareWithDocs, measureSizes } from "./package/sizes.mjs";
@@ -109,18 +110,17 @@ test("requiring the library loads none of the built-in Node modules that are slo
   assert.deepEqual([...ON_FIRST_CALL, "perf_hooks", "stream", "v8", "worker_threads"].filter(isLoaded), []);
 });
 
-test("a feature's code loads on its first use, and not for start(), keys, locks or close()", () => {
-  const program = `import { createRequire } from "node:module";
-    import { start } from "quorate";
-    const { cache } = createRequire(import.meta.url);
-    for (const use of [(q) => q.lock("a").run(() => q.kv.put("a", "1")), (q) => q.tasks.type("a").submit(1)]) {
-      const q = await start({ dataDir: "lazy-data" });
-      await use(q);
-      await q.close();
-      console.log(JSON.stringify(Object.keys(cache).flatMap((path) => /feature-(\\w+)-\\w+.cjs$/.exec(path)?.[1] ?? [])));
-    }`;
-  app.write("lazy.mjs", program);
-  assert.equal(app.run(node, ["lazy.mjs"]), '[]\n["work"]');
+for (const build of ["esm", "cjs"]) {
+  test(`${build}: a running process can begin to use a feature after its installation has moved`, () => {
+    const cwd = mkdtempSync(join(temporary, "moved"));
+    for (const path of ["moved.cjs", "node_modules/quorate"])
+      cpSync(app.path(path), join(cwd, path), { recursive: true });
+    assert.equal(app.run(node, ["moved.cjs", build], { cwd }), "done");
+  });
+}
+
+test("the library loads only the documented modules after its import", async () => {
+  assert.deepEqual(await lateModules(), LATE_MODULES);
 });
 
 test("only quorate/postgres loads the store on PostgreSQL", () => {
@@ -196,15 +196,13 @@ test("Node 20: the CLI and every entry point report the required Node version", 
   }
 });
 
-for (const [format, file, minify, conditions = ["module"]] of [
+for (const [format, file, minify] of [
   ["esm", "main.mjs", false],
   ["cjs", "main.cjs", true],
-  // Without the condition "module", a bundler gets the chunks that load features on first use.
-  ["esm", "main.mjs", true, []],
 ]) {
-  test(`an esbuild bundle in ${String(format)} format with the conditions [${String(conditions)}] runs without node_modules, and does not load the application's own worker.js`, async () => {
+  test(`an esbuild bundle in ${String(format)} format runs without node_modules, and does not load the application's own worker.js`, async () => {
     const cwd = mkdtempSync(join(temporary, format));
-    const options = { bundle: true, platform: "node", format, minify, conditions, outfile: join(cwd, file) };
+    const options = { bundle: true, platform: "node", format, minify, outfile: join(cwd, file) };
     const { warnings } = await requireTool("esbuild").build({ entryPoints: [app.path("main.mjs")], ...options });
     assert.deepEqual(warnings, []);
     writeFileSync(join(cwd, "worker.js"), 'throw new Error("the worker.js of the application ran");');
@@ -221,6 +219,13 @@ test("TypeScript: the examples compile in a strict ES module project", () => {
   mkdirSync(app.path("examples/node_modules/@types"), { recursive: true });
   symlinkSync(join(root, "node_modules/@types/pg"), app.path("examples/node_modules/@types/pg"), "junction");
   app.run(node, [tsc, ...options.split(" "), ...files]);
+});
+
+test("TypeScript 5: the stubs and mocks of every release compile", () => {
+  cpSync(join(root, "test/release/programs"), app.path("programs"), { recursive: true });
+  const options = "--noEmit --strict --skipLibCheck --module nodenext --target es2022 --types node";
+  const files = globSync("programs/*.ts", { cwd: app.directory });
+  app.run(node, ["node_modules/typescript/bin/tsc", ...options.split(" "), ...files]);
 });
 
 for (const [version, compiler, module] of [

@@ -4,7 +4,6 @@ import { existsSync, realpathSync } from "node:fs";
 import { join, sep } from "node:path";
 import { buildApp } from "../../src/dashboard/build-app.ts";
 import { cliFileUrls, inlineDashboard, inlineWorker, usesBuiltVersion } from "./file-locations.mjs";
-import { lazyFeatures } from "./lazy-features.mjs";
 import { lazyBuiltins, lazyDescriptors } from "./lazy-loading.mjs";
 import { libraryEntries, manifest, requireTool, root } from "./project.mjs";
 
@@ -60,13 +59,9 @@ export async function bundle(dist) {
   });
   const app = await buildApp();
   const plugins = () => [inlineWorker(worker[0].code), inlineDashboard(app.assets)];
-  const esm = await compile(
-    [...libraryEntries, ...CLI_ENTRIES],
-    [...plugins(), cliFileUrls(), lazyFeatures()],
-    chunked("esm", dist),
-  );
+  const esm = await compile([...libraryEntries, ...CLI_ENTRIES], [...plugins(), cliFileUrls()], chunked("esm", dist));
   await compile(libraryEntries, plugins(), chunked("cjs", join(dist, "cjs")));
-  const modules = [...worker, ...esm].flatMap((chunk) => chunk.moduleIds ?? []).filter((id) => !id.startsWith("\0"));
+  const modules = [...worker, ...esm].flatMap((chunk) => chunk.moduleIds).filter((id) => !id.startsWith("\0"));
   return [...modules, ...app.modules];
 }
 
