@@ -40,6 +40,7 @@ const INTERNAL_TYPES = [
   "OperationContext",
   "StubResult",
   "HandlerParameter",
+  "MockedHandler",
 ];
 
 const application = await Application.bootstrap({

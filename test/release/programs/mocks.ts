@@ -13,11 +13,11 @@ declare function implement<F extends (...args: never[]) => unknown>(
   body: (...args: Parameters<F>) => ReturnType<F>,
 ): void;
 declare const mocked: Pick<Mail, "work"> & Pick<Tasks, "define">;
-const captured: TaskHandler<string, number, any>[] = [];
+declare function capture<State>(handler: TaskHandler<string, number, State>): void;
 
 mocked.work = (handler) => {
   void handler("a", contextWith());
-  captured.push(handler);
+  capture(handler);
   // @ts-expect-error The input is still checked.
   void handler(1, contextWith());
   return worker;
@@ -43,8 +43,8 @@ implement(mocked.define, (name, handler) => {
   return tasks.define(name, handler);
 });
 for (const { arguments: args } of mock.method(mail, "work").mock.calls) {
-  const handler: TaskHandler<string, number> = args[0];
-  void Promise.all([handler, args[0]("a", contextWith())]);
+  capture<unknown>(args[0]);
+  void args[0]("a", contextWith());
 }
 
 export const derived: Parameters<Mail["work"]>[0] = (input, { attempt }) => input.length + attempt;

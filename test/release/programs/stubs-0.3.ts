@@ -1,5 +1,13 @@
 /** Stubs and derived types as a user of 0.3 writes them. `types.test.ts` only compiles this file. */
-import type { RetryOptions, RetryPolicy, Tasks, TaskType, WorkflowContext, WorkflowHandler } from "quorate";
+import type {
+  RetryOptions,
+  RetryPolicy,
+  TaskDefinition,
+  Tasks,
+  TaskType,
+  WorkflowContext,
+  WorkflowHandler,
+} from "quorate";
 
 declare const tasks: Tasks;
 declare const mail: TaskType<string, number>;
@@ -28,3 +36,31 @@ const inferred = tasks.define("a", async (input: string, task) => ({ sent: await
 export const sent: Promise<{ sent: string }> = inferred.handle("a").result();
 // @ts-expect-error The input is inferred.
 void inferred.submit(1);
+
+declare const validated: TaskDefinition<string, number, unknown, Date>;
+export const instantiated: ReturnType<typeof tasks.define<string, number, unknown, Date>> = validated;
+export const plain: ReturnType<typeof tasks.define<string, { sent: string }>> = inferred;
+export const annotated: TaskDefinition<string, number> = tasks.define("a", (input) => input.length);
+export const bound: typeof mail.work = mail.work.bind(mail);
+start(mail, (input) => input.length);
+
+declare const Base: new () => TaskType<string, number>;
+export class Logged extends Base {
+  override work<State>(handler: WorkflowHandler<string, number, State>): ReturnType<typeof mail.work> {
+    return super.work<State>((input, task) => handler(input.trim(), task));
+  }
+}
+
+export const widened: TaskType<unknown, unknown>[] = [mail, inferred, validated];
+export const picked: Pick<TaskType<unknown, unknown>, "work"> = mail;
+export const structural: { work(handler: (input: string) => unknown): unknown } = mail;
+
+declare function traced<In, Out, State>(handler: WorkflowHandler<In, Out, State>): WorkflowHandler<In, Out, State>;
+declare function spied<F extends (...args: never[]) => unknown>(run: F): F & { calls: number };
+mail.work(traced((input, task) => input.length + helper(task)));
+mail.work(spied((input, task) => input.length + helper(task)));
+mail.work<Date>((_, { state, ...rest }) => state?.getTime() ?? rest.attempt);
+declare function identity<T>(input: T): Promise<T>;
+tasks.type<string, string>("a").work(identity);
+const stateful = tasks.define("a", (_, { state }: WorkflowContext<Date>) => state);
+export const state: Promise<Date | null> = stateful.handle("a").result();

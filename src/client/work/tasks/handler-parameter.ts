@@ -13,19 +13,24 @@ export type WorkflowHandler<In, Out, State = unknown> = (
   context: WorkflowContext<State>,
 ) => Promise<Out> | Out;
 
-/** A function of this type sees a `WorkflowContext`, but its caller may pass any context. */
+interface ExtraContexts {
+  readonly call: never;
+  // oxlint-disable-next-line typescript/no-explicit-any -- only `any` is compatible with the context of every release in both directions
+  readonly [use: string]: any;
+}
+
+/**
+ * A `WorkflowHandler`. The method declares `Use extends string = "call"`: a call gets that default, and a mock does not.
+ * It must stay a plain function type. A conditional or generic one breaks inference through functions that wrap a handler.
+ */
+export type HandlerParameter<In, Out, State, Use extends string> = (
+  input: In,
+  context: WorkflowContext<State> | ExtraContexts[Use],
+) => Promise<Out> | Out;
+
+/** For the last overload, which `Parameters` reads. The function sees a `WorkflowContext`, but its caller may pass any context. */
 // oxlint-disable-next-line typescript/no-explicit-any -- no other default satisfies the constraint and accepts a partial context
-type MockedHandler<In, Out, State> = <Context extends WorkflowContext<State> = any>(
+export type MockedHandler<In, Out, State> = <Context extends WorkflowContext<State> = any>(
   input: In,
   context: NoInfer<Context>,
 ) => Promise<Out> | Out;
-
-/**
- * A `WorkflowHandler`. The method declares `Use extends string = "call"`: a call gets that default, whereas mocks and
- * `Parameters` get the constraint. The outer condition makes TypeScript apply the constraint inside a mock's body too.
- */
-export type HandlerParameter<In, Out, State, Use extends string> = Use extends unknown
-  ? string extends Use
-    ? MockedHandler<In, Out, State>
-    : WorkflowHandler<In, Out, State>
-  : never;

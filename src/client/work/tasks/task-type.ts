@@ -25,7 +25,7 @@ import {
   type TaskPurgeOptions,
 } from "./bulk-changes.ts";
 import { TaskHandle } from "./handle.ts";
-import type { HandlerParameter, WorkflowHandler } from "./handler-parameter.ts";
+import type { HandlerParameter, MockedHandler, WorkflowHandler } from "./handler-parameter.ts";
 import { readBacklog } from "./listing/backlog.ts";
 import type { TaskStages } from "./listing/counts.ts";
 import { countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
@@ -205,8 +205,14 @@ export class TaskType<In, Out, Parsed = In> {
   /** Starts a worker that runs tasks of this type with `handler`. */
   work<State = unknown, Use extends string = "call">(
     handler: HandlerParameter<Parsed, Out, State, Use>,
-    options: TaskWorkerOptions = {},
-  ): TaskWorker<NoInfer<Out>> {
+    options?: TaskWorkerOptions,
+  ): TaskWorker<NoInfer<Out>>;
+  /** The signature that stubs and mocks must match. */
+  work<State = unknown, _Use extends string = "call">(
+    handler: MockedHandler<Parsed, Out, State>,
+    options?: TaskWorkerOptions,
+  ): TaskWorker<NoInfer<Out>>;
+  work<State>(handler: WorkflowHandler<Parsed, Out, State>, options: TaskWorkerOptions = {}): TaskWorker<NoInfer<Out>> {
     is.callback(handler, "task worker", "handler");
     return this.#startWorker(handler, checkOptions("task worker", options, WORKER));
   }

@@ -22,7 +22,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { listNames } from "../../kv/list-names.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedState } from "../../session/shared-state.ts";
-import type { HandlerParameter } from "./handler-parameter.ts";
+import type { HandlerParameter, MockedHandler } from "./handler-parameter.ts";
 import { CompletionWatcher } from "./store/completion-watcher.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./store/options.ts";
 import {
@@ -90,10 +90,17 @@ export class Tasks {
     handler: HandlerParameter<NoInfer<Parsed>, Out, State, Use>,
     options: ValidatedTaskOptions<In, Parsed>,
   ): TaskDefinition<In, Out, State, Parsed>;
+  // `typeof define<In, Out, State, Parsed>` also instantiates this overload, so its fourth type parameter cannot be `Use`.
   /** Defines a task type and its handler. Use the same options in every client. */
-  define<In, Out, State = unknown, Use extends string = "call">(
+  define<In, Out, State = unknown, Parsed = never, Use extends string = "call">(
     name: string,
     handler: HandlerParameter<In, Out, State, Use>,
+    options?: TaskOptions,
+  ): TaskDefinition<In, Out, State, [Parsed] extends [never] ? In : NoInfer<Parsed>>;
+  /** The signature that stubs and mocks must match. */
+  define<In, Out, State = unknown>(
+    name: string,
+    handler: MockedHandler<In, Out, State>,
     options?: TaskOptions,
   ): TaskDefinition<In, Out, State>;
   define<In, Out, State = unknown>(
