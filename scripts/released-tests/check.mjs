@@ -64,14 +64,13 @@ export async function runFile(prepared, exceptions, signal) {
   const excepted = exceptions.flatMap(({ tests, ...rest }) =>
     (tests[idOf(prepared)] ?? []).map((title) => ({ title, ...rest })),
   );
-  for (const title of excepted.filter(({ hangs }) => hangs).map(({ title }) => JSON.stringify(title))) {
-    writeFileSync(file, readFileSync(file, "utf8").replace(title, `$&, { timeout: ${HANG_MS} }`));
-  }
+  const omitted = limitHangs(file, excepted);
+  const testSkipPatterns = omitted.length > 0 ? omitted.map((title) => `^${RegExp.escape(title)}$`) : undefined;
   // With this variable, `run()` of node:test would assume a nested call and run nothing.
   delete process.env.NODE_TEST_CONTEXT;
   const events = await runJob(
     { file, stage: { timeout: TIMEOUT_MS, env } },
-    { cwd: directory, signal, forceExit: true },
+    { cwd: directory, signal, forceExit: true, testSkipPatterns },
   );
   const dataOf = (wanted) => events.filter(({ type }) => type === wanted).map(({ data }) => data);
   const failed = dataOf("test:fail").filter(({ details }) => details.error.failureType !== "subtestsFailed");
@@ -90,9 +89,18 @@ export async function runFile(prepared, exceptions, signal) {
     );
   for (const { title, flaky } of excepted) {
     const isIn = (results) => results.some(({ name }) => matches(title, name));
-    if (isIn(failed) || (isIn(passed) ? flaky : skipped.length > 0)) continue;
+    if (omitted.includes(title) || isIn(failed) || (isIn(passed) ? flaky : skipped.length > 0)) continue;
     problems.push(`stale exception: "${title}" does not fail; remove it from ${EXCEPTIONS}`);
   }
   if (failed.length + ended.length === 0) problems.push("the file ran no test");
   return { problems, passed: passed.length, skipped };
+}
+
+/** Gives a short timeout to the tests that are known to hang. Returns the titles of those that a helper defines. */
+function limitHangs(file, excepted) {
+  const titles = excepted.filter(({ hangs }) => hangs).map(({ title }) => title);
+  let text = readFileSync(file, "utf8");
+  for (const title of titles) text = text.replace(JSON.stringify(title), `$&, { timeout: ${HANG_MS} }`);
+  writeFileSync(file, text);
+  return titles.filter((title) => !text.includes(JSON.stringify(title)));
 }

@@ -47,9 +47,9 @@ export function longestFirst(jobs) {
  * process that has left a socket open. The file therefore also fails, and its process is stopped, if it runs no test
  * for that long.
  * @param {Job} job
- * @param {{ cwd: string, signal: AbortSignal, forceExit?: boolean }} options
+ * @param {{ cwd: string, signal: AbortSignal } & import("node:test").RunOptions} options
  */
-export async function runJob({ file, stage }, { cwd, signal, forceExit = false }) {
+export async function runJob({ file, stage }, { cwd, signal, ...runOptions }) {
   const { timeout } = stage;
   const execArgv = preloadsOf(file, stage, cwd).flatMap((url) => ["--import", url]);
   const idle = new AbortController();
@@ -67,7 +67,7 @@ export async function runJob({ file, stage }, { cwd, signal, forceExit = false }
     cwd,
     env: { ...process.env, ...stage.env },
     execArgv,
-    forceExit,
+    ...runOptions,
     signal: AbortSignal.any([signal, idle.signal]),
   });
   for await (const event of stream) {

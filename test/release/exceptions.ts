@@ -16,7 +16,7 @@ type Reason =
 type Exception = Reason & {
   /** Titles by `release:file`. Use a pattern only for generated titles. */
   readonly tests: Readonly<Record<string, readonly (string | RegExp)[]>>;
-  /** The tests fail by waiting for ever, so they get a short timeout. */
+  /** The tests fail by waiting for ever, so they get a short timeout. One that a helper defines does not run. */
   readonly hangs?: true;
 };
 
@@ -93,6 +93,27 @@ export const EXCEPTIONS: readonly Exception[] = [
       ],
       "ec2a199:test/work/task-model/task-model.test.ts": [
         "every option holds in random combinations of key, priority, delay, rate, attempts, dependencies, pause and drain",
+      ],
+    },
+  },
+  {
+    conflict:
+      "At a drain's timeout, 0.2 aborted a message's handler and ran it again. 0.1 let it finish, which repeats " +
+      "nothing.",
+    hangs: true,
+    tests: {
+      "ec2a199:test/backends/postgres/messages-pgbouncer.test.ts": [
+        "a drain that times out aborts the handler, and hands its message back uncounted",
+      ],
+    },
+  },
+  {
+    conflict:
+      "Beyond the limit on results, 0.2 rejected the call of a child that had succeeded, so a handler could repeat " +
+      "or compensate its work. 0.3 fails the parent, whatever it catches, and runs nothing further.",
+    tests: {
+      "ec2a199:test/work/steps/children.test.ts": [
+        "calls fail once the results of their children exceed the limit, and those results are not read",
       ],
     },
   },
@@ -294,6 +315,9 @@ export const EXCEPTIONS: readonly Exception[] = [
       "e0cf9c7:src/cli/template/language.test.ts": [
         "say in which line what is wrong, and what to do",
         "include others of their folder, which say by themselves what is wrong",
+      ],
+      "ec2a199:test/e2e/cli-dev.test.ts": [
+        "a three-member cluster restarts a killed member, and keeps its data across a stop and start",
       ],
     },
   },
