@@ -47,7 +47,7 @@ export function longestFirst(jobs) {
  * process that has left a socket open. The file therefore also fails, and its process is stopped, if it runs no test
  * for that long.
  * @param {Job} job
- * @param {{ cwd: string, signal: AbortSignal } & import("node:test").RunOptions} options
+ * @param {{ cwd: string, signal: AbortSignal, forceExit?: boolean, testSkipPatterns?: string[] }} options
  */
 export async function runJob({ file, stage }, { cwd, signal, ...runOptions }) {
   const { timeout } = stage;
