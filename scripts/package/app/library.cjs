@@ -18,6 +18,13 @@ module.exports = async function useLibrary({ quorate, core, codec, testing }) {
   echo.start();
   const input = { at: new Date(0), bytes: Buffer.of(1), ids: new Set([1n]) };
   assert.deepEqual(await (await echo.submit(input)).result(), input);
+  // Jest fails a test on an unhandled rejection, which it sees before any filter in its sandbox.
+  const review = q.tasks.define("review", (_, task) => {
+    void (async () => await task.sleep("reminder", 86_400_000))();
+    return task.step("publish", () => "published");
+  });
+  review.start();
+  assert.equal(await (await review.submit(null)).result(), "published");
   await cluster.close();
 };
 

@@ -14,7 +14,7 @@ const isActive = ({ state, waitingFor }) => state === "running" || (state === "w
 /** Runs a task. With `message`, waits until the task is suspended and then sends it. */
 async function resultOf(name, handler, message) {
   const type = q.tasks.define(name, handler, { attempts: 1 });
-  const worker = type.start();
+  const worker = type.start().on("failed", () => undefined);
   const handle = await type.submit(null);
   if (message !== undefined) {
     while (isActive(await handle.status())) await sleep(5);
@@ -58,9 +58,9 @@ const detached = (_, task) => {
       unwound.resolve();
     }
   })();
-  return "returned";
+  throw new Error("failed on purpose");
 };
-assert.equal(await resultOf("detached", detached), "returned");
+await assert.rejects(resultOf("detached", detached), /failed on purpose/);
 await unwound.promise;
 await q.close();
 

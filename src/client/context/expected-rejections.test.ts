@@ -20,7 +20,7 @@ for (const mode of ["throw", "strict"]) {
       const late = Promise.reject(ended);
       setTimeout(() => late.catch(() => {}));
       Promise.reject(new AggregateError([new Error("outer", { cause: ended })]));
-      Promise.reject(new SuppressedError(new Error("disposal"), ended))`;
+      Promise.reject(new SuppressedError(ended, ended))`;
     assert.deepEqual(run(program, `--unhandled-rejections=${mode}`), { status: 0, stdout: "alive\n", stderr: "" });
   });
 }
@@ -40,4 +40,34 @@ test("listeners see only the other rejections, whatever their reason is", () => 
     const throwing = { message: "throwing", get cause() { throw ended; } };
     for (const reason of [ended, null, cycle, endless(), throwing]) Promise.reject(reason)`);
   assert.equal(stdout, "undefined\ncycle\nendless\nthrowing\nalive\n");
+});
+
+test("a compound error with a part of the application's own is not hidden", () => {
+  const { stdout } = run(`
+    process.on("unhandledRejection", (reason) => console.log(reason.message));
+    const own = new Error("own");
+    Promise.reject(new SuppressedError(own, ended, "disposal"));
+    Promise.reject(new AggregateError([ended, "text"], "several"));
+    Promise.reject(new Error("nested", { cause: new AggregateError([ended, own]) }))`);
+  assert.equal(stdout, "disposal\nseveral\nnested\nalive\n");
+});
+
+test("an error that wraps an expected one is reported", () => {
+  const { stdout } = run(`
+    ignoreIfUnhandled(ended, (wrapper) => console.log(wrapper.message));
+    Promise.reject(ended);
+    Promise.reject(new Error("rollback failed", { cause: ended }))`);
+  assert.equal(stdout, "rollback failed\nalive\n");
+});
+
+test("a library can wrap process.emit and restore any earlier value", () => {
+  const { stdout } = run(`
+    const saved = process.emit;
+    process.emit = function (event, ...args) { console.log(event); return saved.call(this, event, ...args); };
+    process.emit("custom");
+    process.emit = saved;
+    console.log(process.emit === saved);
+    process.emit = Object.getPrototypeOf(process).emit;
+    Promise.reject(ended)`);
+  assert.equal(stdout, "custom\ntrue\nalive\n");
 });

@@ -1,94 +1,123 @@
 /**
- * Tracks the locks and permits of a task's handler. A suspended handler never reaches its `finally` blocks, so the
- * worker releases them. A hold belongs to the async context that called `acquire`.
+ * Releases the locks and permits of a handler whose waits stay pending, and which never reaches its `finally` blocks.
+ *
+ *     run(), whose callback awaits none of those waits        never released
+ *     run(), whose callback awaits one, and has used the      released at once: the call stack has shown whose it is
+ *       task's context before its first `await`
+ *     any other run(), and acquire()                          released after a delay, in which its holder can end it
  */
+import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
-import { AsyncVariable } from "./async-variable.ts";
-import { ignoreIfUnhandled } from "./expected-rejections.ts";
+import { enclosingRun, type HandlerContext, runAsHandler, runOnStack, type ScopedAcquisition } from "./acquisitions.ts";
 
-export interface ScopedHold {
-  readonly what: string;
-  readonly signal: AbortSignal;
-  giveUp(createReason: () => QuorateError): Promise<void>;
+export interface HoldRelease<Wait> {
+  readonly clock: Clock;
+  readonly delayMs: number;
+  readonly reason: QuorateError;
+  /** Whether the wait is awaited, and will never end. */
+  isBlocking(wait: Wait): boolean;
+  onReleased(description: string): void;
+  /** Called for a hold that outlasts the delay, and is left to its holder. */
+  onKept(description: string): void;
 }
 
-/** The acquisitions that a handler starts between two releases of its scope. */
-export class HoldGroup {
-  readonly holds: Set<ScopedHold> = new Set();
-  /** Set by the release. Releases holds that are granted later, and returns the error for their caller. */
-  refuse: ((holds: readonly ScopedHold[]) => QuorateError) | null = null;
-
-  /** @throws QuorateError if the scope was released during the acquisition */
-  add(holds: readonly ScopedHold[]): void {
-    if (this.refuse !== null) throw this.refuse(holds);
-    for (const hold of holds) {
-      if (hold.signal.aborted) continue;
-      this.holds.add(hold);
-      hold.signal.addEventListener("abort", () => this.holds.delete(hold), { once: true });
-    }
-  }
+/** What the callback of a `run()` has done with the task's context. */
+interface Usage<Wait> {
+  readonly waits: Set<Wait>;
+  isHandlerCode: boolean;
 }
 
-/** It references no callback of the scope, because a connection that the handler opens retains it. */
-interface Owner {
-  group: HoldGroup | null;
-}
-
-const currentOwner = new AsyncVariable<Owner>();
-
-export class HoldScope {
-  readonly #owner: Owner = { group: null };
-  readonly #onReleased: (description: string) => void;
-  readonly #onRefused: (() => void) | undefined;
-
-  /**
-   * @param onRefused called when an acquisition that was pending at `release` is granted, and rejects. The task was
-   * suspended too early and must be resumed, even if the handler swallows the rejection.
-   */
-  constructor(onReleased: (description: string) => void, onRefused?: () => void) {
-    this.#onReleased = onReleased;
-    this.#onRefused = onRefused;
-  }
+export class HoldScope<Wait> {
+  readonly #handler: HandlerContext = { group: null };
+  /** Both are created on demand, because most handlers hold no lock. */
+  #usages: Map<ScopedAcquisition, Usage<Wait>> | null = null;
+  #delays: Map<ScopedAcquisition, { readonly ended: Promise<void>; isAbandoned(): boolean }> | null = null;
 
   run<T>(handler: () => T): T {
-    return currentOwner.run(this.#owner, handler);
+    return runAsHandler(this.#handler, handler);
+  }
+
+  /** Reports that the caller has started a step or wait. */
+  recordCall(): void {
+    for (let run = runOnStack(); run !== null; run = run.caller) this.#usageOf(run).isHandlerCode = true;
+  }
+
+  /** Reports that the caller has begun to await `wait`. */
+  recordWait(wait: Wait): void {
+    this.recordCall();
+    for (let run = enclosingRun(); run !== null; run = run.parent) {
+      // A shared limiter can run this handler's code in the context of another handler.
+      if (run.handler === this.#handler || this.#usages?.has(run) === true) this.#usageOf(run).waits.add(wait);
+    }
+  }
+
+  #usageOf(run: ScopedAcquisition): Usage<Wait> {
+    const usage = this.#usages?.get(run) ?? { waits: new Set(), isHandlerCode: false };
+    (this.#usages ??= new Map()).set(run, usage);
+    return usage;
   }
 
   /**
-   * Releases what the handler holds. A pending acquisition is released when it is granted, and rejects with `reason`.
-   * Later acquisitions are left to the next call, because they may come from a timer that outlives the handler.
+   * Releases what the handler holds or is acquiring. Later acquisitions are left to the next call, because they may
+   * come from a timer that outlives the handler.
    */
-  release(reason: QuorateError): void {
-    const { group } = this.#owner;
-    if (group === null) return;
-    this.#owner.group = null;
-    group.refuse = (holds) => {
-      this.#giveUp(holds, reason);
-      this.#onRefused?.();
-      ignoreIfUnhandled(reason);
-      return reason;
-    };
-    this.#giveUp(group.holds, reason);
-  }
-
-  #giveUp(holds: Iterable<ScopedHold>, reason: QuorateError): void {
-    for (const hold of holds) {
-      // A release is retried until it succeeds or its lease ends.
-      outsideHoldScope(() => hold.giveUp(() => reason)).catch(() => undefined);
-      this.#onReleased(hold.what);
+  release(release: HoldRelease<Wait>): void {
+    const { group } = this.#handler;
+    this.#handler.group = null;
+    if (group !== null) group.onGranted = (acquisition) => this.#releaseLater(acquisition, release);
+    const held = new Set([...(group?.held ?? []), ...(this.#usages?.keys() ?? [])]);
+    for (const acquisition of held) {
+      const isCertain = this.#usages?.get(acquisition)?.isHandlerCode === true;
+      if (isCertain && this.#isAbandoned(acquisition, release)) void giveUp(acquisition, release);
+      else this.#releaseLater(acquisition, release);
     }
   }
+
+  /** Resolves when the delayed releases are done, or no longer needed. Null if there are none. */
+  get releasing(): Promise<unknown> | null {
+    if (this.#delays === null) return null;
+    const due = [...this.#delays.values()].filter((delay) => delay.isAbandoned());
+    return due.length === 0 ? null : Promise.all(due.map(({ ended }) => ended));
+  }
+
+  #releaseLater(acquisition: ScopedAcquisition, release: HoldRelease<Wait>): void {
+    if (acquisition.holds.size === 0 || this.#delays?.has(acquisition) === true) return;
+    const isAbandoned = (): boolean => this.#isAbandoned(acquisition, release);
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    const end = (): void => {
+      timer.cancel();
+      this.#delays?.delete(acquisition);
+      resolve();
+    };
+    const timer = release.clock.after(release.delayMs, () => {
+      acquisition.onEnded = null;
+      if (isAbandoned()) return void giveUp(acquisition, release).then(end);
+      for (const { what } of acquisition.holds) release.onKept(what);
+      end();
+    });
+    acquisition.onEnded = end;
+    (this.#delays ??= new Map()).set(acquisition, { ended, isAbandoned });
+  }
+
+  #isAbandoned(acquisition: ScopedAcquisition, release: HoldRelease<Wait>): boolean {
+    // A hold from `acquire()` goes with the callback that has requested it, while that runs.
+    const run = acquisition.isRun ? acquisition : acquisition.parent;
+    if (run === null || run.holds.size === 0) return true;
+    return [...(this.#usages?.get(run)?.waits ?? [])].some((wait) => release.isBlocking(wait));
+  }
+}
+
+/** A release is retried until it succeeds or its lease ends. */
+function giveUp({ holds }: ScopedAcquisition, release: HoldRelease<never>): Promise<unknown> {
+  return Promise.allSettled(
+    [...holds].map((hold) => {
+      release.onReleased(hold.what);
+      return outsideHoldScope(() => hold.giveUp(() => release.reason));
+    }),
+  );
 }
 
 /** Runs code whose locks are not the calling handler's, such as a step or a callback of background work. */
 export function outsideHoldScope<T>(run: () => T): T {
-  return currentOwner.run(undefined, run);
-}
-
-/** Returns the group for an acquisition that starts now, or null outside a handler. */
-export function currentHoldGroup(): HoldGroup | null {
-  const owner = currentOwner.get();
-  if (owner === undefined) return null;
-  owner.group ??= new HoldGroup();
-  return owner.group;
+  return runAsHandler(undefined, run);
 }

@@ -1,5 +1,14 @@
 import type { CallOptions } from "../connection/store.ts";
 
+/** Options for `acquire()` and `tryAcquire()` of a lock or semaphore. */
+export interface HoldOptions extends CallOptions {
+  /**
+   * Says that the lock does not belong to a task's handler, even if it is requested in the async context of one. The
+   * worker then never releases it when that handler is suspended or returns. Default false.
+   */
+  readonly detached?: boolean;
+}
+
 /** An acquired lock, permit or leadership of any backend. It is renewed until it is released or lost. */
 export interface HeldLock extends AsyncDisposable {
   /** A description of the resource, such as `lock "invoice/42"`. */

@@ -4,10 +4,10 @@ import type { QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { currentHoldGroup } from "../context/hold-scope.ts";
+import { beginAcquisition } from "../context/acquisitions.ts";
 import { type EndSignal, hasCode, OperationContext } from "../context/operation-context.ts";
 import { released } from "./errors.ts";
-import type { HeldLock } from "./held-lock.ts";
+import type { HeldLock, HoldOptions } from "./held-lock.ts";
 import { trackHold } from "./own-holds.ts";
 
 export type HoldEvent = "acquired" | "lost" | "released";
@@ -110,14 +110,18 @@ export class HoldState {
   }
 }
 
-/** Assigns `hold`, or its `parts`, to the handler that asked for it. Throws if that handler was suspended meanwhile. */
+/** Records `hold`, or its `parts`, for the handler in whose async context it was requested. */
 export type AssignHold = <H extends Pick<HeldLock, "signal"> | null>(hold: H, parts?: Iterable<HeldLock>) => H;
 
 /** Call this before an acquisition's first `await`, and pass the acquired hold to the result. See `HoldScope`. */
-export function startAcquisition(): AssignHold {
-  const group = currentHoldGroup();
+export function startAcquisition({ detached }: HoldOptions): AssignHold {
+  const acquisition = detached === true ? null : beginAcquisition();
   return (hold, parts) => {
-    if (hold !== null) group?.add([...(parts ?? [hold])].flatMap(({ signal }) => stateBySignal.get(signal) ?? []));
+    if (hold !== null)
+      acquisition?.grant(
+        hold,
+        [...(parts ?? [hold])].flatMap(({ signal }) => stateBySignal.get(signal) ?? []),
+      );
     return hold;
   };
 }

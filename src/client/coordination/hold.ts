@@ -19,6 +19,7 @@ import { textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { runCallbackOf } from "../context/acquisitions.ts";
 import type { Session } from "../session/session.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { dispose, HoldState } from "./hold-state.ts";
@@ -120,7 +121,7 @@ export class Hold implements HeldLock {
  */
 export async function whileHeld<H extends HeldLock, T>(hold: H, use: (hold: H) => Promise<T>): Promise<T> {
   try {
-    const result = await runAsHolder([hold], () => use(hold));
+    const result = await runAsHolder([hold], () => runCallbackOf(hold, () => use(hold)));
     hold.assertHeld();
     return result;
   } finally {

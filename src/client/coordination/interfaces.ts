@@ -4,18 +4,18 @@ import type { LockHolder } from "../../errors.ts";
 import type { CallOptions, StoreState } from "../connection/store.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { CounterLayout, CounterOptions } from "./counter-options.ts";
-import type { HeldLock } from "./held-lock.ts";
+import type { HeldLock, HoldOptions } from "./held-lock.ts";
 import type { LeaderWork } from "./keep-leading.ts";
 import type { RateLimiterOptions } from "./rate-limiter.ts";
 import type { AcquireOptions } from "./semaphore.ts";
 
 export type { LockHolder } from "../../errors.ts";
 export type { Capabilities, PrimitiveName } from "./capabilities.ts";
-export type { HeldLock } from "./held-lock.ts";
+export type { HeldLock, HoldOptions } from "./held-lock.ts";
 export type { LeaderWork } from "./keep-leading.ts";
 
 /** The methods that locks, semaphores and both sides of a read-write lock share. */
-export interface Acquirable<Options extends CallOptions = CallOptions> {
+export interface Acquirable<Options extends CallOptions = HoldOptions> {
   /**
    * Waits for the resource. `timeoutMs: 0` tries once.
    * @throws QuorateError `TIMEOUT`, `ABORTED`
@@ -43,7 +43,7 @@ export interface DistributedReadWriteLock {
 }
 
 /** A counting semaphore of any backend. */
-export interface DistributedSemaphore<Options extends CallOptions = CallOptions> extends Acquirable<Options> {
+export interface DistributedSemaphore<Options extends CallOptions = HoldOptions> extends Acquirable<Options> {
   readonly name: string;
   /** The total number of permits. */
   readonly permits: number;

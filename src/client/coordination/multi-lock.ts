@@ -17,14 +17,16 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { processIdentity, processLabel } from "../connection/process-identity.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { runCallbackOf } from "../context/acquisitions.ts";
 import { type OperationContext } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { timeLockWait } from "../telemetry/lock-wait.ts";
 import { Acquirer } from "./acquirer.ts";
+import type { HoldOptions } from "./held-lock.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
 import { type AssignHold, startAcquisition } from "./hold-state.ts";
-import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
+import { ACQUIRE, HOLD, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { monitorOwnHolds, runAsHolder } from "./own-holds.ts";
 import { WaitQueue } from "./wait-queue.ts";
 import { withSession } from "./with-session.ts";
@@ -113,9 +115,9 @@ export class MultiLock {
    * Waits for all locks.
    * @throws QuorateError on timeout, abort or loss of a waiter key; no lock is then held
    */
-  async acquire(options?: CallOptions): Promise<MultiHold> {
-    options = checkOptions("multiLock.acquire", options, ACQUIRE);
-    const assign = startAcquisition();
+  async acquire(options?: HoldOptions): Promise<MultiHold> {
+    options = checkOptions("multiLock.acquire", options, HOLD);
+    const assign = startAcquisition(options);
     const acquiring = withSession(this.#source, { ...options, label: this.#description }, (session, ctx) =>
       this.#acquireAll(session, ctx),
     );
@@ -128,9 +130,9 @@ export class MultiLock {
   }
 
   /** Acquires all locks without waiting. Returns null if any has a holder or waiter. */
-  async tryAcquire(options?: CallOptions): Promise<MultiHold | null> {
-    options = checkOptions("multiLock.tryAcquire", options, ACQUIRE);
-    const assign = startAcquisition();
+  async tryAcquire(options?: HoldOptions): Promise<MultiHold | null> {
+    options = checkOptions("multiLock.tryAcquire", options, HOLD);
+    const assign = startAcquisition(options);
     const waiters = await withSession(this.#source, { ...options, label: this.#description }, (session, ctx) =>
       this.#tryAcquireAll(session, ctx),
     );
@@ -145,7 +147,7 @@ export class MultiLock {
     is.callback(use, "multiLock.run", "use");
     options = checkOptions("multiLock.run", options, ACQUIRE);
     await using locks = await this.acquire(options);
-    const result = await runAsHolder(locks.locks.values(), () => use(locks));
+    const result = await runAsHolder(locks.locks.values(), () => runCallbackOf(locks, () => use(locks)));
     locks.assertHeld();
     return result;
   }

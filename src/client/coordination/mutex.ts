@@ -31,9 +31,10 @@ import { describeNamed, prefixOf } from "../kv/names.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
 import { Acquirer } from "./acquirer.ts";
+import type { HoldOptions } from "./held-lock.ts";
 import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
 import { startAcquisition } from "./hold-state.ts";
-import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
+import { ACQUIRE, HOLD, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { Reentry } from "./reentry.ts";
 import { type Contender, WaitQueue } from "./wait-queue.ts";
 
@@ -116,9 +117,9 @@ export class Mutex {
    * Waits for the lock.
    * @throws QuorateError on timeout, abort, or loss of the session or waiter key
    */
-  async acquire(options?: CallOptions): Promise<Lock> {
-    options = checkOptions("lock.acquire", options, ACQUIRE);
-    const assign = startAcquisition();
+  async acquire(options?: HoldOptions): Promise<Lock> {
+    options = checkOptions("lock.acquire", options, HOLD);
+    const assign = startAcquisition(options);
     const { description } = this.#acquirer.waitQueue;
     if (this.#reentry === null)
       return assign(new Lock(description, await timeLockWait(this.#timed, this.#acquirer.acquire(options))));
@@ -143,9 +144,9 @@ export class Mutex {
    * Acquires the lock without waiting. Returns null if it has a holder or waiter, unless it is reentrant and this
    * object already holds it.
    */
-  async tryAcquire(options?: CallOptions): Promise<Lock | null> {
-    options = checkOptions("lock.tryAcquire", options, ACQUIRE);
-    const assign = startAcquisition();
+  async tryAcquire(options?: HoldOptions): Promise<Lock | null> {
+    options = checkOptions("lock.tryAcquire", options, HOLD);
+    const assign = startAcquisition(options);
     const { description } = this.#acquirer.waitQueue;
     const tryAcquireKey = (): Promise<WaiterKey | null> => this.#acquirer.tryAcquire(options);
     if (this.#reentry === null) {

@@ -4,6 +4,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import type { CallOptions } from "../connection/store.ts";
 import type { SessionSource } from "../session/session.ts";
+import type { HoldOptions } from "./held-lock.ts";
 
 const LIFETIME_ADVICE =
   "it is held as long as its session lives; set sessionTtlMs on the client, or use q.session({ ttlMs })";
@@ -48,6 +49,9 @@ export const WITH_TTL: Spec<{ session: unknown; ttlMs: unknown }> = {
 
 /** Options of calls that acquire a lock, permit or leadership. */
 export const ACQUIRE: Spec<CallOptions> = { ...is.CALL, [MISPLACED]: LOCK_ADVICE, [NO_INDEX]: true };
+
+/** Options of calls that acquire a lock or permit. */
+export const HOLD: Spec<HoldOptions> = { ...ACQUIRE, detached: addedLater(is.boolean) };
 
 /** Options of calls that join a group or a barrier, which have no TTL of their own. */
 export const JOIN: Spec<CallOptions> = { ...ACQUIRE, [MISPLACED]: FOREIGN_OPTION_ADVICE };

@@ -27,9 +27,10 @@ import { prefixRange, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
 import { Acquirer } from "./acquirer.ts";
+import type { HoldOptions } from "./held-lock.ts";
 import { Hold, whileHeld } from "./hold.ts";
 import { startAcquisition } from "./hold-state.ts";
-import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
+import { ACQUIRE, HOLD, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { type Contender, contender, WaitQueue } from "./wait-queue.ts";
 
 /** Options for `ReadWriteLock`. */
@@ -73,16 +74,16 @@ export class Side {
    * Waits for the lock.
    * @throws QuorateError on timeout, abort, or loss of the session or waiter key
    */
-  async acquire(options?: CallOptions): Promise<SideLock> {
-    options = checkOptions("readWriteLock.acquire", options, ACQUIRE);
-    const assign = startAcquisition();
+  async acquire(options?: HoldOptions): Promise<SideLock> {
+    options = checkOptions("readWriteLock.acquire", options, HOLD);
+    const assign = startAcquisition(options);
     return assign(new SideLock(this.#description, await timeLockWait(this.#timed, this.#acquirer.acquire(options))));
   }
 
   /** Acquires the lock without waiting. Returns null if there is a conflicting holder or waiter. */
-  async tryAcquire(options?: CallOptions): Promise<SideLock | null> {
-    options = checkOptions("readWriteLock.tryAcquire", options, ACQUIRE);
-    const assign = startAcquisition();
+  async tryAcquire(options?: HoldOptions): Promise<SideLock | null> {
+    options = checkOptions("readWriteLock.tryAcquire", options, HOLD);
+    const assign = startAcquisition(options);
     const waiter = await this.#acquirer.tryAcquire(options);
     return waiter === null ? null : assign(new SideLock(this.#description, waiter));
   }

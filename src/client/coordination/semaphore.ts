@@ -28,16 +28,17 @@ import { type ByteString, type RequestOp, SortOrder, SortTarget } from "../../sh
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import { processIdentity, processLabel } from "../connection/process-identity.ts";
-import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
+import type { ReadOptions, Store } from "../connection/store.ts";
 import { hasCode, isRetryable, type OperationContext } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
 import { mismatch } from "./errors.ts";
+import type { HoldOptions } from "./held-lock.ts";
 import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
 import { startAcquisition } from "./hold-state.ts";
-import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
+import { HOLD, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { monitorOwnHolds, withPermits } from "./own-holds.ts";
 import {
   type Contender,
@@ -64,7 +65,7 @@ export interface SemaphoreOptions {
 const SEMAPHORE: Spec<SemaphoreOptions> = { ...WITH_TTL, permits: required(is.integer(1)), label: is.remark };
 
 /** Options for acquiring permits. */
-export interface AcquireOptions extends CallOptions {
+export interface AcquireOptions extends HoldOptions {
   /** The number of permits to acquire atomically. Default 1. */
   readonly permits?: number;
 }
@@ -110,13 +111,13 @@ export class Semaphore {
       labelOf: (kv) => textOf(this.#parse(kv.key, kv.value).label),
     });
     this.#label = label;
-    this.#acquireSpec = { ...ACQUIRE, permits: is.integer(1, permits) };
+    this.#acquireSpec = { ...HOLD, permits: is.integer(1, permits) };
   }
 
   /** Waits until enough permits are free and all earlier waiters have been served. */
   async acquire(rawOptions: AcquireOptions = {}): Promise<Permit> {
     const { permits = 1, ...options } = checkOptions("semaphore.acquire", rawOptions, this.#acquireSpec);
-    const assign = startAcquisition();
+    const assign = startAcquisition(options);
     const acquiring = withSession(
       this.#source,
       { ...options, label: this.#queue.description },
@@ -140,7 +141,7 @@ export class Semaphore {
    */
   async tryAcquire(rawOptions: AcquireOptions = {}): Promise<Permit | null> {
     const { permits = 1, ...options } = checkOptions("semaphore.tryAcquire", rawOptions, this.#acquireSpec);
-    const assign = startAcquisition();
+    const assign = startAcquisition(options);
     const waiter = await withSession(
       this.#source,
       { ...options, label: this.#queue.description },

@@ -22,7 +22,7 @@ import type { Backend } from "./driver.ts";
 import { BackendElection } from "./election.ts";
 import { BackendLock, type LockSettings } from "./lock.ts";
 import { inspectable, lockStatus, readWriteStatus, semaphoreStatus } from "./lock-status.ts";
-import { ACQUIRE, ACQUIRE_ONE_PERMIT, CALL, ELECTION, LABELLED, LOCK, SEMAPHORE } from "./option-rules.ts";
+import { ACQUIRE_ONE_PERMIT, CALL, ELECTION, HOLD, LABELLED, LOCK, SEMAPHORE } from "./option-rules.ts";
 import { BackendRateLimiter } from "./rate-limiter.ts";
 import { Runtime } from "./runtime.ts";
 
@@ -52,7 +52,7 @@ export function createClient<B extends Backend>(
         kind: "lock",
         name,
         description,
-        spec: ACQUIRE,
+        spec: HOLD,
         label,
         reentrant,
         ttlMs: validTtl(backend, ttlMs),
@@ -87,7 +87,7 @@ function providers(runtime: Runtime): Providers {
         kind: "readWriteLock",
         name,
         description,
-        spec: ACQUIRE,
+        spec: HOLD,
         label,
         ttlMs: validTtl(backend, ttlMs),
       };
@@ -105,7 +105,7 @@ function providers(runtime: Runtime): Providers {
       const driver = backend.semaphore(validName("semaphore", name), permits);
       const description = describeNamed("semaphore", name);
       const spec = backend.capabilities.weightedPermits
-        ? { ...ACQUIRE, permits: is.integer(1, permits) }
+        ? { ...HOLD, permits: is.integer(1, permits) }
         : ACQUIRE_ONE_PERMIT;
       const settings: LockSettings = {
         kind: "semaphore",

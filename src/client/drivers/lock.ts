@@ -56,14 +56,15 @@ export class BackendLock {
     }
   }
 
-  async acquire(options?: AcquireOptions): Promise<HeldLock> {
-    const assign = startAcquisition();
-    return assign(await this.#acquire(this.#checked("acquire", options)));
+  async acquire(given?: AcquireOptions): Promise<HeldLock> {
+    const options = this.#checked("acquire", given);
+    const assign = startAcquisition(options);
+    return assign(await this.#acquire(options));
   }
 
   async tryAcquire(given?: AcquireOptions): Promise<HeldLock | null> {
     const options = this.#checked("tryAcquire", given);
-    const assign = startAcquisition();
+    const assign = startAcquisition(options);
     const hold = await this.#runtime.call(this.#settings.description, bounded(options), (ctx) =>
       this.#try(this.#demand(options, false), ctx),
     );
@@ -72,8 +73,9 @@ export class BackendLock {
 
   async run<T>(use: (lock: HeldLock) => Promise<T>, options?: AcquireOptions): Promise<T> {
     is.callback(use, `${this.#settings.kind}.run`, "use");
-    const assign = startAcquisition();
-    return await whileHeld(assign(await this.#acquire(this.#checked("run", options))), use);
+    options = this.#checked("run", options);
+    const assign = startAcquisition(options);
+    return await whileHeld(assign(await this.#acquire(options)), use);
   }
 
   #checked(method: string, options: CallOptions | undefined): AcquireOptions {

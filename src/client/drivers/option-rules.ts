@@ -9,6 +9,7 @@ import type {
   DistributedElectionOptions,
   DistributedLockOptions,
   DistributedSemaphoreOptions,
+  HoldOptions,
 } from "../coordination/interfaces.ts";
 import { adviceForLockOptions } from "../coordination/option-rules.ts";
 import type { AcquireOptions } from "../coordination/semaphore.ts";
@@ -35,8 +36,9 @@ export const SEMAPHORE: Spec<DistributedSemaphoreOptions> = { ...LABELLED, permi
 export const CALL: Spec<CallOptions> = { ...is.CALL, [STRICT]: true };
 export const OBSERVE: Spec<Pick<CallOptions, "signal">> = { ...is.SIGNAL, [STRICT]: true };
 export const ACQUIRE: Spec<CallOptions> = { ...CALL, [MISPLACED]: LOCK_ADVICE };
+export const HOLD: Spec<HoldOptions> = { ...ACQUIRE, detached: is.boolean };
 
 export const ACQUIRE_ONE_PERMIT: Spec<AcquireOptions> = {
-  ...ACQUIRE,
+  ...HOLD,
   permits: rule("1, because this backend cannot acquire several permits at once", (permits) => permits === 1),
 };

@@ -42,7 +42,7 @@ for (const [form, holding] of Object.entries(FORMS)) {
           return hold.held;
         });
       });
-      await world.advance(2_000);
+      await world.advance(form === "run" ? 2_000 : 6_000);
       assert.match(signals[0].reason.message, /suspended/);
       assert.match(warnings().join(), /"a"/);
       await run(rival.run(async () => undefined, { timeoutMs: 0 }));
@@ -55,11 +55,17 @@ for (const [form, holding] of Object.entries(FORMS)) {
     const world = new FakeWorld();
     const { q } = world.connect();
     const reported = [];
-    const scope = new HoldScope((description) => reported.push(description));
-    void scope.run(() => holding(q.lock("a"), never));
+    const scope = new HoldScope();
+    void scope.run(() => holding(q.lock("a"), () => never(scope.recordWait("wait"))));
     await world.advance(100);
     assert.notEqual(world.holder("a"), null);
-    scope.release(released("the scope"));
+    scope.release({
+      clock: world.clock,
+      delayMs: 50,
+      reason: released("the scope"),
+      isBlocking: () => true,
+      onReleased: (description) => reported.push(description),
+    });
     await world.advance(100);
     assert.deepEqual([world.holder("a"), reported], [null, ['lock "a"']]);
   });

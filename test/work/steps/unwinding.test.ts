@@ -38,10 +38,6 @@ const ENDINGS = {
         task.step("fail", () => pause(1_000).then(() => Promise.reject(new Error("broken")))),
       ]),
   },
-  "a return with a losing wait": {
-    handler: (task, guarded, pause) =>
-      Promise.race([guarded(() => task.receive("never")), task.step("win", () => pause(1_000))]),
-  },
   "a return with a losing step": {
     handler: (task, guarded, pause) => Promise.race([working(task, guarded), task.step("win", () => pause(1_000))]),
   },

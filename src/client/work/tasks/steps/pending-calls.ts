@@ -1,23 +1,38 @@
-/** Rejects the promises of a run that has ended, so that its `finally` blocks give back what it holds. */
+/**
+ * The calls of a run that have no result yet. If the run is aborted or fails, they reject, so that its `finally` blocks give
+ * back what it holds. After a suspension or a return they stay pending, and the locks around them are released.
+ */
 import { QuorateError } from "../../../../errors.ts";
 import { ignoreIfUnhandled } from "../../../context/expected-rejections.ts";
+import type { HoldScope } from "../../../context/hold-scope.ts";
 import { MAX_STEPS } from "../state/step-format.ts";
-import type { TaskTypeContext } from "../store/type-context.ts";
+import type { StepRunnerParts } from "./run-parts.ts";
 import type { StepFunctions } from "./step-functions.ts";
 import type { StepPromise } from "./step-promise.ts";
-import { warnEndlessHandler } from "./step-warnings.ts";
+import {
+  warnEndlessHandler,
+  warnKeptHold,
+  warnPendingBranch,
+  warnReleasedHold,
+  warnWrappedRejection,
+} from "./step-warnings.ts";
 
 export class PendingCalls {
-  readonly #typeContext: TaskTypeContext;
+  readonly #parts: StepRunnerParts;
   readonly #functions: StepFunctions;
+  readonly #holds: HoldScope<StepPromise<unknown>>;
   readonly #promises = new Set<StepPromise<unknown>>();
   #reasonOf: (() => Error) | null = null;
   #error: Error | null = null;
   #lateCalls = 0;
+  /** Set once the calls stay pending. */
+  #releaseHolds: (() => void) | null = null;
+  #isReleaseScheduled = false;
 
-  constructor(typeContext: TaskTypeContext, functions: StepFunctions) {
-    this.#typeContext = typeContext;
+  constructor(parts: StepRunnerParts, functions: StepFunctions, holds: HoldScope<StepPromise<unknown>>) {
+    this.#parts = parts;
     this.#functions = functions;
+    this.#holds = holds;
   }
 
   get isAnyAwaited(): boolean {
@@ -25,6 +40,7 @@ export class PendingCalls {
   }
 
   add(promise: StepPromise<unknown>): void {
+    this.#holds.recordCall();
     this.#promises.add(promise);
   }
 
@@ -34,10 +50,18 @@ export class PendingCalls {
 
   /** Adds a call that will never start. A loop that catches every error must neither block the process nor spin for ever. */
   addUnstarted(promise: StepPromise<unknown>): void {
+    const { typeContext } = this.#parts;
     const reasonOf = this.#reasonOf;
     if (reasonOf === null) this.add(promise);
-    else if (++this.#lateCalls > MAX_STEPS) warnEndlessHandler(this.#typeContext);
-    else this.#typeContext.store.clock.soon(() => this.#reject(promise, reasonOf));
+    else if (++this.#lateCalls > MAX_STEPS) warnEndlessHandler(typeContext);
+    else typeContext.store.clock.soon(() => this.#reject(promise, reasonOf));
+  }
+
+  /** Reports that the handler has begun to wait for `promise`. */
+  onInterest(promise: StepPromise<unknown>): void {
+    this.#holds.recordWait(promise);
+    this.#expectRejection();
+    this.#scheduleRelease();
   }
 
   /** A running step rejects only when its function has ended, because a lock around it must be held until then. */
@@ -49,6 +73,54 @@ export class PendingCalls {
     this.#promises.clear();
   }
 
+  /** Leaves the calls pending, because the handler must not be able to catch a suspension. */
+  onSuspended(reason: QuorateError): void {
+    if (this.#releaseHolds !== null) return;
+    this.#releaseHolds = () => this.#release(reason, "the task was suspended");
+    this.#releaseHolds();
+  }
+
+  /**
+   * Leaves the calls pending, because a rejection in a branch that nothing awaits would end the process. Only a running
+   * step whose function throws rejects, which its caller must expect at any time.
+   */
+  onReturned(reasonOf: () => QuorateError): void {
+    if (this.#releaseHolds !== null) return;
+    this.#releaseHolds = () => {
+      if (this.#functions.isAnyRunning || !this.isAnyAwaited) return;
+      warnPendingBranch(this.#parts.typeContext);
+      this.#release(reasonOf(), "the handler has returned");
+    };
+    for (const [promise, ended] of this.#functions.running) {
+      void ended.then(({ hasThrown }) => {
+        if (hasThrown && this.#promises.delete(promise)) this.#reject(promise, reasonOf);
+        this.#scheduleRelease();
+      });
+    }
+    this.#scheduleRelease();
+  }
+
+  #scheduleRelease(): void {
+    if (this.#releaseHolds === null || this.#isReleaseScheduled || this.#promises.size === 0) return;
+    this.#isReleaseScheduled = true;
+    this.#parts.typeContext.store.clock.soon(() => {
+      this.#isReleaseScheduled = false;
+      this.#releaseHolds?.();
+    });
+  }
+
+  #release(reason: QuorateError, cause: string): void {
+    const { typeContext, delivery } = this.#parts;
+    this.#holds.release({
+      clock: typeContext.store.clock,
+      delayMs: delivery.claim.session.ttlMs,
+      reason,
+      isBlocking: (promise) => this.#promises.has(promise) && promise.isAwaited,
+      onReleased: (description) => warnReleasedHold(typeContext, description, cause),
+      onKept: (description) => warnKeptHold(typeContext, description, cause),
+    });
+  }
+
   #reject(promise: StepPromise<unknown>, reasonOf: () => Error): void {
     if (this.#error === null) {
       const reason = reasonOf();
@@ -57,8 +129,14 @@ export class PendingCalls {
         reason instanceof QuorateError
           ? new QuorateError(reason.code, reason.status, reason.message, { cause: reason.cause })
           : reason;
-      ignoreIfUnhandled(this.#error);
     }
+    // Otherwise the rejection reaches no promise of the application, unless the handler awaits it later.
+    if (promise.wasAwaited && !promise.hasLost) this.#expectRejection();
     promise.fail(this.#error);
+  }
+
+  #expectRejection(): void {
+    const { typeContext } = this.#parts;
+    if (this.#error !== null) ignoreIfUnhandled(this.#error, (wrapper) => warnWrappedRejection(typeContext, wrapper));
   }
 }

@@ -25,8 +25,6 @@ export interface StepHost {
   isOutOfTime(longestStepMs: number): boolean;
   /** Gives the task to another worker. */
   handOver(): void;
-  /** Called when a suspended handler continues. */
-  releaseHolds(): void;
   abort(reason: QuorateError): void;
   suspend(suspension: Suspension): void;
 }

@@ -23,7 +23,7 @@ export interface StepFunction {
 
 export class StepFunctions {
   /** Each resolves when its step's function has ended or timed out. */
-  readonly running: Map<StepPromise<unknown>, Promise<unknown>> = new Map();
+  readonly running: Map<StepPromise<unknown>, Promise<{ readonly hasThrown: boolean }>> = new Map();
   longestMs = 0;
   readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
@@ -66,7 +66,7 @@ export class StepFunctions {
     };
     const scope: StepScope = { owner: this.#owner, name: step.name, effects: [], source, isOver: false };
     const description = `the result of the step ${JSON.stringify(step.name)}`;
-    const [startedAt, ended] = [clock.now(), Promise.withResolvers<void>()];
+    const [startedAt, ended] = [clock.now(), Promise.withResolvers<{ hasThrown: boolean }>()];
     this.running.set(promise, ended.promise);
     let outcome: { readonly value: Step["value"] } | { readonly thrown: unknown } | null = null;
     const complete: Completable[typeof COMPLETE] = async (result, record) => {
@@ -94,7 +94,7 @@ export class StepFunctions {
     }
     this.longestMs = Math.max(this.longestMs, clock.now() - startedAt);
     this.running.delete(promise);
-    ended.resolve();
+    ended.resolve({ hasThrown: "thrown" in outcome });
     if ("thrown" in outcome) {
       scope.isOver = true;
       const committed = completions.has(step) ? await completions.resolve(step) : null;

@@ -2,6 +2,7 @@
 import { QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { HoldScope } from "../../../context/hold-scope.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import { StepTracer } from "../../../telemetry/step-tracer.ts";
@@ -48,7 +49,7 @@ export class StepRunner {
    */
   #state: "running" | "replaying" | "cleaning" | "returned" | "thrown" | "closed" = "running";
 
-  constructor(parts: StepRunnerParts, host: StepHost) {
+  constructor(parts: StepRunnerParts, host: StepHost, holds: HoldScope<StepPromise<unknown>>) {
     const { typeContext, log, resumedAt } = parts;
     this.parts = parts;
     this.host = host;
@@ -73,7 +74,7 @@ export class StepRunner {
       this.replay.onResult(step);
     });
     this.functions = new StepFunctions(parts, host, this.results);
-    this.pending = new PendingCalls(typeContext, this.functions);
+    this.pending = new PendingCalls(parts, this.functions, holds);
   }
 
   get isClosed(): boolean {
@@ -225,7 +226,10 @@ export class StepRunner {
   }
 
   #newPromise(): StepPromise<unknown> {
-    const promise: StepPromise<unknown> = new StepPromise(() => this.scheduler.onInterest(promise));
+    const promise: StepPromise<unknown> = new StepPromise(() => {
+      this.pending.onInterest(promise);
+      this.scheduler.onInterest(promise);
+    });
     return promise;
   }
 
@@ -339,11 +343,7 @@ export class StepRunner {
     // A task that its own transaction has completed would not be resumed.
     if (!this.#isActive && (!this.isFinishing || this.parts.completions.has())) return;
     if (this.#state === "running") {
-      const report = watchSuspension(this.parts, { calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
-      this.onLateWork = () => {
-        this.host.releaseHolds();
-        report();
-      };
+      this.onLateWork = watchSuspension(this.parts, { calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
     }
     this.replay.moveOn();
     this.tracer?.recordSuspension(waits);

@@ -1,5 +1,6 @@
 /** Warns about handlers that work, but probably not as intended. Each warning appears once per task type. */
 import { logOf } from "../../../../shared/arguments/warning.ts";
+import { reasonOf } from "../../../context/error-message.ts";
 import { MAX_CHUNKED_BYTES, type Step } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
@@ -49,9 +50,25 @@ export function warnChangedPath(typeContext: TaskTypeContext, id: string, { kind
   warn(typeContext, "QUORATE_CHANGED_PATH", "changed path", problem);
 }
 
-export function warnReleasedHold(typeContext: TaskTypeContext, description: string): void {
-  const problem = `${description} was released because the task was suspended, so it protects nothing during the wait; acquire it inside a step, or use perKey.holdWhileWaiting`;
+export function warnReleasedHold(typeContext: TaskTypeContext, description: string, cause: string): void {
+  const problem = `${description} was released because ${cause}, so it protects nothing during the wait; acquire it inside a step, or use perKey.holdWhileWaiting. If it is not the handler's, acquire it with detached: true`;
   warn(typeContext, "QUORATE_HELD_ACROSS_WAIT", "released hold", problem);
+}
+
+export function warnKeptHold(typeContext: TaskTypeContext, description: string, cause: string): void {
+  const problem = `${description} is still held by a run() callback although ${cause}. If that callback depends on a wait of the handler, it never ends: await the wait outside it`;
+  warn(typeContext, "QUORATE_HELD_ACROSS_WAIT", "kept hold", problem);
+}
+
+export function warnPendingBranch(typeContext: TaskTypeContext): void {
+  const problem =
+    "its handler has returned while a branch awaits a step or wait. That branch never continues, so its finally blocks do not run, and it keeps any limiter slot or connection; hold those inside a step, and race waits with task.race()";
+  warn(typeContext, "QUORATE_PENDING_BRANCH", "pending branch", problem);
+}
+
+export function warnWrappedRejection(typeContext: TaskTypeContext, wrapper: unknown): void {
+  const problem = `when its run ended, a branch that nothing awaits threw: ${reasonOf(wrapper)}; add a catch() to that branch`;
+  warn(typeContext, "QUORATE_STEP_ERROR", "wrapped rejection", problem);
 }
 
 export function warnChildNeedsSlot(typeContext: TaskTypeContext, name: string): void {

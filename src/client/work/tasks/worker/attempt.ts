@@ -36,8 +36,8 @@ import { type RecordCompletion, type SharedTransaction } from "../steps/completi
 import { type ParsedInput, parseOnce } from "../steps/parsed-input.ts";
 import type { StepHost } from "../steps/run-parts.ts";
 import { StepMethods } from "../steps/step-methods.ts";
+import type { StepPromise } from "../steps/step-promise.ts";
 import { StepRunner } from "../steps/step-runner.ts";
-import { warnReleasedHold } from "../steps/step-warnings.ts";
 import type { WorkflowContext } from "../steps/workflow-context.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
 import type { TaskCodec } from "../store/task-codec.ts";
@@ -83,8 +83,8 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   #onAbort: ((reason: QuorateError) => void) | null = null;
   readonly #saved: SavedState<State>;
   #isInterrupted = false;
-  /** Whether the handler has returned or thrown. */
-  #hasEnded = false;
+  /** Null while the handler runs. */
+  #ending: "returned" | "continued" | "thrown" | null = null;
   /** Whether the outcome is decided. A handler that ignores its signal may still be running. */
   #isOver = false;
   #runTimer: Scheduled | null = null;
@@ -92,7 +92,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   readonly #worker: TaskWorkerParts;
   readonly #task: ClaimedTask;
   readonly #input: unknown;
-  readonly #holds: HoldScope;
+  readonly #holds = new HoldScope<StepPromise<unknown>>();
   #isPastDeadline = false;
   #onReturn: ((result: unknown) => void) | null = null;
   #inputMarkerOf: ParsedInput["markerOf"] = null;
@@ -111,10 +111,6 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     const { codec } = typeContext;
     const { clock } = typeContext.store;
     this.#worker = worker;
-    this.#holds = new HoldScope(
-      (description) => warnReleasedHold(typeContext, description),
-      () => this.#steps?.onLateWork?.(),
-    );
     this.isOutOfTime = isOutOfTime;
     this.#codec = codec;
     this.#delivery = delivery;
@@ -220,7 +216,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
 
   get #stepRunner(): StepRunner {
     if (this.#steps !== null) return this.#steps;
-    this.#steps = new StepRunner(this.#task.stepParts(), this);
+    this.#steps = new StepRunner(this.#task.stepParts(), this, this.#holds);
     if (this.#isOver) void this.#endSteps(this.#steps);
     if (this.#saved.flushed !== null) this.#steps.scheduler.track(this.#saved.flushed);
     if (this.#hasNotice) this.#steps.scheduler.notify();
@@ -247,11 +243,11 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   suspend(suspension: Suspension): void {
     if (this.#reason === null) this.#suspension = suspension;
     this.abort(taskSuspended(this.id));
-    this.releaseHolds();
   }
 
-  releaseHolds(): void {
-    if (this.#suspension !== null && this.#reason !== null) this.#holds.release(this.#reason);
+  /** See `HoldScope.releasing`. */
+  get releasingHolds(): Promise<unknown> | null {
+    return this.#holds.releasing;
   }
 
   takeInputMarker(): ByteString | undefined {
@@ -282,14 +278,14 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
       // The replay begins before the first call.
       if (this.#task.hasStoredSteps) void this.#stepRunner;
       const onReturn = (result: unknown): void => {
-        if (this.#hasEnded) return;
-        this.#hasEnded = true;
+        if (this.#ending !== null) return;
+        this.#ending = result instanceof Continuation ? "continued" : "returned";
         if (this.#steps === null) resolve(result);
         else this.#steps.onReturn().then(() => resolve(result), reject);
       };
       const onThrow = (error: unknown): void => {
-        if (this.#hasEnded) return;
-        this.#hasEnded = true;
+        if (this.#ending !== null) return;
+        this.#ending = "thrown";
         // `closeSteps` has already run for a suspended task.
         if (this.#suspension !== null) void this.#steps?.onThrow();
         reject(error);
@@ -313,12 +309,13 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     });
   }
 
-  /** The promises of a suspended handler stay pending, because it could catch an error. */
   #endSteps(steps: StepRunner): Promise<void> {
     const closing = steps.close();
     const reasonOf = (): QuorateError => this.#reason ?? stepAbandoned(this.id);
     if (steps.functions.isAnyRunning) steps.functions.abort(this.#abortSignal(reasonOf()));
-    if (this.#suspension === null) steps.pending.rejectAll(reasonOf);
+    if (this.#suspension !== null) steps.pending.onSuspended(reasonOf());
+    else if (this.#ending === "returned") steps.pending.onReturned(reasonOf);
+    else steps.pending.rejectAll(reasonOf);
     return closing;
   }
 
@@ -428,7 +425,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   /** Aborts the attempt because its worker is shutting down. An outcome that the handler has reached stands. */
   interrupt(reason: QuorateError): void {
     const hasWorkLeft = this.#steps !== null && (this.#steps.functions.isAnyRunning || this.#steps.isFinishing);
-    if (this.#reason !== null || (this.#hasEnded && !hasWorkLeft)) return;
+    if (this.#reason !== null || (this.#ending !== null && !hasWorkLeft)) return;
     this.#isInterrupted = true;
     this.abort(reason);
   }

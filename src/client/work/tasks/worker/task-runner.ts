@@ -29,6 +29,8 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
 const MAX_SINGLE_STARTS = 4;
 /** How often a task that keeps its slot looks for capacity in its key's rate window. */
 const RATE_RECHECK_MS = 1_000;
+/** How often a resumed task checks whether the locks of its previous run are released. */
+const HOLDS_RECHECK_MS = 500;
 
 export class TaskRunner {
   readonly #parts: TaskWorkerParts;
@@ -42,6 +44,8 @@ export class TaskRunner {
   readonly #cancellations = new Map<string, string>();
   /** The latest starts that `MAX_SINGLE_STARTS` limits, oldest first. */
   readonly #singleStarts: Promise<unknown>[] = [];
+  /** The suspended tasks whose locks are not released yet. In their next run, `tryAcquire()` would fail. */
+  readonly #releasing = new Set<string>();
   #drain = { endsAt: Number.POSITIVE_INFINITY, timeoutMs: 0 };
 
   constructor(parts: TaskWorkerParts, settler: TaskSettler, prefetch: AdaptivePrefetch | null, resumer: Resumer) {
@@ -119,6 +123,10 @@ export class TaskRunner {
     const isCancelled = (): boolean => !isCleaningUp && this.#isCancelled(task);
     const isPastDeadline = task.remainingMs === 0;
     const willStart = !isCancelled() && !isLate && !isPastDeadline && attemptsUsed <= maxAttempts;
+    if (willStart && this.#releasing.has(id)) {
+      await task.release({ type: "snooze", delayMs: HOLDS_RECHECK_MS });
+      return await this.#settler.applyCancellation(id);
+    }
     const starting = willStart ? this.#start(task) : undefined;
     // Only a start that the rate limit denies resolves to false.
     if (starting !== undefined && (await starting) === false) return await this.#settler.applyCancellation(id);
@@ -170,12 +178,19 @@ export class TaskRunner {
       if (closing !== undefined) await closing;
       if (task.batchState === "thrown" && attempt.reason === null) return await this.#settler.split(task, attempt);
       onHandled();
+      if (outcome.type === "suspended") this.#trackRelease(attempt);
       await this.#settler.settle(task, attempt, outcome);
     } finally {
       attempt[Symbol.dispose]();
       // A retry of the same task may already have replaced the entry.
       if (this.#running.get(id) === attempt) this.#running.delete(id);
     }
+  }
+
+  #trackRelease({ id, releasingHolds }: Attempt<unknown>): void {
+    if (releasingHolds === null) return;
+    this.#releasing.add(id);
+    void releasingHolds.then(() => this.#releasing.delete(id));
   }
 
   /** Starts the attempt, unless the worker is closing. Returns a promise only if that takes a request. */
