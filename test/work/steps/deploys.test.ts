@@ -76,12 +76,11 @@ class Declined extends Error {
 }
 
 /** Resumes a task that has caught `thrown` on a new worker, whose handler calls `added` before it branches. */
-async function deploy({ thrown = new Declined("no", { cause: new Declined() }), isExpected, added, hasSeenClass }) {
+async function deploy({ thrown = new Declined("no", { cause: new Declined() }), isExpected, added, errors = [] }) {
   const { start, define, run, world } = setUpHandler();
   const ran = [];
-  const handlerWith = (extra) => async (isOther, task) => {
+  const handlerWith = (extra) => async (_, task) => {
     const error = await task.step("charge", () => Promise.reject(thrown)).catch((caught) => caught);
-    if (isOther) return null;
     await extra?.(task);
     const action = isExpected(error) ? "ask" : "close";
     if (extra) await task.step("audit", () => ran.push("audit"));
@@ -91,9 +90,8 @@ async function deploy({ thrown = new Declined("no", { cause: new Declined() }), 
   const { task, worker } = await start(handlerWith());
   await world.advance(1_000);
   await run(worker.drain());
-  const type = define(handlerWith(added ?? (() => undefined)));
+  const type = define(handlerWith(added ?? (() => undefined)), { errors });
   type.start();
-  if (hasSeenClass) await run((await run(type.submit(true))).result());
   await run(task.send("m", "done"));
   const outcome = () => run(task.result()).catch(({ message }) => message);
   return { ran, result: await outcome(), retry: () => run(task.retry()).then(outcome) };
@@ -103,9 +101,12 @@ const byData = ({ name, status, code, cause }) => name === cause.name && status 
 const byClass = (error) => error instanceof Declined;
 
 for (const [how, options] of Object.entries({
-  "by its data": { isExpected: byData },
-  "by its data, on a worker that has seen the class": { isExpected: byData, hasSeenClass: true },
-  "after an added wait": { isExpected: byData, added: ({ sleep }) => sleep("s", 5_000) },
+  "by its data, once its class is declared": { isExpected: byData, errors: [Declined] },
+  "by its declared class, after an added wait": {
+    isExpected: byClass,
+    errors: [Declined],
+    added: ({ sleep }) => sleep("s", 5_000),
+  },
   "as a DOMException": {
     thrown: new DOMException("slow", "TimeoutError"),
     isExpected: (error) => error instanceof DOMException && error.name === "TimeoutError",
@@ -118,6 +119,7 @@ for (const [how, options] of Object.entries({
 }
 
 for (const [how, options] of Object.entries({
+  "the prototype": { isExpected: (error) => Object.getPrototypeOf(error) === Declined.prototype },
   "a method": { isExpected: (error) => error.isFinal?.() },
   "the constructor": { isExpected: (error) => error.constructor === Declined },
   "a property that was not copied": { isExpected: (error) => "response" in error },

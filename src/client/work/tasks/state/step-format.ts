@@ -87,8 +87,6 @@ export const PATHS = {
   /** The number of registered cleanup steps. */
   cleanups: "k/cleanups",
   patch: (name: string): ByteString => `k/patch/${encodeURIComponent(name)}`,
-  /** A step was added after the failure at this position; see `replay.ts`. A continuation deletes it with the patches. */
-  addedAfter: (position: number): ByteString => `k/patch//${position}`,
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */
   firstStart: "first-start",
   delays: "w/",

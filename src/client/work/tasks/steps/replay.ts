@@ -19,8 +19,6 @@ export class Replay {
   readonly #remaining: Set<Step>;
   /** The last result that the handler has got, if it was stored by an earlier run. */
   #lastReplayed: Step | null = null;
-  /** The replayed failures after which a deploy has added a step. */
-  readonly #beforeAddedSteps = new Set<Step>();
   #hasMovedOn = false;
   #advancedAt: number;
 
@@ -67,9 +65,6 @@ export class Replay {
   /** Called just before the handler gets a result. */
   onResult(step: Step): void {
     this.#lastReplayed = this.#remaining.delete(step) ? step : null;
-    if (step.state === "failed" && this.#parts.log.data.has(PATHS.addedAfter(step.finished ?? 0))) {
-      this.#beforeAddedSteps.add(step);
-    }
     if (this.#lastReplayed === null) this.moveOn();
     else this.#advancedAt = this.#now;
   }
@@ -88,30 +83,15 @@ export class Replay {
     return [...this.#uncalled.values()].find((step) => this.#remaining.has(step) && step.started > position);
   }
 
-  /**
-   * Returns an error if a new step may be the second branch that the task takes for one caught error. If the handler has
-   * not used the error's class, a deploy has added the step. The branch may then still follow, even in a later run.
-   */
+  /** Returns an error if a new step would be the second branch that the task takes for one caught error. */
   secondBranch(name: string): QuorateError | null {
     const { errorClasses, log } = this.#parts;
-    for (const failed of [...this.#beforeAddedSteps, this.#lastReplayed]) {
-      if (failed?.state !== "failed" || errorClasses.undeclared(failed) === undefined) continue;
-      const { finished = 0 } = failed;
-      const next = log.loaded.find(({ started }) => started > finished);
-      const wasDiscarded = next?.state === "reset" && next.generation !== undefined;
-      if (next === undefined || wasDiscarded || !this.#uncalled.has(PATHS.step(next))) continue;
-      const used = [failed, ...log.loaded].find((step) => errorClasses.wasClassUsed(step));
-      if (used !== undefined) return this.#refusal(name, used, next);
-      if (this.#beforeAddedSteps.has(failed)) continue;
-      this.#beforeAddedSteps.add(failed);
-      // If this write fails, so does that of the step.
-      log.put(new Map([[PATHS.addedAfter(finished), ""]])).catch(() => undefined);
-    }
-    return null;
-  }
-
-  #refusal(name: string, failed: Step, next: Step): QuorateError {
-    const className = this.#parts.errorClasses.undeclared(failed);
+    const failed = this.#lastReplayed;
+    const className = failed?.state === "failed" ? errorClasses.undeclared(failed) : undefined;
+    if (failed === null || className === undefined) return null;
+    const next = log.loaded.find(({ started }) => started > (failed.finished ?? 0));
+    const wasDiscarded = next?.state === "reset" && next.generation !== undefined;
+    if (next === undefined || wasDiscarded || !this.#uncalled.has(PATHS.step(next))) return null;
     return invalidArgument(
       `the step ${JSON.stringify(name)} cannot start: after the error of ${JSON.stringify(failed.name)}, an earlier run continued with ${JSON.stringify(next.name)}. A replay gets a copy of that error, for which instanceof ${className} may be false; add the class to the task type's option errors, then retry() the task`,
     );
