@@ -22,6 +22,28 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
+    corrected:
+      "A suspension at once released every lock in the handler's async context, even in another caller's critical " +
+      "section. A lock from acquire() now gets one session TTL to end, and these tests wait half as long.",
+    tests: {
+      "c2809dd:test/work/steps/held-locks.test.ts": [/^a suspension releases a .* from (acquire|tryAcquire)\(\)/],
+    },
+  },
+  {
+    unpromised: "The test calls the internal class HoldScope.",
+    tests: { "c2809dd:test/work/steps/held-locks.test.ts": [/^a scope releases a driver's lock from /] },
+  },
+  {
+    conflict:
+      "0.2 left a returned handler's waits pending. 0.3 rejected them, which could end the worker's process and so " +
+      "repeat its other tasks. Pending waits run nothing, and a warning reports them.",
+    tests: {
+      "c2809dd:test/work/steps/unwinding.test.ts": [
+        "finally, using, lock.run and a shared limiter unwind after a return with a losing wait",
+      ],
+    },
+  },
+  {
     conflict:
       "0.1 failed or compensated finished work whose result was large or not JSON, so a retry repeated it. 0.2 " +
       "completes that work.",
