@@ -4,7 +4,7 @@ import { matchesGlob, relative } from "node:path";
 /** The command that runs each suite. */
 export const SUITES = { quick: "npm test", integration: "npm run test:integration", soak: "npm run test:soak" };
 
-/** Self-contained tests of 4 to 20 CPU seconds. `npm test` has no time for them, but `--changed` and every CI run do. */
+/** Self-contained tests of up to 20 CPU seconds. `npm test` has no time for them, but `--changed` and every CI run do. */
 export const BESIDE_QUICK = [
   "src/{client/placement/placement,simulator/testkit/steps}.test.ts",
   "src/server/{consensus/failover,persistence/crash,replica/replica,state-machine/watch-hub}.test.ts",
@@ -14,10 +14,10 @@ export const BESIDE_QUICK = [
   "test/{dashboard/work-routes,examples/snippets,interop/etcd3-npm,nestjs/handlers}.test.ts",
   "test/{embedded/cluster,embedded/fake-timers,storage/real-disk,telemetry/telemetry}.test.ts",
   "test/work/{attempts,closing,large-results,queue-fairness,queue-options,task-management,task-model/task-model,topic-fairness,topics}.test.ts",
-  "src/server/replica/lease-{carry-over,checkpoints}.test.ts",
+  "src/server/replica/lease-{carry-over,checkpoints,clock}.test.ts",
   "test/{sagas/close,sagas/large-outputs,work/task-stages}.test.ts",
   "src/client/work/tasks/state/transitions.test.ts",
-  "test/work/steps/{children,combinations,cost,recovery,step-attempts}.test.ts",
+  "test/work/steps/{children,combinations,cost,deploys,large-children,lock-ownership,process-emit,recovery,step-attempts}.test.ts",
   "test/{coordinator/faults,embedded/copies,nestjs/module,storage/foreign-files,telemetry/logger}.test.ts",
   "test/{dashboard/step-routes,dashboard/store-routes,work/handoff,work/task-list}.test.ts",
   "scripts/tests/jobs.test.mjs",
