@@ -15,8 +15,8 @@ const same = (bytes: Buffer) => bytes;
 
 for (const options of [
   {},
-  { policy: "leastLoaded" },
-  { policy: "consistentHash" },
+  { policy: "leastLoaded", shuffle: true },
+  { policy: "consistentHash", shuffle: true },
   { policy: "roundRobin", shuffle: true },
   { policy: "smoothWeighted", shuffle: true },
 ] as BalancerOptions[]) {

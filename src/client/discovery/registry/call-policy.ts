@@ -47,9 +47,7 @@ export class StatusError<Response extends { readonly status: number } = { readon
 export class PossiblyDelivered extends Error {}
 
 export function serviceBalancer(options: BalancerOptions, seed: number): Balancer<Instance> {
-  // Programs can rely on the order of `roundRobin` and `smoothWeighted`, and `peakEwma` is random already.
-  const shuffle = options.policy === "leastLoaded" || options.policy === "consistentHash";
-  return balancer({ outliers: { adaptive: true }, proportional: true, shuffle, seed, ...pick(options, BALANCER) });
+  return balancer({ outliers: { adaptive: true }, proportional: true, seed, ...pick(options, BALANCER) });
 }
 
 export function isFailureStatus(status: number): boolean {

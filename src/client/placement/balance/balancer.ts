@@ -40,7 +40,7 @@ export interface BalancerOptions extends PoolOptions {
   readonly proportional?: boolean;
   /**
    * Whether `seed` decides the order of a rotation and of ties, so that clients do not all begin with the same instance.
-   * Default: true on gRPC channels, and in other service clients with `leastLoaded` or `consistentHash`.
+   * Default: true on gRPC channels, otherwise false.
    */
   readonly shuffle?: boolean;
 }
