@@ -35,6 +35,8 @@ export function prepare(directories, root, bridges) {
     ];
     writeFileSync(join(checkout.root, path), replaceNodes(module.text, replacements));
     const env = path.startsWith("test/behaviour/") && release !== newest ? { QUORATE_TEST_TARGET: "embedded" } : {};
+    // Without an installed package, these are reported as skipped. In CI mode they would not load.
+    if (path.startsWith("test/frameworks/") && process.env.QUORATE_TEST_PACKAGE === undefined) env.CI = "";
     return { release, path, directory: checkout.root, tier: tiers[at], env };
   });
 }

@@ -52,6 +52,7 @@ export function longestFirst(jobs) {
 export async function runJob({ file, stage }, { cwd, signal, ...runOptions }) {
   const { timeout } = stage;
   const execArgv = preloadsOf(file, stage, cwd).flatMap((url) => ["--import", url]);
+  if (runOptions.forceExit) execArgv.push("--import", import.meta.resolve("./blocking-output.mjs"));
   const idle = new AbortController();
   const running = new Set();
   const timer = setTimeout(() => {

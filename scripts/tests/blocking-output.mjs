@@ -1,0 +1,2 @@
+// Preloaded with `forceExit`, which would otherwise discard the last results of a file while they wait for a full pipe.
+process.stdout._handle?.setBlocking?.(true);
