@@ -98,6 +98,8 @@ function withOutbox(): Scenario {
     ...transaction,
     async resume(context) {
       await transaction.resume(context);
+      // A background pass may have finished the transaction, and applies its outbox last.
+      await context.q.transactions.recover();
       const type = context.q.tasks.define(context.name, (input) => input);
       await using _worker = type.start();
       assert.equal(await type.handle("t").result(WAIT), "from the outbox");
