@@ -1,5 +1,5 @@
 /** Isolation levels of SQL databases. */
-import { checkOptions } from "../../shared/arguments/check.ts";
+import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 
 /** An SQL isolation level. It applies within one database. */
@@ -16,12 +16,14 @@ export interface DatabaseOptions {
   readonly isolation?: IsolationLevel | undefined;
 }
 
-const SPEC = { isolation: is.oneOf("read uncommitted", "read committed", "repeatable read", "serializable") };
+export const DATABASE_OPTIONS: Spec<DatabaseOptions> = {
+  isolation: is.oneOf("read uncommitted", "read committed", "repeatable read", "serializable"),
+};
 
 /**
  * Returns the validated isolation level, which is safe to put into SQL text.
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function isolationOf(call: string, options: DatabaseOptions | undefined): IsolationLevel | undefined {
-  return checkOptions(call, options, SPEC).isolation;
+  return checkOptions(call, options, DATABASE_OPTIONS).isolation;
 }

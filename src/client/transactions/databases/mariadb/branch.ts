@@ -21,6 +21,7 @@ import {
   statementTimedOut,
   unavailable,
 } from "../errors.ts";
+import type { PreparedBranches } from "../missing-branches.ts";
 import { checkQuery } from "../options.ts";
 import { type BranchHost, SqlBranch } from "../sql-branch.ts";
 import { headOf, type Statement, statementsOf } from "../sql-tokens.ts";
@@ -48,6 +49,7 @@ export interface MariadbHandle {
 
 /** The operations that a branch needs from its participant. */
 export interface MariadbBranchHost extends BranchHost {
+  readonly prepared: PreparedBranches<Xid>;
   /** Holds the prepared branch's session until the outcome arrives. */
   hold(transaction: TransactionName, session: MariadbSession): void;
   /** Returns true if a session is held for this transaction. */
@@ -122,6 +124,7 @@ export class MariadbBranch extends SqlBranch implements Branch<MariadbHandle> {
       }
       await ctx.race(this.#guard.probe());
       await this.#xa(`XA END ${xidText(this.#xid)}`, ctx);
+      this.#host.prepared.add(transaction, this.#xid);
       if ((await this.#xa(`XA PREPARE ${xidText(this.#xid)}`, ctx)) === "lost") {
         this.#session.destroy();
         if ((await this.#host.statusAfterLoss(this.#xid, ctx)) === "prepared") return "yes";

@@ -11,16 +11,18 @@
  * This file must not depend on the other participants or on the coordinator.
  */
 
+import { addedLater, checkOptions } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
+import { DATABASE_OPTIONS, type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
 import type { Branch, BranchStatus, Participant, TransactionName, TransactionRecords } from "../../participant.ts";
 import { checkParticipantName, checkTransactionName, refused, translateError, unavailable } from "../errors.ts";
 import { HeldSessions } from "../held-sessions.ts";
+import { PreparedBranches } from "../missing-branches.ts";
 import { checkPoolOptions, type PoolOptionNames, wholeNumber } from "../options.ts";
 import { SqlParticipant } from "../sql-participant.ts";
 import { type RecordSession, SqlRecords } from "../sql-records.ts";
@@ -28,12 +30,13 @@ import { MariadbBranch, type MariadbBranchHost, type MariadbHandle } from "./bra
 import { Catalog } from "./catalog.ts";
 import { ErrorNumber, errorNumber, type MariadbCallbackPool, type MariadbPool } from "./driver.ts";
 import { ownerLock } from "./owner-lock.ts";
+import { checkPrimary, listPrepared, warnMissing } from "./prepared.ts";
 import { MARIADB_RECORDS, recordSession } from "./records.ts";
 import { type ClosablePool, reservedPool } from "./reserved-pool.ts";
 import { RollbackGuard } from "./rollback-guard.ts";
 import { MariadbSession } from "./session.ts";
-import { checkVersion } from "./variables.ts";
-import { MAX_NAME_LENGTH, type RecoverRow, THREE_PHASE_FORMAT, type Xid, xidOf, xidText } from "./xid.ts";
+import { checkVersion, isMariadb } from "./variables.ts";
+import { checksumOf, DATABASE_CHECKSUM, MAX_NAME_LENGTH, newXid, type Xid, xidText } from "./xid.ts";
 
 /** Connection options for `createPool` in `mysql2/promise`. Requires the `mysql2` package. */
 export interface MariadbOptions {
@@ -50,6 +53,16 @@ export interface MariadbOptions {
   readonly ssl?: string | object;
   /** Maximum pool size; default 10. Set it to at least the number of concurrent transactions. */
   readonly connectionLimit?: number;
+}
+
+/** The third argument of `mariadb()` and `mysql()`. */
+export interface MariadbDatabaseOptions extends DatabaseOptions {
+  /**
+   * Uses XIDs that survive a crash of MySQL even if other applications run XA transactions on the server. Default
+   * false; no effect on MariaDB. Set it only when every process that has this participant runs Quorate 0.4 or later:
+   * earlier versions cannot see these branches, and would take them for committed.
+   */
+  readonly padXids?: boolean | undefined;
 }
 
 /** A MariaDB or MySQL participant in distributed transactions. */
@@ -140,7 +153,7 @@ const KILL_TIMEOUT_MS = 2_000;
 export function mariadb(
   name: string,
   source: MariadbPool | MariadbCallbackPool | MariadbOptions | string,
-  options?: DatabaseOptions,
+  options?: MariadbDatabaseOptions,
 ): MariadbParticipant {
   checkParticipantName(name, MAX_NAME_LENGTH);
   const poolOrOptions = typeof source === "string" ? { uri: is.nonEmptyText(source, "mariadb", "source") } : source;
@@ -149,11 +162,14 @@ export function mariadb(
   return new MariadbDatabase(
     name,
     "promise" in poolOrOptions ? poolOrOptions.promise() : poolOrOptions,
-    isolationOf("mariadb", options),
+    checkOptions("mariadb", options, { ...DATABASE_OPTIONS, padXids: addedLater(is.boolean) }),
   );
 }
 
-/** Like {@link mariadb}, for MySQL 8.0.29 or later. The database user needs the XA_RECOVER_ADMIN privilege. */
+/**
+ * Like {@link mariadb}, for MySQL 8.0.29 or later. The database user needs the XA_RECOVER_ADMIN privilege. If other
+ * applications use XA on the server, set {@link MariadbDatabaseOptions.padXids}.
+ */
 export const mysql: typeof mariadb = mariadb;
 
 class MariadbDatabase
@@ -161,21 +177,24 @@ class MariadbDatabase
   implements MariadbParticipant, MariadbBranchHost
 {
   readonly records: TransactionRecords;
+  readonly prepared: PreparedBranches<Xid> = new PreparedBranches<Xid>();
   readonly #isolation: IsolationLevel | undefined;
+  readonly #padsXids: boolean;
   readonly #catalog = new Catalog();
   // When the hold expires, destroy the session, because no other session can finish its branch while it is connected.
   protected readonly held: HeldSessions<MariadbSession> = new HeldSessions<MariadbSession>(nodeClock, (session) =>
     session.destroy(),
   );
-  #threePhaseFormat: number | undefined;
+  #databaseChecksum: number | undefined;
 
-  constructor(name: string, source: MariadbPool | MariadbOptions, isolation: IsolationLevel | undefined) {
+  constructor(name: string, source: MariadbPool | MariadbOptions, options: MariadbDatabaseOptions) {
     super(name, {
       source: "getConnection" in source ? { pool: source } : { create: () => createPool(source) },
       reservedPool,
       open: (...parts) => MariadbSession.open(...parts),
     });
-    this.#isolation = isolation;
+    this.#isolation = options.isolation;
+    this.#padsXids = options.padXids ?? false;
     this.records = new SqlRecords(name, MARIADB_RECORDS, (poolType, description, call, use) =>
       this.#withRecordSession(poolType, description, call, use),
     );
@@ -193,16 +212,20 @@ class MariadbDatabase
 
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
     checkTransactionName(transaction);
-    const xids = await this.callWithSession(`status of ${transaction}`, call, (session) => this.#listPrepared(session));
-    return xids.some((xid) => xid.transaction === transaction) ? "prepared" : "unknown";
+    return await this.callWithSession(`status of ${transaction}`, call, async (session) => {
+      if ((await this.#listPrepared(session)).some((xid) => xid.transaction === transaction)) return "prepared";
+      // A replica can be a read-only participant of a two-phase transaction, but never of a three-phase one.
+      if (isThreePhase(transaction)) await checkPrimary(`${this.name}: status of ${transaction}`, session);
+      return "unknown";
+    });
   }
 
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
     return await this.call("list in-doubt transactions", call, async (ctx) => {
       const xids = await this.withSession(ctx, (session) => this.#listPrepared(session));
       const own = new Set<TransactionName>();
-      for (const { transaction, formatId } of xids) {
-        if (formatId === (await this.#formatId(transaction, ctx))) own.add(transaction);
+      for (const xid of xids) {
+        if (checksumOf(xid) === (await this.#checksum(xid.transaction, ctx))) own.add(xid.transaction);
       }
       return [...own];
     });
@@ -251,13 +274,13 @@ class MariadbDatabase
     isolation: IsolationLevel | undefined,
     ctx: OperationContext,
   ): Promise<MariadbBranch> {
-    const formatId = await this.#formatId(transaction, ctx);
+    const checksum = await this.#checksum(transaction, ctx);
     const session = await this.open(ctx);
     try {
       checkVersion(ctx.what, session.variables);
       await ctx.race(session.applyTimeouts(ctx.remainingMs));
       const guard = new RollbackGuard(session, this.#catalog, await ctx.race(this.#catalog.schema(session, null)));
-      const xid = { transaction, participant: this.name, thread: session.thread, formatId };
+      const xid = this.#xid(transaction, session, checksum);
       const branch = new MariadbBranch(this, xid, session, guard, Math.max(1, ctx.remainingMs));
       await ctx.race(branch.start(isolation === undefined ? [] : [`SET TRANSACTION ISOLATION LEVEL ${isolation}`]));
       return branch;
@@ -282,6 +305,7 @@ class MariadbDatabase
         await ctx.sleep(POLL_INTERVAL_MS, { background: true });
       }
     });
+    this.prepared.delete(transaction);
   }
 
   /**
@@ -295,8 +319,8 @@ class MariadbDatabase
     ctx: OperationContext,
   ): Promise<boolean> {
     try {
-      const formatId = await this.#formatId(transaction, ctx);
-      const xid = { transaction, participant: this.name, thread: session.thread, formatId };
+      const checksum = await this.#checksum(transaction, ctx);
+      const xid = this.#xid(transaction, session, checksum);
       // The outcome is decided, so the transaction's timeouts must not interrupt the commit or rollback.
       await ctx.race(session.restoreTimeouts());
       const ended = await ctx.race(this.#end(session, xid, command, ctx));
@@ -323,6 +347,11 @@ class MariadbDatabase
   ): Promise<boolean> {
     return await this.withSession(ctx, async (session) => {
       const xids = (await this.#listPrepared(session)).filter((xid) => xid.transaction === transaction);
+      if (xids.length === 0 && command === "COMMIT") {
+        await checkPrimary(ctx.what, session);
+        const missing = this.prepared.get(transaction);
+        if (missing !== undefined) warnMissing(session, missing);
+      }
       let isFinished = true;
       for (const xid of xids) {
         if (await this.#end(session, xid, command, ctx)) continue;
@@ -355,6 +384,7 @@ class MariadbDatabase
         case ErrorNumber.rolledBack:
           // MariaDB returns this for a branch that changed no rows, once its session has ended. There is nothing to
           // commit.
+          if (command === "COMMIT" && !isMariadb(session.variables)) warnMissing(session, xid);
           return true;
         case null:
           throw error;
@@ -374,25 +404,31 @@ class MariadbDatabase
     await session.query(afterKill);
   }
 
-  /** Lists this participant's prepared branches. */
-  async #listPrepared(session: MariadbSession): Promise<readonly Xid[]> {
-    const rows = await session.rows("XA RECOVER");
-    const xids = rows.map((row) => xidOf(row as unknown as RecoverRow));
-    return xids.filter((xid) => xid !== null).filter(({ participant }) => participant === this.name);
+  #listPrepared(session: MariadbSession): Promise<readonly Xid[]> {
+    return listPrepared(session, this.name, this.#padsXids);
+  }
+
+  #xid(transaction: TransactionName, { thread, variables }: MariadbSession, checksum: number | undefined): Xid {
+    const onMysql = this.#padsXids ? "padded" : "mysql";
+    return newXid(
+      { transaction, participant: this.name, thread },
+      checksum,
+      isMariadb(variables) ? "mariadb" : onMysql,
+    );
   }
 
   /**
-   * Returns the XA format ID of a three-phase branch, or undefined for a two-phase one. The ID depends on the default
+   * Returns the checksum in the XID of a three-phase branch, or undefined for a two-phase one. It depends on the default
    * database, so it is queried through the reserved pool: the application may have run USE on its own connections.
    */
-  async #formatId(transaction: TransactionName, ctx: OperationContext): Promise<number | undefined> {
+  async #checksum(transaction: TransactionName, ctx: OperationContext): Promise<number | undefined> {
     if (!isThreePhase(transaction)) return undefined;
-    if (this.#threePhaseFormat === undefined) {
+    if (this.#databaseChecksum === undefined) {
       const pool = await this.recordPool("reserved", ctx);
-      const [row] = await this.withSession(ctx, (session) => session.rows(THREE_PHASE_FORMAT), pool);
-      this.#threePhaseFormat = Number(row?.["id"]);
+      const [row] = await this.withSession(ctx, (session) => session.rows(DATABASE_CHECKSUM), pool);
+      this.#databaseChecksum = Number(row?.["id"]);
     }
-    return this.#threePhaseFormat;
+    return this.#databaseChecksum;
   }
 
   async #withRecordSession<T>(

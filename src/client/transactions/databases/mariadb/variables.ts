@@ -40,11 +40,14 @@ export function setTimeouts(original: Variables, seconds: number | null): string
   return `SET SESSION ${assignments.join(", ")}`;
 }
 
+export function isMariadb(variables: Variables): boolean {
+  return /mariadb/i.test(variables.get("version") ?? "") || variables.has("idle_transaction_timeout");
+}
+
 /** @throws QuorateError `DATABASE_SETTINGS` if the server is too old */
 export function checkVersion(description: string, variables: Variables): void {
   const version = variables.get("version") ?? "";
-  const isMariadb = /mariadb/i.test(version) || variables.has("idle_transaction_timeout");
-  const [product, minVersion] = isMariadb ? ["MariaDB", "10.5.2"] : ["MySQL", "8.0.29"];
+  const [product, minVersion] = isMariadb(variables) ? ["MariaDB", "10.5.2"] : ["MySQL", "8.0.29"];
   if (versionNumber(version) < versionNumber(minVersion)) {
     throw settingsError(
       description,

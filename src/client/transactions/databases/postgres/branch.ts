@@ -20,12 +20,22 @@ import {
   statementTimedOut,
   unavailable,
 } from "../errors.ts";
+import type { PreparedBranches } from "../missing-branches.ts";
 import { checkQuery } from "../options.ts";
 import { type BranchHost, SqlBranch } from "../sql-branch.ts";
 import type { BackendProcess } from "./backend.ts";
 import { isConflict, isOutcomeUnknown, type PostgresResult, SqlState, sqlState } from "./driver.ts";
 import type { PostgresSession } from "./session.ts";
-import { ACTIVITY, type Activity, globalId, isControl, mentions, PIN, withLockTimeout } from "./statements.ts";
+import {
+  ACTIVITY,
+  type Activity,
+  globalId,
+  isControl,
+  mentions,
+  PIN,
+  TRANSACTION_ID,
+  withLockTimeout,
+} from "./statements.ts";
 
 /** Runs PostgreSQL statements in a distributed transaction. Returned by `tx.on(database)`. */
 export interface PostgresHandle {
@@ -45,6 +55,7 @@ export interface PostgresHandle {
 
 /** The operations that a branch needs from its participant. */
 export interface PostgresBranchHost extends BranchHost {
+  readonly prepared: PreparedBranches<string>;
   commit(transaction: TransactionName, call: CallOptions): Promise<void>;
   /** Holds the prepared branch's session until the outcome arrives. */
   hold(transaction: TransactionName, session: PostgresSession): void;
@@ -108,7 +119,7 @@ export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> 
         this.#session.release();
         return null;
       }
-      const statement = `PREPARE TRANSACTION '${globalId(this.#transaction, this.#host.name)}'`;
+      const statement = `${TRANSACTION_ID}; PREPARE TRANSACTION '${globalId(this.#transaction, this.#host.name)}'`;
       // Without a pin, a pooler would reclaim the server connection after PREPARE. Clients that wait for the branch's
       // locks could then fill its pool, and the commit would never run.
       const pins = this.#backend.needsPin;
@@ -208,7 +219,9 @@ export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> 
     try {
       // In a failed transaction, the SET that `withLockTimeout` adds raises an error. A bare PREPARE or COMMIT would
       // roll back silently.
-      await ctx.race(session.query(withLockTimeout(text, Math.min(ctx.remainingMs, this.#backend.lockTimeoutMs))));
+      const sql = withLockTimeout(text, Math.min(ctx.remainingMs, this.#backend.lockTimeoutMs));
+      const id = (await ctx.race(session.results(sql))).flatMap(({ rows }) => rows)[0]?.["transactionId"];
+      if (typeof id === "string") this.#host.prepared.add(this.#transaction, id);
       return "done";
     } catch (error) {
       if (ctx.reason !== null) throw ctx.reason;

@@ -23,6 +23,7 @@ import {
   translateError,
 } from "../errors.ts";
 import { HeldSessions } from "../held-sessions.ts";
+import { notOnPrimary, PreparedBranches, warnUnconfirmed } from "../missing-branches.ts";
 import { checkPoolOptions, type PoolOptionNames, wholeNumber } from "../options.ts";
 import { SqlParticipant } from "../sql-participant.ts";
 import { type RecordSession, SqlRecords } from "../sql-records.ts";
@@ -172,6 +173,7 @@ class PostgresDatabase
   implements PostgresParticipant, PostgresBranchHost
 {
   readonly records: TransactionRecords;
+  readonly prepared: PreparedBranches<string> = new PreparedBranches<string>();
   readonly #isolation: IsolationLevel | undefined;
   protected readonly held: HeldSessions<PostgresSession> = new HeldSessions<PostgresSession>(nodeClock, (session) =>
     session.release(),
@@ -213,7 +215,12 @@ class PostgresDatabase
     checkTransactionName(transaction);
     return await this.callWithSession(`status of ${transaction}`, call, async (session) => {
       const { rows } = await session.query(sql.IS_PREPARED, [sql.globalId(transaction, this.name)]);
-      return rows.length > 0 ? "prepared" : "unknown";
+      if (rows.length > 0) return "prepared";
+      // A standby can be a read-only participant of a two-phase transaction, but never of a three-phase one.
+      if (isThreePhase(transaction) && (await session.query(sql.IS_STANDBY)).rows.length > 0) {
+        throw notOnPrimary(`${this.name}: status of ${transaction}`);
+      }
+      return "unknown";
     });
   }
 
@@ -310,36 +317,51 @@ class PostgresDatabase
     const statement = `${command} PREPARED '${sql.globalId(transaction, this.name)}'`;
     try {
       const held = await this.#pinned.take(transaction, ctx);
-      if (held !== null && (await this.#tryFinish(held, statement, ctx))) return;
-      while (!(await this.#tryFinish(await this.open(ctx), statement, ctx)))
-        await ctx.sleep(POLL_INTERVAL_MS, { background: true });
+      let result = held === null ? "retry" : await this.#tryFinish(held, statement, ctx);
+      while (result === "retry") {
+        result = await this.#tryFinish(await this.open(ctx), statement, ctx);
+        if (result === "retry") await ctx.sleep(POLL_INTERVAL_MS, { background: true });
+      }
+      if (result === "missing" && command === "COMMIT") await this.#confirmCommit(transaction, ctx);
+      this.prepared.delete(transaction);
     } finally {
       this.#release(ctx);
     }
   }
 
-  /**
-   * Runs COMMIT PREPARED or ROLLBACK PREPARED. Returns false if the caller should retry, because the session was lost
-   * or the transaction is busy.
-   */
-  async #tryFinish(session: PostgresSession, statement: string, ctx: OperationContext): Promise<boolean> {
+  /** Warns if a missing branch has not committed. Only the process that prepared it has the ID to look that up. */
+  async #confirmCommit(transaction: TransactionName, ctx: OperationContext): Promise<void> {
+    const id = this.prepared.get(transaction);
+    if (id === undefined) return;
+    const { rows } = await this.withSession(ctx, (session) => session.query(sql.IS_UNCOMMITTED, [id]));
+    if (rows.length === 0) return;
+    const explanation = `PostgreSQL has not committed its transaction ${id}, as after a failover or a manual rollback`;
+    warnUnconfirmed(this.name, transaction, explanation);
+  }
+
+  /** Runs COMMIT PREPARED or ROLLBACK PREPARED. Returns `retry` if the session was lost or the transaction is busy. */
+  async #tryFinish(
+    session: PostgresSession,
+    statement: string,
+    ctx: OperationContext,
+  ): Promise<"done" | "missing" | "retry"> {
     try {
       await ctx.race(session.query(statement));
       session.release();
-      return true;
+      return "done";
     } catch (error) {
       // If a pooler reorders a pinned session's ROLLBACK and this statement, the pinning transaction stays open, so the
       // session must not be reused.
       if (ctx.reason !== null || sqlState(error) === SqlState.activeTransaction) session.destroy();
       else session.release();
       if (ctx.reason !== null) throw ctx.reason;
-      if (session.isLost) return false;
+      if (session.isLost) return "retry";
       switch (sqlState(error)) {
         case SqlState.undefinedObject:
-          return true;
+          return "missing";
         case SqlState.notInPrerequisiteState:
           // Another session is finishing the transaction.
-          return false;
+          return "retry";
         case SqlState.insufficientPrivilege:
           throw permissionDenied(
             ctx.what,

@@ -87,6 +87,15 @@ export const PREPARED = "SELECT gid FROM pg_prepared_xacts WHERE database = curr
 
 export const IS_PREPARED = "SELECT 1 FROM pg_prepared_xacts WHERE database = current_database() AND gid = $1";
 
+export const IS_STANDBY = "SELECT 1 WHERE pg_is_in_recovery()";
+
+/** Selects the server's ID of the current transaction, which is null if it has written nothing. */
+export const TRANSACTION_ID = 'SELECT pg_current_xact_id_if_assigned()::text AS "transactionId"';
+
+/** Returns a row if a transaction ID is known not to have committed. After a failover the ID may be in the future. */
+export const IS_UNCOMMITTED = `SELECT 1 WHERE CASE WHEN $1::xid8 >= pg_snapshot_xmax(pg_current_snapshot()) THEN true
+  ELSE pg_xact_status($1::xid8) <> 'committed' END`;
+
 const CONTROL =
   /^(?:begin|start transaction|commit|end|abort|prepare transaction(?! as | \()|rollback(?! (?:work |transaction )?to )) /;
 const ROUTINE = /^create (?:or replace )?(?:function|procedure) /;
