@@ -189,6 +189,17 @@ export const EXCEPTIONS: readonly Exception[] = [
     },
   },
   {
+    corrected: "A message that had not been sent when its call timed out was stored a minute later, after the outage.",
+    tests: {
+      "c2809dd:test/work/queue-faults.test.ts": [
+        "send, publish and submit honour their timeout or abort signal during an outage",
+      ],
+      "597440a:test/work/queue-faults.test.ts": [
+        "a send, a publish or a submit that is given up ends in time, whatever the store does",
+      ],
+    },
+  },
+  {
     corrected: "release() resolved before its write, so a new watch or the next process still saw the lock.",
     tests: {
       "ec2a199:test/embedded/release.test.ts": [

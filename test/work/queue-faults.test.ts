@@ -167,7 +167,7 @@ test("send, publish and submit honour their timeout or abort signal during an ou
   assert.deepEqual(await codes(first), ["OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"]);
   assert.ok(store.clock.now() < 5_000);
   await world.advance(70_000);
-  assert.equal((await world.runUntil(queue.length())).ready, 2);
+  assert.equal((await world.runUntil(queue.length())).ready, 1);
 });
 
 test("an aborted send of a large message leaves no orphaned chunks, even while the sender stays connected", async () => {

@@ -72,5 +72,5 @@ test("a queued write that times out is not applied; an in-flight write that time
   await assert.rejects(world.runUntil(first), { code: "OUTCOME_UNKNOWN" });
   await assert.rejects(world.runUntil(second), { code: "TIMEOUT" });
   await world.advance(10_000);
-  assert.deepEqual([await world.runUntil(exists("first")), await world.runUntil(exists("second"))], [true, false]);
+  assert.deepEqual([await world.runUntil(exists("first")), await world.runUntil(exists("second"))], [false, false]);
 });

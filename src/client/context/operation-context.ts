@@ -12,6 +12,7 @@ import { QuorateError } from "../../errors.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
 import type { CallOptions } from "./call-options.ts";
+import { type Caller, WithdrawnError } from "./caller.ts";
 import { operationAborted, operationTimeout, outcomeUnknown, requestAborted, requestTimeout } from "./errors.ts";
 import { Listeners } from "./listeners.ts";
 
@@ -45,6 +46,8 @@ export function tryOnceIfZeroTimeout(options: ContextOptions = {}): ContextOptio
 export class OperationContext implements EndSignal, Disposable {
   /** The error of a request's last failed attempt. It becomes the cause of the request's `TIMEOUT`. */
   lastFailure: QuorateError | null = null;
+  /** @internal The caller of the write that this context makes, if that caller does not end the context. */
+  caller: Caller | undefined;
   readonly #clock: Clock;
   readonly #label: string | undefined;
   readonly #timeoutMs: number;
@@ -155,6 +158,27 @@ export class OperationContext implements EndSignal, Disposable {
   /** @throws QuorateError the error that ended the context */
   throwIfDone(): void {
     if (this.isDone) throw this.#reason ?? this.#timeoutError();
+  }
+
+  /** @internal See `Caller`. */
+  get hasGivenUp(): boolean {
+    return this.isDone || this.caller?.hasGivenUp === true;
+  }
+
+  /** @internal See `Caller`. */
+  throwIfGivenUp(): void {
+    this.throwIfDone();
+    this.caller?.throwIfGivenUp();
+  }
+
+  /**
+   * @internal A store calls this just before each attempt to send a request. It ends the request with `WithdrawnError`
+   * if `caller` has given up.
+   */
+  beforeSending(): void {
+    if (this.caller?.hasGivenUp !== true) return;
+    this.cancel(new WithdrawnError());
+    this.throwIfDone();
   }
 
   /**

@@ -3,10 +3,11 @@
  *
  *     add add add │ add add          each group is one transaction; each addition still returns its own result
  *
- * A call that times out or is aborted before its batch starts has no effect. All additions in a batch fail together.
+ * A call that times out or is aborted before its batch is sent has no effect. All additions in a batch fail together.
  */
 
 import type { Clock } from "../../environment.ts";
+import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../context/caller.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import type { CounterLayout } from "./counter-options.ts";
 import { outcomeUnknown } from "./errors.ts";
@@ -16,6 +17,7 @@ type AddBatch = (sum: bigint, ctx: OperationContext, layout: CounterLayout | und
 
 interface PendingAdd {
   readonly delta: bigint;
+  readonly caller: Caller;
   readonly layout: CounterLayout | undefined;
   readonly done: PromiseWithResolvers<bigint>;
   /** Null until the addition is in a batch. The batch is cancelled once all of its callers have given up. */
@@ -38,7 +40,7 @@ export class CounterBatcher {
   /** Returns the value just before this addition. */
   async add(delta: bigint, ctx: OperationContext, layout?: CounterLayout): Promise<bigint> {
     ctx.throwIfDone();
-    const add: PendingAdd = { delta, layout, done: Promise.withResolvers(), batch: null };
+    const add: PendingAdd = { delta, caller: ctx, layout, done: Promise.withResolvers(), batch: null };
     this.#waiting.push(add);
     if (!this.#isFlushing) void this.#flush();
     try {
@@ -60,26 +62,34 @@ export class CounterBatcher {
     // Yield once, so that additions made synchronously after this one join the same batch.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
-      const adds = this.#waiting;
+      let adds = this.#waiting;
       this.#waiting = [];
-      const batch = { ctx: new OperationContext(this.#clock, { label: this.#description }), callers: adds.length };
-      let sum = 0n;
-      let layout: CounterLayout | undefined;
-      for (const add of adds) {
-        add.batch = batch;
-        sum += add.delta;
-        layout = add.layout ?? layout;
-      }
-      try {
-        let value = await this.#addBatch(sum, batch.ctx, layout);
-        for (const { delta, done } of adds) {
-          done.resolve(value);
-          value += delta;
-        }
-      } catch (error) {
-        for (const { done } of adds) done.reject(error);
-      }
+      while (adds.length > 0) adds = await this.#send(adds);
     }
     this.#isFlushing = false;
+  }
+
+  /** Returns the additions to send again, because the caller of another one gave up before the batch was applied. */
+  async #send(adds: readonly PendingAdd[]): Promise<PendingAdd[]> {
+    const batch = { ctx: new OperationContext(this.#clock, { label: this.#description }), callers: adds.length };
+    batch.ctx.caller = new BatchCaller(adds);
+    let sum = 0n;
+    let layout: CounterLayout | undefined;
+    for (const add of adds) {
+      add.batch = batch;
+      sum += add.delta;
+      layout = add.layout ?? layout;
+    }
+    try {
+      let value = await this.#addBatch(sum, batch.ctx, layout);
+      for (const { delta, done } of adds) {
+        done.resolve(value);
+        value += delta;
+      }
+    } catch (error) {
+      if (error instanceof WithdrawnError) return stillWanted(adds, ({ done }, reason) => done.reject(reason));
+      for (const { done } of adds) done.reject(error);
+    }
+    return [];
   }
 }

@@ -26,6 +26,7 @@ import { Backoff } from "../connection/backoff.ts";
 import { storeErrors } from "../connection/errors.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
+import { CALLER, type Caller, WithdrawnError, type WriteOptions } from "../context/caller.ts";
 import { type EndSignal, hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { comparison, deleteOp, getOp, isCreatedAt, putOp, putRequest, rangeAt, rangeRequest } from "../kv/requests.ts";
 
@@ -91,11 +92,11 @@ export class ExactlyOnceWriter {
    * Applies a transaction at most once and returns its outcome, retrying for as long as the session is alive.
    * Transactions with the same marker key run one at a time, so that none overwrites another's marker before it has
    * been read.
-   * @param callerCtx after it ends, the transaction is not sent again, but an attempt in flight is still resolved
+   * @param caller after it gives up, the transaction is not sent, but an attempt in flight is still resolved
    * @throws QuorateError if the session ends before the outcome is known, or the store rejects the transaction
    */
-  async transact(request: TxnRequest, marker: Mark, callerCtx?: OperationContext): Promise<Settled> {
-    const settled = await this.attempt(request, marker, callerCtx);
+  async transact(request: TxnRequest, marker: Mark, caller?: Caller | OperationContext): Promise<Settled> {
+    const settled = await this.attempt(request, marker, caller);
     if ("refused" in settled) throw settled.refused;
     return settled;
   }
@@ -104,34 +105,31 @@ export class ExactlyOnceWriter {
    * Like `transact`, but returns `Refused` instead of throwing if the session's lease was already gone, so that the
    * caller can retry with another session.
    */
-  async attempt(request: TxnRequest, marker: Mark, callerCtx?: OperationContext): Promise<Settled | Refused> {
+  async attempt(request: TxnRequest, marker: Mark, caller?: Caller | OperationContext): Promise<Settled | Refused> {
     const previous = this.#lastByMarkerKey.get(marker.key);
     const { promise: done, resolve: finish } = Promise.withResolvers<void>();
     this.#lastByMarkerKey.set(marker.key, done);
     try {
       await previous;
-      return await this.#transact(request, marker, callerCtx);
+      return await this.#transact(request, marker, caller);
     } finally {
       if (this.#lastByMarkerKey.get(marker.key) === done) this.#lastByMarkerKey.delete(marker.key);
       finish();
     }
   }
 
-  async #transact(
-    request: TxnRequest,
-    marker: Mark,
-    callerCtx: OperationContext | undefined,
-  ): Promise<Settled | Refused> {
+  async #transact(request: TxnRequest, marker: Mark, caller: Caller | undefined): Promise<Settled | Refused> {
     const { store } = this.#session;
     using ctx = new OperationContext(store.clock, {}, this.#session);
     const backoff = new Backoff(store.random);
     const before = this.#lastRevision;
     this.#preferLeaderIfBusy();
     const txn = (marker.isBatch === true ? store.databaseServer?.tryTxn : undefined) ?? store.txn.bind(store);
+    const options: WriteOptions = { signal: ctx.signal, [CALLER]: caller };
     for (;;) {
       // No attempt is in flight here, so stop if the caller has given up. The write must not be applied long after the
       // caller received an error.
-      callerCtx?.throwIfDone();
+      caller?.throwIfGivenUp();
       const generationRevision = this.#generationRevision;
       const { compare, success, failure } = request;
       try {
@@ -142,7 +140,7 @@ export class ExactlyOnceWriter {
               success: [...success, putOp(marker.key, marker.value, this.#session.id)],
               failure: [...failure, getOp(this.#generationKey)],
             },
-            ctx.callOptions(),
+            options,
           ),
         );
         const { revision } = reply.header;
@@ -156,6 +154,7 @@ export class ExactlyOnceWriter {
         else if (this.#generationRevision === generationRevision) await this.#advanceGeneration();
       } catch (error) {
         ctx.throwIfDone();
+        if (error instanceof WithdrawnError) caller?.throwIfGivenUp();
         if (hasCode(error, "LEASE_NOT_FOUND")) {
           // The transaction may refer to several leases. Check whether the missing one is the session's.
           await this.#checkLease(error);

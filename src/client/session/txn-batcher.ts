@@ -16,6 +16,8 @@
  * A write that the store rejects does not fail the others: the batch is split in half repeatedly until that write is
  * isolated. The same happens to a write that would have to wait (`DatabaseServer.tryTxn`), which is then retried alone.
  *
+ * If a caller gives up while its batch waits for a connection or a retry, the batch is sent without that write.
+ *
  * Limits: etcd adds the operations of a transaction to those of its largest nested one (at most 128 by default), and
  * accepts requests of up to 1.5 MiB.
  */
@@ -36,7 +38,8 @@ import {
 import { Backoff } from "../connection/backoff.ts";
 import { BlockedError } from "../connection/errors.ts";
 import type { Store } from "../connection/store.ts";
-import { type EndSignal, hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
+import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../context/caller.ts";
+import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { deleteOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import { isRefusal, outcomeUnknown } from "./errors.ts";
 import { inferOutcome } from "./infer-outcome.ts";
@@ -55,6 +58,10 @@ export interface BatchedWrite {
   readonly wakeHint?: WakeHint | null;
   /** How many writes this one counts as towards `MAX_BATCH_WRITES`. Default 1. */
   readonly weight?: number;
+  /** The write is not sent after this has given up. Unlike with the `ctx` of `add`, its outcome is still reported. */
+  readonly caller?: Caller | undefined;
+  /** Called if the write is taken out of its batch unapplied, which may be after `add` has reported an unknown outcome. */
+  readonly onWithdrawn?: () => unknown;
 }
 
 /**
@@ -85,6 +92,7 @@ interface WriteFootprint {
 
 interface PendingWrite extends WriteFootprint {
   readonly write: BatchedWrite;
+  readonly caller: Caller | undefined;
   readonly resolve: (result: WriteResult) => void;
   readonly reject: (error: unknown) => void;
   /** Set once the write has been blocked. It then gets a transaction of its own. */
@@ -135,12 +143,12 @@ export class TxnBatcher {
 
   /**
    * Adds a write to the next batch, and resolves with its outcome.
-   * @param endSignal signals that the caller has stopped waiting
-   * @throws QuorateError `OUTCOME_UNKNOWN` if the session or `endSignal` ends while the write is in flight. If either
-   * ends before the write is sent, throws the reason why it ended, and nothing is written.
+   * @param ctx the write is not sent after it ends
+   * @throws QuorateError `OUTCOME_UNKNOWN` if the session or `ctx` ends while the write is in a batch. If either
+   * ends earlier, throws the reason why it ended, and nothing is written.
    */
-  add(write: BatchedWrite, endSignal?: EndSignal): Promise<WriteResult> {
-    return this.#enqueue(write, "afterEvent", endSignal);
+  add(write: BatchedWrite, ctx?: OperationContext): Promise<WriteResult> {
+    return this.#enqueue(write, "afterEvent", ctx);
   }
 
   /**
@@ -151,12 +159,13 @@ export class TxnBatcher {
     return this.#enqueue(write, "soon");
   }
 
-  #enqueue(write: BatchedWrite, when: "afterEvent" | "soon", endSignal?: EndSignal): Promise<WriteResult> {
+  #enqueue(write: BatchedWrite, when: "afterEvent" | "soon", ctx?: OperationContext): Promise<WriteResult> {
     const { promise, resolve, reject } = Promise.withResolvers<WriteResult>();
     const { bytes, ops, keys, ranges } = footprintOf(write.request);
-    const pending: PendingWrite = { write, bytes, ops, keys, ranges, resolve, reject, blocked: null };
+    const caller = ctx ?? write.caller;
+    const pending: PendingWrite = { write, caller, bytes, ops, keys, ranges, resolve, reject, blocked: null };
     this.#pending.push(pending);
-    endSignal?.onEnd((reason) => reject(withdraw(this.#pending, pending) ? reason : outcomeUnknown("it", reason)));
+    ctx?.onEnd((reason) => reject(withdraw(this.#pending, pending) ? reason : outcomeUnknown("it", reason)));
     if (!this.#scheduled[when]) {
       this.#scheduled[when] = true;
       // Defer the start, so that writes added in the same event-loop iteration share a batch.
@@ -273,7 +282,11 @@ export class TxnBatcher {
     try {
       session.assertHeld();
       sent = true;
-      const settled = await session.writes.transact({ compare: [], success, failure: [] }, marker);
+      const settled = await session.writes.transact(
+        { compare: [], success, failure: [] },
+        marker,
+        new BatchCaller(batch),
+      );
       const { revision } = settled;
       const responses = isGrouped
         ? settled.responses?.flatMap((groupResponse) =>
@@ -292,6 +305,14 @@ export class TxnBatcher {
         }
       }
     } catch (error) {
+      if (error instanceof WithdrawnError) {
+        const wanted = stillWanted(batch, ({ write, reject }, reason) => {
+          write.onWithdrawn?.();
+          reject(reason);
+        });
+        if (wanted.length > 0) await this.#run(wanted, slot);
+        return;
+      }
       const isBlocked = error instanceof BlockedError;
       if (batch.length > 1 && session.check() && (isBlocked || isRefusal(error))) {
         // A single write may have caused the rejection. Split the batch to isolate it.

@@ -16,6 +16,7 @@
 
 import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp } from "../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
+import type { Caller } from "../context/caller.ts";
 import { deleteOp, isAbsent, isCreatedAt, putOp } from "../kv/requests.ts";
 import { clusterContext } from "../session/cluster-context.ts";
 import { outcomeUnknown } from "../session/errors.ts";
@@ -53,18 +54,18 @@ export class SessionWriter {
    * Applies a guarded write.
    * @throws QuorateError `OUTCOME_UNKNOWN` if the session ends before the outcome is known
    */
-  async write({ compare = [], success }: GuardedWrite): Promise<WriteResult> {
-    return await (await this.current()).add({ request: { compare, success, failure: [] } });
+  async write({ compare = [], success }: GuardedWrite, caller?: Caller): Promise<WriteResult> {
+    return await (await this.current()).add({ request: { compare, success, failure: [] }, caller });
   }
 
   /**
-   * Waits for a write until the caller's timeout or cancellation. The write itself is not cancelled.
+   * Waits for a write until the caller's timeout or cancellation. A write in flight is not cancelled.
    * @throws QuorateError `OUTCOME_UNKNOWN` if the caller stops waiting first
    */
-  async orUnknown<T>(description: string, writing: Promise<T>, options: CallOptions): Promise<T> {
+  async orUnknown<T>(description: string, write: (caller: Caller) => Promise<T>, options: CallOptions): Promise<T> {
     using ctx = clusterContext(this.store, options);
     try {
-      return await ctx.race(writing);
+      return await ctx.race(write(ctx));
     } catch (error) {
       throw ctx.isDone ? outcomeUnknown(description, error) : error;
     }
@@ -94,6 +95,7 @@ export class Ownership {
     writer: SessionWriter,
     key: ByteString,
     { compare = [], success }: GuardedWrite,
+    caller?: Caller,
   ): Promise<Ownership | null> {
     const batcher = await writer.current();
     const result = await batcher.add({
@@ -102,6 +104,7 @@ export class Ownership {
         success: [putOp(key, "", batcher.session.id), ...success],
         failure: [],
       },
+      caller,
     });
     return result.succeeded ? new Ownership(batcher, key, result.revision) : null;
   }

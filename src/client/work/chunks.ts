@@ -38,7 +38,7 @@ export interface Chunks {
    * Deletes the chunks. Call it only if the message was definitely not written. Retries until the session ends, and
    * never rejects.
    */
-  discard(): Promise<void>;
+  readonly discard: () => Promise<void>;
 }
 
 /** Whether a payload is stored in chunks, which takes additional round trips. */
@@ -84,7 +84,7 @@ export async function putChunks(
     const key = keyOf(index);
     const chunk = { key, value };
     const emptyTxn = { compare: [], success: [], failure: [] };
-    const settled = session.writes.transact(emptyTxn, chunk);
+    const settled = session.writes.transact(emptyTxn, chunk, ctx);
     puts.push({ key, settled });
     try {
       compare.push(isCreatedAt(key, (await ctx.race(settled)).revision));

@@ -145,7 +145,7 @@ class ConsulClaim implements Claim {
         { Verb: "check-index", Key, Index },
         { Verb: "lock", Key, Flags, Session, Value },
       ];
-      if (typeof (await transact(this.#api, description, operations)) !== "string") return true;
+      if (typeof (await transact(this.#api, description, operations, ctx.signal)) !== "string") return true;
     }
   }
 

@@ -12,7 +12,7 @@ import { Activity } from "../../drivers/policy/failure-policy.ts";
 import { describeNamed } from "../../kv/names.ts";
 import type { ConsulApi } from "./api.ts";
 import { prefixOf } from "./keys.ts";
-import { encodeValue, read, textOf, transact } from "./kv.ts";
+import { encodeValue, type Operation, read, textOf, transact } from "./kv.ts";
 import { ConsulSession } from "./session.ts";
 import { sessionTerms } from "./session-terms.ts";
 
@@ -92,7 +92,7 @@ export class Counters {
     this.#queues.delete(key);
   }
 
-  /** Tries to write the batch. Returns false if a concurrent write changed the counter first. */
+  /** Tries to write the batch. Returns false if a concurrent write changed the counter first, or a caller gave up. */
   async #attempt(batch: Batch): Promise<boolean> {
     const { key, description, unresolved } = batch;
     // This must not count as a response from Consul, so it is a failure that is not retried.
@@ -108,16 +108,26 @@ export class Counters {
       reportApplied();
       return true;
     }
-    const { value, report } = combine(current.value, batch.updates);
+    const wanted = batch.updates.filter(({ ctx }) => !ctx.isDone);
+    if (wanted.length === 0) return true;
+    const { value, report } = combine(current.value, wanted);
     const id = randomUUID();
-    const outcome = await transact(this.#api, description, [
+    const operations: Operation[] = [
       { Verb: "cas", Key: key, Index: current.index, Value: encodeValue(`${value}`, description) },
       { Verb: "lock", Key: receiptKey, Session: batch.session.id, Value: encodeValue(id, description) },
-    ]).catch((error: unknown) => {
-      if (hasCode(error, "OUTCOME_UNKNOWN")) unresolved.set(id, report);
+    ];
+    // The request may have to wait for a connection, and must not be sent after one of its callers has given up.
+    const request = new AbortController();
+    const listeners = wanted.map(({ ctx }) => ctx.onEnd((reason) => request.abort(reason)));
+    try {
+      if (typeof (await transact(this.#api, description, operations, request.signal)) === "string") return false;
+    } catch (error) {
+      if (request.signal.aborted || hasCode(error, "OUTCOME_UNKNOWN")) unresolved.set(id, report);
+      if (request.signal.aborted) return false;
       throw error;
-    });
-    if (typeof outcome === "string") return false;
+    } finally {
+      for (const remove of listeners) remove();
+    }
     report();
     return true;
   }
@@ -142,11 +152,11 @@ export class Counters {
   }
 }
 
-/** Applies the updates whose callers are still waiting. `report` delivers their results. */
+/** Applies the updates. `report` delivers their results. */
 function combine(initial: bigint, updates: readonly Update[]): { value: bigint; report: () => void } {
   const previous = new Map<Update, bigint>();
   let value = initial;
-  for (const update of updates.filter(({ ctx }) => !ctx.isDone)) {
+  for (const update of updates) {
     previous.set(update, value);
     value = update.apply(value);
   }

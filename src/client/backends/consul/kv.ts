@@ -78,10 +78,11 @@ export async function transact(
   api: ConsulApi,
   description: string,
   operations: readonly Operation[],
+  signal?: AbortSignal,
 ): Promise<Outcome> {
   const { rawJSON } = JSON as JSON & { rawJSON: (text: string) => unknown };
   const body = operations.map((operation) => ({ KV: { ...operation, Flags: rawJSON(operation.Flags ?? "0") } }));
-  const { status, value } = await api.request<TransactionResponse>("PUT", "txn", { body });
+  const { status, value } = await api.request<TransactionResponse>("PUT", "txn", { body, signal });
   if (status === 200) return (value?.Results ?? []).map((result) => result.KV);
   const reasons = (value?.Errors ?? []).map((error) => error.What);
   // The patterns are anchored, because the reasons quote keys, which can contain arbitrary text.

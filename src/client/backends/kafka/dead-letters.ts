@@ -107,7 +107,9 @@ export class DeadLetters<T> implements BulkDeadLetterQueue<KafkaDeadLetter<T>> {
       bytes = 0;
     };
     const remove = async (record: StoredRecord): Promise<void> => {
-      if (action === "replayAll") await group.producer(group.replayTopic).send({ ...record, timestamp: Date.now() });
+      if (action === "purge") return await this.#sendTombstone(String(record.key), ctx);
+      await group.producer(group.replayTopic).send({ ...record, timestamp: Date.now() }, ctx);
+      // A replayed letter is removed even if the caller has given up.
       await this.#sendTombstone(String(record.key));
     };
     const flush = async (): Promise<void> => {
@@ -134,9 +136,9 @@ export class DeadLetters<T> implements BulkDeadLetterQueue<KafkaDeadLetter<T>> {
     }
   }
 
-  async #sendTombstone(key: string): Promise<void> {
+  async #sendTombstone(key: string, ctx?: OperationContext): Promise<void> {
     const tombstone = { key: Buffer.from(key), value: null, headers: NO_HEADERS, timestamp: Date.now() };
-    await this.#group.producer(this.#group.deadTopic).send(tombstone);
+    await this.#group.producer(this.#group.deadTopic).send(tombstone, ctx);
   }
 
   async #remove(

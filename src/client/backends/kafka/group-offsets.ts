@@ -82,7 +82,9 @@ export class GroupOffsets implements AsyncDisposable {
     return this.#group.cluster.retry(this.#ctx, async () => {
       try {
         const generation = isActive ? await this.#takeOver() : NOT_A_MEMBER;
-        if ((await isNeeded?.()) !== false) await this.#coordinator.commit(generation, positions);
+        if ((await isNeeded?.()) === false) return;
+        this.#ctx.throwIfDone();
+        await this.#coordinator.commit(generation, positions);
       } catch (error) {
         if (!isRebalance(error)) throw error;
         isActive = true;

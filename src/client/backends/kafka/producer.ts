@@ -7,7 +7,7 @@ import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import type { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode } from "../../context/operation-context.ts";
+import { type EndSignal, hasCode } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { FailedSends } from "../../drivers/messages/failed-sends.ts";
 import { Activity } from "../../drivers/policy/failure-policy.ts";
@@ -111,13 +111,24 @@ export class Producer {
     }
   }
 
-  send(record: KafkaRecord): Promise<Published> {
-    return new Promise((resolve, reject) => {
-      this.#cluster.lifetimeCtx.throwIfDone();
-      const deadline = nodeClock.now() + RETRY_TIMEOUT_MS;
-      this.#unrouted.push({ record, size: sizeOf(record), deadline, state: "queued", index: 0, resolve, reject });
-      this.#schedule();
+  /** @param until cancels the record if it ends before the record is sent */
+  async send(record: KafkaRecord, until?: EndSignal): Promise<Published> {
+    this.#cluster.lifetimeCtx.throwIfDone();
+    const { promise, resolve, reject } = Promise.withResolvers<Published>();
+    const deadline = nodeClock.now() + RETRY_TIMEOUT_MS;
+    const outgoing: Outgoing = { record, size: sizeOf(record), deadline, state: "queued", index: 0, resolve, reject };
+    const removeListener = until?.onEnd((reason) => {
+      if (outgoing.state !== "queued") return;
+      outgoing.state = "cancelled";
+      reject(reason);
     });
+    this.#unrouted.push(outgoing);
+    this.#schedule();
+    try {
+      return await promise;
+    } finally {
+      removeListener?.();
+    }
   }
 
   #schedule(): void {

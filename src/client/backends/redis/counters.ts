@@ -74,7 +74,7 @@ export class Counters {
     const args = [writer, String(++this.#sequence), ...operands];
     const deadline = nodeClock.now() + RECORD_MS / 2;
     try {
-      return await this.#context.connection.run(script, [key], args);
+      return await this.#context.connection.run(script, [key], args, undefined, ctx);
     } catch (error) {
       if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
       using boundedCtx = new OperationContext(nodeClock, { timeoutMs: Math.max(0, deadline - nodeClock.now()) }, ctx);
@@ -92,7 +92,7 @@ export class Counters {
       await ctx.sleep(backoff.next());
       ctx.throwIfDone();
       try {
-        return await this.#context.connection.run(script, [key], args);
+        return await this.#context.connection.run(script, [key], args, undefined, ctx);
       } catch (error) {
         if (!isTransient(error)) throw error;
       }

@@ -36,8 +36,9 @@ export class Elections {
     return {
       acquire: (ctx) => entry.acquire(ctx),
       release: () => entry.release(),
-      proclaim: async (value) =>
-        (await this.#context.connection.run(PROCLAIM, [key], [entry.id, value, String(++version)])) === 1,
+      proclaim: async (value, ctx) =>
+        (await this.#context.connection.run(PROCLAIM, [key], [entry.id, value, String(++version)], undefined, ctx)) ===
+        1,
     };
   }
 

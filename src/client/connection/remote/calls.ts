@@ -126,6 +126,7 @@ export class Calls {
       try {
         const login = credentials.tokenFor(connected, ctx, this.#loginMs(ctx, tried.size));
         token = await (credentials.token === null ? members.unlessMoved(connected, login) : login);
+        ctx.beforeSending();
         sentAt = clock.now();
         const sending = send(connected, token, this.#attemptMs(kind, ctx, tried.size), ctx);
         const response = await (onLate === null

@@ -28,6 +28,7 @@ import type {
 import type { Method } from "../../../shared/wire/methods.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
+import { callerOf } from "../../context/caller.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { type Diagnostics, type ObservedStore, publishDiagnostic } from "../diagnostics.ts";
 import { storeErrors } from "../errors.ts";
@@ -217,6 +218,7 @@ export class RemoteStore implements ObservedStore {
 
   txn(request: TxnRequest, options: ReadOptions = {}): Promise<Reply<TxnResult>> {
     return this.#withContext("transaction", options, async (ctx) => {
+      ctx.caller = callerOf(options);
       if (!isRead(request)) return await this.#send(methods.txn, request, WRITE, ctx);
       if (!isCompareOnly(request)) return await this.#readTxn(request, options, ctx);
       return { ...(await this.#readTxn(withCountOnlyRead(request), options, ctx)), responses: [] };

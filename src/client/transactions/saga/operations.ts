@@ -10,9 +10,11 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { byteString, byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import type { Caller } from "../../context/caller.ts";
 import { plain } from "../../kv/codec.ts";
 import { entries } from "../../kv/pages.ts";
 import { comparison, prefixRange, putOp } from "../../kv/requests.ts";
+import type { WriteResult } from "../../session/txn-batcher.ts";
 import type { SessionWriter } from "../ownership.ts";
 import { RunningDefinitions } from "./definitions.ts";
 import { sagaUnmatched } from "./errors.ts";
@@ -197,17 +199,20 @@ export class SagaOperations<Outputs> {
       const success = [putOp(keySet.record, encodeRecord(repaired)), putOp(keySet.forward, repaired.shape)];
       // The cancellation lets a definition with other steps continue the compensation, if none matches.
       if (record.undoing) success.push(putOp(keySet.cancel, byteStringOfText(record.reason ?? "")));
-      const writing = this.#writer.write(
+      const repair =
         saga.unmatched === null
           ? { compare: [unchanged], success }
-          : await this.#sagas.update(id, saga, repaired, options),
+          : await this.#sagas.update(id, saga, repaired, options);
+      const { succeeded } = await this.#writer.orUnknown(
+        `the saga ${id}`,
+        (caller) => this.#writer.write(repair, caller),
+        options,
       );
-      const { succeeded } = await this.#writer.orUnknown(`the saga ${id}`, writing, options);
       if (!succeeded) continue;
       // The repair may have ended the saga. If this fails, the next process that defines the type repeats it.
       if (saga.unmatched !== null && hasChunks(repaired)) {
         await this.#writer
-          .orUnknown(`the saga ${id}`, expireChunks(this.#writer, keySet), options)
+          .orUnknown(`the saga ${id}`, () => expireChunks(this.#writer, keySet), options)
           .catch(() => undefined);
       }
       return;
@@ -226,8 +231,8 @@ export class SagaOperations<Outputs> {
     let isUnchanged = true;
     const write = async (success: readonly RequestOp[]): Promise<void> => {
       if (!isUnchanged) return;
-      const writing = this.#writer.write({ compare, success });
-      isUnchanged = (await this.#writer.orUnknown(`the saga ${id}`, writing, options)).succeeded;
+      const send = (caller: Caller): Promise<WriteResult> => this.#writer.write({ compare, success }, caller);
+      isUnchanged = (await this.#writer.orUnknown(`the saga ${id}`, send, options)).succeeded;
     };
     const stored = await this.#outputsOf(id).store(record, step, write, MAX_REPAIRED_BYTES);
     if (stored.notStored !== undefined) {

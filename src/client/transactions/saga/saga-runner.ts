@@ -16,6 +16,7 @@ import type { ByteString, WatchEvent } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { endedPromise } from "../../context/background.ts";
+import type { Caller } from "../../context/caller.ts";
 import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
@@ -88,20 +89,25 @@ export class SagaRunner {
   }
 
   /** Creates a saga, and runs it if there is free capacity. Returns false if the ID already exists. */
-  async create(id: string, initial: SagaRecord): Promise<boolean> {
+  async create(id: string, initial: SagaRecord, caller?: Caller): Promise<boolean> {
     if (this.#closing) throw closedDefinition(this.#options.keys.type);
     initial = { ...initial, compensations: compensationsOf(this.#options.plan) };
-    if (this.#isFull || this.#claiming.has(id)) return await createUnowned(this.#options, id, initial);
+    if (this.#isFull || this.#claiming.has(id)) return await createUnowned(this.#options, id, initial, caller);
     const { writer, keys, plan, store } = this.#options;
     const keySet = keys.of(id);
     this.#claiming.add(id);
     const context = { at: store.clock.wallClock(), busy: 0, leaving: false };
     const { record, begin } = transition(plan, initial, { type: "owned", takenOver: false }, context);
     try {
-      const ownership = await Ownership.claim(writer, keySet.owner, {
-        compare: [isAbsent(keySet.record)],
-        success: [putOp(keySet.record, encodeRecord(record)), putOp(keySet.active, record.shape)],
-      });
+      const ownership = await Ownership.claim(
+        writer,
+        keySet.owner,
+        {
+          compare: [isAbsent(keySet.record)],
+          success: [putOp(keySet.record, encodeRecord(record)), putOp(keySet.active, record.shape)],
+        },
+        caller,
+      );
       if (ownership === null) return false;
       this.#run({ id, keySet, record, modRevision: ownership.fence, ownership, begin });
       return true;
@@ -326,11 +332,15 @@ export async function createUnowned(
   { writer, keys }: { readonly writer: SessionWriter; readonly keys: SagaKeys },
   id: string,
   record: SagaRecord,
+  caller?: Caller,
 ): Promise<boolean> {
   const keySet = keys.of(id);
-  const { succeeded } = await writer.write({
-    compare: [isAbsent(keySet.record)],
-    success: [putOp(keySet.record, encodeRecord(record)), putOp(keySet.active, record.shape)],
-  });
+  const { succeeded } = await writer.write(
+    {
+      compare: [isAbsent(keySet.record)],
+      success: [putOp(keySet.record, encodeRecord(record)), putOp(keySet.active, record.shape)],
+    },
+    caller,
+  );
   return succeeded;
 }

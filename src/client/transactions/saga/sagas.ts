@@ -35,6 +35,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { period, timerDuration } from "../../../shared/arguments/times.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
+import type { Caller } from "../../context/caller.ts";
 import { listNames } from "../../kv/list-names.ts";
 import { identifier } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
@@ -123,8 +124,12 @@ export class SagaType<Input, Outputs> {
    */
   async start(input: Input, given: StartSagaOptions = {}): Promise<SagaHandle<Outputs>> {
     const { id = this.parts.orderedIds.next(), ...options } = checkOptions("saga.start", given, START);
-    const creating = this.create(id, this.fresh(input));
-    const created = await this.parts.writer.orUnknown(`the saga ${id}`, creating, options);
+    const record = this.fresh(input);
+    const created = await this.parts.writer.orUnknown(
+      `the saga ${id}`,
+      (caller) => this.create(id, record, caller),
+      options,
+    );
     return new SagaHandle(this.#store, this.keys, id, !created);
   }
 
@@ -141,8 +146,8 @@ export class SagaType<Input, Outputs> {
     return "";
   }
 
-  protected create(id: string, record: SagaRecord): Promise<boolean> {
-    return createUnowned({ writer: this.parts.writer, keys: this.keys }, id, record);
+  protected create(id: string, record: SagaRecord, caller?: Caller): Promise<boolean> {
+    return createUnowned({ writer: this.parts.writer, keys: this.keys }, id, record, caller);
   }
 
   /** Returns the initial record of a new saga. */
@@ -243,8 +248,8 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
     return this.#plan.shape;
   }
 
-  protected override create(id: string, record: SagaRecord): Promise<boolean> {
-    return this.#runner.create(id, record);
+  protected override create(id: string, record: SagaRecord, caller?: Caller): Promise<boolean> {
+    return this.#runner.create(id, record, caller);
   }
 }
 

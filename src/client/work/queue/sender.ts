@@ -331,7 +331,8 @@ export class Sender {
           : null;
       let result: WriteResult;
       try {
-        result = await (handoff ?? batcher.add({ request: { compare, success, failure }, wakeKeys, wakeHint }, ctx));
+        const write = { request: { compare, success, failure }, wakeKeys, wakeHint, onWithdrawn: chunks.discard };
+        result = await (handoff ?? batcher.add(write, ctx));
       } catch (error) {
         if (handoff !== null && isRefusal(error)) {
           this.#writer.handoff.disable();

@@ -15,6 +15,7 @@ import { MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../../context/caller.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { opsOf, resultsOf } from "../../kv/multi-read.ts";
 import { identifier, keyPart } from "../../kv/names.ts";
@@ -26,7 +27,6 @@ import { TxnBatcher, type WriteResult, withdraw } from "../../session/txn-batche
 import { type Chunks, isChunked, putChunks } from "../chunks.ts";
 import { chunksLost } from "../errors.ts";
 import { messageHeaders } from "../option-rules.ts";
-
 import type { TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
 import { encodeRecord, type TopicEnvelope } from "./record.ts";
@@ -62,6 +62,7 @@ interface Outgoing {
   readonly messageId: ByteString;
   readonly chunks: Chunks;
   readonly session: Session;
+  readonly caller: Caller;
   readonly resolve: (published: Published) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -114,7 +115,7 @@ export class Publisher {
     const value = encodeRecord(envelope, chunks.count === 0 ? payload : "");
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
     const bytes = value.length + (chunks.count === 0 ? 0 : payload.length);
-    const outgoing: Outgoing = { value, bytes, messageId, chunks, session, resolve, reject };
+    const outgoing: Outgoing = { value, bytes, messageId, chunks, session, caller: ctx, resolve, reject };
     const { waiting } = this.#partitionStates[partition] as PartitionState;
     waiting.push(outgoing);
     ctx.onEnd((reason) => reject(withdraw(waiting, outgoing) ? reason : outcomeUnknown("a message", reason)));
@@ -167,7 +168,8 @@ export class Publisher {
         try {
           await this.#put(partition, state, batch);
         } catch (error) {
-          for (const { reject } of batch) reject(error);
+          if (error instanceof WithdrawnError) state.waiting.unshift(...stillWanted(batch, drop));
+          else for (const { reject } of batch) reject(error);
         }
       }
     } finally {
@@ -192,6 +194,7 @@ export class Publisher {
       const result = await batcher.add({
         request: { compare, success, failure: opsOf(conflictReads) },
         wakeKeys: [this.#layout.wake(partition)],
+        caller: new BatchCaller(batch),
       });
       if (result.succeeded) {
         for (const [at, { resolve }] of batch.entries())
@@ -240,6 +243,11 @@ export class Publisher {
     }
     return this.#batcher;
   }
+}
+
+function drop({ chunks, reject }: Outgoing, reason: unknown): void {
+  void chunks.discard();
+  reject(reason);
 }
 
 /**

@@ -150,6 +150,7 @@ export class Database {
     const { identity } = this;
     const { generation, revision: seen } = identity;
     const sentAt = this.#options.clock.now();
+    ctx.beforeSending();
     attempt.isInFlight = true;
     let rows: readonly Row[];
     try {

@@ -44,6 +44,7 @@ import type {
   WatchCall,
   WatchRequest,
 } from "../../../connection/store.ts";
+import { callerOf } from "../../../context/caller.ts";
 import { type EndSignal, hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { clientClosed } from "../../../session/errors.ts";
 import { Lifetime } from "../../../session/lifetime.ts";
@@ -296,6 +297,7 @@ export class PostgresStore implements ObservedStore {
   ): Promise<Result> {
     const options = checkOptions("store", given, is.READ);
     const ctx = this.#inFlight.begin(what, options.timeoutMs ?? this.#settings.timeoutMs, options);
+    ctx.caller = callerOf(given);
     const startedAt = this.clock.now();
     let error: unknown = null;
     const send = (): Promise<Result> => attempt(ctx);

@@ -3,6 +3,7 @@
  * the client library. `open.ts` creates a connection.
  */
 import { createHash } from "node:crypto";
+import type { Caller } from "../../../context/caller.ts";
 import type { EndSignal } from "../../../context/operation-context.ts";
 
 /** A Lua script and its SHA-1 digest. */
@@ -54,10 +55,17 @@ export interface RedisConnection {
    * - `UNAVAILABLE`: the script did not run, and a later attempt may succeed;
    * - `OUTCOME_UNKNOWN`: it was sent, and the connection failed or went silent, a proxy reported a failure, or the
    *   server was deposed before it replied;
+   * - `ABORTED`: `caller` gave up before the script was sent;
    * - any other code: Redis refused it (`PERMISSION_DENIED`, `AUTH_FAILED`, `NO_SPACE`, `MISMATCH`, `UNIMPLEMENTED`,
    *   `DATABASE_REFUSED`), or the connection is `CLOSED`.
    */
-  run(script: Script, keys: readonly string[], args: readonly string[], renewal?: RenewalTerms): Promise<Reply>;
+  run(
+    script: Script,
+    keys: readonly string[],
+    args: readonly string[],
+    renewal?: RenewalTerms,
+    caller?: Caller,
+  ): Promise<Reply>;
 
   /** Resolves if the server is able to run scripts, whether or not this user may. After a failure, it must accept writes. */
   ping(): Promise<void>;

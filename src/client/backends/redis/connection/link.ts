@@ -1,4 +1,5 @@
 import type { QuorateError } from "../../../../errors.ts";
+import { type Caller, WithdrawnError } from "../../../context/caller.ts";
 import type { EndSignal } from "../../../context/operation-context.ts";
 import type { Reply } from "./connection.ts";
 import { errorFromReply, notConnected, outcomeUnknown, reasonOf, replyOf, ServerSilentError } from "./errors.ts";
@@ -74,8 +75,8 @@ export class Link {
   }
 
   /** @param until waits for the response until this ends, even if that is after the response timeout */
-  send(command: string[], key?: string, until?: EndSignal): Promise<Reply> {
-    return this.#request(() => this.#transport.send(command, key), until);
+  send(command: string[], key?: string, until?: EndSignal, caller?: Caller): Promise<Reply> {
+    return this.#request(() => this.#transport.send(command, key), until, caller);
   }
 
   /** Sends a command that has no side effects. A lost response is reported as a failure to connect. */
@@ -130,10 +131,14 @@ export class Link {
     for (const send of unsent) send();
   }
 
-  #request(start: () => Promise<unknown>, until?: EndSignal): Promise<Reply> {
+  #request(start: () => Promise<unknown>, until?: EndSignal, caller?: Caller): Promise<Reply> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     return new Promise((resolve, reject) => {
       const send = (): void => {
+        if (caller?.hasGivenUp === true) {
+          this.#pending.delete(reject);
+          return reject(new WithdrawnError());
+        }
         start().then(
           (reply) => {
             this.#responded(reject);

@@ -1,3 +1,4 @@
+import { type Caller, WithdrawnError } from "../../../context/caller.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { authFailed } from "../../../drivers/errors.ts";
 import { outlasts } from "../../../drivers/policy/failure-policy.ts";
@@ -31,7 +32,13 @@ export class RoutedConnection implements RedisConnection {
     this.#subscriptions = new Subscriptions(topology);
   }
 
-  async run(script: Script, keys: readonly string[], args: readonly string[], renewal?: RenewalTerms): Promise<Reply> {
+  async run(
+    script: Script,
+    keys: readonly string[],
+    args: readonly string[],
+    renewal?: RenewalTerms,
+    caller?: Caller,
+  ): Promise<Reply> {
     const topology = this.#topology;
     let address = topology.addressOf(keys[0]);
     let asking = false;
@@ -48,13 +55,14 @@ export class RoutedConnection implements RedisConnection {
         const body = cached ? script.sha : script.source;
         const command = [cached ? "EVALSHA" : "EVAL", body, String(keys.length), ...keys, ...args];
         const wasPrimary = topology.isPrimary?.(address);
-        const reply = await link.send(command, keys[0], renewal?.ctx);
+        const reply = await link.send(command, keys[0], renewal?.ctx, caller);
         // Neither a grant nor an expiry on a deposed primary says anything about the data of its successor.
         if (wasPrimary && !topology.isPrimary?.(address))
           throw outcomeUnknown(link.server, "it was replaced as the primary before it replied");
         this.#failedKey = undefined;
         return reply;
       } catch (error) {
+        if (error instanceof WithdrawnError) throw error;
         const reply = replyOf(error) ?? "";
         if (cached && reply.startsWith("NOSCRIPT ")) continue;
         const [, kind, slot, host, port] = REDIRECTION.exec(reply) ?? [];
