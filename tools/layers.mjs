@@ -27,6 +27,7 @@ export const MODULES = {
   "client/telemetry": { layer: 6 },
   "client/kv": { layer: 5 },
   "client/drivers/policy": { layer: 5 },
+  "client/drivers/postgres": { layer: 5 },
   "client/connection": { layer: 4 },
   "server/member": { layer: 4, sameLayer: ["client/connection"] },
   "client/context": { layer: 3 },

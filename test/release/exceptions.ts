@@ -30,6 +30,17 @@ export const EXCEPTIONS: readonly Exception[] = [
     },
   },
   {
+    corrected: "A valid PostgreSQL URL with several hosts was refused.",
+    tests: {
+      "ec2a199:test/backends/postgres/environments.test.ts": [
+        "wrong passwords, databases and host lists fail with a remedy",
+      ],
+      "c2809dd:test/backends/postgres/environments.test.ts": [
+        "wrong passwords, databases and host lists fail with a remedy",
+      ],
+    },
+  },
+  {
     unpromised: "The test calls the internal class HoldScope.",
     tests: { "c2809dd:test/work/steps/held-locks.test.ts": [/^a scope releases a driver's lock from /] },
   },

@@ -6,6 +6,9 @@ import { isIP } from "node:net";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import { backendOfUrl } from "../connection/backend-schemes.ts";
+import { redactUrl } from "../connection/redact-url.ts";
+
+export { redactUrl };
 
 /** The URLs that a backend accepts. Parts that are not enabled are rejected. */
 export interface UrlSyntax {
@@ -47,18 +50,6 @@ type Reject = (problem: string) => never;
 const PARTS = /^([a-z][a-z\d+.-]*):\/\/(?:([^/?#]*)@)?([^/?#]*)([^?#]*)(?:\?([^#]*))?$/i;
 const HOST = /^(?:\[([\da-f:.]+)\]|([\p{L}\p{N}_.-]+))(?::(\d{1,5}))?$/iu;
 const ENCODE = 'percent-encode "@", "/", "?", "#" and "%" in credentials and other values';
-
-/** Hides the credentials and the query, also in a malformed URL. */
-export function redactUrl(url: string): string {
-  const scheme = /^[a-z][a-z\d+.-]*:\/\//i.exec(url)?.[0] ?? "";
-  const rest = url.slice(scheme.length);
-  const start = rest.lastIndexOf("@") + 1;
-  // If "?" precedes "@", either side may be a secret, so both are hidden.
-  const visible = rest.slice(start, rest.search(/[?#=]|$/));
-  // Text after a colon that is not a port may be the password of a URL whose host is missing.
-  const safe = visible.replace(/\[[\da-f:.]*\]|:\d{1,5}(?=[,/]|$)|(:.+)/gis, (all, other) => (other ? ":***" : all));
-  return `${scheme}${start > 0 ? "***@" : ""}${safe}`;
-}
 
 /** @throws QuorateError `INVALID_ARGUMENT` if the URL is invalid. The message contains no secrets. */
 export function parseUrl(url: unknown, syntax: UrlSyntax): ParsedUrl {

@@ -189,7 +189,7 @@ describe("PostgreSQL environments", { skip: missingPostgres("pgbouncer"), concur
     for (const url of [`postgres://quorate@${at}/nothing`, pooler.url("nothing")]) {
       await assert.rejects(open(url), { code: "INVALID_ARGUMENT", message: /nothing.*fix the URL/ });
     }
-    await assert.rejects(open(`postgres://a@${at},${at}/b`), { code: "INVALID_ARGUMENT", message: /several hosts/ });
+    await assert.rejects(open(`postgres://a@${at},/b`), { code: "INVALID_ARGUMENT", message: /list of hosts/ });
   });
 
   test("at the connection limit, a connected client keeps working and a new one is told why it fails", async () => {

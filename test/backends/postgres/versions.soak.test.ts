@@ -19,6 +19,7 @@ const FILES = [
   "query-plans",
   "views",
   "submit-all",
+  "url-parameters",
 ].map((name) => join(import.meta.dirname, `${name}.test.ts`));
 const LIMIT = { timeoutMs: 420_000 };
 

@@ -1,12 +1,12 @@
 /** Turns a URL or a `pg.Pool` into a way to open connections. */
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
-import { describe } from "../../../../shared/arguments/describe.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import type { TlsOptions } from "../../../connection/grpc/options.ts";
-import { redactUrl } from "../../../drivers/url.ts";
+import { type Configured, configure, isNative } from "../../../drivers/postgres/configure.ts";
+import type { DriverClass, DriverClient } from "../../../drivers/postgres/pg-client.ts";
+import { EXAMPLE, PostgresUrl } from "../../../drivers/postgres/url.ts";
 import { sqlStateOf } from "./errors.ts";
 import { Connection, type PgClient } from "./pg.ts";
-import { sslSetting, withoutSslMode } from "./tls.ts";
 
 /**
  * A `pg.Pool`. Quorate opens its own connections with the pool's settings, so that lease renewals never wait behind the
@@ -20,10 +20,8 @@ export interface PostgresPoolLike {
 /** A `postgres://` URL, or a `pg.Pool`. */
 export type PostgresTarget = string | URL | PostgresPoolLike;
 
-type ClientClass = new (config: object) => PgClient;
-
 interface PgPool {
-  readonly Client: ClientClass;
+  readonly Client: DriverClass;
   readonly options: { readonly onConnect?: (client: PgClient) => unknown };
   listeners(event: "connect"): readonly ((client: PgClient) => unknown)[];
 }
@@ -39,7 +37,6 @@ export interface Dialler {
   dial(): { readonly connection: Connection; readonly opened: Promise<void> };
 }
 
-const EXAMPLE = "postgres://user:password@127.0.0.1:5432/database";
 const DEFAULTS = { fallback_application_name: "quorate", keepAlive: true };
 
 /** @throws QuorateError `INVALID_ARGUMENT`, which contains no secret */
@@ -51,59 +48,32 @@ export async function diallerFor(target: PostgresTarget, tls?: TlsOptions): Prom
   }
   if (tls !== undefined) throw invalidArgument("connect: tls applies only to a URL: set ssl in the pool's options");
   const { options } = pool as PgPool;
-  // The pool hides its password from enumeration, so the options are inherited rather than copied.
-  const configWith = (more: object): object => Object.assign(Object.create(options) as object, options, more);
-  const config = configWith({ query_timeout: undefined });
-  // A client calls the `stream` factory when it is created, and that of a cloud connector opens a socket.
-  const sample = new pool.Client(configWith({ stream: undefined }));
-  // The clients of `pg.native` do not expose their sockets, which timeouts and idle connections need.
-  const Client = sample.connection === undefined ? await loadClient() : pool.Client;
-  return diallerOf(
-    sample,
-    () => new Client(config),
-    async (client) => {
-      await options.onConnect?.(client);
-      for (const listener of (pool as PgPool).listeners("connect")) listener(client);
-    },
-  );
+  // Timeouts and idle connections need the socket.
+  const Client = isNative(pool.Client, options) ? await loadClient() : pool.Client;
+  return diallerOf(configure(Client, options, "store"), async (client) => {
+    await options.onConnect?.(client);
+    for (const listener of (pool as PgPool).listeners("connect")) listener(client);
+  });
 }
 
-async function loadClient(): Promise<ClientClass> {
-  return (await loadPeer<{ readonly Client: ClientClass }>("pg")).Client;
+async function loadClient(): Promise<DriverClass> {
+  return (await loadPeer<{ readonly Client: DriverClass }>("pg")).Client;
 }
 
 async function fromUrl(url: string, tls: TlsOptions | undefined): Promise<Dialler> {
-  const invalid = (problem: string): Error =>
-    invalidArgument(`connect: the URL ${describe(redactUrl(url))} ${problem}; an example is ${EXAMPLE}`);
+  const invalid = (problem: string): Error => new PostgresUrl(url, "connect").invalid(problem);
   if (!/^postgres(ql)?:\/\//i.test(url)) throw invalid("does not start with postgres://");
   // `pg` would take parts of such a password for the host, the port or the database, and errors would show them.
   if (/^\w+:\/\/[^/?#]*:[^/?#]*(?:[/#][^?]*|\?[^=]*)@/.test(url)) {
     throw invalid('has "@" after its host: percent-encode "/", "?" and "#" in the password');
   }
-  if (/^\w+:\/\/(?:[^/?]*@)?[^/?@]*,[^/?@]*(?:[/?]|$)/.test(url)) {
-    throw invalid("has several hosts, which pg does not support: give one address that follows the primary");
-  }
-  const Client = await loadClient();
-  const config = { ...DEFAULTS, connectionString: tls === undefined ? url : withoutSslMode(url, invalid) };
-  let sample: PgClient;
-  try {
-    sample = new Client(config);
-  } catch (error) {
-    // The parser's error may contain the password.
-    const { code, path } = error as NodeJS.ErrnoException;
-    throw invalid(path === undefined ? "is malformed" : `names the file ${path}, which cannot be read (${code})`);
-  }
-  const ssl = tls === undefined ? undefined : sslSetting(tls, sample.host);
-  return diallerOf(sample, () => new Client({ ...config, ssl }));
+  return diallerOf(configure(await loadClient(), { ...DEFAULTS, connectionString: url }, "store", tls));
 }
 
-function diallerOf(
-  { host, port }: PgClient,
-  create: () => PgClient,
-  prepare?: (client: PgClient) => Promise<void>,
-): Dialler {
+function diallerOf({ Client, config, address }: Configured, prepare?: (client: PgClient) => Promise<void>): Dialler {
+  const create = (): PgClient => new Client(config) as DriverClient & PgClient;
   const dialler: Dialler = {
-    name: `PostgreSQL at ${host}:${port}`,
+    name: `PostgreSQL at ${address}`,
     dial() {
       const connection = new Connection(create);
       const open = async (): Promise<void> => {

@@ -11,6 +11,7 @@ import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
+import type { DriverClass } from "../../../drivers/postgres/pg-client.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
 import type { Branch, BranchStatus, Participant, TransactionName, TransactionRecords } from "../../participant.ts";
@@ -65,6 +66,7 @@ interface OwnPool extends PostgresPool {
 
 interface PostgresDriver {
   readonly Pool: new (options: PostgresOptions) => OwnPool;
+  readonly Client: DriverClass;
 }
 
 const POOL_OPTIONS: PoolOptionNames<PostgresOptions> = {
@@ -400,8 +402,9 @@ class PostgresDatabase
 }
 
 async function createPool(options: PostgresOptions): Promise<OwnPool> {
-  const { Pool } = await loadPeer<PostgresDriver>("pg", "pass an existing pool");
-  const pool = new Pool(options);
+  const { Pool, Client } = await loadPeer<PostgresDriver>("pg", "pass an existing pool");
+  const { poolOptions } = await import("../../../drivers/postgres/configure.ts");
+  const pool = new Pool(poolOptions(Client, options));
   // An idle connection emits an error if the server goes away. The pool replaces it.
   pool.on("error", () => undefined);
   return pool;

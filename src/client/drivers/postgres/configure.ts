@@ -1,0 +1,162 @@
+/**
+ * Prepares `pg` for the connections that the PostgreSQL store and the participant open. Each parameter is honoured or
+ * named in a warning, and no message contains a secret.
+ */
+import { callbackify } from "node:util";
+import type { TlsOptions } from "../../connection/grpc/options.ts";
+import { messageOf } from "../../context/error-message.ts";
+import { type Address, isPort, nameOf, PrimaryFinder, takeHosts } from "./hosts.ts";
+import { type Config, checkParameters, type Purpose } from "./parameters.ts";
+import type { DriverClass, DriverClient } from "./pg-client.ts";
+import { applyTls } from "./tls.ts";
+import { PostgresUrl, warnOf } from "./url.ts";
+
+export interface Configured {
+  /** A subclass of `pg.Client`, to be created with `config`. */
+  readonly Client: DriverClass;
+  readonly config: Config;
+  /** The hosts and their ports. */
+  readonly address: string;
+}
+
+const UPGRADE = "is ignored by this version of pg: upgrade pg";
+
+/** Whether this is the client of `pg.native`, which uses libpq and exposes no socket. */
+export function isNative(Client: DriverClass, options: object): boolean {
+  try {
+    return new Client(copyOf(options, { connectionString: undefined, stream: undefined })).connection === undefined;
+  } catch {
+    // `configure` reports invalid options.
+    return false;
+  }
+}
+
+/**
+ * @param options those of a `pg.Pool`. They are not changed.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
+export function configure(Base: DriverClass, options: object, purpose: Purpose, tls?: TlsOptions): Configured {
+  const config = copyOf(options);
+  const { connectionString } = config as { readonly connectionString?: string };
+  const url = new PostgresUrl(connectionString || undefined, purpose === "store" ? "connect" : "postgres");
+  checkParameters(url, config, purpose);
+  const override = applyTls(url, config, tls);
+  const listed = takeHosts(url, config);
+  if (connectionString) config["connectionString"] = String(url);
+  const sample = sampleOf(Base, config, url);
+  checkSupport(Base, sample, config, url);
+  const addresses = listed.map(({ host, port }) => ({ host, port: port || sample.port }));
+
+  const prepare = (client: DriverClient, { host, port }: Address): DriverClient => {
+    for (const settings of [client, client.connectionParameters]) Object.assign(settings, { host, port });
+    if (purpose === "store") client.connectionParameters.query_timeout = undefined;
+    const { ssl } = client;
+    // `pg` hides the key from enumeration.
+    if (override && ssl) client.connection.ssl = override(ssl === true ? {} : { ...ssl, key: ssl.key }, host);
+    bindChannel(client, url.get("channel_binding"));
+    return client;
+  };
+  const finder = new PrimaryFinder(addresses, (address) => prepare(new Base(config), address), purpose !== "store");
+
+  class Client extends Base {
+    override connect(callback?: (error?: unknown) => void): Promise<unknown> | undefined {
+      if (addresses.length === 0) {
+        prepare(this, this);
+        return super.connect(callback);
+      }
+      const connecting = finder.find(this.connection.stream).then((primary) => {
+        // Connecting would reopen the socket.
+        if (this.connection.stream.destroyed) throw new Error("the connection was closed while it opened");
+        prepare(this, primary);
+        return super.connect();
+      });
+      if (callback === undefined) return connecting;
+      callbackify(() => connecting)(callback);
+      return undefined;
+    }
+  }
+  return { Client, config, address: addresses.map(nameOf).join(",") || nameOf(sample) };
+}
+
+/** Returns the options for a participant's own `pg.Pool`. */
+export function poolOptions(Default: DriverClass, options: object): object {
+  const Base = (options as { readonly Client?: DriverClass }).Client ?? Default;
+  if (isNative(Base, options)) return options;
+  let configured: Configured | undefined;
+  // The pool calls it with `new`. A failure is not kept, because a missing certificate file may appear later.
+  function Client(): DriverClient {
+    configured ??= configure(Base, options, "participant");
+    return new configured.Client(configured.config);
+  }
+  return { ...options, Client };
+}
+
+/** A pool hides its password from enumeration, and the application may replace it, so the options are also inherited. */
+function copyOf(options: object, more: object = {}): Config {
+  return Object.setPrototypeOf({ ...options, ...more }, options) as Config;
+}
+
+/** Lets `pg` parse the settings. Its errors may contain a secret, so they are replaced. */
+function sampleOf(Base: DriverClass, config: Config, url: PostgresUrl): DriverClient {
+  try {
+    // A client calls the `stream` factory when it is created, and that of a cloud connector opens a socket.
+    return new Base(copyOf(config, { stream: undefined }));
+  } catch (error) {
+    const { code, path, syscall } = error as NodeJS.ErrnoException;
+    if (syscall !== undefined) {
+      // The content of a key may have been given in place of its path.
+      const isShown = path !== undefined && path.length < 160 && !path.includes("-----");
+      const file = isShown ? `the file ${path}` : "a file in sslrootcert, sslcert or sslkey";
+      throw url.invalid(`names ${file}, which cannot be read (${code})`);
+    }
+    const message = messageOf(error);
+    if (message.includes("sslnegotiation"))
+      throw url.invalid("has an invalid sslnegotiation: use postgres, or direct with TLS");
+    throw url.invalid(
+      message.includes("verify-ca") ? "has sslmode=verify-ca without a CA: add sslrootcert" : "is malformed",
+    );
+  }
+}
+
+/** Checks what the installed `pg` has made of the settings. */
+function checkSupport(Base: DriverClass, sample: DriverClient, config: Config, url: PostgresUrl): void {
+  const port = url.get("port");
+  if (port !== undefined) {
+    if (!isPort(sample.port)) throw url.invalid("has an invalid port: give one from 1 to 65535");
+    if (Number(port) !== sample.port) warnOf("port", "is not applied as written: give one port, after the host");
+  }
+  if (config["sslnegotiation"] === "direct" && sample.sslNegotiation !== "direct") warnOf("sslnegotiation", UPGRADE);
+  if (url.get("sslpassword") !== undefined && !(typeof sample.ssl === "object" && (sample.ssl.key || sample.ssl.pfx))) {
+    warnOf("sslpassword", "is ignored: give the key that it decrypts in sslkey");
+  }
+  const binding = url.get("channel_binding") ?? "disable";
+  if (!/^(disable|prefer|require)$/.test(binding))
+    warnOf("channel_binding", "is ignored: use require, prefer or disable");
+  else if (binding !== "disable" && sample.enableChannelBinding === undefined) warnOf("channel_binding", UPGRADE);
+  const compatibility = url.get("uselibpqcompat") ?? "false";
+  if (compatibility === "true") {
+    const connectionString = "postgres://localhost?uselibpqcompat=true&sslmode=require";
+    const { ssl } = sampleOf(Base, copyOf(config, { connectionString }), url);
+    if (typeof ssl === "object" && ssl.rejectUnauthorized !== false) warnOf("uselibpqcompat", UPGRADE);
+  } else if (compatibility !== "false") warnOf("uselibpqcompat", "is ignored: use true or false");
+}
+
+/** Unlike in libpq, `require` only warns of a login without channel binding, because such programs have always connected. */
+function bindChannel(client: DriverClient, mode: string | undefined): void {
+  if (client.enableChannelBinding === undefined || !/^(disable|prefer|require)$/.test(mode ?? "")) return;
+  client.enableChannelBinding = mode !== "disable" && client.ssl !== false;
+  if (mode !== "require") return;
+  let isBound = false;
+  // This listener precedes that of `pg`, which checks the server's signature and discards the session.
+  client.connection.once("authenticationSASLFinal", () => {
+    isBound = client.saslSession?.mechanism === "SCRAM-SHA-256-PLUS";
+  });
+  client.once("connect", () => {
+    if (isBound) return;
+    const remedy = "use TLS, and scram-sha-256 in pg_hba.conf";
+    warnOf(
+      "channel_binding=require",
+      `is not enforced, and the login to ${nameOf(client)} had no channel binding: ${remedy}`,
+    );
+  });
+}
