@@ -6,6 +6,7 @@ import { messageOf } from "../../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../../drivers/errors.ts";
 import { FLUSH_DENIED, RAISED } from "../sql/schema.ts";
 import { MAX_KEY_BYTES } from "../store/wire.ts";
+import { storeRemedy } from "./denials.ts";
 
 /** Returns the SQLSTATE of an error that the server sent. */
 export function sqlStateOf(error: unknown): string | undefined {
@@ -32,6 +33,8 @@ const STORE_ERRORS: Readonly<Record<string, () => QuorateError>> = {
  */
 const ROLLED_BACK = /^(?!25P04|40003)(0A|22|23|25|2D|3F|40|42|54|55|53100)/;
 export const IDLE_SESSION_TIMEOUT = "57P05";
+/** What the store's functions fail with while `meta` has more than one row. */
+export const SEVERAL_ROWS = "21000";
 
 /** PgBouncer's messages for a statement that never got a server connection. */
 const NOT_FORWARDED = /^(server login has been failing|pgbouncer cannot connect to server|query_wait_timeout)/;
@@ -65,6 +68,14 @@ function precededCommit(error: unknown): boolean {
 /** Whether the error says that the database, the schema or a part of it does not exist. */
 export function isMissing(error: unknown): boolean {
   return /^(3D000|3F000|42P01|42883)$/.test(sqlStateOf(error) ?? "");
+}
+
+/** Resolves to undefined if the role lacks a privilege, for checks that the store can work without. */
+export function unlessDenied<T>(running: Promise<T>): Promise<T | undefined> {
+  return running.catch((error: unknown) => {
+    if (sqlStateOf(error) !== "42501") throw error;
+    return undefined;
+  });
 }
 
 /** Each pattern matches an error's code and message. */
@@ -104,11 +115,13 @@ export function classify(error: unknown, server: string): QuorateError {
     const remedy = "end that transaction, or wait for longer than guardTimeoutMs";
     return new BlockedError(`an open SQL transaction guards a key that this would delete; ${remedy}`, error);
   }
-  if (state === "42501" || state === FLUSH_DENIED)
-    return permissionDenied(
-      `${message}; grant this role access to Quorate's schema with quorate migrate --grant`,
+  if (state === "42501" || state === FLUSH_DENIED) return permissionDenied(`${message}; ${storeRemedy(error)}`, error);
+  if (state === SEVERAL_ROWS) {
+    return unavailable(
+      `${message}; rows were copied into the table meta: finish the copy, and run quorate migrate`,
       error,
     );
+  }
   if (state.startsWith("28")) {
     return authFailed(`${message}; check the user, the password, and whether pg_hba.conf requires TLS`, error);
   }

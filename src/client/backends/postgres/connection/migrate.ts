@@ -1,18 +1,41 @@
 /** Creates or upgrades the schema on first use. */
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { adoptRows, findCopiedRows } from "../sql/copied-rows.ts";
 import { incompleteSchema, initializeEmptyTables } from "../sql/empty-tables.ts";
 import { SCHEMA_VERSION, upgradeSql } from "../sql/migrations.ts";
 import type { Schema } from "../sql/schema.ts";
+import { migrationRemedy } from "./denials.ts";
 import { sqlStateOf } from "./errors.ts";
 import type { Connection } from "./pg.ts";
+import { probe } from "./probe.ts";
 
 /**
  * Brings the schema to this client's version. Concurrent callers wait for the first.
  * @throws QuorateError `PERMISSION_DENIED`, or `FAILED_PRECONDITION` if the schema belongs to another program, is incomplete or is too new
  */
 export async function ensureSchema(connection: Connection, schema: Schema): Promise<void> {
-  const found = await versionOf(connection, schema);
+  const found = await adoptCopiedRows(connection, schema);
   if (found !== null && found >= SCHEMA_VERSION) return;
+  await withWriteLock(connection, schema, async () => {
+    const version = (await versionOf(connection, schema)) ?? (await initialize(connection, schema));
+    // `CREATE SCHEMA IF NOT EXISTS` needs the privilege even if the schema exists.
+    if (version < 0) await connection.query(`CREATE SCHEMA ${schema.id}`);
+    if (version < SCHEMA_VERSION) await connection.query(upgradeSql(schema, Math.max(0, version)));
+  }).catch((error: unknown) => {
+    throw explain(error, schema, found ?? 0);
+  });
+}
+
+/** Makes a store of any rows that were copied into the schema's tables. Returns the same as `versionOf`. */
+export async function adoptCopiedRows(connection: Connection, schema: Schema): Promise<number | null> {
+  const version = await versionOf(connection, schema);
+  if (version === null || version <= 0 || (await probe(connection, findCopiedRows(schema))).length === 0)
+    return version;
+  await withWriteLock(connection, schema, () => connection.query(adoptRows(schema)));
+  return await versionOf(connection, schema);
+}
+
+async function withWriteLock(connection: Connection, schema: Schema, work: () => Promise<unknown>): Promise<void> {
   await connection.query("BEGIN ISOLATION LEVEL READ COMMITTED");
   try {
     // The application's timeouts are not meant for this. A paused client must not keep the others waiting.
@@ -20,14 +43,11 @@ export async function ensureSchema(connection: Connection, schema: Schema): Prom
       "SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = '30s'",
     );
     await connection.query("SELECT pg_advisory_xact_lock($1)", [schema.writeLock]);
-    const version = (await versionOf(connection, schema)) ?? (await initialize(connection, schema));
-    // `CREATE SCHEMA IF NOT EXISTS` needs the privilege even if the schema exists.
-    if (version < 0) await connection.query(`CREATE SCHEMA ${schema.id}`);
-    if (version < SCHEMA_VERSION) await connection.query(upgradeSql(schema, Math.max(0, version)));
+    await work();
     await connection.query("COMMIT");
   } catch (error) {
     await connection.query("ROLLBACK").catch(() => undefined);
-    throw explain(error, schema, found ?? 0);
+    throw error;
   }
 }
 
@@ -48,7 +68,9 @@ export async function versionOf(connection: Connection, schema: Schema): Promise
   );
   if (found === undefined) return -1;
   if (found[0] !== "2") return 0;
-  const [[version, oldestClient] = []] = await connection.query(`SELECT version, oldest_client FROM ${schema.id}.meta`);
+  const [[version, oldestClient] = []] = await connection.query(
+    `SELECT version, oldest_client FROM ${schema.id}.meta ORDER BY version DESC`,
+  );
   if (Number(oldestClient) > SCHEMA_VERSION) {
     const problem = `the schema ${schema.id} has version ${version}, but this client knows only version ${SCHEMA_VERSION}`;
     throw new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, `${problem}: upgrade quorate`);
@@ -62,7 +84,7 @@ function explain(error: unknown, { id }: Schema, version: number): unknown {
     version > 0 ? `upgrade the schema ${id} from version ${version} to ${SCHEMA_VERSION}` : `create the schema ${id}`;
   const problem = `cannot ${action}: ${(error as Error).message}`;
   if (state === "42501") {
-    const remedy = `${version > 0 ? "connect once as its owner" : "grant CREATE"}, or have an administrator run the output of \`quorate migrate --print\``;
+    const remedy = `${migrationRemedy(error, version > 0)}, or have an administrator run the output of \`quorate migrate --print\``;
     return new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, `${problem}; ${remedy}`, {
       cause: error,
     });

@@ -54,6 +54,7 @@ import type { Schema } from "../sql/schema.ts";
 import { KEY_WEIGHT, STEP_WEIGHT } from "../sql/v3/deletions.ts";
 import { Activity } from "./activity.ts";
 import { checkTxn, DELETION_LIMIT, deletionTooLarge } from "./check-txn.ts";
+import { Copies } from "./copies.ts";
 import { Guards } from "./guards.ts";
 import { keyLimitOf } from "./key-limit.ts";
 import { Maintenance, MIN_TTL_SECONDS } from "./maintenance.ts";
@@ -103,6 +104,7 @@ export class PostgresStore implements ObservedStore {
   readonly progress: ProgressMonitor;
   readonly database: Database;
   readonly guards: Guards;
+  readonly #copies: Copies;
   readonly #oldSnapshots: OldSnapshots;
   readonly activity: Activity;
   readonly poller: Poller;
@@ -121,12 +123,15 @@ export class PostgresStore implements ObservedStore {
     const progress = new ProgressMonitor(clock, dialler.name, () =>
       publishDiagnostic(this, "quorate:status", () => ({ store: this, state: this.state })),
     );
-    const onRetry = (what: string, error: QuorateError): void =>
+    const onRetry = (what: string, error: QuorateError): void => {
+      this.#copies.onRetry(error);
       publishDiagnostic(this, "quorate:retry", () => ({ store: this, what, endpoint: dialler.name, error }));
+    };
     this.progress = progress;
     this.database = new Database({ dialler, schema, clock, random, progress, maxConnections, onRetry });
     this.#notifications = new Notifications(this.database, settings, clock);
     this.#watches = new Watches(this.database, clock, this.#inFlight, this.#notifications);
+    this.#copies = new Copies(this.database, clock);
     this.#oldSnapshots = new OldSnapshots(this.database, clock);
     this.guards = new Guards(this.database, clock, random, settings.guardTimeoutMs);
     this.maintenance = new Maintenance(this, settings.historyMs);
