@@ -17,7 +17,7 @@ export class NonRetryableError extends Error {
 
   constructor(message?: string, options?: { readonly cause?: unknown }) {
     super(message, options);
-    Object.defineProperty(this, NON_RETRYABLE, { value: true });
+    markNonRetryable(this);
   }
 }
 
@@ -28,4 +28,9 @@ export function isNonRetryableError(thrown: unknown): boolean {
     // A revoked proxy throws on any access.
     return false;
   }
+}
+
+/** Gives an error of another class the effect of a `NonRetryableError`. */
+export function markNonRetryable(error: unknown): void {
+  Object.defineProperty(error, NON_RETRYABLE, { value: true });
 }

@@ -1,7 +1,7 @@
 import { Quorate, type QuorateOptions } from "../../api/quorate.ts";
 import { type Capabilities, storeCapabilities } from "../../coordination/capabilities.ts";
 import { DEFAULT_TTL_MS } from "../../session/session.ts";
-import { CompletionTable } from "./completions.ts";
+import { CompletionTable } from "./completion-table.ts";
 import { followDurability } from "./connection/durability.ts";
 import { InTransaction } from "./in-transaction.ts";
 import { Enqueuer } from "./inbox/enqueuer.ts";

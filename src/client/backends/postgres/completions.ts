@@ -1,34 +1,36 @@
-/** Records completions in the user's transactions, and finds out whether those have committed. */
+/** Records completions in the user's transactions. `work/tasks/steps/completions.ts` has the protocol. */
 import { isError } from "../../../errors.ts";
 import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
-import { Backoff } from "../../connection/backoff.ts";
-import type { CallOptions } from "../../connection/store.ts";
-import { OperationContext } from "../../context/operation-context.ts";
-import { warnIfLasting } from "../../work/retried-errors.ts";
-import { COMPLETE, type Completable, type RecordCompletion } from "../../work/tasks/steps/completions.ts";
+import { hasCode } from "../../context/operation-context.ts";
+import { clusterContext } from "../../session/cluster-context.ts";
+import { markNonRetryable } from "../../work/non-retryable.ts";
+import {
+  COMPLETE,
+  type Completable,
+  type CompletingTransaction,
+  type StagedCompletion,
+} from "../../work/tasks/steps/completions.ts";
 import { Attempt } from "../../work/tasks/worker/attempt.ts";
 import { attemptOf } from "../../work/tasks/worker/handler-context.ts";
-import type { Statement } from "./connection/database.ts";
-import { failingTransaction, guard } from "./guard.ts";
-import { COMPLETION, COMPLETIONS_PER_SWEEP } from "./sql/v3/completions.ts";
+import { Binding } from "./binding.ts";
+import { hexOf } from "./completion-table.ts";
+import { GuardedKeys } from "./guard.ts";
+import { warnIfStarved } from "./pooler-warning.ts";
 import type { SqlClient } from "./sql-client.ts";
-import { guardedKey } from "./store/guards.ts";
 import type { PostgresStore } from "./store/postgres-store.ts";
 
-const STATE: Statement = { name: "completion_state", isProcedure: true, isWrite: false };
-const SWEEP: Statement = { name: "sweep_completions", isProcedure: true, isWrite: false };
-const SWEEP_INTERVAL_MS = 5_000;
-
 /** See `InTransaction.complete`. */
-export function complete(store: PostgresStore, client: SqlClient, context: unknown, result: unknown): Promise<void> {
-  const record: RecordCompletion = async (key, task) => {
-    await guard(store, client, [task]);
-    await insert(store, client, key, [key]);
-  };
-  context = attemptOf(context);
-  return failingTransaction(store, client, async () => {
-    if (context instanceof Attempt) return await context.complete(result, record);
-    if (COMPLETE in Object(context)) return await (context as Completable)[COMPLETE](result, record);
+export function complete<Result>(
+  store: PostgresStore,
+  client: SqlClient,
+  given: unknown,
+  result: Result,
+): Promise<Result> {
+  const call = new CompletingCall(store, "tx.complete");
+  return call.run(client, result, () => {
+    const context = attemptOf(given);
+    if (context instanceof Attempt) return [context.complete(result, call)];
+    if (COMPLETE in Object(context)) return [(context as Completable)[COMPLETE](result, call)];
     throw badValue(
       context,
       "tx.complete",
@@ -39,36 +41,118 @@ export function complete(store: PostgresStore, client: SqlClient, context: unkno
 }
 
 /**
- * See `InTransaction.completeAll`. A lock for each task could exhaust the server's lock table, so all share one. The claims
- * are checked after it is taken: any later holder then finds either that lock or the transaction's outcome.
+ * See `InTransaction.completeAll`. A lock for each task could exhaust the server's lock table, so all share one. The results
+ * are stored under their claims after it is taken: any later holder then finds either that lock or the transaction's outcome.
  */
 export function completeAll(store: PostgresStore, client: SqlClient, tasks: unknown, results: unknown): Promise<void> {
-  return failingTransaction(store, client, async () => {
+  const call = new CompletingCall(store, "tx.completeAll");
+  return call.run(client, undefined, () => {
     const attempts = attemptsOf(tasks);
     if (results !== undefined) checkResults(results, attempts.length);
     const [first] = attempts;
-    if (first === undefined) return;
+    if (first === undefined) return [];
     const { session, key: claimKey } = first.delivery.claim;
     if (attempts.some(({ delivery }) => delivery.claim.session.store !== session.store)) {
       throw invalidArgument("tx.completeAll: the tasks are from several clients: pass those of one batch");
     }
-    const shared = { lock: `${claimKey}.${session.id.toString(16)}.${session.nextNumber()}` };
-    const keys: string[] = [];
-    const stored = Promise.withResolvers<void>();
-    const recorded = stored.promise.then(async () => {
-      await guard(store, client, [first]);
-      await insert(store, client, shared.lock, keys);
-      await Promise.all(attempts.map(({ delivery }) => delivery.assertClaimed()));
+    call.lock = `${claimKey}.${session.id.toString(16)}.${session.nextNumber()}`;
+    // If one task is refused, the others must still not be done when the handler returns.
+    const errors: unknown[] = [];
+    const staged = attempts.flatMap((attempt, at) => {
+      try {
+        return [attempt.complete(results?.[at], call)];
+      } catch (error) {
+        errors.push(error);
+        return [];
+      }
     });
-    const record: RecordCompletion = (key) => {
-      if (keys.push(key) === attempts.length) stored.resolve();
-      return recorded;
-    };
-    const completions = attempts.map((attempt, at) => attempt.complete(results?.[at], record, shared));
-    const all = Promise.all(completions);
-    await Promise.allSettled([all.catch(stored.reject), recorded, ...completions]);
-    await all;
+    if (errors.length > 0) throw errors[0];
+    return staged;
   });
+}
+
+/** One call of `tx.complete` or `tx.completeAll`. */
+class CompletingCall implements CompletingTransaction {
+  lock: string | undefined;
+  isCommitted = false;
+  readonly #store: PostgresStore;
+  readonly #what: string;
+  readonly #ended = Promise.withResolvers<void>();
+  readonly callEnded = this.#ended.promise;
+  #transactionId: string | null = null;
+  /** Whether the call has succeeded, or failed the transaction, before that could commit. */
+  #wasInTime = false;
+  #isStaged = false;
+  #mayHaveCommitted: Promise<boolean> | null = null;
+
+  constructor(store: PostgresStore, what: string) {
+    this.#store = store;
+    this.#what = what;
+  }
+
+  run<Result>(client: SqlClient, result: Result, stage: () => readonly StagedCompletion[]): Promise<Result> {
+    const running: Promise<Result> = this.#run(client, stage).then(
+      () => result,
+      async (error: unknown) => {
+        if (hasCode(error, "FAILED_PRECONDITION") && (await this.mayHaveCommitted())) markNonRetryable(error);
+        // The task's outcome reports the failure. An unhandled rejection would end the process first, and repeat the SQL.
+        if (this.#isStaged && !(this.#wasInTime && hasCode(error, "INVALID_ARGUMENT"))) running.catch(() => undefined);
+        throw error;
+      },
+    );
+    return running;
+  }
+
+  async #run(client: SqlClient, stage: () => readonly StagedCompletion[]): Promise<void> {
+    using binding = new Binding(client);
+    try {
+      const staged = stage();
+      const [first] = staged;
+      if (first === undefined) return;
+      this.#isStaged = true;
+      const lock = this.lock ?? first.key;
+      const claim = new GuardedKeys(this.#store, this.#what, [first.task]);
+      await claim.lock(binding, {
+        hexLock: hexOf(lock),
+        hexKeys: staged.map(({ key }) => hexOf(key)).join(" "),
+        onTransaction: (id) => (this.#transactionId = id),
+      });
+      using _warning = warnIfStarved(this.#store, this.#what);
+      const stores = staged.map((each) => each.store());
+      await Promise.allSettled(stores);
+      await Promise.all(stores);
+      const { hasCommitted } = this.#store.databaseServer;
+      // Seeing the lock also shows that the transaction is in this database.
+      if ((await hasCommitted?.(lock, false, {})) === null) for (const each of staged) each.assertRunning();
+      else if ((await hasCommitted?.(first.key, false, {})) === true) this.isCommitted = true;
+      else throw await claim.notLocked(binding);
+      this.#wasInTime = true;
+    } catch (error) {
+      this.#wasInTime = await binding.fail();
+      throw error;
+    } finally {
+      this.#ended.resolve();
+    }
+  }
+
+  async mayHaveCommitted(): Promise<boolean> {
+    if (this.#wasInTime) return false;
+    this.#mayHaveCommitted ??= this.#status().then(
+      (status) => status !== "aborted",
+      () => true,
+    );
+    return await this.#mayHaveCommitted;
+  }
+
+  async #status(): Promise<unknown> {
+    using ctx = clusterContext(this.#store);
+    await ctx.race(this.callEnded);
+    if (this.#wasInTime) return "aborted";
+    const [row] = await this.#store.database.pool.use(ctx, (connection) =>
+      connection.query("SELECT pg_xact_status($1::xid8)", [this.#transactionId]),
+    );
+    return row?.[0];
+  }
 }
 
 function attemptsOf(tasks: unknown): readonly Attempt<unknown>[] {
@@ -86,56 +170,4 @@ function checkResults(results: unknown, count: number): asserts results is reado
     return;
   const remedy = `give one result for each of the ${count} tasks, without errors or promises; leave failed tasks out of both arrays`;
   throw badValue(results, "tx.completeAll", "results", remedy);
-}
-
-async function insert(store: PostgresStore, client: SqlClient, lock: string, keys: readonly string[]): Promise<void> {
-  await client.query(`SELECT ${store.database.schema.id}.complete($1, $2)`, [hexOf(lock), keys.map(hexOf).join(" ")]);
-}
-
-export class CompletionTable {
-  readonly #store: PostgresStore;
-  #isSweeping = false;
-  #hasNewRows = false;
-
-  constructor(store: PostgresStore) {
-    this.#store = store;
-  }
-
-  /** See `DatabaseServer.hasCommitted`. It ends a transaction that stays open for `guardTimeoutMs`. */
-  readonly hasCommitted = async (key: string, waits: boolean, options: CallOptions): Promise<boolean | null> => {
-    const { clock, random, lifetime, guards } = this.#store;
-    using ctx = new OperationContext(clock, options, lifetime);
-    for (const backoff = new Backoff(random, 5, 200); ; await ctx.sleep(backoff.next())) {
-      const state = (await this.#store.call("check of a completion", STATE, [hexOf(key)], options)).body.int();
-      if (state === COMPLETION.committed) void this.#sweep();
-      if (state !== COMPLETION.open) return state === COMPLETION.committed;
-      if (!waits) return null;
-      await guards.onRefused(guardedKey(key, 0), 0, ctx);
-    }
-  };
-
-  /** Deletes the rows of stored results, also those of other clients. It begins at once, so that short-lived workers take part. */
-  async #sweep(): Promise<void> {
-    this.#hasNewRows = true;
-    if (this.#isSweeping) return;
-    this.#isSweeping = true;
-    using idle = new OperationContext(this.#store.clock, {}, this.#store.lifetime);
-    try {
-      for (;;) {
-        const { body } = await this.#store.call("deletion of completions", SWEEP, []);
-        if (body.int() === COMPLETIONS_PER_SWEEP) continue;
-        if (!this.#hasNewRows) return;
-        this.#hasNewRows = false;
-        await idle.sleep(SWEEP_INTERVAL_MS, { background: true });
-      }
-    } catch (error) {
-      warnIfLasting(this.#store.clock, "the PostgreSQL store", "delete the rows of completed transactions", error);
-    } finally {
-      this.#isSweeping = false;
-    }
-  }
-}
-
-function hexOf(key: string): string {
-  return Buffer.from(key, "latin1").toString("hex");
 }

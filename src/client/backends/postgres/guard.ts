@@ -1,7 +1,6 @@
 /** Fences a user's SQL transaction with the keys of held locks, tasks and messages. */
 
 import type { Clock } from "../../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { describe } from "../../../shared/arguments/describe.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
@@ -14,7 +13,9 @@ import { builtIn } from "../../work/added-members.ts";
 import { Delivery } from "../../work/queue/delivery.ts";
 import { Attempt } from "../../work/tasks/worker/attempt.ts";
 import { attemptOf } from "../../work/tasks/worker/handler-context.ts";
+import { Binding, type BoundSql, FAILED, failIf, notInTransaction, otherDatabase, unusable } from "./binding.ts";
 import type { Statement } from "./connection/database.ts";
+import { warnIfStarved } from "./pooler-warning.ts";
 import { CHECKED, GUARD_RAISED, HELD, TRANSACTION_MARK } from "./sql/guard.ts";
 import { firstValueOf, type SqlClient, sqlStateIn } from "./sql-client.ts";
 import { guardedKey } from "./store/guards.ts";
@@ -23,38 +24,33 @@ import type { PostgresStore } from "./store/postgres-store.ts";
 const CHECK_GUARDS: Statement = { name: "check_guards", isWrite: false };
 /** The largest value of a timeout in PostgreSQL. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+/** The results of a statement that has not called `guard`. */
+const [DEFERRED, UNBOUND] = ["deferred", "unbound"];
 const EXPECTED =
   "a lock, permit or leadership from acquire() or campaign(), a task handler's context, or a queue message";
 
 type HeldKey = Pick<Hold, "what" | "key" | "fence" | "session" | "held">;
 
-/** See `InTransaction.guard`. */
-export function guard(store: PostgresStore, client: SqlClient, held: readonly unknown[]): Promise<void> {
-  return failingTransaction(store, client, async () => {
-    if (held.length === 0) throw invalidArgument(`tx.guard: an empty guard would allow every write: pass ${EXPECTED}`);
-    await lockAndCheck(
-      store,
-      client,
-      held.flatMap((each) => keysOf(attemptOf(each))),
-    );
-  });
+/** What `tx.complete` records with its guard. */
+interface Recording {
+  readonly hexLock: string;
+  readonly hexKeys: string;
+  readonly onTransaction: (id: string) => void;
 }
 
-/** Runs `work`, and keeps the transaction from committing if that throws. */
-export async function failingTransaction(
-  store: PostgresStore,
-  client: SqlClient,
-  work: () => Promise<void>,
-): Promise<void> {
+/** See `InTransaction.guard`. */
+export async function guard(store: PostgresStore, client: SqlClient, held: readonly unknown[]): Promise<void> {
+  const what = "tx.guard";
+  using binding = new Binding(client);
   try {
-    await work();
+    if (held.length === 0) throw invalidArgument(`${what}: an empty guard would allow every write: pass ${EXPECTED}`);
+    const keys = new GuardedKeys(store, what, held);
+    const found = (await keys.lock(binding)) ? CHECKED.held : await keys.check();
+    keys.assertHeld();
+    if (found === CHECKED.lost) throw fenced(keys.description);
+    if (found === CHECKED.notGuardedHere) throw await keys.notLocked(binding);
   } catch (error) {
-    // After any error, COMMIT rolls back. So the transaction is safe even if the application catches this one.
-    try {
-      await client.query(`SELECT ${store.database.schema.id}.fail_guard()`, []);
-    } catch {
-      // Expected.
-    }
+    await binding.fail();
     throw error;
   }
 }
@@ -89,70 +85,114 @@ function claimOf(
   };
 }
 
-async function lockAndCheck(store: PostgresStore, client: SqlClient, keys: readonly HeldKey[]): Promise<void> {
-  const { schema, identity } = store.database;
-  const what =
-    keys.length > 10
-      ? `${keys[0]?.what} or one of ${keys.length - 1} others`
-      : keys.map((key) => key.what).join(" and ");
-  const assertHeld = (): void => {
-    const lost = keys.find(({ held }) => !held);
+/** The keys that one call guards. */
+export class GuardedKeys {
+  readonly #store: PostgresStore;
+  readonly #what: string;
+  readonly #keys: readonly HeldKey[];
+  readonly #list: string;
+
+  /** @throws QuorateError `INVALID_ARGUMENT`, `FENCED` */
+  constructor(store: PostgresStore, what: string, held: readonly unknown[]) {
+    this.#store = store;
+    this.#what = what;
+    this.#keys = held.flatMap((each) => keysOf(attemptOf(each)));
+    this.assertHeld();
+    for (const key of this.#keys) {
+      if ((key.session.store as Partial<PostgresStore>).database?.identity.id === store.database.identity.id) continue;
+      throw invalidArgument(`${what}: ${key.what} is from another store or schema: acquire it with the same client`);
+    }
+    this.#list = this.#keys.map(({ key, fence }) => guardedKey(key, Number(fence))).join(" ");
+  }
+
+  get description(): string {
+    const names = this.#keys.map(({ what }) => what);
+    return names.length > 10 ? `${names[0]} or one of ${names.length - 1} others` : names.join(" and ");
+  }
+
+  assertHeld(): void {
+    const lost = this.#keys.find(({ held }) => !held);
     if (lost !== undefined) throw fenced(lost.what);
-  };
-  assertHeld();
-  for (const key of keys) {
-    if ((key.session.store as Partial<PostgresStore>).database?.identity.id === identity.id) continue;
-    throw invalidArgument(`tx.guard: ${key.what} is from another store or schema: acquire it with the same client`);
   }
-  const list = keys.map(({ key, fence }) => guardedKey(key, Number(fence))).join(" ");
-  const check = async (): Promise<number> => (await store.call(`guard of ${what}`, CHECK_GUARDS, [list])).body.int();
-  const idleMs = Math.ceil(store.guards.timeoutMs + Math.max(...keys.map(({ session }) => session.ttlMs)));
-  const values = [list, String(identity.id), store.guards.role, String(Math.min(idleMs, MAX_TIMEOUT_MS))];
-  listenForErrors(store.clock, client);
-  let result: unknown;
-  try {
-    await client.query(`SELECT set_config('${TRANSACTION_MARK}', 'on', true)`, []);
-    result = await client.query(`SELECT ${schema.id}.guard($1, $2, $3, $4)`, values);
-  } catch (error) {
-    // After a failover, the store's next call ends the sessions of the old history.
-    if (sqlStateIn(error) === GUARD_RAISED.otherCluster) await check();
-    assertHeld();
-    throw explain(error, schema.id);
+
+  /** Locks the keys in the user's transaction. Returns whether that could also prove that they are held. */
+  async lock(binding: Binding, recording?: Recording): Promise<boolean> {
+    listenForErrors(this.#store.clock, binding.client);
+    try {
+      return (await this.#lock(binding, recording)) === HELD;
+    } catch (error) {
+      // After a failover, the store's next call ends the sessions of the old history.
+      if (sqlStateIn(error) === GUARD_RAISED.otherCluster) await this.check();
+      this.assertHeld();
+      throw explain(this.#what, error, this.#store.database.schema.id);
+    }
   }
-  const found = firstValueOf(result) === HELD ? CHECKED.held : await check();
-  assertHeld();
-  if (found === CHECKED.lost) throw fenced(what);
-  if (found === CHECKED.notGuardedHere) throw otherDatabase(schema.id);
+
+  /**
+   * A statement that finds a transaction ID follows a write, and so is in a transaction block. Without an ID it might
+   * commit by itself, and leaves the work to a second statement.
+   */
+  async #lock(binding: Binding, recording: Recording | undefined): Promise<string | undefined> {
+    const { database, guards } = this.#store;
+    const { id: s } = database.schema;
+    const idleMs = Math.ceil(guards.timeoutMs + Math.max(...this.#keys.map(({ session }) => session.ttlMs)));
+    const values = [this.#list, String(database.identity.id), guards.role, String(Math.min(idleMs, MAX_TIMEOUT_MS))];
+    let [work, deferred] = [`${s}.guard($1, $2, $3, $4)`, `'${DEFERRED}'`];
+    if (recording !== undefined) {
+      const id = "CASE WHEN NOT pg_is_in_recovery() THEN pg_current_xact_id() END";
+      work = `concat_ws(' ', ${work}, ${id}, ${s}.complete($5, $6))`;
+      deferred = `concat_ws(' ', ${deferred}, ${id})`;
+      values.push(recording.hexLock, recording.hexKeys);
+    }
+    const run = async (sql: BoundSql): Promise<string[]> => {
+      const value = firstValueOf(await binding.query(this.#what, sql, values));
+      return typeof value === "string" ? value.split(" ") : [];
+    };
+    const [first, id] = await run(
+      (setting, token) => `SELECT CASE set_config('${TRANSACTION_MARK}', 'on', true)
+        || set_config(${setting}, ${token} || (pg_current_xact_id_if_assigned() IS NOT NULL)::text, true)
+        WHEN 'on' || ${token} || 'true' THEN ${work} ELSE ${deferred} END`,
+    );
+    if (id !== undefined) recording?.onTransaction(id);
+    if (first !== undefined && first !== DEFERRED) return first;
+    // A client that returns no rows can report only errors.
+    const unbound = first === undefined ? failIf("pg_backend_pid() > 0") : `'${UNBOUND}'`;
+    const [second] = await run(
+      (setting, token) => `SELECT CASE current_setting(${setting}, true)
+        WHEN ${token} || 'false' THEN ${work} WHEN ${token} || 'true' THEN '' ELSE ${unbound} END`,
+    );
+    if (second === UNBOUND) throw notInTransaction(this.#what);
+    return second;
+  }
+
+  /** Asks the store about the keys and their locks. Returns one of `CHECKED`. */
+  async check(): Promise<number> {
+    using _warning = warnIfStarved(this.#store, this.#what);
+    return (await this.#store.call(`guard of ${this.description}`, CHECK_GUARDS, [this.#list])).body.int();
+  }
+
+  /** Fails a transaction whose locks the store cannot see, and returns the reason. */
+  async notLocked(binding: Binding): Promise<Error> {
+    const isOpen = await binding.fail();
+    return isOpen ? otherDatabase(this.#what, this.#store.database.schema.id) : notInTransaction(this.#what);
+  }
 }
 
-function explain(error: unknown, schema: string): unknown {
+function explain(what: string, error: unknown, schema: string): unknown {
   switch (sqlStateIn(error) ?? "") {
-    case GUARD_RAISED.noTransaction:
-      return unusable("is not in a transaction", "run BEGIN first, on one connection such as pool.connect()'s", error);
+    case FAILED:
+      return notInTransaction(what, error);
     case GUARD_RAISED.standby:
-      return unusable("is on a standby", "run the transaction on the primary", error);
+      return unusable(what, "is on a standby", "run the transaction on the primary", error);
     case GUARD_RAISED.otherCluster:
     case "3F000":
     case "42883":
-      return otherDatabase(schema, error);
+      return otherDatabase(what, schema, error);
     case "42501":
-      return permissionDenied(
-        `tx.guard: the connection's role may not use the schema ${schema}: grant it USAGE`,
-        error,
-      );
+      return permissionDenied(`${what}: the connection's role may not use the schema ${schema}: grant it USAGE`, error);
     default:
       return error;
   }
-}
-
-function otherDatabase(schema: string, cause?: unknown): QuorateError {
-  const remedy = "connect both to the same database, or check the lock's fence yourself";
-  return unusable(`is not to the database in which this client uses the schema ${schema}`, remedy, cause);
-}
-
-function unusable(problem: string, remedy: string, cause: unknown): QuorateError {
-  const message = `tx.guard: the connection ${problem}: ${remedy}`;
-  return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message, { cause });
 }
 
 interface Emitter {

@@ -60,11 +60,11 @@ export class InTransaction {
    * so are later effects. If this call fails, the transaction cannot commit.
    * @param context a task handler's context, or the argument of a step's function
    * @returns `result`
-   * @throws QuorateError the errors of `guard`; `INVALID_ARGUMENT` for a result over 1.3 MB, or a second completion
+   * @throws QuorateError the errors of `guard`; `INVALID_ARGUMENT` for a result over 1.3 MB, an effect whose key is too
+   * long, or a second completion
    */
-  async complete<Result = undefined>(context: TaskContext | TaskStepContext, result?: Result): Promise<Result> {
-    await complete(this.#store, this.#client, context, result);
-    return result as Result;
+  complete<Result = undefined>(context: TaskContext | TaskStepContext, result?: Result): Promise<Result> {
+    return complete(this.#store, this.#client, context, result as Result);
   }
 
   /**

@@ -130,6 +130,11 @@ export class Database {
     }
   }
 
+  /** Whether the connections are known to bypass any pooler. */
+  get isDirect(): boolean {
+    return this.#options.dialler.isDirect === true;
+  }
+
   keepConnections(keeps: boolean): void {
     this.pool.keepConnections(keeps);
     this.#leasePool.keepConnections(keeps);

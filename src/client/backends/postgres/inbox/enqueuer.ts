@@ -15,15 +15,17 @@ import type { TaskHandle } from "../../../work/tasks/handle.ts";
 import { TaskKeys } from "../../../work/tasks/state/keys.ts";
 import type { SubmitOptions, TaskSubmission } from "../../../work/tasks/store/options.ts";
 import { TaskType } from "../../../work/tasks/task-type.ts";
+import { Binding, otherDatabase } from "../binding.ts";
+import { warnIfStarved } from "../pooler-warning.ts";
 import type { SqlClient } from "../sql-client.ts";
 import type { PostgresStore } from "../store/postgres-store.ts";
 import type { Mover } from "./mover.ts";
 import { encodeWrites } from "./row-writes.ts";
-import { batchesOf, type Caller, callEach, callOnce, otherDatabase, unusable } from "./sql-calls.ts";
+import { batchesOf, type Caller, callEach, identify, transactionEnded } from "./sql-calls.ts";
 import type { Destination, InboxTable } from "./table.ts";
 
 /** The result of the SQL function `inbox_transaction`. */
-interface Transaction {
+interface Identity {
   readonly id: string;
   readonly isReadCommitted: boolean;
   /** Null until the store has recovered from a restart. */
@@ -31,8 +33,9 @@ interface Transaction {
 }
 
 /** What one transaction has inserted so far. It includes rows that were rolled back to a savepoint. */
-interface Inserted {
-  readonly transactionId: string;
+interface Transaction extends Identity {
+  /** Rows are inserted in the order of the calls. */
+  previous: Promise<unknown>;
   /** The number of rows for each queue prefix. */
   readonly counts: Map<ByteString, number>;
   /** The result of `duplicate_of` for each unique key. */
@@ -41,16 +44,12 @@ interface Inserted {
 
 interface ConnectionState {
   /** The query for the current transaction, while it is in flight. */
-  identifying: Promise<Transaction> | null;
-  /** Rows are inserted in the order of the calls. */
-  previous: Promise<unknown>;
-  inserted: Inserted | null;
+  identifying: { readonly binding: Binding; readonly transaction: Promise<Transaction> } | null;
+  latest: Transaction | null;
 }
 
 /** One call of `tx.submit`, `tx.submitAll` or `tx.send`. */
-interface Call extends Destination, Caller {
-  readonly state: ConnectionState;
-}
+type Call = Destination & Caller;
 
 type Submission = Parameters<Staging["add"]>;
 
@@ -86,7 +85,8 @@ export class Enqueuer {
     options: SubmitOptions | undefined,
   ): Promise<TaskHandle<Out, In>> {
     checkType("tx.submit", type);
-    return await type.joinTransaction(this.#stagingFor("tx.submit", client, "task", type.name)).submit(input, options);
+    using call = this.#begin("tx.submit", client, "task", type.name);
+    return await type.joinTransaction(call.stagingFor).submit(input, options);
   }
 
   async submitAll<In, Out, Parsed>(
@@ -96,7 +96,8 @@ export class Enqueuer {
     options: CallOptions | undefined,
   ): Promise<TaskHandle<Out, In>[]> {
     checkType("tx.submitAll", type);
-    const staging = this.#stagingFor("tx.submitAll", client, "task", type.name)(type.childType.typeContext.store);
+    using call = this.#begin("tx.submitAll", client, "task", type.name);
+    const staging = call.stagingFor(type.childType.typeContext.store);
     const submissions: Submission[] = [];
     const add: Staging["add"] = async (...submission) => {
       submissions.push(submission);
@@ -120,14 +121,21 @@ export class Enqueuer {
       const remedy = "pass q.queue(name); for a topic or another backend, submit a task that sends the message";
       throw invalidArgument(`tx.send: queue is ${describe(queue)}: ${remedy}`);
     }
-    return await queue.joinTransaction(this.#stagingFor("tx.send", client, "queue", queue.name)).send(value, options);
+    using call = this.#begin("tx.send", client, "queue", queue.name);
+    return await queue.joinTransaction(call.stagingFor).send(value, options);
   }
 
-  #stagingFor(what: string, client: SqlClient, kind: string, name: string): (store: Store) => InboxStaging {
-    const state = this.#states.get(client) ?? { identifying: null, previous: Promise.resolve(), inserted: null };
+  #begin(
+    what: string,
+    client: SqlClient,
+    kind: string,
+    name: string,
+  ): Disposable & { readonly stagingFor: (store: Store) => InboxStaging } {
+    const state = this.#states.get(client) ?? { identifying: null, latest: null };
     this.#states.set(client, state);
-    const call: Call = { what, client, state, kind, name, schema: this.#store.database.schema.id };
-    return (store) => {
+    const binding = state.identifying?.binding.share() ?? new Binding(client);
+    const call: Call = { what, binding, kind, name, schema: this.#store.database.schema.id };
+    const stagingFor = (store: Store): InboxStaging => {
       if ((store as Partial<PostgresStore>).database?.identity.id !== this.#store.database.identity.id) {
         throw invalidArgument(
           `${what}: ${describe(name)} is from another store or schema: get it from the same client`,
@@ -135,13 +143,14 @@ export class Enqueuer {
       }
       // This query is sent before the first await. The insert can come after the caller's ROLLBACK, as when another
       // call in a `Promise.all` has failed, and must then not run in a later transaction.
-      state.identifying ??= this.#identify(call).finally(() => (state.identifying = null));
-      const transaction = state.identifying;
-      transaction.catch(() => undefined);
-      const addAll: InboxStaging["addAll"] = (submissions) => {
-        const added = state.previous.then(async () => await this.#add(call, await transaction, submissions));
-        state.previous = added.catch(() => undefined);
-        return added;
+      state.identifying ??= { binding, transaction: this.#identify(call, state) };
+      const identified = state.identifying.transaction;
+      identified.catch(() => undefined);
+      const addAll: InboxStaging["addAll"] = async (submissions) => {
+        const transaction = await identified;
+        const added = transaction.previous.then(() => this.#add(call, transaction, submissions));
+        transaction.previous = added.catch(() => undefined);
+        return await added;
       };
       return {
         run: (run) => run(),
@@ -150,29 +159,37 @@ export class Enqueuer {
         addAll,
       };
     };
+    return { stagingFor, [Symbol.dispose]: () => binding[Symbol.dispose]() };
   }
 
-  async #identify(call: Call): Promise<Transaction> {
-    return (await callOnce(call, "inbox_transaction", [])) as Transaction;
+  async #identify(call: Call, state: ConnectionState): Promise<Transaction> {
+    // Other calls can join after the first has failed.
+    using _binding = call.binding.share();
+    try {
+      const identity = (await identify(call)) as Identity;
+      if (state.latest?.id !== identity.id) {
+        state.latest = { ...identity, previous: Promise.resolve(), counts: new Map(), unique: new Map() };
+      }
+      return state.latest;
+    } finally {
+      state.identifying = null;
+    }
   }
 
   async #add(call: Call, transaction: Transaction, submissions: readonly Submission[]): Promise<(ByteString | null)[]> {
     if (submissions[0] === undefined) return [];
     const [, prefix, options, admit] = submissions[0];
-    const { state } = call;
     const rows = submissions.map(([write], at): Row => {
       const what = submissions.length === 1 ? call.what : `${call.what}: tasks[${at}]`;
       const writes = base64(encodeWrites(write, what));
       return { uniqueKey: write.uniqueKey, writes, ...idsOf({ ...call, what }, write, prefix) };
     });
     using ctx = clusterContext(this.#store, tryOnceIfZeroTimeout(options));
+    using warning = warnIfStarved(this.#store, call.what);
     // An expired ID must not count as a duplicate.
     if (this.#store.activity.isBehind) await ctx.raceKeepingAlive(this.#store.activity.catchUp(ctx));
     await this.#checkDatabase(call, transaction, ctx);
-    if (state.inserted?.transactionId !== transaction.id) {
-      state.inserted = { transactionId: transaction.id, counts: new Map(), unique: new Map() };
-    }
-    const { counts, unique } = state.inserted;
+    const { counts, unique } = transaction;
     const used = await this.#findDuplicates(call, transaction, rows, ctx);
     const inserts: Row[] = [];
     const earlier = rows.map((row) => {
@@ -191,6 +208,7 @@ export class Enqueuer {
     if (added > 0) await admit(total - 1, ctx);
     // A timeout between two statements would leave some of the rows in the transaction, so this is the last check.
     ctx.throwIfDone();
+    warning[Symbol.dispose]();
     await this.#insert(call, transaction, inserts);
     counts.set(prefix, total);
     for (const { uniqueKey, messageId } of transaction.isReadCommitted ? [] : inserts) {
@@ -223,8 +241,7 @@ export class Enqueuer {
   async #insert(call: Call, { id }: Transaction, rows: readonly Row[]): Promise<void> {
     for (const batch of batchesOf(rows.map(({ itemId, messageId, writes }) => [itemId, messageId, writes]))) {
       if ((await callEach(call, "add_to_inbox", [id, call.kind, call.name], batch)).includes(false)) {
-        const remedy = "run BEGIN first, and await the call before COMMIT or ROLLBACK";
-        throw unusable(call.what, "is not in a transaction, or it ended during the call", remedy);
+        throw transactionEnded(call.what);
       }
       this.#mover.onInsert();
     }

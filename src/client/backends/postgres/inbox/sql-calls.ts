@@ -1,16 +1,19 @@
 /** Calls the inbox's SQL functions on the user's connection. Parameters and results are text, which every driver leaves as it is. */
-import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { permissionDenied } from "../../../drivers/errors.ts";
-import { firstValueOf, type SqlClient, sqlStateIn } from "../sql-client.ts";
+import { type Binding, type BoundSql, isBound, otherDatabase, unusable } from "../binding.ts";
+import { firstValueOf, sqlStateIn } from "../sql-client.ts";
 
 const MAX_BATCH_BYTES = 4_000_000;
 const MAX_BATCH_CALLS = 5_000;
+/** Precedes the JSON of a result, so that a query builder does not parse it, or the strings in it. */
+const PREFIX = "json:";
 
 export interface Caller {
   /** Names the public method in errors. */
   readonly what: string;
-  readonly client: SqlClient;
+  readonly binding: Binding;
   /** As a quoted identifier. */
   readonly schema: string;
 }
@@ -31,9 +34,19 @@ export function* batchesOf(calls: Batch): Generator<Batch, void, undefined> {
   if (from < calls.length) yield calls.slice(from);
 }
 
-export function callOnce(caller: Caller, name: string, values: string[]): Promise<unknown> {
-  const call = `${caller.schema}.${name}(${placeholders(values)})`;
-  return select(caller, `SELECT coalesce(to_json(${call})::text, 'null')`, values);
+/** Runs the first statement of the binding, and returns the result of `inbox_transaction`. */
+export function identify(caller: Caller): Promise<unknown> {
+  const bind: BoundSql = (setting, token) => `set_config(${setting}, ${token}, true) <> ''`;
+  return select(caller, bind, `${caller.schema}.inbox_transaction()`, []);
+}
+
+function callOnce(caller: Caller, name: string, values: string[]): Promise<unknown> {
+  return select(
+    caller,
+    isBound,
+    `coalesce(to_json(${caller.schema}.${name}(${placeholders(values)})), 'null')`,
+    values,
+  );
 }
 
 /** Calls a function for each entry of `batch` in order, in one statement. `shared` are its first arguments. */
@@ -42,23 +55,32 @@ export async function callEach(caller: Caller, name: string, shared: string[], b
   if (batch.length === 1) return [await callOnce(caller, name, [...shared, ...first])];
   const call = `${caller.schema}.${name}(${placeholders(shared)}, ${first.map((_, at) => `item->>${at}`).join(", ")})`;
   const items = `jsonb_array_elements($${shared.length + 1}::text::jsonb) WITH ORDINALITY AS items (item, n)`;
-  const text = `SELECT json_agg(${call} ORDER BY n)::text FROM ${items}`;
-  return (await select(caller, text, [...shared, JSON.stringify(batch)])) as unknown[];
+  const json = `(SELECT json_agg(${call} ORDER BY n) FROM ${items})`;
+  return (await select(caller, isBound, json, [...shared, JSON.stringify(batch)])) as unknown[];
 }
 
 function placeholders(values: readonly string[]): string {
   return values.map((_, at) => `$${at + 1}`).join(", ");
 }
 
-async function select({ what, client, schema }: Caller, text: string, values: string[]): Promise<unknown> {
+async function select(
+  { what, binding, schema }: Caller,
+  condition: BoundSql,
+  json: string,
+  values: string[],
+): Promise<unknown> {
+  const sql: BoundSql = (...bound) =>
+    `SELECT CASE WHEN ${condition(...bound)} THEN '${PREFIX}' || ${json}::text ELSE '' END`;
+  if (binding.hasEnded) throw transactionEnded(what);
   let result: unknown;
   try {
-    result = await client.query(text, values);
+    result = await binding.query(what, sql, values);
   } catch (error) {
     throw explain(what, schema, error);
   }
-  const json = firstValueOf(result);
-  if (typeof json === "string") return JSON.parse(json);
+  const text = firstValueOf(result);
+  if (text === "") throw transactionEnded(what);
+  if (typeof text === "string") return JSON.parse(text.slice(PREFIX.length));
   throw invalidArgument(`${what}: client.query() returned no rows: make it resolve to { rows }, or to the rows`);
 }
 
@@ -71,12 +93,7 @@ function explain(what: string, schema: string, error: unknown): unknown {
   return permissionDenied(`${what}: the connection's role may not use the schema ${schema}: ${remedy}`, error);
 }
 
-export function otherDatabase(what: string, schema: string, cause?: unknown): QuorateError {
-  const problem = `is not to the database in which this client uses the schema ${schema}`;
-  return unusable(what, problem, "connect both to the same database", cause);
-}
-
-export function unusable(what: string, problem: string, remedy: string, cause?: unknown): QuorateError {
-  const message = `${what}: the connection ${problem}: ${remedy}`;
-  return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message, { cause });
+export function transactionEnded(what: string): Error {
+  const remedy = "run BEGIN first, and await the call before COMMIT or ROLLBACK";
+  return unusable(what, "is not in a transaction, or it ended during the call", remedy);
 }

@@ -1,8 +1,8 @@
 /**
  * Completes a task or a step in the application's SQL transaction.
  *
- *     store the result under the claim ─▶ the transaction records its key ─▶ commit ───▶ the result holds
- *                                                                            rollback ─▶ it is deleted
+ *     the transaction records a key ─▶ store the result there, under the claim ─▶ commit ───▶ the result holds
+ *                                                                                 rollback ─▶ it is deleted
  *
  * The holder asks the database which has happened, whatever the function returns or throws. So does every later holder,
  * before it does anything else with the task.
@@ -11,7 +11,9 @@ import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { fenced } from "../../../session/errors.ts";
+import { NonRetryableError } from "../../non-retryable.ts";
 import type { Delivery } from "../../queue/delivery.ts";
+import { describeKey, unstorable } from "../state/effects.ts";
 import { checkSize, type Job } from "../state/record.ts";
 import { type Completion, decodeItem, encodeItem, PATHS, type Step, stepsIn } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
@@ -20,17 +22,32 @@ import type { StepLog } from "./step-log.ts";
 /** The method through which a backend completes the context of a step. */
 export const COMPLETE: unique symbol = Symbol("complete");
 
-/** Fences the transaction with the context of the task, and records the key in it. */
-export type RecordCompletion = (key: ByteString, task: object) => Promise<void>;
-
 export interface Completable {
-  [COMPLETE](result: unknown, record: RecordCompletion): Promise<void>;
+  [COMPLETE](result: unknown, transaction: CompletingTransaction): StagedCompletion;
 }
 
-/** A transaction that completes several tasks of this worker. One check of its outcome serves them all. */
-export interface SharedTransaction {
-  readonly lock: ByteString;
+/** The application's transaction, as one call in it knows it. */
+export interface CompletingTransaction {
+  /** Set if the call completes several tasks. */
+  readonly lock: ByteString | undefined;
+  readonly callEnded: Promise<void>;
+  /** Whether the call has seen the commit. */
+  readonly isCommitted: boolean;
+  /** One check of the outcome serves all tasks of the call. */
   hasCommitted?: Promise<boolean | null | undefined>;
+  /** Whether the application's SQL may have committed without the completion, because it did not wait for the call. */
+  mayHaveCommitted(): Promise<boolean>;
+}
+
+/** A completion that only the holder knows so far. The transaction must not commit if a method throws. */
+export interface StagedCompletion {
+  /** What the transaction records. */
+  readonly key: ByteString;
+  /** The context of the task, with which the transaction is fenced. */
+  readonly task: object;
+  /** Stores the result for later holders, which also checks the claim. */
+  store(): Promise<void>;
+  assertRunning(): void;
 }
 
 export interface StoredCompletion extends Completion {
@@ -45,12 +62,10 @@ interface Parts {
 
 export class Completions {
   readonly #parts: Parts;
-  /** The latest completion of each step, by its path, and that of the task under the empty string. */
-  readonly #pending = new Map<ByteString, StoredCompletion>();
-  /** The completions whose `prepare` is in flight. The database does not know their transactions yet. */
-  readonly #recording = new Set<StoredCompletion>();
-  /** The transaction of the task's latest completion, if that is shared. */
-  #shared: SharedTransaction | undefined;
+  /** The completions of each step, by its path, and those of the task under the empty string. At most one of a set is stored. */
+  readonly #pending = new Map<ByteString, Set<StoredCompletion>>();
+  /** Those of this holder's completions. */
+  readonly #transactions = new WeakMap<StoredCompletion, CompletingTransaction>();
   #count = 0;
   #isClosed = false;
 
@@ -59,7 +74,7 @@ export class Completions {
     for (const [path, stored] of parts.log.data) {
       if (!path.startsWith(PATHS.completions)) continue;
       const completion = { ...decodeItem<Completion>(path, stored), path };
-      this.#pending.set(targetOf(completion.step), completion);
+      this.#pending.set(targetOf(completion.step), new Set([completion]));
     }
   }
 
@@ -71,51 +86,67 @@ export class Completions {
     return !this.isEmpty && this.#pending.has(targetOf(step));
   }
 
+  #of(step: Step | undefined): StoredCompletion[] {
+    return [...(this.#pending.get(targetOf(step)) ?? [])];
+  }
+
   /**
-   * The transaction must not commit if this throws.
+   * Does not wait, so that the caller can send its statement before the application sends another.
    * @param hasEnded whether the function has ended, so that its completion may have been resolved without this call
    */
-  async prepare(
+  stage(
     given: Omit<Completion, "attempt">,
+    task: object,
     hasEnded: () => boolean,
-    record: (key: ByteString) => Promise<void>,
-    shared?: SharedTransaction,
-  ): Promise<void> {
+    transaction: CompletingTransaction,
+  ): StagedCompletion {
     const { typeContext, delivery, log } = this.#parts;
     const { step } = given;
     const assertRunning = (): void => {
       if (this.#isClosed || hasEnded()) throw fenced(describe(step));
     };
-    const completion = { ...given, attempt: delivery.attempt, lock: shared?.lock };
+    const completion = { ...given, attempt: delivery.attempt, lock: transaction.lock };
     const encoded = encodeItem(completion);
     checkSize(encoded.length, `tx.complete: the result of ${describe(step)}, with its effects,`);
     assertRunning();
-    if (this.has(step)) {
-      await this.#resolve(step, false);
-      assertRunning();
-    }
-    if (this.has(step)) {
-      throw invalidArgument(
-        `tx.complete: another call has completed ${describe(step)}, or its transaction is still open; call it again only after a rollback`,
-      );
-    }
+    const earlier = this.#of(step);
+    if (earlier.some((each) => this.#transactions.get(each) === transaction)) throw alreadyCompleted(step);
     const path = `${PATHS.completions}${delivery.fence}.${++this.#count}`;
-    const stored = { ...completion, path };
-    this.#pending.set(targetOf(step), stored);
-    if (step === undefined) this.#shared = shared;
-    this.#recording.add(stored);
-    try {
+    const staged = { ...completion, path };
+    this.#pending.set(targetOf(step), new Set([...earlier, staged]));
+    this.#transactions.set(staged, transaction);
+    const store = async (): Promise<void> => {
+      for (const each of earlier) {
+        await this.#transactions.get(each)?.callEnded;
+        if ((await this.#resolve(each, false)) !== false) throw alreadyCompleted(step);
+      }
+      const [refused] = await unstorable(typeContext.store, given.effects);
+      if (refused !== undefined) throw invalidArgument(`tx.complete: ${describeKey(typeContext.store, refused)}`);
+      assertRunning();
       await log.put(new Map([[path, encoded]]));
-      await record(typeContext.keys.steps(delivery.value.id) + path);
-    } finally {
-      this.#recording.delete(stored);
-    }
-    assertRunning();
+    };
+    return { key: typeContext.keys.steps(delivery.value.id) + path, task, store, assertRunning };
   }
 
   /** Returns the completion of a step if its transaction has committed. The caller deletes it when it stores the step. */
-  resolve(step: Step): Promise<StoredCompletion | null> {
-    return this.#resolve(step, true);
+  async resolve(step: Step | undefined): Promise<StoredCompletion | null> {
+    for (const completion of this.#of(step)) {
+      if ((await this.#resolve(completion, true)) !== true) continue;
+      // The task may be archived before the result is stored, and be retried when the database has forgotten the commit.
+      await this.#parts.log.flush();
+      this.#parts.log.data.set(completion.path, encodeItem({ ...completion, isCommitted: true }));
+      return completion;
+    }
+    return null;
+  }
+
+  /** Call it when a function returns. The result gives the function's error, if `resolve` then finds no commit. */
+  onReturn(step?: Step): () => Promise<Error> {
+    const transactions = this.#of(step).flatMap((each) => this.#transactions.get(each) ?? []);
+    return async () => {
+      for (const each of transactions) if (await each.mayHaveCommitted()) return notAwaited(step);
+      return notCommitted(step);
+    };
   }
 
   /** Refuses further completions. */
@@ -127,9 +158,12 @@ export class Completions {
   async resolveAll(): Promise<Completion | null> {
     const { log, typeContext } = this.#parts;
     await log.flush();
-    for (const [target, { step, path, value, effects, attempt }] of this.#pending) {
-      if (step === undefined) continue;
-      if (log.data.has(path) && (await this.resolve(step)) !== null) {
+    for (const [target, completions] of this.#pending) {
+      if (target === targetOf(undefined)) continue;
+      const step = [...completions].find(({ path }) => log.data.has(path))?.step;
+      const committed = step === undefined ? null : await this.resolve(step);
+      if (step !== undefined && committed !== null) {
+        const { path, value, effects, attempt } = committed;
         const finished =
           1 + stepsIn(log.data).reduce((last, each) => Math.max(last, each.finished ?? each.started), step.started);
         const finishedAt = typeContext.store.clock.wallClock();
@@ -140,26 +174,25 @@ export class Completions {
       }
       this.#pending.delete(target);
     }
-    const own = await this.#resolve(undefined, true);
-    if (own !== null) log.data.set(own.path, encodeItem({ ...own, isCommitted: true }));
-    return own;
+    return await this.resolve(undefined);
   }
 
-  async #resolve(step: Step | undefined, waits: boolean): Promise<StoredCompletion | null> {
+  /** Returns whether the transaction has committed, or null if it is open. Deletes the completion after a rollback. */
+  async #resolve(completion: StoredCompletion, waits: boolean): Promise<boolean | null> {
     const { log } = this.#parts;
-    const completion = this.#pending.get(targetOf(step));
-    if (completion === undefined || (!waits && this.#recording.has(completion))) return null;
-    if (completion.isCommitted === true) return completion;
-    const shared = step === undefined && waits ? this.#shared : undefined;
+    const transaction = this.#transactions.get(completion);
+    if (completion.isCommitted === true || transaction?.isCommitted === true) return true;
+    const shared = waits && completion.lock !== undefined ? transaction : undefined;
     const checking = shared?.hasCommitted ?? this.#hasCommitted(completion, waits);
     if (shared !== undefined) shared.hasCommitted = checking;
     const isCommitted = await checking;
-    if (isCommitted === true) return completion;
-    if (isCommitted !== null && this.#pending.get(targetOf(step)) === completion) {
-      this.#pending.delete(targetOf(step));
-      await log.put(new Map([[completion.path, null]]));
-    }
-    return null;
+    if (isCommitted === true || isCommitted === null) return isCommitted;
+    const target = targetOf(completion.step);
+    const pending = this.#pending.get(target);
+    if (pending?.delete(completion) !== true) return false;
+    if (pending.size === 0) this.#pending.delete(target);
+    await log.put(new Map([[completion.path, null]]));
+    return false;
   }
 
   /** Returns undefined if a backup has brought the task to another kind of store. */
@@ -175,9 +208,21 @@ export class Completions {
 }
 
 /** The error of a function that has returned although its transaction did not commit. */
-export function notCommitted(step?: Step): QuorateError {
+function notCommitted(step?: Step): QuorateError {
   const message = `${describe(step)} has returned, but the transaction of its tx.complete() did not commit: await that call and then COMMIT, which rolls back if a statement has failed`;
   return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message);
+}
+
+function notAwaited(step: Step | undefined): Error {
+  return new NonRetryableError(
+    `${describe(step)} is not completed, but its SQL may have committed, so it is not retried: tx.complete() ran outside a transaction, or that ended during the call; run BEGIN first, and await the call before COMMIT`,
+  );
+}
+
+function alreadyCompleted(step: Step | undefined): QuorateError {
+  return invalidArgument(
+    `tx.complete: another call has completed ${describe(step)}, or its transaction is still open; call it again only after a rollback`,
+  );
 }
 
 function targetOf(step: Step | undefined): ByteString {

@@ -7,7 +7,7 @@ import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { stepTimeout } from "../state/errors.ts";
 import { checkSize } from "../state/record.ts";
 import { idempotencyKey, type Step } from "../state/step-format.ts";
-import { COMPLETE, type Completable, notCommitted } from "./completions.ts";
+import { COMPLETE, type Completable } from "./completions.ts";
 import type { StepHost, StepRunnerParts } from "./run-parts.ts";
 import type { StepPromise } from "./step-promise.ts";
 import { bytesOf, type Finish, type StepResults } from "./step-results.ts";
@@ -69,26 +69,22 @@ export class StepFunctions {
     const [startedAt, ended] = [clock.now(), Promise.withResolvers<{ hasThrown: boolean }>()];
     this.running.set(promise, ended.promise);
     let outcome: { readonly value: Step["value"] } | { readonly thrown: unknown } | null = null;
-    const complete: Completable[typeof COMPLETE] = async (result, record) => {
+    const complete: Completable[typeof COMPLETE] = (result, transaction) => {
       const completion = {
         step,
         value: typeContext.codec.encodeStep(result, description),
         effects: scope.effects.slice(),
       };
       this.#results.reserve(step.name, bytesOf(completion));
-      await completions.prepare(
-        completion,
-        () => outcome !== null,
-        (key) => record(key, this.#host),
-      );
+      return completions.stage(completion, this.#host, () => outcome !== null, transaction);
     };
+    let notCommitted: (() => Promise<Error>) | null = null;
     try {
       const call = (): unknown => this.#call(step, scope, given, complete);
       const result = await (tracer?.run(step, call) ?? call());
       if (snoozeDelayOf(result) !== undefined) throw result;
-      outcome = completions.has(step)
-        ? { thrown: notCommitted(step) }
-        : { value: typeContext.codec.encodeStep(result, description) };
+      if (completions.has(step)) notCommitted = completions.onReturn(step);
+      outcome = notCommitted !== null ? { thrown: null } : { value: typeContext.codec.encodeStep(result, description) };
     } catch (thrown) {
       outcome = { thrown };
     }
@@ -99,7 +95,7 @@ export class StepFunctions {
       scope.isOver = true;
       const committed = completions.has(step) ? await completions.resolve(step) : null;
       this.#host.effectList.remove(scope.effects.slice(committed?.effects.length ?? 0));
-      if (committed === null) return outcome;
+      if (committed === null) return notCommitted === null ? outcome : { thrown: await notCommitted() };
       return {
         fields: { state: "done", value: committed.value, effects: committed.effects },
         consumed: [committed.path],

@@ -32,7 +32,7 @@ import { cancels } from "../state/format.ts";
 import { checkSize, type Job, type Suspension } from "../state/record.ts";
 import { PATHS } from "../state/step-format.ts";
 import type { TaskGuard } from "../steps/attempt-context.ts";
-import { type RecordCompletion, type SharedTransaction } from "../steps/completions.ts";
+import type { CompletingTransaction, StagedCompletion } from "../steps/completions.ts";
 import { type ParsedInput, parseOnce } from "../steps/parsed-input.ts";
 import type { StepHost } from "../steps/run-parts.ts";
 import { StepMethods } from "../steps/step-methods.ts";
@@ -358,7 +358,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   }
 
   /** Like `Completable`, for the task. */
-  async complete(result: unknown, record: RecordCompletion, shared?: SharedTransaction): Promise<void> {
+  complete(result: unknown, transaction: CompletingTransaction): StagedCompletion {
     if (this.#steps?.functions.scope !== undefined) {
       throw invalidArgument(
         "tx.complete: a task cannot be completed inside a step; pass the argument of the step's function",
@@ -366,14 +366,8 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     }
     const value = this.#codec.encodeStep(result ?? null, "tx.complete: the result");
     const hasEnded = (): boolean => this.#isOver || this.#task.isCleaningUp;
-    await this.#tracked(
-      this.#task.completions.prepare(
-        { value, effects: this.effectList.all },
-        hasEnded,
-        (key) => record(key, this),
-        shared,
-      ),
-    );
+    void this.#tracked(transaction.callEnded);
+    return this.#task.completions.stage({ value, effects: this.effectList.all }, this, hasEnded, transaction);
   }
 
   readonly checkpoint = (state: State): Promise<void> => {

@@ -1,6 +1,7 @@
 /** Decides what follows an attempt, commits it, and reports it to the worker's counters and listeners. */
 
 import { QuorateError } from "../../../../errors.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { hasCode } from "../../../context/operation-context.ts";
@@ -12,13 +13,12 @@ import { fenced, isRefusal } from "../../../session/errors.ts";
 import { handlerRetryDelayMs } from "../../handler-retry.ts";
 import { CLOSED_IN_LAST_ATTEMPT, endsWithin } from "../../shutdown.ts";
 import { completeCancellations } from "../changes/cancel.ts";
-import { Effects } from "../state/effects.ts";
+import { describeKey, Effects, unstorable } from "../state/effects.ts";
 import { isNonRetryable } from "../state/errors.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import type { FinishedRecord } from "../state/record.ts";
 import { MAX_INLINE_BYTES, type Suspension } from "../state/record.ts";
 import { valueOf } from "../state/step-format.ts";
-import { notCommitted } from "../steps/completions.ts";
 import { warnCleanupFailed } from "../steps/step-warnings.ts";
 import type { Attempt } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
@@ -50,8 +50,9 @@ export class TaskSettler {
     const { delivery } = task;
     if (!delivery.held) return;
     if (task.hasCompletions) {
-      if (outcome.type === "done" && task.completions.has()) outcome = { type: "failed", thrown: notCommitted() };
+      const notCommitted = outcome.type === "done" && task.completions.has() ? task.completions.onReturn() : null;
       if (await this.completeIfCommitted(task)) return;
+      if (notCommitted !== null) outcome = { type: "failed", thrown: await notCommitted() };
     }
     if (outcome.type === "continued") {
       await attempt.flush();
@@ -112,11 +113,22 @@ export class TaskSettler {
   async completeIfCommitted(task: ClaimedTask): Promise<boolean> {
     const completion = await task.completions.resolveAll();
     if (completion === null) return false;
-    const { type, codec } = this.#parts.typeContext;
+    const { type, codec, store } = this.#parts.typeContext;
     const { attempt, value } = completion;
     const effects = new Effects();
     effects.restore(completion.effects);
-    await this.#complete(task, value, effects, attempt);
+    try {
+      await this.#complete(task, value, effects, attempt);
+    } catch (error) {
+      // Release 0.3 did not check the keys before the commit, and a call that is not awaited does so too late.
+      const refused = isRefusal(error) ? await unstorable(store, effects.all) : [];
+      if (refused.length === 0) throw error;
+      effects.remove(refused);
+      await this.#complete(task, value, effects, attempt);
+      const problem = `task ${JSON.stringify(type)}: the SQL of ${task.delivery.value.id} has committed, so it is done without an effect`;
+      for (const each of refused)
+        logOf(store.clock).warn(`${problem}; ${describeKey(store, each)}`, "QUORATE_EFFECT_REFUSED");
+    }
     const result = await codec.inspect(valueOf(completion));
     this.#events.emit("completed", { type, id: task.delivery.value.id, attempt, result });
     return true;
@@ -203,6 +215,8 @@ export class TaskSettler {
     else throw error;
     const reason = `it could not be started or completed: ${error.message}`;
     try {
+      // A failed task must keep its commits for `retry()`, because the database forgets them.
+      if (refusals === 0 && task.hasCompletions) await task.completions.resolveAll();
       await this.fail(task, reason, delivery.attempt, error);
     } catch (nextError) {
       await this.handleError(task, nextError, refusals + 1);

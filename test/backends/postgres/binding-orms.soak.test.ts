@@ -1,0 +1,39 @@
+/** The manual's ORM adapters, with calls that their transaction does not wait for. */
+import { test } from "node:test";
+import { PGBOUNCER } from "../../support/pgbouncer.ts";
+import { POSTGRES } from "../../support/postgres-server.ts";
+import { missing } from "../../support/programs.ts";
+import { PRISMA, QUERY_BUILDERS, recipe, startRecipes } from "./orms.ts";
+
+function checks(transaction) {
+  return `
+    const { default: assert } = await import("node:assert/strict");
+    const transact = (work) => ${transaction}((trx) => work(sqlClient(trx)));
+    await transact((client) => client.query("CREATE TABLE paid (n int)", []));
+    const pay = q.tasks.define("pay", (_, task) => transact(async (client) => {
+      const tx = q.inTransaction(client);
+      await client.query("INSERT INTO paid VALUES (1)", []);
+      const fail = async () => await client.query("SELECT 1 / 0", []);
+      const calls = () => Promise.all([tx.complete(task, task.attempt), tx.submit(receipt, { invoice: 1 })]);
+      if (task.attempt === 1) await Promise.all([fail(), calls()]);
+      if (task.attempt === 2) await Promise.all([calls(), fail()]);
+      tx.complete(task, task.attempt);
+    }), { attempts: 5, retry: () => 1 });
+    pay.start().on("failed", () => undefined);
+    const outcome = await (await pay.submit(null)).result().catch(({ message }) => message);
+    assert.match(String(outcome), /^3$|its SQL may have committed/);
+    const paid = await transact(async (client) => await client.query("SELECT n FROM paid", []));
+    assert.equal((paid.rows ?? paid).length, 1);`;
+}
+
+for (const [name, installed, transaction] of [
+  ["drizzle-orm", QUERY_BUILDERS, "db.transaction"],
+  ["kysely", QUERY_BUILDERS, "db.transaction().execute"],
+]) {
+  const skip = missing(POSTGRES) || missing(PGBOUNCER) || missing(installed);
+  test(`${name} commits the SQL once`, { skip }, async (t) => {
+    const recipes = await startRecipes(installed);
+    t.after(() => recipes.stop());
+    await recipes.run(recipe("postgres-orms.md", name) + checks(transaction), recipes.urls["through PgBouncer"]);
+  });
+}
