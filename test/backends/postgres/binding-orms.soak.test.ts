@@ -1,14 +1,31 @@
 /** The manual's ORM adapters, with calls that their transaction does not wait for. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import { PGBOUNCER } from "../../support/pgbouncer.ts";
 import { POSTGRES } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { PRISMA, QUERY_BUILDERS, recipe, startRecipes } from "./orms.ts";
 
-function checks(transaction) {
+const SCHEMA = `
+generator client {
+  provider = "prisma-client"
+  output = "./generated"
+  importFileExtension = "ts"
+}
+datasource db {
+  provider = "postgresql"
+}
+model Invoice {
+  id Int @id
+  paid Boolean
+  @@map("invoices")
+}`;
+
+function checks(transaction, options) {
   return `
     const { default: assert } = await import("node:assert/strict");
-    const transact = (work) => ${transaction}((trx) => work(sqlClient(trx)));
+    const transact = (work) => ${transaction}((trx) => work(sqlClient(trx))${options});
     await transact((client) => client.query("CREATE TABLE paid (n int)", []));
     const pay = q.tasks.define("pay", (_, task) => transact(async (client) => {
       const tx = q.inTransaction(client);
@@ -26,14 +43,24 @@ function checks(transaction) {
     assert.equal((paid.rows ?? paid).length, 1);`;
 }
 
-for (const [name, installed, transaction] of [
+for (const [name, installed, transaction, options = ""] of [
   ["drizzle-orm", QUERY_BUILDERS, "db.transaction"],
   ["kysely", QUERY_BUILDERS, "db.transaction().execute"],
+  ["PrismaClient", PRISMA, "db.$transaction", ", { maxWait: 60_000, timeout: 60_000 }"],
 ]) {
   const skip = missing(POSTGRES) || missing(PGBOUNCER) || missing(installed);
   test(`${name} commits the SQL once`, { skip }, async (t) => {
     const recipes = await startRecipes(installed);
     t.after(() => recipes.stop());
-    await recipes.run(recipe("postgres-orms.md", name) + checks(transaction), recipes.urls["through PgBouncer"]);
+    if (installed === PRISMA) {
+      writeFileSync(join(recipes.project, "schema.prisma"), SCHEMA);
+      // These turn off the update check, and the download of the engine for migrations, which `generate` does not use.
+      const offline = { CHECKPOINT_DISABLE: "1", PRISMA_SCHEMA_ENGINE_BINARY: "/bin/true" };
+      await recipes.node(["node_modules/prisma/build/index.js", "generate", "--no-hints"], offline);
+    }
+    await recipes.run(
+      recipe("postgres-orms.md", name) + checks(transaction, options),
+      recipes.urls["through PgBouncer"],
+    );
   });
 }

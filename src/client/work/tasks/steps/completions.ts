@@ -133,8 +133,11 @@ export class Completions {
     for (const completion of this.#of(step)) {
       if ((await this.#resolve(completion, true)) !== true) continue;
       // The task may be archived before the result is stored, and be retried when the database has forgotten the commit.
-      await this.#parts.log.flush();
-      this.#parts.log.data.set(completion.path, encodeItem({ ...completion, isCommitted: true }));
+      const { log } = this.#parts;
+      await log.flush();
+      if (step === undefined || log.data.has(completion.path)) {
+        log.data.set(completion.path, encodeItem({ ...completion, isCommitted: true }));
+      }
       return completion;
     }
     return null;
