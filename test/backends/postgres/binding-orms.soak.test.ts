@@ -47,7 +47,7 @@ for (const [name, installed, transaction, options = ""] of [
   ["drizzle-orm", QUERY_BUILDERS, "db.transaction"],
   ["kysely", QUERY_BUILDERS, "db.transaction().execute"],
   ["PrismaClient", PRISMA, "db.$transaction", ", { maxWait: 60_000, timeout: 60_000 }"],
-]) {
+] as const) {
   const skip = missing(POSTGRES) || missing(PGBOUNCER) || missing(installed);
   test(`${name} commits the SQL once`, { skip }, async (t) => {
     const recipes = await startRecipes(installed);
