@@ -93,6 +93,19 @@ describe("grants", { skip: missing(POSTGRES) }, () => {
     });
   }
 
+  for (const [name, call] of Object.entries(calls).filter(([each]) => each.startsWith("tx."))) {
+    test(`${name} needs each of the manual's grants, and its error lists them`, async () => {
+      const grants = documentedGrants(name);
+      for (const omitted of grants) {
+        const role = await roleWith(grants.filter((grant) => grant !== omitted));
+        const error = await call(transactionsOf(role)).catch((reason) => reason);
+        assert.equal(error?.code, "PERMISSION_DENIED", omitted);
+        assert.match(error.message, /permission denied for|needs UPDATE on the sequence/);
+        assert.deepEqual(error.message.replaceAll('"', "").split("grant it ")[1].split("; "), grants);
+      }
+    });
+  }
+
   test("the views work with the manual's grants", async () => {
     const grants = page("postgres-views").match(/(?<=^GRANT ).*(?= TO grafana;)/gm);
     const transact = transactionsOf(await roleWith(grants));

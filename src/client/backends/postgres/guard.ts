@@ -7,7 +7,6 @@ import { logOf } from "../../../shared/arguments/warning.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { Hold } from "../../coordination/hold.ts";
 import { MultiHold } from "../../coordination/multi-lock.ts";
-import { permissionDenied } from "../../drivers/errors.ts";
 import { fenced } from "../../session/errors.ts";
 import { builtIn } from "../../work/added-members.ts";
 import { Delivery } from "../../work/queue/delivery.ts";
@@ -15,6 +14,7 @@ import { Attempt } from "../../work/tasks/worker/attempt.ts";
 import { attemptOf } from "../../work/tasks/worker/handler-context.ts";
 import { Binding, type BoundSql, FAILED, failIf, notInTransaction, otherDatabase, unusable } from "./binding.ts";
 import type { Statement } from "./connection/database.ts";
+import { callDenied } from "./connection/denials.ts";
 import { warnIfStarved } from "./pooler-warning.ts";
 import { CHECKED, GUARD_RAISED, HELD, TRANSACTION_MARK } from "./sql/guard.ts";
 import { firstValueOf, type SqlClient, sqlStateIn } from "./sql-client.ts";
@@ -189,7 +189,7 @@ function explain(what: string, error: unknown, schema: string): unknown {
     case "42883":
       return otherDatabase(what, schema, error);
     case "42501":
-      return permissionDenied(`${what}: the connection's role may not use the schema ${schema}: grant it USAGE`, error);
+      return callDenied(what, what === "tx.guard" ? "guard" : "complete", schema, error);
     default:
       return error;
   }

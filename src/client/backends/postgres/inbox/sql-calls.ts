@@ -1,8 +1,9 @@
 /** Calls the inbox's SQL functions on the user's connection. Parameters and results are text, which every driver leaves as it is. */
 
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
-import { permissionDenied } from "../../../drivers/errors.ts";
 import { type Binding, type BoundSql, isBound, otherDatabase, unusable } from "../binding.ts";
+import { callDenied } from "../connection/denials.ts";
+import { FLUSH_DENIED } from "../sql/schema.ts";
 import { firstValueOf, sqlStateIn } from "../sql-client.ts";
 
 const MAX_BATCH_BYTES = 4_000_000;
@@ -88,9 +89,7 @@ async function select(
 function explain(what: string, schema: string, error: unknown): unknown {
   const state = sqlStateIn(error);
   if (state === "3F000" || state === "42883") return otherDatabase(what, schema, error);
-  if (state !== "42501") return error;
-  const remedy = "grant it USAGE, INSERT on inbox, and SELECT on inbox, kv and server_start";
-  return permissionDenied(`${what}: the connection's role may not use the schema ${schema}: ${remedy}`, error);
+  return state === "42501" || state === FLUSH_DENIED ? callDenied(what, "enqueue", schema, error) : error;
 }
 
 export function transactionEnded(what: string): Error {
