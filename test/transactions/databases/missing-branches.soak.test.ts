@@ -57,7 +57,8 @@ for (const kind of [MARIADB, MYSQL]) {
     const { mock } = t.mock.method(process, "emitWarning", () => undefined);
     const server = await MariadbServer.start({ kind });
     const pool = server.pool();
-    t.after(() => pool.end().finally(() => server.stop()));
+    t.after(() => pool.end());
+    t.after(() => server.stop());
     await pool.query("create table t (id int)");
     await using db = mariadb("db", pool);
     await using operator = mariadb("db", pool);

@@ -128,6 +128,56 @@ describe("MySQL", { skip: missing(MYSQL), timeout: 900_000 }, () => {
   });
 
   for (const padXids of [false, true]) {
+    test(`with padXids ${padXids}, transactions stay atomic through crashes under load`, async (t) => {
+      t.mock.method(process, "emitWarning", () => undefined);
+      await using db = current.mysql("db", source({ user: "root" }), { padXids });
+      await using q = await current.start({ dataDir: temporaryDirectory() });
+      q.transactions.use(db);
+      const resolved: number[] = [];
+      const stop = new AbortController();
+      let nextId = 0;
+      const book = async (id: number): Promise<void> => {
+        for (const xid of padXids ? foreignXids(id) : []) {
+          await admin.query(`xa start ${xid}; insert into other values (); xa end ${xid}; xa commit ${xid} one phase`);
+        }
+        await q.transaction(
+          async (tx) => {
+            await tx.on(db).query("insert into ledger values (?)", [id]);
+            await tx.on(q.kv).put(`ledger/${id}`, "booked");
+          },
+          { protocol: id % 2 === 0 ? "2pc" : "3pc", ...CALL },
+        );
+        resolved.push(id);
+      };
+      const workers = range(0, 12).map(async () => {
+        while (!stop.signal.aborted) await eventually("a booking", () => book(nextId++), { withinMs: 180_000 });
+      });
+      try {
+        for (let crash = 0; crash < 3; crash++) {
+          const goal = resolved.length + 50;
+          await eventually("progress", () => assert.ok(resolved.length >= goal), WITHIN);
+          await server.kill();
+          await server.restart();
+        }
+      } finally {
+        stop.abort();
+        await Promise.all(workers);
+      }
+      await eventually(
+        "both ledgers agree",
+        async () => {
+          assert.deepEqual(await db.inDoubt(CALL), []);
+          const kept = await ledger();
+          assert.deepEqual(
+            resolved.filter((id) => !kept.includes(id)),
+            [],
+          );
+          assert.equal(await q.kv.count({ prefix: "ledger/" }), kept.length);
+        },
+        WITHIN,
+      );
+    });
+
     test(`with padXids ${padXids}, any pool finds the branches, but three-phase ones only in their database`, async () => {
       const name = "n".repeat(53);
       await using db = current.mysql(name, source(), { padXids });
