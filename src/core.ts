@@ -231,6 +231,7 @@ export {
 export { type StoreBarrier, type StoreBarrierOptions, storeBarrier } from "./client/transactions/tcc/store-barrier.ts";
 export { Tcc, TccPlan, type TccService, tcc } from "./client/transactions/tcc/tcc.ts";
 export { type TransactionStats, Transactions } from "./client/transactions/transactions.ts";
+export type { ShutdownPolicy } from "./client/work/attempts/life-cycle.ts";
 export type { BatchOptions } from "./client/work/batches/options.ts";
 export type { BatchResults } from "./client/work/batches/results.ts";
 export type { DebounceOptions } from "./client/work/debounce.ts";

@@ -2,6 +2,7 @@
 
 import type { CallOptions } from "../connection/store.ts";
 import type { Codec, Encoded } from "../kv/codec.ts";
+import type { ShutdownPolicy } from "./attempts/life-cycle.ts";
 import type { BulkOptions } from "./bulk.ts";
 import type { MessageCapabilities } from "./capabilities.ts";
 import type { HandlerRetry } from "./handler-retry.ts";
@@ -104,6 +105,8 @@ export interface MessageProcessorOptions extends MessageConsumerOptions {
   readonly retry?: HandlerRetry;
   /** Drains this client's earlier processors of the queue or group, such as one that a hot reload left running. */
   readonly replace?: boolean;
+  /** What a shutdown does to a running attempt. By default, that depends on whether the handler has read its signal. */
+  readonly onShutdown?: ShutdownPolicy;
 }
 
 /** Messages that were rejected, could not be decoded, or used up their attempts. */

@@ -4,8 +4,7 @@
  *
  *     stop fetching ─▶ 100 ms ─▶ interrupt the attempts that can be repeated ─▶ up to 2 s ─▶ interrupt the rest
  *
- * An outcome before the interruption is recorded as usual. A later one is ignored, because a handler may return early when
- * its signal is aborted. An interrupted attempt is not counted, unless it is the last one, which fails.
+ * `attempts/life-cycle.ts` decides what each of these events does to an attempt.
  */
 import type { Clock } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -14,6 +13,8 @@ import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { REVOKE_TIMEOUT_MS, type SessionSource } from "../session/session.ts";
 import { builtIn } from "./added-members.ts";
+import type { Policy, ShutdownEvent } from "./attempts/life-cycle.ts";
+import type { MessageFailures } from "./message-failures.ts";
 
 /** Lets a handler end that has itself caused the close. */
 export const SHORT_GRACE_MS = 100;
@@ -23,22 +24,28 @@ export const LONG_GRACE_MS = 2_000;
 /** Why a last attempt fails that has outlasted the grace period. */
 export const CLOSED_IN_LAST_ATTEMPT = "its client was closed during its last attempt, which may have had its effect";
 
-/** What decides how long a closing client waits for an attempt. */
-export interface Interruptible {
-  readonly isLastAttempt: boolean;
-  /** Whether the application has read the attempt's signal, and so can notice an abort. */
-  readonly isAbortable: boolean;
+/** An event of a shutdown, as a consumer reports it to each of its messages. */
+export interface Interruption {
+  readonly event: ShutdownEvent;
+  readonly reason: QuorateError;
+  readonly onShutdown: Policy["onShutdown"];
+  readonly failures: MessageFailures;
 }
 
-/** Selects the attempts to interrupt. */
-export type AttemptFilter = (attempt: Interruptible, hasHandler: boolean) => boolean;
+/** Implements `ActiveConsumer.interrupt`. */
+export function interruptAll<Given extends Interruption>(
+  messages: Iterable<{ interrupt(interruption: Given): boolean }>,
+  interruption: Given,
+): boolean {
+  return [...messages].map((message) => builtIn(message, "interrupt").call(message, interruption)).includes(true);
+}
 
 /** A consumer that is fetching or holds messages. */
 export interface ActiveConsumer {
   /** Stops fetching. Resolves when no message is held. */
   stop(): Promise<void>;
-  /** Aborts the selected attempts with `reason`, and settles their messages. */
-  interrupt(reason: QuorateError, isSelected: AttemptFilter): void;
+  /** Reports the event to every attempt. Returns true if it lets one of them continue. */
+  interrupt(event: ShutdownEvent, reason: QuorateError): boolean;
   holdsMessages(): boolean;
 }
 
@@ -66,16 +73,10 @@ export async function shutDownConsumers(sessions: SessionSource, options: CallOp
   const [startedAt, graceMs] = [clock.now(), Math.min(LONG_GRACE_MS, (timeoutMs ?? Number.POSITIVE_INFINITY) / 2)];
   const stopsBy = (ms: number): Promise<boolean> =>
     endsWithin(clock, stopped, { ...options, timeoutMs: Math.max(0, startedAt + ms - clock.now()) });
-  let extraMs = 0;
-  const isRepeatable: AttemptFilter = (attempt, hasHandler) => {
-    const isSelected = !builtIn(attempt, "isLastAttempt") && (builtIn(attempt, "isAbortable") || !hasHandler);
-    if (!isSelected) extraMs = graceMs;
-    return isSelected;
-  };
   if (await stopsBy(Math.min(SHORT_GRACE_MS, graceMs))) return;
-  for (const consumer of consumers) consumer.interrupt(reason, isRepeatable);
+  const extraMs = consumers.map((consumer) => consumer.interrupt("shortGrace", reason)).includes(true) ? graceMs : 0;
   if (await stopsBy(extraMs)) return;
-  for (const consumer of consumers) consumer.interrupt(reason, () => true);
+  for (const consumer of consumers) consumer.interrupt("longGrace", reason);
   if (await stopsBy(timeoutMs ?? extraMs + REVOKE_TIMEOUT_MS)) return;
   if (!consumers.some((consumer) => consumer.holdsMessages())) return;
   logOf(sessions.store.clock).warnOnce(

@@ -6,7 +6,7 @@ const messageGroup = "src/client/work/queue/message-group.ts";
 const claimer = "src/client/work/queue/claimer.ts";
 const sender = "src/client/work/queue/sender.ts";
 const delivery = "src/client/work/queue/delivery.ts";
-const deliveryState = "src/client/work/queue/delivery-state.ts";
+const messageState = "src/client/work/attempts/message-state.ts";
 const attemptCount = "src/client/work/queue/attempt-count.ts";
 const schedules = "src/client/work/schedules/schedules.ts";
 const settler = "src/client/work/tasks/worker/task-settler.ts";
@@ -32,9 +32,9 @@ export const work: readonly Mutant[] = [
         replacement: "    const { compare",
       },
       {
-        file: deliveryState,
-        text: "    if (!this.held) throw this.reason;\n    if (this.isSettling)",
-        replacement: "    if (this.isSettling)",
+        file: messageState,
+        text: 'if (this.phase !== "held") throw',
+        replacement: 'if (this.phase === "settling") throw',
       },
     ],
   },

@@ -7,12 +7,12 @@
 
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { builtIn } from "../../work/added-members.ts";
+import type { Policy, ShutdownEvent } from "../../work/attempts/life-cycle.ts";
 import type { MessageConsumer } from "../../work/interfaces.ts";
 import type { MessageFailures } from "../../work/message-failures.ts";
 import type { ReceiveOptions } from "../../work/queue/consumer.ts";
 import { ReceiveBuffer } from "../../work/receive-buffer.ts";
-import { CLOSED_IN_LAST_ATTEMPT, endsWithin, LONG_GRACE_MS, SHORT_GRACE_MS } from "../../work/shutdown.ts";
+import { endsWithin, interruptAll, LONG_GRACE_MS, SHORT_GRACE_MS } from "../../work/shutdown.ts";
 import { InFlightMap } from "./in-flight-map.ts";
 import type { BrokerMessage } from "./message.ts";
 
@@ -30,8 +30,7 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
   /** Prefetched and received messages that have not been settled or lost. */
   readonly #held = new InFlightMap<Message, true>();
   #isStarted = false;
-  /** Whether a processor takes the messages. */
-  #hasHandler = false;
+  #onShutdown: Policy["onShutdown"] = "manual";
   /** Resolves when the consumer is closing and holds no message. */
   readonly #idle = Promise.withResolvers<void>();
   #stopped: Promise<void> | null = null;
@@ -88,8 +87,8 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
   }
 
   /** @internal Yields the messages to a processor. */
-  unstarted(): AsyncIterable<Message> {
-    this.#hasHandler = true;
+  unstarted(onShutdown: Policy["onShutdown"] = "default"): AsyncIterable<Message> {
+    this.#onShutdown = onShutdown;
     return this.#buffer;
   }
 
@@ -138,31 +137,20 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
     this.close().catch(() => undefined);
   }
 
-  /** Ends the attempts of a closing client, as `../../work/shutdown.ts` describes. The broker counts them. */
+  /** @internal See `ActiveConsumer`. */
+  interruptAttempts(event: ShutdownEvent, reason: QuorateError, attempts: number): void {
+    interruptAll(this.#held.keys(), { event, reason, onShutdown: this.#onShutdown, failures: this.failures, attempts });
+  }
+
+  /** Ends the attempts of a closing client, as `../../work/shutdown.ts` describes. */
   protected async interrupt(reason: QuorateError, maxAttempts: number): Promise<void> {
     this.fail(reason);
-    const isLast = ({ attempt }: Message): boolean => attempt >= maxAttempts;
     const isIdleWithin = (timeoutMs: number): Promise<boolean> =>
       endsWithin(nodeClock, this.#idle.promise, { timeoutMs });
     if (this.held === 0 || (await isIdleWithin(SHORT_GRACE_MS))) return;
-    this.loseAll(
-      reason,
-      (message) =>
-        !builtIn(message, "isSettling") && !isLast(message) && (builtIn(message, "isAbortable") || !this.#hasHandler),
-    );
+    this.interruptAttempts("shortGrace", reason, maxAttempts);
     if (await isIdleWithin(LONG_GRACE_MS - SHORT_GRACE_MS)) return;
-    this.loseAll(reason, (message) => !builtIn(message, "isSettling") && !isLast(message));
-    for (const message of this.#held.keys().filter((each) => !builtIn(each, "isSettling"))) {
-      const ids = message as Partial<Record<"messageId" | "offset", string>>;
-      const report = (): void =>
-        this.failures.deadLettered(
-          builtIn(ids, "messageId") ?? ids.offset ?? "",
-          message.attempt,
-          CLOSED_IN_LAST_ATTEMPT,
-          reason,
-        );
-      message.reject(CLOSED_IN_LAST_ATTEMPT).then(report, () => message.lose(reason));
-    }
+    this.interruptAttempts("longGrace", reason, maxAttempts);
     await isIdleWithin(LONG_GRACE_MS);
     this.loseAll(reason);
   }

@@ -4,10 +4,13 @@ import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import { delay } from "../../../shared/arguments/times.ts";
 import { reasonOf } from "../../context/error-message.ts";
-import { allowAssignment, builtIn } from "../../work/added-members.ts";
-import { endsDelivery, fenced } from "../../work/errors.ts";
+import { builtIn } from "../../work/added-members.ts";
+import { actionOf, type Facts } from "../../work/attempts/life-cycle.ts";
+import { MessageState } from "../../work/attempts/message-state.ts";
+import { endsDelivery } from "../../work/errors.ts";
 import type { ReceivedMessage } from "../../work/interfaces.ts";
 import { REDELIVER } from "../../work/option-rules.ts";
+import { CLOSED_IN_LAST_ATTEMPT, type Interruption } from "../../work/shutdown.ts";
 
 export type Settlement =
   | { readonly type: "ack" }
@@ -17,19 +20,9 @@ export type Settlement =
 const ACK: Settlement = { type: "ack" };
 
 export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
-  static {
-    allowAssignment(this.prototype, ["isAbortable", "isSettling"]);
-  }
-
   readonly value: T;
   readonly attempt: number;
-  #state: "held" | "settling" | "over" = "held";
-  /**
-   * The error of a message that is no longer held. The default error and the abort controller are created on demand,
-   * because creating them is expensive.
-   */
-  #reason: QuorateError | undefined;
-  #controller: AbortController | undefined;
+  readonly #state = new MessageState(() => builtIn<BrokerMessage, "description">(this, "description"));
   #onOver: (() => Promise<void> | undefined) | undefined;
 
   constructor(value: T, attempt: number) {
@@ -49,13 +42,11 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   protected abstract settle(how: Settlement): Promise<void> | void;
 
   get held(): boolean {
-    return this.#state !== "over";
+    return this.#state.held;
   }
 
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    if (!this.held) this.#controller.abort(this.#error());
-    return this.#controller.signal;
+    return this.#state.signal;
   }
 
   ack(operations?: readonly never[]): Promise<void> {
@@ -72,16 +63,6 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
     await this.#settle({ type: "retry", delayMs: delay(delayMs, "message.snooze", "delayMs"), isUncounted: true });
   }
 
-  /** @internal Whether the application has read `signal`, and so can notice an abort. */
-  get isAbortable(): boolean {
-    return this.#controller !== undefined;
-  }
-
-  /** @internal */
-  get isSettling(): boolean {
-    return this.#state === "settling";
-  }
-
   reject(reason: string, operations?: readonly never[]): Promise<void> {
     return this.#settle({ type: "reject", reason: typeof reason === "string" ? reason : reasonOf(reason) }, operations);
   }
@@ -91,7 +72,8 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
    * `FENCED`.
    */
   lose(reason?: QuorateError): void {
-    void this.#finish(reason);
+    this.#state.apply("lose", reason);
+    void this.#notify();
   }
 
   /**
@@ -108,29 +90,54 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
         `message.${how.type}: a broker cannot commit operations with a message: write them first, idempotently, then call ${how.type} without them`,
       );
     }
-    if (this.#state !== "held") throw this.#error();
-    this.#state = "settling";
+    this.#state.beginSettlement();
     try {
       const settling = this.settle(how);
       if (settling !== undefined) await settling;
     } catch (error) {
       if (endsDelivery(error)) this.lose();
-      else if (this.held) this.#state = "held";
+      else this.#state.apply("refuse");
       throw error;
     }
-    const released = this.#finish();
+    this.#state.apply("commit");
+    const released = this.#notify();
     if (released !== undefined) await released;
   }
 
-  #error(): QuorateError {
-    return this.#reason ?? fenced(builtIn<BrokerMessage, "description">(this, "description"));
+  /** @internal See `ActiveConsumer`. */
+  interrupt({ event, reason, onShutdown, failures, attempts }: Interruption & { readonly attempts: number }): boolean {
+    const [isLast, { isAbortable }] = [this.attempt >= attempts, this.#state];
+    const facts: Facts = { source: "broker", onShutdown, hasStarted: true, isLast, isAbortable };
+    const action = this.#state.apply(event, reason, facts);
+    if (action === "abandon") void this.#notify();
+    if (action === "release") void this.#settleInterrupted({ type: "retry", delayMs: 0, isUncounted: true });
+    if (action === "fail") {
+      const ids = this as Partial<Record<"messageId" | "offset", string>>;
+      void this.#settleInterrupted({ type: "reject", reason: CLOSED_IN_LAST_ATTEMPT }, () =>
+        failures.deadLettered(
+          builtIn(ids, "messageId") ?? ids.offset ?? "",
+          this.attempt,
+          CLOSED_IN_LAST_ATTEMPT,
+          reason,
+        ),
+      );
+    }
+    return actionOf(event, facts) === null;
   }
 
-  #finish(reason?: QuorateError): Promise<void> | undefined {
-    if (this.#state === "over") return undefined;
-    this.#state = "over";
-    this.#reason = reason;
-    this.#controller?.abort(this.#error());
-    return this.#onOver?.();
+  async #settleInterrupted(how: Settlement, onSettled?: () => void): Promise<void> {
+    try {
+      await this.settle(how);
+      onSettled?.();
+    } catch {
+      // The broker redelivers the message when the consumer has closed.
+    }
+    await this.#notify();
+  }
+
+  #notify(): Promise<void> | undefined {
+    const onOver = this.#onOver;
+    this.#onOver = undefined;
+    return onOver?.();
   }
 }

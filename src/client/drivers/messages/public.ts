@@ -6,6 +6,7 @@ export type { CallOptions, StoreState } from "../../connection/store.ts";
 export { SnoozeError, snooze } from "../../context/snooze.ts";
 export type { StatusProvider } from "../../coordination/interfaces.ts";
 export { bytes, type Codec, type Encoded, json, text } from "../../kv/codec.ts";
+export type { ShutdownPolicy } from "../../work/attempts/life-cycle.ts";
 export type { HandlerRetry, RetryFunction } from "../../work/handler-retry.ts";
 export type * from "../../work/interfaces.ts";
 export type { MessageFailed } from "../../work/message-failures.ts";

@@ -3,6 +3,8 @@ import type { Clock } from "../../../environment.ts";
 import { invalidArgument, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
+import type { ShutdownPolicy } from "../attempts/life-cycle.ts";
+import { shutdownPolicy } from "../option-rules.ts";
 
 /** Options of `workBatch` and `processBatch`. */
 export interface BatchOptions {
@@ -19,9 +21,11 @@ export interface BatchOptions {
   readonly sharedStarts?: boolean;
   /** Drains this client's earlier workers or processors of the same source, such as one that a hot reload left running. */
   readonly replace?: boolean;
+  /** What a shutdown does to a running attempt. By default, that depends on whether the handler has read its signal. */
+  readonly onShutdown?: ShutdownPolicy;
 }
 
-export interface BatchSettings extends Required<Omit<BatchOptions, "replace">> {
+export interface BatchSettings extends Required<Omit<BatchOptions, "replace" | "onShutdown">> {
   /** How many items the consumer may hold. */
   readonly capacity: number;
   /** Such as `queue "mail"`. */
@@ -38,6 +42,7 @@ export const BATCH: Spec<BatchOptions> = {
   concurrency: is.integer(1, 1_000),
   sharedStarts: is.boolean,
   replace: is.boolean,
+  onShutdown: shutdownPolicy,
   [MISPLACED]: {
     batchsize: "use size",
     prefetch: "set size and concurrency",

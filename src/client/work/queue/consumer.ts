@@ -15,12 +15,12 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { clientClosed } from "../../session/errors.ts";
-import { builtIn } from "../added-members.ts";
+import type { Policy, ShutdownEvent } from "../attempts/life-cycle.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
 import { MessageFailures } from "../message-failures.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
-import { type ActiveConsumer, type AttemptFilter, trackConsumer } from "../shutdown.ts";
+import { type ActiveConsumer, interruptAll, trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
 import {
   CONSUMER,
@@ -55,14 +55,8 @@ export class Consumer<T> implements AsyncDisposable {
   #afterStop: (() => Promise<void>) | undefined;
   /** Called when the last held message is settled, after the fetch loop has ended. */
   #onIdle: (() => void) | null = null;
-  /** Whether a processor or worker takes the messages. */
-  #hasHandler = false;
-  #interrupt: ActiveConsumer["interrupt"] = (reason, isSelected) => {
-    for (const delivery of this.#deliverer.unsettled()) {
-      if (isSelected(delivery, this.#hasHandler))
-        void builtIn(delivery, "interrupt").call(delivery, reason, this.failures);
-    }
-  };
+  #onShutdown: Policy["onShutdown"] = "manual";
+  #interrupt: ActiveConsumer["interrupt"] = (event, reason) => this.#interruptDeliveries(event, reason);
 
   /**
    * @internal Use `queue.consumer()`.
@@ -137,8 +131,8 @@ export class Consumer<T> implements AsyncDisposable {
   }
 
   /** @internal Yields messages whose attempts the caller starts, with `Delivery.start`. */
-  unstarted(): ReceiveBuffer<Delivery<T>> {
-    this.#hasHandler = true;
+  unstarted(onShutdown: Policy["onShutdown"] = "default"): ReceiveBuffer<Delivery<T>> {
+    this.#onShutdown = onShutdown;
     return this.#buffer;
   }
 
@@ -162,9 +156,14 @@ export class Consumer<T> implements AsyncDisposable {
     this.#afterStop = finish;
   }
 
-  /** @internal Aborts the selected attempts with `reason`, and settles their messages. */
-  interruptAttempts(reason: QuorateError, isSelected: AttemptFilter): void {
-    this.#interrupt(reason, isSelected);
+  /** @internal See `ActiveConsumer`. */
+  interruptAttempts(event: ShutdownEvent, reason: QuorateError): boolean {
+    return this.#interrupt(event, reason);
+  }
+
+  #interruptDeliveries(event: ShutdownEvent, reason: QuorateError): boolean {
+    const interruption = { event, reason, onShutdown: this.#onShutdown, failures: this.failures };
+    return interruptAll(this.#deliverer.unsettled(), interruption);
   }
 
   /** @internal Returns a message as `unstarted` does, if one is prefetched, without waiting. */
@@ -213,8 +212,7 @@ export class Consumer<T> implements AsyncDisposable {
     const stop = (): Promise<void> => {
       if (!this.closing) this.#buffer.fail(clientClosed());
       this.#buffer.close();
-      for (const delivery of this.#deliverer.unsettled())
-        if (!builtIn(delivery, "isRunning")) void delivery.handBack(clientClosed());
+      this.#interruptDeliveries("close", clientClosed());
       return idle;
     };
     const interrupt = this.interruptAttempts.bind(this);

@@ -11,6 +11,7 @@
  * still holds the message and can settle it again.
  */
 
+import type { Scheduled } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { delay } from "../../../shared/arguments/times.ts";
@@ -20,15 +21,15 @@ import { hasCode } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isCreatedAt, putOp } from "../../kv/requests.ts";
 import type { WriteResult } from "../../session/txn-batcher.ts";
 import { allowAssignment, builtIn } from "../added-members.ts";
+import { actionOf, type Facts } from "../attempts/life-cycle.ts";
+import { MessageState } from "../attempts/message-state.ts";
 import { conditionFailed, fenced } from "../errors.ts";
-import type { MessageFailures } from "../message-failures.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
 import { warnIfLasting } from "../retried-errors.ts";
-import { CLOSED_IN_LAST_ATTEMPT } from "../shutdown.ts";
+import { CLOSED_IN_LAST_ATTEMPT, type Interruption } from "../shutdown.ts";
 import type { Claim } from "./claim.ts";
 import type { DeliveryParts, OwnerSettlement, Settlement, StoredMessage } from "./delivery-parts.ts";
-import { DeliveryState } from "./delivery-state.ts";
 import { cleanupOps } from "./entry.ts";
 import { encodeStored } from "./envelope.ts";
 import type { MessageLocation } from "./new-message.ts";
@@ -41,7 +42,6 @@ export class Delivery<T = unknown> {
       "priority",
       "claim",
       "hasRunBefore",
-      "isAbortable",
       "isLastAttempt",
       "isSuspect",
       "isRunning",
@@ -53,7 +53,10 @@ export class Delivery<T = unknown> {
   readonly value: T;
   readonly attempt: number;
   #parts: DeliveryParts;
-  readonly #state: DeliveryState;
+  readonly #state: MessageState;
+  readonly #unsubscribe: (() => void) | undefined;
+  #onLost: ((reason: QuorateError) => void) | null = null;
+  #visibilityTimer: Scheduled | null = null;
   #fence: number;
   #condition: Compare;
   /** The start write, while it is in flight. */
@@ -67,7 +70,16 @@ export class Delivery<T = unknown> {
     this.attempt = parts.count.attempt;
     this.#fence = parts.fence;
     this.#condition = parts.condition;
-    this.#state = new DeliveryState(parts.claim, parts.message.messageId);
+    this.#state = new MessageState(
+      () => `the message ${parts.message.messageId}`,
+      parts.claim,
+      () => {
+        this.#unsubscribe?.();
+        this.#visibilityTimer?.cancel();
+        this.#onLost?.(this.#state.reason);
+      },
+    );
+    this.#unsubscribe = parts.claim.onEnd((reason) => this.#state.apply("lose", reason));
     this.extend();
   }
 
@@ -124,11 +136,6 @@ export class Delivery<T = unknown> {
   get hasRunBefore(): boolean {
     return this.#parts.count.hasRunBefore;
   }
-  /** @internal Whether the application has read `signal`, and so can notice an abort. */
-  get isAbortable(): boolean {
-    return this.#state.isAbortable;
-  }
-
   /** @internal */
   get isLastAttempt(): boolean {
     return this.#parts.count.isLast;
@@ -145,10 +152,10 @@ export class Delivery<T = unknown> {
   /** Restarts the visibility timeout. */
   extend(): void {
     const { store, visibilityMs } = this.#parts;
-    if (visibilityMs === Number.POSITIVE_INFINITY) return;
-    this.#state.expireIn(store.clock, visibilityMs, () => {
-      const requeued = this.#parts.count.hasStarted && !this.#isWaiting ? this.#expire() : this.unused();
-      requeued.catch((error: unknown) =>
+    if (visibilityMs === Number.POSITIVE_INFINITY || this.#state.phase !== "held") return;
+    this.#visibilityTimer?.cancel();
+    this.#visibilityTimer = store.clock.after(visibilityMs, () => {
+      this.#expire().catch((error: unknown) =>
         warnIfLasting(this.#parts.store.clock, this.#parts.source, "release an expired message", error),
       );
     });
@@ -157,7 +164,7 @@ export class Delivery<T = unknown> {
   /** @internal See `Batchable`. */
   setWaiting(isWaiting: boolean): void {
     this.#isWaiting = isWaiting;
-    if (!this.#state.isSettling) this.extend();
+    this.extend();
   }
 
   /** @internal Whether `start` waits until the start writes before it are done. */
@@ -188,7 +195,7 @@ export class Delivery<T = unknown> {
 
   /** @internal Counts the attempt and writes in the background, if the attempt is still running. */
   writeLate(operations: readonly RequestOp[]): void {
-    if (this.#state.isSettling || !this.held) return;
+    if (this.#state.phase !== "held") return;
     this.#parts.count.hasWritten ||= operations.length > 0;
     // The comparison keeps a write that a settlement overtakes from being reported as a lost claim.
     this.#writeCounted([this.#condition], operations).catch(() => undefined);
@@ -199,7 +206,8 @@ export class Delivery<T = unknown> {
    * it immediately if the message is no longer held.
    */
   onLost(handle: (reason: QuorateError) => void): void {
-    this.#state.onLost(handle);
+    if (this.held) this.#onLost = handle;
+    else handle(this.#state.reason);
   }
 
   /**
@@ -216,7 +224,7 @@ export class Delivery<T = unknown> {
     const { succeeded } = await (inGroup
       ? claim.write({ request: { compare: [this.#condition], success: requests, failure: [] } })
       : this.#writeCounted([], requests));
-    if (!succeeded) throw this.#state.hasEnded ? fenced(this.#state.description) : claim.markLost();
+    if (!succeeded) throw this.held ? claim.markLost() : fenced(this.#state.description);
   }
 
   /** @internal Rejects with `FENCED` unless the store still has the claim. */
@@ -240,11 +248,9 @@ export class Delivery<T = unknown> {
    * message group.
    * @throws QuorateError `CONFLICT` if a comparison fails; the message may still be held
    */
-  async settleWith({ compare, success, wakeKeys, attempt }: OwnerSettlement): Promise<void> {
+  settleWith(settlement: OwnerSettlement): Promise<void> {
     this.#state.beginSettlement();
-    const { count } = this.#parts;
-    const countOps = attempt === "counted" ? count.countOps() : attempt === "uncounted" ? count.uncountOps() : [];
-    await this.#commitSettlement("removed", [...countOps, ...success], compare, wakeKeys);
+    return this.#commitOwnerSettlement(settlement);
   }
 
   /** @internal Like `write`, for operations that move the message to a partition that shares the claim. Settle it only afterwards. */
@@ -300,33 +306,50 @@ export class Delivery<T = unknown> {
   /** Used by the consumer to release a prefetched message without counting an attempt. */
   async unused(): Promise<void> {
     this.#state.beginSettlement();
-    this.#state.end();
+    this.#end("lose");
     await this.#release();
   }
 
   /**
-   * @internal Aborts the attempt with `reason`, and releases the message. The attempt is counted only if it is the last and
-   * has started. Does nothing if the message is already being settled. Never rejects.
+   * @internal Like `settleWith`, for a message that stays where it is. The attempt is over at once, even if the write fails.
+   * @param reason is reported to `onLost`
    */
-  async handBack(reason: QuorateError): Promise<void> {
-    if (this.#state.isSettling || !this.held) return;
-    const isCounted = this.#parts.count.isLast && builtIn(this, "isRunning");
+  async releaseWith(settlement: OwnerSettlement, reason?: QuorateError): Promise<void> {
     this.#state.beginSettlement();
-    this.#state.lose(() => reason);
-    const released = isCounted ? this.#commitSettlement("requeued", this.#parts.count.countOps()) : this.#release();
-    await released.catch(() => undefined);
+    if (reason === undefined) this.#end("lose");
+    else this.#state.apply("lose", reason);
+    await this.#commitOwnerSettlement(settlement);
   }
 
-  /** @internal Like `handBack`, for a closing client. A last attempt leaves a dead letter. */
-  async interrupt(reason: QuorateError, failures: MessageFailures): Promise<void> {
-    if (this.#state.isSettling || !this.held || !this.#parts.count.isLast || !builtIn(this, "isRunning"))
-      return await builtIn(this, "handBack").call(this, reason);
-    const settled = this.#settle(this.#deadLetterOps(CLOSED_IN_LAST_ATTEMPT));
-    this.#state.lose(() => reason);
-    await settled.then(
-      () => failures.deadLettered(this.#parts.message.messageId, this.attempt, CLOSED_IN_LAST_ATTEMPT, reason),
-      () => undefined,
-    );
+  #commitOwnerSettlement({ compare, success, wakeKeys, attempt }: OwnerSettlement): Promise<void> {
+    const { count } = this.#parts;
+    const countOps = attempt === "counted" ? count.countOps() : attempt === "uncounted" ? count.uncountOps() : [];
+    return this.#commitSettlement("removed", [...countOps, ...success], compare, wakeKeys);
+  }
+
+  /** @internal See `ActiveConsumer`. */
+  interrupt({ event, reason, onShutdown, failures }: Interruption): boolean {
+    const facts = this.#facts(builtIn(this, "isRunning"), onShutdown);
+    const action = this.held ? this.#state.apply(event, reason, facts) : null;
+    if (action === "release") this.#release().catch(() => undefined);
+    if (action === "fail") {
+      this.#remove(this.#deadLetterOps(CLOSED_IN_LAST_ATTEMPT)).then(
+        () => failures.deadLettered(this.#parts.message.messageId, this.attempt, CLOSED_IN_LAST_ATTEMPT, reason),
+        () => undefined,
+      );
+    }
+    return actionOf(event, facts) === null;
+  }
+
+  #facts(hasStarted: boolean, onShutdown: Facts["onShutdown"] = "default"): Facts {
+    const { isAbortable } = this.#state;
+    return { source: "queue", onShutdown, hasStarted, isLast: this.#parts.count.isLast, isAbortable };
+  }
+
+  /** Ends the attempt without a call of `onLost`, because its holder has asked for that or gets an error. */
+  #end(event: "commit" | "lose"): void {
+    this.#onLost = null;
+    this.#state.apply(event);
   }
 
   /** @internal The message as it was claimed. */
@@ -344,7 +367,7 @@ export class Delivery<T = unknown> {
 
   /** Counts the attempt before its handler runs. Releases the message if that fails. */
   async #writeStart(): Promise<void> {
-    if (this.#state.isSettling || !this.held) return;
+    if (this.#state.phase !== "held") return;
     const { layout, message, count, inGroup } = this.#parts;
     count.hasStarted = true;
     const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : [];
@@ -359,8 +382,8 @@ export class Delivery<T = unknown> {
     await this.#starting;
     this.#starting = null;
     if (count.isCounted) return this.extend();
-    if (this.#state.isSettling) return;
-    this.#state.end();
+    if (this.#state.phase !== "held") return;
+    this.#end("lose");
     await this.#parts.claim.drop([layout.wake(message.stored.envelope.l)]);
   }
 
@@ -372,6 +395,10 @@ export class Delivery<T = unknown> {
 
   #settle(success: readonly RequestOp[]): Promise<void> {
     this.#state.beginSettlement();
+    return this.#remove(success);
+  }
+
+  #remove(success: readonly RequestOp[]): Promise<void> {
     const { message, inGroup } = this.#parts;
     // A message's own claim proves that the message exists, because both are deleted together. A group's claim does
     // not.
@@ -390,7 +417,7 @@ export class Delivery<T = unknown> {
       // To preserve order, the whole group waits until this consumer or the group's next holder retries the message.
       const ops = delayMs > 0 ? [...countOps, this.#parts.claim.backoffOp] : countOps;
       if (ops.length > 0) return await this.#commitSettlement({ retryInMs: delayMs }, ops);
-      this.#state.end();
+      this.#end("commit");
       return onEnd({ retryInMs: delayMs });
     }
     const { l: partition, p: priority } = stored.envelope;
@@ -402,10 +429,12 @@ export class Delivery<T = unknown> {
     await this.#commitSettlement("requeued", [deleteOp(message.key), putDelayed, ...additional]);
   }
 
-  /** Requeues a received message whose visibility timeout has expired. */
+  /** Requeues a message whose visibility timeout has expired. */
   async #expire(): Promise<void> {
-    this.#state.lose();
-    await this.#requeue(0, this.#parts.count.countOps(), () => []);
+    const { count } = this.#parts;
+    const action = this.#state.apply("expire", undefined, this.#facts(count.hasStarted && !this.#isWaiting));
+    if (action === "redeliver") await this.#requeue(0, count.countOps(), () => []);
+    if (action === "release") await this.#release();
   }
 
   async #commitSettlement(
@@ -423,20 +452,19 @@ export class Delivery<T = unknown> {
       // claim is lost too, the next write detects that.
       if (!succeeded) throw inGroup ? fenced(this.#state.description) : conditionFailed(this.#state.description);
     } catch (error) {
-      const isRefused = claim.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN");
-      if (isRefused && !this.#state.hasEnded) {
-        this.#state.isSettling = false;
+      if (this.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN")) {
+        this.#state.apply("refuse");
         this.extend();
       } else {
         // The application can no longer settle the message. If it still exists, it will be redelivered.
-        this.#state.end();
+        this.#end("lose");
         if (!inGroup) await claim.drop([layout.wake(message.stored.envelope.l)]);
         onEnd(hasCode(error, "FENCED") ? "removed" : { retryInMs: 0 });
       }
       throw error;
     }
     // Finish first, so that the end of the claim is not reported to `onLost` as a loss.
-    this.#state.end();
+    this.#end("commit");
     onEnd(settlement);
     if (!inGroup) claim.end();
   }

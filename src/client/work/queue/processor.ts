@@ -1,6 +1,6 @@
 /** Runs concurrent handlers on a queue, and acknowledges, retries or dead-letters each message. */
 
-import type { QuorateError } from "../../../errors.ts";
+import { QuorateError } from "../../../errors.ts";
 import { addedLater, checkOptions, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { retryDelayMs } from "../../connection/retry-policy.ts";
@@ -14,6 +14,14 @@ import { snoozeDelayOf } from "../../context/snooze.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, traceBatch } from "../../telemetry/tracing.ts";
 import { builtIn } from "../added-members.ts";
+import {
+  type Action,
+  ANY_ATTEMPT,
+  actionOf,
+  type HandlerEvent,
+  type ShutdownEvent,
+  type ShutdownPolicy,
+} from "../attempts/life-cycle.ts";
 import { BATCH, type BatchOptions, type BatchSettings } from "../batches/options.ts";
 import { outcomesOf, warnAboutSplit } from "../batches/results.ts";
 import { type Batchable, runBatches } from "../batches/run-batches.ts";
@@ -21,9 +29,9 @@ import { endsDelivery } from "../errors.ts";
 import { type HandlerRetry, handlerRetry, handlerRetryDelayMs, warnBadDelay } from "../handler-retry.ts";
 import type { MessageFailed, MessageFailures } from "../message-failures.ts";
 import { isNonRetryableError } from "../non-retryable.ts";
+import { shutdownPolicy } from "../option-rules.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import { Settlements } from "../settlements.ts";
-import type { AttemptFilter } from "../shutdown.ts";
 import type { Startable } from "../starts.ts";
 import { monitorDrain } from "../wait-causes.ts";
 import { AdaptivePrefetch } from "./adaptive-prefetch.ts";
@@ -37,12 +45,15 @@ export interface ProcessorOptions extends ConsumerOptions {
   readonly retry?: HandlerRetry;
   /** Drains this client's earlier processors of the queue or group, such as one that a hot reload left running. */
   readonly replace?: boolean;
+  /** What a shutdown does to a running attempt. By default, that depends on whether the handler has read its signal. */
+  readonly onShutdown?: ShutdownPolicy;
 }
 
 export const PROCESSING: Spec<Omit<ProcessorOptions, keyof ConsumerOptions>> = {
   concurrency: is.integer(1),
   retry: handlerRetry,
   replace: addedLater(is.boolean),
+  onShutdown: shutdownPolicy,
   [MISPLACED]: { attempts: "set attempts in the options of the queue or consumer group" },
 };
 
@@ -90,9 +101,9 @@ export interface Source<Message> extends AsyncIterable<Message> {
   readonly failures?: MessageFailures;
   close(): Promise<void>;
   /** @internal Replaces iteration, if the processor must start each attempt. */
-  unstarted?(): AsyncIterable<Message>;
-  /** @internal Consumers of a queue in the store have it. */
-  interruptAttempts?(reason: QuorateError, isSelected: AttemptFilter): void;
+  unstarted?(onShutdown?: ShutdownPolicy): AsyncIterable<Message>;
+  /** @internal See `ActiveConsumer`. */
+  interruptAttempts?(event: ShutdownEvent, reason: QuorateError, attempts: number): unknown;
   /** Returns a prefetched message, if any, without waiting. */
   poll?(): Message | undefined;
   /** Sets the number of messages to prefetch. */
@@ -153,24 +164,25 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
 
   /**
    * Shuts down gracefully: stops receiving, waits for running handlers and releases prefetched messages.
-   * @throws QuorateError `TIMEOUT`, `ABORTED`; the handlers continue, and their outcomes are still recorded
+   * @throws QuorateError `TIMEOUT`, `ABORTED`; the handlers continue, and their outcomes are still recorded, unless
+   * `onShutdown` is `"requeue"`
    */
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("processor.drain", options, is.CALL);
     using ctx = new OperationContext(this.#host.clock, options);
     using _monitor = monitorDrain(this.#host, this.#pool);
-    await ctx.race(Promise.all([this.#consumer.close(), this.ended]));
+    try {
+      await ctx.race(Promise.all([this.#consumer.close(), this.ended]));
+    } catch (error) {
+      if (error instanceof QuorateError)
+        this.#consumer.interruptAttempts?.("drainTimeout", error, this.#options.attempts);
+      throw error;
+    }
   }
 
-  /**
-   * @internal Aborts the handlers that use `message.signal`, and hands their messages back without using an attempt. A last
-   * attempt continues, because it must not start twice.
-   */
+  /** @internal Reports the event `hostTimeout` to the running attempts. */
   abortHandlers(reason: QuorateError): void {
-    this.#consumer.interruptAttempts?.(
-      reason,
-      (each) => builtIn(each, "isAbortable") && !builtIn(each, "isLastAttempt"),
-    );
+    this.#consumer.interruptAttempts?.("hostTimeout", reason, this.#options.attempts);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -184,7 +196,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   async #run(handle: (message: Message) => Promise<unknown>): Promise<void> {
     const consumer = this.#consumer;
     const settlements = new Settlements(consumer, endsDelivery);
-    for await (const first of consumer.unstarted?.() ?? consumer) {
+    for await (const first of consumer.unstarted?.(this.#options.onShutdown) ?? consumer) {
       for (let message: typeof first | undefined = first; message !== undefined; message = consumer.poll?.()) {
         const starting = message.start?.();
         if (starting !== undefined) await starting;
@@ -204,15 +216,14 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
         if (!message.held) continue;
         // The next handler starts without waiting for this settlement, so settlements are batched. The consumer's
         // prefetch count limits how many are in flight.
-        const isDone = !hasThrown && snoozeDelayOf(outcome) === undefined;
-        settlements.add(isDone ? message.ack() : this.#retryOrReject(message, outcome));
+        settlements.add(this.#settle(message, outcome, hasThrown || snoozeDelayOf(outcome) !== undefined));
       }
     }
     await settlements.finish();
   }
 
   async #runBatches({ handle, settings, destination }: Batching<Message>): Promise<void> {
-    const buffer = this.#consumer.unstarted?.() as ReceiveBuffer<Message & BatchMessage>;
+    const buffer = this.#consumer.unstarted?.(this.#options.onShutdown) as ReceiveBuffer<Message & BatchMessage>;
     const settlements = new Settlements(this.#consumer, endsDelivery);
     await runBatches(buffer, settings, async (taken) => {
       if (buffer.isClosed) {
@@ -233,8 +244,8 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       for (const [at, { type, value }] of outcomes.entries()) {
         const message = batch[at];
         if (message?.held !== true) continue;
-        if (type === "unattributed" && !builtIn(message, "isLastAttempt")) again.push(message);
-        else settlements.add(type === "result" ? message.ack() : this.#retryOrReject(message, value));
+        if (type === "unattributed" && this.#actionOf("throwInBatch", message) === "split") again.push(message);
+        else settlements.add(this.#settle(message, value, type !== "result"));
       }
       if (again.length > 0) warnAboutSplit(settings, outcomes[0]?.value);
       return again;
@@ -242,12 +253,22 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     await settlements.finish();
   }
 
-  async #retryOrReject(message: Controlled, error: unknown): Promise<void> {
-    const { attempts, retry = {} } = this.#options;
-    const snoozeMs = snoozeDelayOf(error);
-    if (snoozeMs !== undefined) return await this.#redeliver(message, snoozeMs, (ms) => message.snooze(ms));
+  /** A handler's events do the same on every source. */
+  #actionOf(event: HandlerEvent, { attempt }: Handled): Action | null {
+    return actionOf(event, attempt < this.#options.attempts ? ANY_ATTEMPT : { ...ANY_ATTEMPT, isLast: true });
+  }
+
+  #settle(message: Controlled, outcome: unknown, isError: boolean): Promise<void> {
+    const action = this.#actionOf(isError ? eventOfError(outcome) : "return", message);
+    if (action === "complete") return message.ack();
+    if (action === "snooze") return this.#redeliver(message, snoozeDelayOf(outcome) ?? 0, (ms) => message.snooze(ms));
+    return this.#retryOrReject(message, outcome, action === "retry");
+  }
+
+  async #retryOrReject(message: Controlled, error: unknown, willRetry: boolean): Promise<void> {
+    const { retry = {} } = this.#options;
     const { attempt } = message;
-    const [reason, willRetry] = [reasonOf(error), attempt < attempts && !isNonRetryableError(error)];
+    const reason = reasonOf(error);
     if (willRetry) {
       const backoffMs = handlerRetryDelayMs(retry, attempt, error, this.#host);
       await this.#redeliver(message, backoffMs, (delayMs) => message.retry({ delayMs }));
@@ -271,4 +292,9 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       await settle(retryDelayMs({}, message.attempt, this.#host.random));
     }
   }
+}
+
+function eventOfError(error: unknown): HandlerEvent {
+  if (snoozeDelayOf(error) !== undefined) return "snooze";
+  return isNonRetryableError(error) ? "throwFinal" : "throw";
 }

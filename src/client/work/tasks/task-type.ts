@@ -256,6 +256,7 @@ export class TaskType<In, Out, Parsed = In> {
         perKey,
         attempts,
         sharedStarts,
+        onShutdown: options.onShutdown ?? this.#options.onShutdown ?? "default",
         hasUntracedState: untracedStateCheck(this.#typeContext),
         retry,
         deadlineMs,

@@ -9,6 +9,7 @@
  * consumer loses all its partitions and messages, and rejoins with the next session.
  */
 
+import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
@@ -22,7 +23,7 @@ import { isAbsent, prefixEnd, prefixRange, putOp } from "../../kv/requests.ts";
 import { clientClosed } from "../../session/errors.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { TxnBatcher } from "../../session/txn-batcher.ts";
-import { builtIn } from "../added-members.ts";
+import type { Policy, ShutdownEvent } from "../attempts/life-cycle.ts";
 import { PayloadBudget } from "../batches/payload-budget.ts";
 import { readChunks } from "../chunks.ts";
 import { messagesLost } from "../errors.ts";
@@ -32,7 +33,7 @@ import { Claim } from "../queue/claim.ts";
 import { isFatal } from "../queue/consumer-options.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
-import { type ActiveConsumer, trackConsumer } from "../shutdown.ts";
+import { interruptAll, trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
 import { assignPartitions, BALANCED } from "./assignment.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
@@ -92,8 +93,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   /** Wakes the main loop. Null unless the loop is waiting. */
   #resume: (() => void) | null = null;
   readonly #losses: LossReporter;
-  /** Whether a processor takes the messages. */
-  #hasHandler = false;
+  #onShutdown: Policy["onShutdown"] = "manual";
   #held = 0;
   #rotation = 0;
   #running: Promise<void> | null = null;
@@ -151,9 +151,14 @@ export class TopicConsumer<T> implements AsyncDisposable {
   }
 
   /** @internal Yields messages whose attempts the caller starts, with `TopicMessage.start`. */
-  unstarted(): ReceiveBuffer<TopicMessage<T>> {
-    this.#hasHandler = true;
+  unstarted(onShutdown: Policy["onShutdown"] = "default"): ReceiveBuffer<TopicMessage<T>> {
+    this.#onShutdown = onShutdown;
     return this.#buffer;
+  }
+
+  /** @internal See `ActiveConsumer`. */
+  interruptAttempts(event: ShutdownEvent, reason: QuorateError): boolean {
+    return interruptAll(this.#received, { event, reason, onShutdown: this.#onShutdown, failures: this.failures });
   }
 
   /**
@@ -183,14 +188,10 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const stop = async (): Promise<void> => {
       if (!this.#buffer.isClosed) this.#buffer.fail(clientClosed());
       this.#buffer.close();
-      for (const message of this.#received) if (!builtIn(message, "isRunning")) message.unused(clientClosed());
+      this.interruptAttempts("close", clientClosed());
       await released;
     };
-    const interrupt: ActiveConsumer["interrupt"] = (reason, isSelected) => {
-      for (const message of this.#received) {
-        if (isSelected(message, this.#hasHandler)) builtIn(message, "interrupt").call(message, reason, this.failures);
-      }
-    };
+    const interrupt = this.interruptAttempts.bind(this);
     const holdsMessages = (): boolean => [...this.#runs.values()].some(({ claim }) => claim.held);
     void released.then(trackConsumer(this.#parts.sessions, { stop, interrupt, holdsMessages }));
   }

@@ -10,18 +10,17 @@
  * As with a queue message, a settlement that the store rejects changes nothing, and the message remains held.
  */
 
-import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { delay } from "../../../shared/arguments/times.ts";
 import type { Compare } from "../../../shared/wire/kv.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { allowAssignment, builtIn } from "../added-members.ts";
-import { fenced } from "../errors.ts";
-import type { MessageFailures } from "../message-failures.ts";
+import { actionOf, type Facts } from "../attempts/life-cycle.ts";
+import { MessageState } from "../attempts/message-state.ts";
 import { type MessageOperation, toRequests } from "../message-operations.ts";
 import { REDELIVER } from "../option-rules.ts";
-import { CLOSED_IN_LAST_ATTEMPT } from "../shutdown.ts";
+import { CLOSED_IN_LAST_ATTEMPT, type Interruption } from "../shutdown.ts";
 import { formatOffset, timeOfOffset } from "./offset.ts";
 import type { PartitionConsumer } from "./partition-consumer.ts";
 import type { Entry } from "./window.ts";
@@ -29,7 +28,7 @@ import type { Entry } from "./window.ts";
 /** A topic message delivered to a consumer group. Settle it with `ack`, `retry` or `reject`. */
 export class TopicMessage<T = unknown> {
   static {
-    allowAssignment(this.prototype, ["isAbortable", "isLastAttempt", "isSuspect", "isRunning"]);
+    allowAssignment(this.prototype, ["isLastAttempt", "isSuspect", "isRunning"]);
   }
 
   readonly value: T;
@@ -37,12 +36,8 @@ export class TopicMessage<T = unknown> {
   readonly attempt: number;
   readonly #run: PartitionConsumer;
   readonly #entry: Entry;
-  readonly #onSettled: () => void;
-  #unsubscribe: () => void = () => undefined;
-  #controller: AbortController | null = null;
-  /** Lazily creates the error that explains why the message is no longer held. Null while the message is held. */
-  #endReason: (() => QuorateError) | null = null;
-  #settling = false;
+  readonly #state: MessageState;
+  readonly #unsubscribe: (() => void) | undefined;
   #isRunning = false;
 
   /**
@@ -52,10 +47,17 @@ export class TopicMessage<T = unknown> {
   constructor(run: PartitionConsumer, entry: Entry, value: T, onSettled: () => void) {
     this.#run = run;
     this.#entry = entry;
-    this.#onSettled = onSettled;
     this.value = value;
     this.attempt = entry.attempts;
-    this.#unsubscribe = run.claim.onEnd((reason) => this.#finish(() => reason));
+    this.#state = new MessageState(
+      () => `the message ${this.offset}`,
+      run.claim,
+      () => {
+        this.#unsubscribe?.();
+        onSettled();
+      },
+    );
+    this.#unsubscribe = run.claim.onEnd((reason) => this.#state.apply("lose", reason));
   }
 
   /** The message's position in the topic, which `TopicGroup.seek` accepts. */
@@ -84,12 +86,10 @@ export class TopicMessage<T = unknown> {
    * received the message by then.
    */
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    if (!this.held && !this.#controller.signal.aborted) this.#controller.abort(this.#reason);
-    return this.#controller.signal;
+    return this.#state.signal;
   }
   get held(): boolean {
-    return this.#run.claim.held && this.#endReason === null;
+    return this.#state.held;
   }
   /** A comparison for your own transactions that succeeds only while this consumer owns the partition. */
   get condition(): Compare {
@@ -102,7 +102,7 @@ export class TopicMessage<T = unknown> {
    */
   async write(operations: readonly MessageOperation[]): Promise<void> {
     const requests = toRequests(operations, "message.write", "operations");
-    if (!this.held) throw this.#reason;
+    if (!this.held) throw this.#state.reason;
     await this.#run.write(requests);
   }
 
@@ -145,11 +145,6 @@ export class TopicMessage<T = unknown> {
     return this.#run === run;
   }
 
-  /** @internal Whether the application has read `signal`, and so can notice an abort. */
-  get isAbortable(): boolean {
-    return this.#controller !== null;
-  }
-
   /** @internal */
   get isLastAttempt(): boolean {
     return this.attempt >= this.#run.maxAttempts;
@@ -167,60 +162,47 @@ export class TopicMessage<T = unknown> {
 
   /** @internal See `Startable`. */
   start(isInBatch = false): Promise<void> | undefined {
-    const write = this.#run.start(this.#entry, () => !this.#settling && this.held, isInBatch);
+    const write = this.#run.start(this.#entry, () => this.#state.phase === "held", isInBatch);
     this.#isRunning = write === undefined;
     return write?.then(() => void (this.#isRunning = true));
   }
 
   /** @internal Requeues an unprocessed message, such as a prefetched one, without counting the attempt. */
-  unused(reason?: QuorateError): void {
-    if (this.#settling || !this.held) return;
-    this.#entry.attempts -= 1;
-    this.#run.requeue(this.#entry);
-    this.#finish(reason === undefined ? undefined : () => reason);
+  unused(): void {
+    if (this.#state.phase !== "held") return;
+    this.#release();
+    this.#state.apply("lose");
   }
 
-  /** @internal Like `unused`, for a closing client. It aborts the attempt, and a last attempt leaves a dead letter. */
-  interrupt(reason: QuorateError, failures: MessageFailures): void {
-    if (this.#settling || !this.held || !builtIn(this, "isLastAttempt") || !this.#isRunning) return this.unused(reason);
-    this.reject(CLOSED_IN_LAST_ATTEMPT).then(
-      () => failures.deadLettered(this.offset, this.attempt, CLOSED_IN_LAST_ATTEMPT, reason),
-      () => undefined,
-    );
-    this.#finish(() => reason);
+  #release(): void {
+    this.#entry.attempts -= 1;
+    this.#run.requeue(this.#entry);
+  }
+
+  /** @internal See `ActiveConsumer`. */
+  interrupt({ event, reason, onShutdown, failures }: Interruption): boolean {
+    const [isLast, { isAbortable }] = [builtIn(this, "isLastAttempt"), this.#state];
+    const facts: Facts = { source: "topic", onShutdown, hasStarted: this.#isRunning, isLast, isAbortable };
+    const action = this.held ? this.#state.apply(event, reason, facts) : null;
+    if (action === "release") this.#release();
+    if (action === "fail") {
+      this.#run.deadLetter(this.#entry, CLOSED_IN_LAST_ATTEMPT, []).then(
+        () => failures.deadLettered(this.offset, this.attempt, CLOSED_IN_LAST_ATTEMPT, reason),
+        () => undefined,
+      );
+    }
+    return actionOf(event, facts) === null;
   }
 
   async #settle(write: () => Promise<void>): Promise<void> {
-    if (!this.held) throw this.#reason;
-    if (this.#settling) throw fenced(this.#description);
-    this.#settling = true;
+    this.#state.beginSettlement();
     try {
       await write();
     } catch (error) {
-      if (this.held && !hasCode(error, "FENCED")) {
-        this.#settling = false;
-        if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
-        this.#run.requeue(this.#entry);
-      }
-      this.#finish();
+      if (this.held && hasCode(error, "OUTCOME_UNKNOWN")) this.#run.requeue(this.#entry);
+      this.#state.apply(this.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN") ? "refuse" : "lose");
       throw error;
     }
-    this.#finish();
-  }
-
-  get #description(): string {
-    return `the message ${this.offset}`;
-  }
-
-  get #reason(): QuorateError {
-    return this.#endReason === null ? fenced(this.#description) : this.#endReason();
-  }
-
-  #finish(reason: () => QuorateError = () => fenced(this.#description)): void {
-    if (this.#endReason !== null) return;
-    this.#endReason = reason;
-    this.#unsubscribe();
-    this.#controller?.abort(reason());
-    this.#onSettled();
+    this.#state.apply("commit");
   }
 }

@@ -89,6 +89,8 @@ export type TaskEvent =
   | { readonly type: "progress"; readonly value: ByteString }
   /** Precedes its first step. */
   | { readonly type: "beginSteps" }
+  /** Its holder gives it up, and it stays in the queue. */
+  | { readonly type: "release"; readonly isCounted: boolean }
   | { readonly type: "retry"; readonly delayMs: number }
   | ({ readonly type: "snooze"; readonly delayMs: number } & Yielding)
   | Continuing

@@ -35,3 +35,7 @@ test("state/ has no promise, store or clock", () => {
   const impure = filesMatching(/\b(Promise<|Store\b|Clock\b|wallClock)/).filter((file) => file.startsWith("state/"));
   assert.deepEqual(impure, []);
 });
+
+test("a task's message is settled only with the writes of a transition", () => {
+  assert.deepEqual(filesMatching(/\bdelivery\.(ack|retry|retryWith|snooze|reject|unused)\(/), []);
+});

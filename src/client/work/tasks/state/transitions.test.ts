@@ -65,6 +65,7 @@ function eventsAt(now, revision) {
       "remove",
     ].map((type) => ({ type })),
     ...[0, 10].flatMap((delayMs) => ["retry", "snooze", "reschedule"].map((type) => ({ type, delayMs }))),
+    ...[false, true].map((isCounted) => ({ type: "release", isCounted })),
     { type: "setDeadline", deadline },
     { type: "reschedule", priority: 1 },
     { type: "admit", takesSlot: true, isRated: true },

@@ -3,7 +3,7 @@
  * call `transition` and commit. The queue alone claims a message, counts its attempts and promotes it from `d/`.
  *
  *     submit ─▶ dependencies ─unblock─▶ delay ─promote─▶ limits ─admit─▶ queue ─(claim)─▶ held ─finish─▶ finished
- *               j/                      d/, l/           v/   ◀─preempt─ m/   ◀─(release)─ │               │
+ *               j/                      d/, l/           v/   ◀─preempt─ m/   ◀──release── │               │
  *                                         ▲               ▲                                │       submit (a retry),
  *                                         │               └─────────────defer──────────────┤       remove, expiry
  *                                         └───────retry, snooze, suspend, continue─────────┘
@@ -54,6 +54,7 @@ export const FROM: Readonly<Record<TaskEvent["type"], readonly Position[]>> = {
   checkpoint: ["held"],
   progress: ["held"],
   beginSteps: ["held"],
+  release: ["held"],
   retry: ["held"],
   snooze: ["held"],
   suspend: ["held"],
@@ -216,6 +217,11 @@ class OpenTask {
         const { messageKey } = queueTarget(space, next);
         const value = withFields(this.#message, { partition: storedPartition(next) });
         return { success: [deleteOp(this.#message.key), putOp(messageKey, value), this.#put(next)] };
+      }
+      case "release": {
+        // After an unknown outcome the message may have moved, so only the claim and the count change.
+        const { wakeKeys } = queueTarget(space, record);
+        return { success: [], wakeKeys, attempt: event.isCounted ? "counted" : "uncounted" };
       }
       case "retry": {
         const next = event.delayMs === 0 ? record : { ...record, dueMs: now + event.delayMs };

@@ -39,6 +39,8 @@ export interface StepRunnerParts {
   /** The limit key whose only slot the task keeps while it waits. */
   readonly heldKey: string | undefined;
   readonly errorClasses: ErrorClasses;
+  /** Aborts the attempt and ends its claim, without moving the task. Never rejects. */
+  onStoreError(reason: QuorateError): Promise<void>;
 }
 
 /** One call of the handler. */

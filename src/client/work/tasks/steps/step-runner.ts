@@ -355,7 +355,7 @@ export class StepRunner {
     const reason = error as QuorateError;
     // After an unknown outcome it is not known where the task's message is, so only the claim may be changed.
     if (isRefusal(error) || !(error instanceof QuorateError) || error.code === "MALFORMED") this.host.abort(reason);
-    else void this.parts.delivery.handBack(reason);
+    else void this.parts.onStoreError(reason);
   }
 }
 

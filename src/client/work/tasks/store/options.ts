@@ -13,8 +13,10 @@ import { delay, period } from "../../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { Codec } from "../../../kv/codec.ts";
 import { identifier } from "../../../kv/names.ts";
+import type { ShutdownPolicy } from "../../attempts/life-cycle.ts";
 import type { DebounceOptions } from "../../debounce.ts";
 import { type HandlerRetry, handlerRetry } from "../../handler-retry.ts";
+import { shutdownPolicy } from "../../option-rules.ts";
 import { SEND } from "../../queue/send-options.ts";
 import type { Join, TaskReference } from "../state/record.ts";
 import { dependencyList } from "./dependencies.ts";
@@ -61,6 +63,8 @@ export interface TaskOptions {
   readonly attempts?: number;
   /** The backoff between attempts: a policy, or a function that returns each delay. */
   readonly retry?: HandlerRetry;
+  /** What a shutdown does to a running attempt. By default, that depends on whether the handler has used its signal, checkpoints or steps. */
+  readonly onShutdown?: ShutdownPolicy;
   /** Timeout of each attempt, in ms; default: none. */
   readonly runMs?: number;
   /**
@@ -113,6 +117,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   schema: standardSchema,
   attempts: is.countLimit,
   retry: handlerRetry,
+  onShutdown: shutdownPolicy,
   runMs: is.positiveLimit,
   deadlineMs: addedLater(is.orInfinity(period)),
   errors: addedLater(is.arrayOf(is.callback)),

@@ -1,14 +1,6 @@
 /**
- * One attempt at a task: the context that the handler receives, and the events that end the attempt.
- *
- *     started ──returns───────────▶ done; the result is committed with the acknowledgement
- *        ├──────throws, times out─▶ retried later, or failed
- *        ├──────snoozes───────────▶ runs again later, not counted
- *        ├──────waits─────────────▶ suspended until a wait ends, not counted
- *        ├──────continues─────────▶ runs again with a new input, and all its attempts
- *        ├──────is interrupted────▶ handed back, not counted; `../../shutdown.ts` has the exception
- *        ├──────is cancelled──────▶ cancelled, after a run for its cleanup steps if it has any
- *        └──────(session lost)────▶ another worker resumes from the last checkpoint
+ * One run of a task's handler: the context that it receives, and the events that end it. `../../attempts/life-cycle.ts`
+ * decides what follows each event, and `task-settler.ts` commits that.
  */
 
 import type { Clock, Scheduled } from "../../../../environment.ts";
@@ -18,6 +10,14 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { HoldScope } from "../../../context/hold-scope.ts";
 import { byteStringOf, type Encoded } from "../../../kv/codec.ts";
 import { deleteOp, putOp } from "../../../kv/requests.ts";
+import {
+  type AbortEvent,
+  actionOf,
+  advance,
+  type Facts,
+  type Phase,
+  type ShutdownEvent,
+} from "../../attempts/life-cycle.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { Effects } from "../state/effects.ts";
 import {
@@ -82,18 +82,17 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   #reason: QuorateError | null = null;
   #onAbort: ((reason: QuorateError) => void) | null = null;
   readonly #saved: SavedState<State>;
-  #isInterrupted = false;
+  #abortedBy: AbortEvent | ShutdownEvent | null = null;
   /** Null while the handler runs. */
   #ending: "returned" | "continued" | "thrown" | null = null;
-  /** Whether the outcome is decided. A handler that ignores its signal may still be running. */
-  #isOver = false;
+  /** What the handler may still store. One that ignores its signal may be running after its outcome is decided. */
+  #accepts: "everything" | "logs" | "nothing" = "everything";
   #runTimer: Scheduled | null = null;
   #heartbeatTimer: Scheduled | null = null;
   readonly #worker: TaskWorkerParts;
   readonly #task: ClaimedTask;
   readonly #input: unknown;
   readonly #holds = new HoldScope<StepPromise<unknown>>();
-  #isPastDeadline = false;
   #onReturn: ((result: unknown) => void) | null = null;
   #inputMarkerOf: ParsedInput["markerOf"] = null;
   #methods: StepMethods | null = null;
@@ -101,7 +100,6 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   #suspension: Suspension | null = null;
   #hasNotice = false;
   #logWriter: LogWriter | null = null;
-  #isLogClosed = false;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
   readonly isOutOfTime: StepHost["isOutOfTime"];
 
@@ -129,13 +127,10 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
         this.#tracked(delivery.write([putOp(byteStringOf(key, "a key"), byteStringOf(value, "a value"))])),
       delete: (key) => this.#tracked(delivery.write([deleteOp(byteStringOf(key, "a key"))])),
     };
-    delivery.onLost((reason) => this.abort(reason));
+    delivery.onLost((reason) => this.#apply("lose", reason));
     const { runMs } = limits;
     if (remainingMs < runMs) {
-      this.#runTimer = clock.after(remainingMs, () => {
-        this.#isPastDeadline = true;
-        this.abort(deadlinePassed(deadlineMs));
-      });
+      this.#runTimer = clock.after(remainingMs, () => this.#apply("deadline", deadlinePassed(deadlineMs)));
     } else if (runMs !== Number.POSITIVE_INFINITY) {
       this.#runTimer = clock.after(runMs, () => this.abort(taskTimeout("run", runMs)));
     }
@@ -190,7 +185,8 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   }
   get log(): WorkflowContext["log"] {
     return (...values) => {
-      if (this.#isLogClosed || (this.#task.isCleaningUp && this.#steps?.functions.scope === undefined)) return;
+      if (this.#accepts === "nothing" || (this.#task.isCleaningUp && this.#steps?.functions.scope === undefined))
+        return;
       this.#logWriter ??= new LogWriter(this.#task.stepParts());
       this.#logWriter.add(values, this.#steps);
     };
@@ -242,7 +238,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
 
   suspend(suspension: Suspension): void {
     if (this.#reason === null) this.#suspension = suspension;
-    this.abort(taskSuspended(this.id));
+    this.#apply("suspend", taskSuspended(this.id));
   }
 
   /** See `HoldScope.releasing`. */
@@ -256,8 +252,13 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     return marker;
   }
 
-  get isPastDeadline(): boolean {
-    return this.#isPastDeadline;
+  get #isOver(): boolean {
+    return this.#accepts !== "everything" || this.#reason !== null;
+  }
+
+  /** The event that has aborted the attempt, if any. */
+  get abortedBy(): AbortEvent | ShutdownEvent | null {
+    return this.#abortedBy;
   }
 
   /** Why the attempt was aborted, or null if it was not. */
@@ -331,13 +332,13 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   }
 
   #closeLog(hasThrown: boolean): Promise<void> | undefined {
-    this.#isLogClosed = true;
+    this.#accepts = "nothing";
     return this.#logWriter?.close(!hasThrown && this.#reason === null && !this.#task.hasCompletions);
   }
 
   #closeRunner(hasThrown: boolean): Promise<void> | undefined {
     const steps = this.#steps;
-    this.#isOver = true;
+    this.#accepts = "logs";
     if (steps === null) return undefined;
     const close = (): Promise<void> => this.#endSteps(steps);
     if (!hasThrown || this.#reason !== null) return close();
@@ -402,47 +403,45 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     await this.#saved.flushed;
   }
 
-  get isLastAttempt(): boolean {
-    return this.#task.isLastAttempt;
-  }
-
-  /** Whether the handler can notice an abort, through its signal or a checkpoint or step that fails. */
-  get isAbortable(): boolean {
-    return this.#controller !== null || this.#saved.hasCheckpoints || this.#steps !== null;
-  }
-
-  /** Whether `interrupt` ended the attempt. */
-  get isInterrupted(): boolean {
-    return this.#isInterrupted;
-  }
-
-  /** Aborts the attempt because its worker is shutting down. An outcome that the handler has reached stands. */
-  interrupt(reason: QuorateError): void {
+  /** A handler's outcome stands once the steps that it has left running have ended. */
+  get phase(): Phase {
+    if (this.#reason !== null) return "over";
     const hasWorkLeft = this.#steps !== null && (this.#steps.functions.isAnyRunning || this.#steps.isFinishing);
-    if (this.#reason !== null || (this.#ending !== null && !hasWorkLeft)) return;
-    this.#isInterrupted = true;
-    this.abort(reason);
+    return this.#ending === null || hasWorkLeft ? "held" : "settling";
+  }
+
+  get facts(): Facts {
+    return this.#task.factsWith(this.#controller !== null || this.#saved.hasCheckpoints || this.#steps !== null);
+  }
+
+  /** Returns true if the event lets the attempt continue. */
+  interrupt(event: ShutdownEvent, reason: QuorateError): boolean {
+    this.#apply(event, reason);
+    return actionOf(event, this.facts) === null;
   }
 
   handOver(): void {
-    this.#isInterrupted ||= this.#reason === null;
-    this.abort(taskHandedOver(this.id));
+    this.#apply("handOver", taskHandedOver(this.id));
   }
 
   /** Aborts the attempt, unless the cancellation request is for an earlier task with the same ID. */
   cancel(request: string): void {
-    if (!this.#task.isCleaningUp && cancels(request, this.#delivery.messageId)) this.abort(taskCancelled(this.id));
+    if (this.#task.isCleaningUp || !cancels(request, this.#delivery.messageId)) return;
+    this.#apply("cancel", taskCancelled(this.id));
   }
 
   abort(reason: QuorateError): void {
-    if (this.#reason === null) {
-      this.#reason = reason;
-      this.#isOver = true;
-      // Before the signal, whose listeners must not start a step.
-      if (this.#steps !== null) void this.#endSteps(this.#steps);
-      this.#controller?.abort(reason);
-      this.#onAbort?.(reason);
-    }
+    this.#apply("abort", reason);
+  }
+
+  #apply(event: AbortEvent | ShutdownEvent, reason: QuorateError): void {
+    if (advance(this.phase, event, this.facts) === null) return;
+    this.#abortedBy = event;
+    this.#reason = reason;
+    // Before the signal, whose listeners must not start a step.
+    if (this.#steps !== null) void this.#endSteps(this.#steps);
+    this.#controller?.abort(reason);
+    this.#onAbort?.(reason);
     this[Symbol.dispose]();
   }
 

@@ -1,11 +1,12 @@
 /** A task that a worker has claimed: loads its state, collects its history, and commits its transitions. */
 
-import { assert } from "../../../../errors.ts";
+import { assert, type QuorateError } from "../../../../errors.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { byKey } from "../../../kv/multi-read.ts";
 import { getOp, rangeRequest } from "../../../kv/requests.ts";
+import { actionOf, type Facts } from "../../attempts/life-cycle.ts";
 import type { AttemptRules } from "../../queue/attempt-count.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { encodeStored, type Stored } from "../../queue/envelope.ts";
@@ -197,8 +198,17 @@ export class ClaimedTask {
     await cancelChildrenIn(this.#typeContext, this.#stepLog.data, ctx);
   }
 
-  get isLastAttempt(): boolean {
-    return this.attemptsUsed >= this.maxAttempts;
+  factsWith(isAbortable: boolean): Facts {
+    const { onShutdown } = this.#parts;
+    const isLast = this.attemptsUsed >= this.maxAttempts;
+    return {
+      source: "task",
+      onShutdown,
+      hasStarted: this.hasRun,
+      isLast,
+      isAbortable,
+      isInBatch: this.batchState !== "alone",
+    };
   }
 
   get completions(): Completions {
@@ -226,6 +236,7 @@ export class ClaimedTask {
       delivery: this.delivery,
       log: this.#stepLog,
       resumedAt: this.#resumedAt,
+      onStoreError: (reason) => this.onStoreError(reason),
     };
   }
 
@@ -348,6 +359,16 @@ export class ClaimedTask {
     if (event.type !== "defer") event = { ...event, delayMs: Math.min(event.delayMs, this.remainingMs) };
     if (event.type === "snooze") event = { keepsSlot: this.keepsSlot, ...event };
     await this.delivery.settleWith(this.#changeOf(event, this.#taskWith(reason ?? this.#lastReason)));
+  }
+
+  /** Ends the claim, and leaves the task where it is. A `reason` aborts a running handler. */
+  async handBack(isCounted = false, reason?: QuorateError): Promise<void> {
+    await this.delivery.releaseWith(this.#changeOf({ type: "release", isCounted }), reason);
+  }
+
+  /** Leaves the task to another attempt. Does nothing if it is already being settled, and never rejects. */
+  async onStoreError(reason?: QuorateError): Promise<void> {
+    await this.handBack(actionOf("storeError", this.factsWith(false)) === "redeliver", reason).catch(() => undefined);
   }
 
   /** @param input in its stored form */

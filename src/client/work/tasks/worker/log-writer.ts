@@ -44,7 +44,7 @@ export class LogWriter {
   }
 
   async #write(previous: Promise<void> | undefined): Promise<void> {
-    const { typeContext, delivery, log } = this.#parts;
+    const { typeContext, log } = this.#parts;
     // During an outage the lines stay in the ring, which bounds them.
     await previous;
     this.#timer = null;
@@ -53,7 +53,7 @@ export class LogWriter {
       if (pages.size > 0) await log.put(pages);
     } catch (error) {
       // After an unknown outcome it is not known where the task's message is, so only the claim may be changed.
-      if (!isRefusal(error)) return await delivery.handBack(error as QuorateError);
+      if (!isRefusal(error)) return await this.#parts.onStoreError(error as QuorateError);
       const subject = `${describeNamed("task type", typeContext.type)}: log lines were dropped`;
       logOf(typeContext.store.clock).warnOnce(
         `${subject}, because the store refused them: ${reasonOf(error)}`,

@@ -5,6 +5,7 @@
 import { type HandlerPool, runInCallerScope } from "../../../context/caller-scope.ts";
 import { outsideHoldScope } from "../../../context/hold-scope.ts";
 import { traceBatch } from "../../../telemetry/tracing.ts";
+import { advance } from "../../attempts/life-cycle.ts";
 import type { BatchSettings } from "../../batches/options.ts";
 import { outcomesOf, warnAboutSplit } from "../../batches/results.ts";
 import { NonRetryableError } from "../../non-retryable.ts";
@@ -105,7 +106,8 @@ export class TaskBatch {
     this.#hasEnded = true;
     for (const [at, { type, value }] of outcomes.entries()) {
       const { task, attempt, resolve, reject } = members[at] as Member;
-      if (type === "unattributed" && attempt.reason === null && !task.isLastAttempt) task.batchState = "thrown";
+      const next = type === "unattributed" ? advance(attempt.phase, "throwInBatch", attempt.facts) : null;
+      if (next?.action === "split") task.batchState = "thrown";
       (type === "result" ? resolve : reject)(value);
     }
     if (members.some(({ task }) => task.batchState === "thrown")) warnAboutSplit(settings, outcomes[0]?.value);

@@ -7,9 +7,9 @@ import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
 import { timingTarget } from "../../../telemetry/meter.ts";
 import { traceProcess } from "../../../telemetry/tracing.ts";
+import type { ShutdownEvent } from "../../attempts/life-cycle.ts";
 import type { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import type { AttemptFilter } from "../../shutdown.ts";
 import { StartLimiter } from "../limits/start-limiter.ts";
 import { deadlinePassed, taskFailed, taskTimeout } from "../state/errors.ts";
 import { cancels } from "../state/format.ts";
@@ -78,15 +78,15 @@ export class TaskRunner {
     return isCancelled || cancels(this.#cancellations.get(value.id), messageId);
   }
 
-  /** Aborts the selected attempts, whose tasks are then handed back. */
-  interrupt(reason: QuorateError, isSelected: AttemptFilter): void {
-    for (const attempt of this.#running.values()) if (isSelected(attempt, true)) attempt.interrupt(reason);
+  /** See `ActiveConsumer`. */
+  interrupt(event: ShutdownEvent, reason: QuorateError): boolean {
+    return [...this.#running.values()].map((attempt) => attempt.interrupt(event, reason)).includes(true);
   }
 
   /** Called when a drain with a timeout begins. */
   stopWithin(timeoutMs: number): void {
     const endsAt = this.#parts.typeContext.store.clock.now() + timeoutMs;
-    if (endsAt < this.#drain.endsAt) this.#drain = { endsAt, timeoutMs };
+    if (endsAt < this.#drain.endsAt && this.#parts.onShutdown !== "finish") this.#drain = { endsAt, timeoutMs };
   }
 
   /** Tasks get most of a drain's time to finish on this worker. The rest is reserved for the steps that are running. */
@@ -152,7 +152,7 @@ export class TaskRunner {
     if (!delivery.held) return;
     // Release the task if drain() began during the reads above: drain() would neither count nor abort a handler that
     // starts now.
-    if (this.#parts.consumer.closing) return await delivery.unused();
+    if (this.#parts.consumer.closing) return await task.handBack();
     const dependencies = (): Promise<readonly TaskOutcome[]> => this.#dependencies(task);
     const attempt = new Attempt<unknown>({
       worker: this.#parts,

@@ -10,6 +10,7 @@ import { decodeJson } from "../../../kv/codec.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { fenced, isRefusal } from "../../../session/errors.ts";
+import { type Action, type AttemptEvent, actionOf } from "../../attempts/life-cycle.ts";
 import { handlerRetryDelayMs } from "../../handler-retry.ts";
 import { CLOSED_IN_LAST_ATTEMPT, endsWithin } from "../../shutdown.ts";
 import { completeCancellations } from "../changes/cancel.ts";
@@ -36,6 +37,20 @@ export type Outcome =
   | { readonly type: "continued"; readonly input: unknown }
   | { readonly type: "failed"; readonly thrown: unknown };
 
+const EVENTS = { done: "return", suspended: "suspend", continued: "continue" } as const;
+
+/** Returns the event that has ended a run. An error's code does not tell: a handler can rethrow that of another task. */
+function eventOf({ abortedBy }: Attempt<unknown>, outcome: Outcome): AttemptEvent {
+  if (outcome.type !== "failed") return EVENTS[outcome.type];
+  // The handler may have thrown before one of these, while its other steps were still running.
+  const yieldsToError =
+    abortedBy === null || abortedBy === "abort" || abortedBy === "deadline" || abortedBy === "suspend";
+  if (!yieldsToError) return abortedBy;
+  if (snoozeDelayOf(outcome.thrown) !== undefined) return "snooze";
+  if (isNonRetryable(outcome.thrown)) return "throwFinal";
+  return abortedBy === "abort" || abortedBy === "deadline" ? abortedBy : "throw";
+}
+
 export class TaskSettler {
   readonly counts = { done: 0, failed: 0, cancelled: 0, retried: 0 };
   readonly #parts: TaskWorkerParts;
@@ -54,51 +69,44 @@ export class TaskSettler {
       if (await this.completeIfCommitted(task)) return;
       if (notCommitted !== null) outcome = { type: "failed", thrown: await notCommitted() };
     }
+    const action = actionOf(eventOf(attempt, outcome), attempt.facts);
+    if (action === "continue" || action === "suspend" || action === "snooze") await attempt.flush();
+    if (outcome.type === "failed") return await this.#settleError(task, attempt, action, outcome.thrown);
+    if (outcome.type === "suspended") return await task.suspend(outcome.suspension);
     if (outcome.type === "continued") {
-      await attempt.flush();
       await task.continueWith(outcome.input, attempt.effectList);
       return await this.applyCancellation(attempt.id);
     }
-    if (outcome.type === "done") {
-      if (task.isCleaningUp) return await this.finish(task, { state: "cancelled" });
-      await this.#complete(task, outcome.result, attempt.effectList);
-      const { type } = this.#parts.typeContext;
-      return this.#events.emit("completed", {
-        type,
-        id: attempt.id,
-        attempt: delivery.attempt,
-        result: outcome.returned,
-      });
-    }
-    if (outcome.type === "suspended") {
-      await attempt.flush();
-      return await task.suspend(outcome.suspension);
-    }
-    // Check the abort reason, not the thrown error: a handler that awaits other tasks can throw the same error codes.
-    const { reason } = attempt;
-    if (hasCode(reason, "TASK_CANCELLED")) return await this.cancel(task, attempt);
-    if (attempt.isInterrupted) {
-      if (!task.isLastAttempt || !hasCode(reason, "SESSION_CLOSED")) return await delivery.unused();
-      task.recordFailure(reason);
-      return await this.fail(task, CLOSED_IN_LAST_ATTEMPT, delivery.attempt, reason);
-    }
-    const { thrown } = outcome;
-    const snoozeMs = snoozeDelayOf(thrown);
-    if (snoozeMs !== undefined) {
-      await attempt.flush();
-      await task.release({ type: "snooze", delayMs: snoozeMs });
+    if (task.isCleaningUp) return await this.finish(task, { state: "cancelled" });
+    await this.#complete(task, outcome.result, attempt.effectList);
+    const { type } = this.#parts.typeContext;
+    this.#events.emit("completed", { type, id: attempt.id, attempt: delivery.attempt, result: outcome.returned });
+  }
+
+  async #settleError(
+    task: ClaimedTask,
+    attempt: Attempt<unknown>,
+    action: Action | null,
+    thrown: unknown,
+  ): Promise<void> {
+    if (action === "cancel") return await this.cancel(task, attempt);
+    if (action === "release") return await task.handBack();
+    if (action === "snooze") {
+      await task.release({ type: "snooze", delayMs: snoozeDelayOf(thrown) ?? 0 });
       return await this.applyCancellation(attempt.id);
     }
+    if (attempt.abortedBy === "longGrace") {
+      task.recordFailure(attempt.reason);
+      return await this.fail(task, CLOSED_IN_LAST_ATTEMPT, attempt.attempt, attempt.reason);
+    }
     task.recordFailure(thrown);
-    const isRetryable = !isNonRetryable(thrown) && !task.isLastAttempt && !attempt.isPastDeadline;
-    if (!isRetryable || attempt.steps?.isStoredFailure(thrown) === true) {
-      attempt.steps?.recordFailure(thrown, isRetryable);
-      return await this.fail(task, reasonOf(thrown), delivery.attempt, thrown);
+    if (action === "fail" || attempt.steps?.isStoredFailure(thrown) === true) {
+      attempt.steps?.recordFailure(thrown, action !== "fail");
+      return await this.fail(task, reasonOf(thrown), attempt.attempt, thrown);
     }
     this.counts.retried += 1;
     this.#parts.metrics.outcomes.retried += 1;
-    // Without a delay, the tasks of a batch that has timed out are suspects, and so each runs alone.
-    await this.#retryLater(task, thrown, task.batchState !== "alone" && reason !== null);
+    await this.#retryLater(task, thrown, action === "redeliver");
   }
 
   /** Ends a run whose batch handler has thrown, and keeps the task for a smaller batch. */
@@ -143,7 +151,7 @@ export class TaskSettler {
       timeoutMs: ABORTED_STEPS_MS,
       signal: delivery.signal,
     });
-    if (delivery.held) await delivery.unused();
+    if (delivery.held) await task.handBack();
   }
 
   async #retryLater(task: ClaimedTask, error: unknown, isImmediate: boolean): Promise<void> {
@@ -204,10 +212,7 @@ export class TaskSettler {
     const { delivery } = task;
     if (!(error instanceof QuorateError) || hasCode(error, "CLOSED")) throw error;
     if (!delivery.held) return;
-    if (!isRefusal(error) && !hasCode(error, "MALFORMED")) {
-      const isCounted = task.hasRun && task.isLastAttempt;
-      return await (isCounted ? delivery.retry() : delivery.unused()).catch(() => undefined);
-    }
+    if (!isRefusal(error) && !hasCode(error, "MALFORMED")) return await task.onStoreError();
     // Try to record the failure with its history. If the store rejects that, try without the history. If it rejects
     // that too, stop the worker.
     if (refusals === 0) task.recordFailure(error);

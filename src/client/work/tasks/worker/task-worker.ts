@@ -11,12 +11,12 @@ import type { CallOptions } from "../../../connection/store.ts";
 import { endedPromise } from "../../../context/background.ts";
 import { type HandlerPool, runInCallerScope } from "../../../context/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
+import type { ShutdownPolicy } from "../../attempts/life-cycle.ts";
 import { runBatches } from "../../batches/run-batches.ts";
-import { prefetchCount } from "../../option-rules.ts";
+import { prefetchCount, shutdownPolicy } from "../../option-rules.ts";
 import { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { Settlements } from "../../settlements.ts";
-import type { AttemptFilter } from "../../shutdown.ts";
 import { monitorDrain } from "../../wait-causes.ts";
 import { KeyLimiter } from "../limits/key-limiter.ts";
 import { KeyedPromoter } from "../limits/keyed-promoter.ts";
@@ -60,6 +60,8 @@ export interface TaskWorkerOptions {
    * for it; default false. This lowers the latency, but other workers get fewer of this client's tasks.
    */
   readonly eagerStart?: boolean;
+  /** What a shutdown does to a running attempt; default: the type's `onShutdown`. */
+  readonly onShutdown?: ShutdownPolicy;
 }
 
 export const WORKER: Spec<TaskWorkerOptions> = {
@@ -68,6 +70,7 @@ export const WORKER: Spec<TaskWorkerOptions> = {
   replace: addedLater(type.boolean),
   sharedStarts: addedLater(type.boolean),
   eagerStart: addedLater(type.boolean),
+  onShutdown: shutdownPolicy,
 };
 
 export type TaskBatching = Pick<TaskBatchParts, "handler" | "settings">;
@@ -102,7 +105,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
     this.#runner = new TaskRunner(parts, this.#settler, typeof handler === "function" ? prefetch : null, this.#resumer);
     if ((parts.sharedStarts || parts.attempts === 1) && typeof handler === "function") parts.consumer.claimInBulk();
-    parts.consumer.onClientClose((reason, isSelected) => this.#runner.interrupt(reason, isSelected));
+    parts.consumer.onClientClose((event, reason) => this.#runner.interrupt(event, reason));
     const watching = this.#watchControlKeys();
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
@@ -151,8 +154,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   /**
    * Shuts down gracefully: stops claiming tasks and waits for the running ones to finish. Near the end of `timeoutMs`, a
    * task goes to another worker instead of starting its next step.
-   * @throws QuorateError `TIMEOUT`, `ABORTED`; the handlers are then aborted and their tasks go to other workers. A last
-   * attempt continues if its handler uses neither its signal, checkpoints nor steps.
+   * @throws QuorateError `TIMEOUT`, `ABORTED`; `onShutdown` then decides whether the handlers continue, or their tasks go to other workers
    */
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("worker.drain", options, type.CALL);
@@ -163,9 +165,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     try {
       await ctx.race(Promise.all([consumer.close(), this.ended]));
     } catch (error) {
-      // Handing back a last attempt that cannot be stopped would only make it run twice.
-      const isSelected: AttemptFilter = ({ isAbortable, isLastAttempt }) => isAbortable || !isLastAttempt;
-      if (error instanceof QuorateError) this.#runner.interrupt(error, isSelected);
+      if (error instanceof QuorateError) this.#runner.interrupt("drainTimeout", error);
       throw error;
     }
   }

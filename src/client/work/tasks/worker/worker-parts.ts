@@ -1,6 +1,7 @@
 /** The consumer and settings that a task worker shares with its runner and settler. */
 
 import type { TaskMetrics } from "../../../telemetry/task-metrics.ts";
+import type { Policy } from "../../attempts/life-cycle.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { Consumer } from "../../queue/consumer.ts";
 import type { Job } from "../state/record.ts";
@@ -26,6 +27,7 @@ export interface TaskWorkerParts {
   readonly perKey: KeyLimits;
   readonly attempts: number;
   readonly sharedStarts: boolean;
+  readonly onShutdown: Policy["onShutdown"];
   /** See `untracedStateCheck`. */
   readonly hasUntracedState: () => Promise<boolean>;
   readonly retry: HandlerRetry;
