@@ -232,7 +232,7 @@ export class TxnBatcher {
       weight += pending.write.weight ?? 1;
       if (count > 0) {
         if (pending.blocked !== null || this.#pending[0]?.blocked !== null) break;
-        const newWakeKeys = wakeKeys.filter((key) => !batchWakeKeys.has(key)).length;
+        const newWakeKeys = wakeKeys.length - countIn(batchWakeKeys, wakeKeys);
         const width = Math.min(count + 1, Math.ceil((count + 1) / GROUP_SIZE) + GROUP_SIZE);
         if (
           weight > MAX_BATCH_WRITES ||
@@ -240,10 +240,7 @@ export class TxnBatcher {
           bytes > MAX_BATCH_BYTES
         )
           break;
-        if (
-          wakeKeys.some((key) => written.has(key)) ||
-          pending.keys.some((key) => written.has(key) || batchWakeKeys.has(key))
-        )
+        if (countIn(written, wakeKeys) + countIn(written, pending.keys) + countIn(batchWakeKeys, pending.keys) > 0)
           break;
         if (
           containsAnyKey(deletedRanges, pending.keys) ||
@@ -425,6 +422,12 @@ function grouped(writes: readonly RequestOp[]): readonly RequestOp[] {
   return groups;
 }
 
+function countIn(set: ReadonlySet<ByteString>, keys: readonly ByteString[]): number {
+  let count = 0;
+  for (const key of keys) if (set.has(key)) count++;
+  return count;
+}
+
 /** Returns true if any of `keys` is in one of the ranges. */
 export function containsAnyKey(ranges: readonly DeleteRangeRequest[], keys: Iterable<ByteString>): boolean {
   if (ranges.length === 0) return false;
@@ -433,25 +436,36 @@ export function containsAnyKey(ranges: readonly DeleteRangeRequest[], keys: Iter
 }
 
 export function footprintOf(request: TxnRequest): WriteFootprint {
-  const keys: ByteString[] = [];
-  const ranges: DeleteRangeRequest[] = [];
-  let bytes = 0;
-  const visit = ({ compare, success, failure }: TxnRequest): number => {
-    let nested = 0;
-    for (const { key, rangeEnd } of compare) bytes += key.length + rangeEnd.length + OVERHEAD_BYTES;
-    for (const ops of [success, failure]) {
-      for (const op of ops) {
-        if (op.type === "txn") nested = Math.max(nested, visit(op.request));
-        else if (op.type !== "empty") {
-          bytes += op.request.key.length + OVERHEAD_BYTES;
-          if (op.type === "put") bytes += op.request.value.length;
-          if (op.type === "deleteRange" && op.request.rangeEnd !== "") ranges.push(op.request);
-          else if (op.type !== "range") keys.push(op.request.key);
-        }
-      }
+  const footprint: Tally = { bytes: 0, ops: 0, keys: [], ranges: [] };
+  footprint.ops = addTxn(footprint, request);
+  return footprint;
+}
+
+interface Tally extends WriteFootprint {
+  bytes: number;
+  ops: number;
+  readonly keys: ByteString[];
+  readonly ranges: DeleteRangeRequest[];
+}
+
+/** Returns the transaction's number of operations. */
+function addTxn(tally: Tally, { compare, success, failure }: TxnRequest): number {
+  for (const { key, rangeEnd } of compare) tally.bytes += key.length + rangeEnd.length + OVERHEAD_BYTES;
+  const nested = Math.max(addBranch(tally, success), addBranch(tally, failure));
+  return Math.max(compare.length, success.length, failure.length) + nested;
+}
+
+/** Returns the number of operations of the largest nested transaction. */
+function addBranch(tally: Tally, ops: readonly RequestOp[]): number {
+  let nested = 0;
+  for (const op of ops) {
+    if (op.type === "txn") nested = Math.max(nested, addTxn(tally, op.request));
+    else if (op.type !== "empty") {
+      tally.bytes += op.request.key.length + OVERHEAD_BYTES;
+      if (op.type === "put") tally.bytes += op.request.value.length;
+      if (op.type === "deleteRange" && op.request.rangeEnd !== "") tally.ranges.push(op.request);
+      else if (op.type !== "range") tally.keys.push(op.request.key);
     }
-    return Math.max(compare.length, success.length, failure.length) + nested;
-  };
-  const ops = visit(request);
-  return { bytes, ops, keys, ranges };
+  }
+  return nested;
 }

@@ -23,12 +23,12 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: claim,
-        text: "    const request = { compare: [this.condition, ...compare], success, failure };",
+        text: "    const request = { compare: [this.condition].concat(compare), success, failure };",
         replacement: "    const request = { compare: [...compare], success, failure };",
       },
       {
         file: claim,
-        text: "    if (!this.held) throw this.reason;\n    const { compare",
+        text: "    if (!this.held) return Promise.reject(this.reason);\n    const { compare",
         replacement: "    const { compare",
       },
       {

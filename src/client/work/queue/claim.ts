@@ -15,6 +15,8 @@ import { fenced } from "../errors.ts";
 export class Claim implements EndSignal {
   readonly key: ByteString;
   readonly fence: number;
+  /** A comparison that succeeds only while this claim's key exists with its original create revision. */
+  readonly condition: Compare;
   /** Names the message or message group in error messages. */
   readonly description: string;
   /** Whether a transaction outside the store may depend on the key, so that only its deletion ends the attempt safely. */
@@ -23,7 +25,8 @@ export class Claim implements EndSignal {
   readonly #holder: ByteString;
   readonly #unsubscribe: () => void;
   readonly #listeners = new Listeners();
-  #reason: (() => QuorateError) | null = null;
+  #hasEnded = false;
+  #reason: (() => QuorateError) | undefined;
   #error: QuorateError | null = null;
 
   /** @param holder the key's value, if `backoffOp` is used */
@@ -32,6 +35,7 @@ export class Claim implements EndSignal {
     this.#batcher = batcher;
     this.key = key;
     this.fence = fence;
+    this.condition = isCreatedAt(key, fence);
     this.description = description;
     this.#unsubscribe = batcher.session.onEnd((reason) => this.end(() => reason));
   }
@@ -43,12 +47,12 @@ export class Claim implements EndSignal {
 
   get held(): boolean {
     this.#batcher.session.check();
-    return this.#reason === null;
+    return !this.#hasEnded;
   }
 
   /** The error that explains why the claim is no longer held. */
   get reason(): QuorateError {
-    this.#error ??= (this.#reason ?? (() => fenced(this.description)))();
+    this.#error ??= this.#reason?.() ?? fenced(this.description);
     return this.#error;
   }
 
@@ -61,11 +65,6 @@ export class Claim implements EndSignal {
       return () => undefined;
     }
     return this.#listeners.add(handle);
-  }
-
-  /** A comparison that succeeds only while this claim's key exists with its original create revision. */
-  get condition(): Compare {
-    return isCreatedAt(this.key, this.fence);
   }
 
   /** An operation that deletes the claim key, for use in a larger write. */
@@ -85,8 +84,9 @@ export class Claim implements EndSignal {
    * Ends the claim locally, without deleting its key.
    * @param reason creates the error for listeners; default `FENCED`
    */
-  end(reason: () => QuorateError = () => fenced(this.description)): void {
-    if (this.#reason !== null) return;
+  end(reason?: () => QuorateError): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.#reason = reason;
     this.#unsubscribe();
     for (const handle of this.#listeners.take()) handle(this.reason);
@@ -108,13 +108,14 @@ export class Claim implements EndSignal {
    * @throws QuorateError `FENCED` if the claim is lost, or the store's error if it rejects the write. Nothing is
    * written in either case.
    */
-  async write(write: BatchedWrite): Promise<WriteResult> {
-    if (!this.held) throw this.reason;
+  write(write: BatchedWrite): Promise<WriteResult> {
+    if (!this.held) return Promise.reject(this.reason);
     const { compare, success, failure } = write.request;
-    const request = { compare: [this.condition, ...compare], success, failure };
-    const result = await this.#batcher.settle({ ...write, request });
-    if (!result.succeeded && compare.length === 0) throw this.markLost();
-    return result;
+    const request = { compare: [this.condition].concat(compare), success, failure };
+    return this.#batcher.settle({ ...write, request }).then((result) => {
+      if (!result.succeeded && compare.length === 0) throw this.markLost();
+      return result;
+    });
   }
 
   /** Ends the claim locally, then deletes its key and puts `wakeKeys` to notify other consumers. Never rejects. */

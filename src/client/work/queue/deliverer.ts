@@ -11,7 +11,7 @@ import type { MessageFailures } from "../message-failures.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import type { Starts } from "../starts.ts";
-import { AttemptCount, type ClaimedCount } from "./attempt-count.ts";
+import { AttemptCount, type AttemptRules, type ClaimedCount } from "./attempt-count.ts";
 import { type ConsumerParts, isFatal } from "./consumer-options.ts";
 import { Delivery } from "./delivery.ts";
 import type { DeliveryParts, Settlement } from "./delivery-parts.ts";
@@ -35,6 +35,8 @@ export interface DelivererOptions<T> {
   readonly onFatalError: (error: unknown) => void;
 }
 
+type OnSettled = (settlement: Settlement) => void;
+
 export class Deliverer<T> {
   readonly #options: DelivererOptions<T>;
   readonly #unsettled = new PendingMap<Delivery<T>>();
@@ -50,79 +52,106 @@ export class Deliverer<T> {
   }
 
   /**
-   * Resolves when the message is buffered, dead-lettered or released. Never rejects.
+   * Buffers, dead-letters or releases the message. Returns a promise, which never rejects, only if that takes a request.
    * @param onSettled called once, when the attempt ends in any way, including the loss of its claim
    */
-  async deliver(held: HeldMessage, onSettled: (settlement: Settlement) => void): Promise<void> {
-    const { queue, buffer, pause, starts, visibilityMs, onFatalError } = this.#options;
-    const { layout, sessions, decode, attempts: maxAttempts, lastAttempt, rulesOf } = queue;
+  deliver(held: HeldMessage, onSettled: OnSettled): Promise<void> | undefined {
+    const { attempts: maxAttempts } = this.#options.queue;
+    const { payload, envelope, decodeError } = held.message.stored;
+    if (maxAttempts !== Number.POSITIVE_INFINITY) {
+      const used = this.#countOf(held).attempt - 1;
+      if (used >= maxAttempts) return this.#deadLetter(held, onSettled, { used });
+    }
+    if (decodeError !== null) return this.#deadLetter(held, onSettled, { error: decodeError });
+    const { c: chunks = 0 } = envelope;
+    return chunks === 0 ? this.#decode(held, onSettled, payload) : this.#readChunks(held, onSettled, chunks);
+  }
+
+  #readChunks(held: HeldMessage, onSettled: OnSettled, chunks: number): Promise<void> {
+    const prefix = this.#options.queue.layout.chunks(held.message.messageId);
+    return readChunks((range) => held.claim.read(range), prefix, chunks).then(
+      (payload) => this.#decode(held, onSettled, payload),
+      (error: unknown) =>
+        isFatal(error)
+          ? this.#giveUp(this.#partsOf(held, onSettled), error)
+          : this.#deadLetter(held, onSettled, { error }),
+    );
+  }
+
+  #decode(held: HeldMessage, onSettled: OnSettled, payload: ByteString): Promise<void> | undefined {
+    const { queue, buffer, pause } = this.#options;
+    const { decode, rulesOf } = queue;
+    let value: T;
+    let rules: AttemptRules | undefined;
+    try {
+      value = decode(payload);
+      rules = rulesOf?.(value);
+    } catch (error) {
+      // A codec's error concerns only this message, whatever its code.
+      return this.#deadLetter(held, onSettled, { error });
+    }
+    const parts = this.#partsOf(held, onSettled, rules);
+    const delivery = new Delivery(parts, value);
+    // The consumer may have closed or paused, and emptied its buffer, since this attempt started.
+    if (buffer.isClosed || pause.isPaused)
+      return delivery.unused().catch((error: unknown) => this.#giveUp(parts, error));
+    if (delivery.held) this.#unsettled.set(parts.id, delivery);
+    buffer.push(delivery);
+    return undefined;
+  }
+
+  #countOf({ message, count }: HeldMessage, rules?: AttemptRules): AttemptCount {
+    const { layout, lastAttempt } = this.#options.queue;
+    return new AttemptCount(
+      layout.attempts(message.messageId),
+      count,
+      rules ?? { lastAttempt, hasStartDeadline: false },
+    );
+  }
+
+  /** Call it once for each message. From then on, the end of its claim is reported to `onSettled`. */
+  #partsOf(held: HeldMessage, onSettled: OnSettled, rules?: AttemptRules): DeliveryParts & { readonly id: number } {
+    const { queue, starts, visibilityMs } = this.#options;
+    const { layout, sessions, description: source } = queue;
     const { claim, message, fence, condition, inGroup } = held;
     const id = this.#nextId++;
     let isSettled = false;
-    let stopListening = (): void => undefined;
+    let stopListening: (() => void) | null = null;
     const onEnd = (settlement: Settlement): void => {
       if (isSettled) return;
       isSettled = true;
-      stopListening();
+      stopListening?.();
       this.#unsettled.delete(id);
       onSettled(settlement);
     };
     stopListening = claim.onEnd(() => onEnd("requeued"));
     const { store } = sessions;
-    const countKey = layout.attempts(message.messageId);
-    const count = new AttemptCount(countKey, held.count, { lastAttempt, hasStartDeadline: false });
-    const source = queue.description;
-    const parts = {
-      claim,
-      message,
-      fence,
-      condition,
-      inGroup,
-      store,
-      layout,
-      source,
-      count,
-      starts,
-      visibilityMs,
-      onEnd,
-    };
+    const count = this.#countOf(held, rules);
+    return { id, claim, message, fence, condition, inGroup, store, layout, source, count, starts, visibilityMs, onEnd };
+  }
+
+  /** The cause is either the number of attempts that the message has `used` up, or the `error` of reading it. */
+  async #deadLetter(
+    held: HeldMessage,
+    onSettled: OnSettled,
+    { used, error }: { readonly used?: number; readonly error?: unknown },
+  ): Promise<void> {
+    const parts = this.#partsOf(held, onSettled);
+    const reason =
+      used === undefined
+        ? `the message cannot be read: ${reasonOf(error)}`
+        : `delivered ${used} times and never acknowledged`;
     try {
-      if (count.attempt > maxAttempts) {
-        await this.#deadLetter(parts, count.attempt - 1, `delivered ${count.attempt - 1} times and never acknowledged`);
-        return;
-      }
-      let payload: ByteString | undefined;
-      let value: T;
-      try {
-        const { decodeError, envelope } = message.stored;
-        if (decodeError !== null) throw decodeError;
-        const { c: chunks = 0 } = envelope;
-        payload =
-          chunks === 0
-            ? message.stored.payload
-            : await readChunks((range) => claim.read(range), layout.chunks(message.messageId), chunks);
-        value = decode(payload);
-      } catch (error) {
-        // A codec's error concerns only this message, whatever its code.
-        if (!claim.held || (payload === undefined && isFatal(error))) throw error;
-        await this.#deadLetter(parts, count.attempt, `the message cannot be read: ${reasonOf(error)}`, error);
-        return;
-      }
-      if (rulesOf !== undefined) parts.count = new AttemptCount(countKey, held.count, rulesOf(value));
-      const delivery = new Delivery(parts, value);
-      // The consumer may have closed or paused, and emptied its buffer, since this attempt started.
-      if (buffer.isClosed || pause.isPaused) return await delivery.unused();
-      if (!isSettled) this.#unsettled.set(id, delivery);
-      buffer.push(delivery);
-    } catch (error) {
-      await claim.drop([layout.wake(message.stored.envelope.l)]);
-      if (isFatal(error)) onFatalError(error);
-      else warnIfLasting(queue.sessions.store.clock, queue.description, "deliver or dead-letter a message", error);
+      await new Delivery({ ...parts, visibilityMs: Number.POSITIVE_INFINITY }, null).reject(reason);
+      this.#options.failures.deadLettered(held.message.messageId, used ?? parts.count.attempt, reason, error);
+    } catch (refusal) {
+      await this.#giveUp(parts, refusal);
     }
   }
 
-  async #deadLetter(parts: DeliveryParts, attempts: number, reason: string, error?: unknown): Promise<void> {
-    await new Delivery({ ...parts, visibilityMs: Number.POSITIVE_INFINITY }, null).reject(reason);
-    this.#options.failures.deadLettered(parts.message.messageId, attempts, reason, error);
+  async #giveUp({ claim, layout, message, store, source }: DeliveryParts, error: unknown): Promise<void> {
+    await claim.drop([layout.wake(message.stored.envelope.l)]);
+    if (isFatal(error)) this.#options.onFatalError(error);
+    else warnIfLasting(store.clock, source, "deliver or dead-letter a message", error);
   }
 }

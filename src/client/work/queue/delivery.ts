@@ -324,7 +324,12 @@ export class Delivery<T = unknown> {
   #commitOwnerSettlement({ compare, success, wakeKeys, attempt }: OwnerSettlement): Promise<void> {
     const { count } = this.#parts;
     const countOps = attempt === "counted" ? count.countOps() : attempt === "uncounted" ? count.uncountOps() : [];
-    return this.#commitSettlement("removed", [...countOps, ...success], compare, wakeKeys);
+    return this.#commitSettlement(
+      "removed",
+      countOps.length === 0 ? success : countOps.concat(success),
+      compare,
+      wakeKeys,
+    );
   }
 
   /** @internal See `ActiveConsumer`. */
@@ -437,7 +442,7 @@ export class Delivery<T = unknown> {
     if (action === "release") await this.#release();
   }
 
-  async #commitSettlement(
+  #commitSettlement(
     settlement: Settlement,
     success: readonly RequestOp[],
     compare: readonly Compare[] = [],
@@ -445,27 +450,31 @@ export class Delivery<T = unknown> {
   ): Promise<void> {
     const { claim, layout, message, inGroup, onEnd } = this.#parts;
     const wakeKeys = inGroup || settlement === "removed" ? otherWakeKeys : [layout.wake(message.stored.envelope.l)];
-    const request = { compare, success: inGroup ? success : [claim.releaseOp, ...success], failure: [] };
-    try {
-      const { succeeded } = await claim.write({ request, wakeKeys });
+    const request = { compare, success: inGroup ? success : [claim.releaseOp].concat(success), failure: [] };
+    const onWritten = ({ succeeded }: WriteResult): Promise<never> | undefined => {
       // For a grouped message, the failure may mean only that the message is gone, so the claim is kept. If the group's
       // claim is lost too, the next write detects that.
-      if (!succeeded) throw inGroup ? fenced(this.#state.description) : conditionFailed(this.#state.description);
-    } catch (error) {
-      if (this.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN")) {
-        this.#state.apply("refuse");
-        this.extend();
-      } else {
-        // The application can no longer settle the message. If it still exists, it will be redelivered.
-        this.#end("lose");
-        if (!inGroup) await claim.drop([layout.wake(message.stored.envelope.l)]);
-        onEnd(hasCode(error, "FENCED") ? "removed" : { retryInMs: 0 });
-      }
-      throw error;
+      if (!succeeded) return this.#onNotCommitted((inGroup ? fenced : conditionFailed)(this.#state.description));
+      // Finish first, so that the end of the claim is not reported to `onLost` as a loss.
+      this.#end("commit");
+      onEnd(settlement);
+      if (!inGroup) claim.end();
+      return undefined;
+    };
+    return claim.write({ request, wakeKeys }).then(onWritten, (error: unknown) => this.#onNotCommitted(error));
+  }
+
+  async #onNotCommitted(error: unknown): Promise<never> {
+    const { claim, layout, message, inGroup, onEnd } = this.#parts;
+    if (this.held && !hasCode(error, "FENCED", "OUTCOME_UNKNOWN")) {
+      this.#state.apply("refuse");
+      this.extend();
+    } else {
+      // The application can no longer settle the message. If it still exists, it will be redelivered.
+      this.#end("lose");
+      if (!inGroup) await claim.drop([layout.wake(message.stored.envelope.l)]);
+      onEnd(hasCode(error, "FENCED") ? "removed" : { retryInMs: 0 });
     }
-    // Finish first, so that the end of the claim is not reported to `onLost` as a loss.
-    this.#end("commit");
-    onEnd(settlement);
-    if (!inGroup) claim.end();
+    throw error;
   }
 }

@@ -54,16 +54,21 @@ export class Dispatcher {
       if (claimed.type === "group") this.#startGroup(claimed);
       else if (this.#needsIsolation(claimed.message, claimed.count)) void this.#startMessage(claimed, true);
       else if (this.#budgetedChunks(claimed.message) > 0) void this.#startMessage(claimed, false);
-      else starting.push(this.#startMessage(claimed, false));
+      else {
+        const delivering = this.#options.deliverer.deliver(heldOf(claimed), this.#releaseSlot);
+        if (delivering !== undefined) starting.push(delivering);
+      }
     }
     // A direct handoff and a claim can both take the last free slot, so release any messages beyond the capacity.
     window.releaseSurplus();
     await Promise.all(starting);
   }
 
+  readonly #releaseSlot = (): void => this.#options.window.release();
+
   async #startMessage(claimed: ClaimedMessage, isIsolated: boolean): Promise<void> {
     const { queue, window } = this.#options;
-    const { claim, message, count } = claimed;
+    const { claim, message } = claimed;
     let endIsolation = (): void => undefined;
     const onSettled = (): void => {
       endIsolation();
@@ -71,8 +76,7 @@ export class Dispatcher {
     };
     try {
       if (isIsolated) endIsolation = await this.#isolate(claim);
-      const { fence, condition } = claim;
-      await this.#deliver({ claim, message, count, fence, condition, inGroup: false }, onSettled);
+      await this.#deliver(heldOf(claimed), onSettled);
     } catch {
       // Release the claim, because it would otherwise block the message until the session ends.
       await claim.drop([queue.layout.wake(message.stored.envelope.l)]);
@@ -81,18 +85,16 @@ export class Dispatcher {
   }
 
   /** Rejects only if the consumer or the claim ends while a large payload waits for its budget. */
-  #deliver(held: HeldMessage, onSettled: (settlement: Settlement) => void): Promise<void> {
+  async #deliver(held: HeldMessage, onSettled: (settlement: Settlement) => void): Promise<void> {
     const { queue, signal, deliverer } = this.#options;
     const chunks = this.#budgetedChunks(held.message);
-    if (!(chunks > 0)) return deliverer.deliver(held, onSettled);
-    return (async () => {
-      using ctx = new OperationContext(queue.sessions.store.clock, { signal }, held.claim);
-      const free = await this.#payloads.acquire(chunks, ctx);
-      await deliverer.deliver(held, (settlement) => {
-        free();
-        onSettled(settlement);
-      });
-    })();
+    if (!(chunks > 0)) return await deliverer.deliver(held, onSettled);
+    using ctx = new OperationContext(queue.sessions.store.clock, { signal }, held.claim);
+    const free = await this.#payloads.acquire(chunks, ctx);
+    await deliverer.deliver(held, (settlement) => {
+      free();
+      onSettled(settlement);
+    });
   }
 
   #budgetedChunks({ stored }: StoredMessage): number {
@@ -151,4 +153,8 @@ export class Dispatcher {
     using ctx = new OperationContext(clock, { signal }, claim);
     return await acquireLastAttemptSlot(claim.session, clock, ctx);
   }
+}
+
+function heldOf({ claim, message, count }: ClaimedMessage): HeldMessage {
+  return { claim, message, count, fence: claim.fence, condition: claim.condition, inGroup: false };
 }

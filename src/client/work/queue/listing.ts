@@ -51,7 +51,8 @@ export function unclaimedMessages(
 ): MessageCandidate[] {
   const from = layout.ready(partition).length;
   const messages: MessageCandidate[] = [];
-  for (const [position, kv] of kvs.entries()) {
+  for (let position = 0; position < kvs.length; position++) {
+    const kv = kvs[position] as KeyValue;
     if (claimedIds.size > 0 && claimedIds.has(messageIdOf(kv.key))) continue;
     messages.push({ type: "message", partition, kv, order: kv.key.slice(from), position });
   }

@@ -110,8 +110,15 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
   const cause = history.errors?.at(-1)?.error;
   const report = reportWrites(parent, id, () => childOutcome(id, record, now, { result, cause }), holder);
   success.push(...report.commit);
-  const writes = { compare: archive?.unchanged ?? [], success, chunks, parentChunks: report.largeResult };
-  return holder === undefined ? writes : { ...writes, attempt: "deleted" };
+  const attempt = holder === undefined ? undefined : "deleted";
+  return {
+    compare: archive?.unchanged ?? [],
+    success,
+    wakeKeys: [],
+    chunks,
+    parentChunks: report.largeResult,
+    attempt,
+  };
 }
 
 /** Returns the part of a history that is kept. Calls `putChunk` for each part of a large input that is. */

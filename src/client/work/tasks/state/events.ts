@@ -118,7 +118,7 @@ export interface Change {
   /** For a submission: where its message goes, if the queue must not enqueue it. */
   readonly messageKey?: ByteString;
   /** Set if the holder's claim ends: what becomes of the attempt's count, which the queue writes. */
-  readonly attempt?: "counted" | "uncounted" | "deleted";
+  readonly attempt?: "counted" | "uncounted" | "deleted" | undefined;
 }
 
 /** A `Change` without the conditions that `Task.unchanged` has. */

@@ -256,8 +256,14 @@ export class ClaimedTask {
     return isHidden(this.delivery.stored.stored.envelope.l);
   }
 
-  /** Reads dependencies, earlier errors and steps, and returns the last checkpoint. Most first attempts need no request. */
-  async load(): Promise<ByteString | null> {
+  /** Reads dependencies, earlier errors and steps, and returns the last checkpoint. Most first attempts need no request, and get no promise. */
+  load(): Promise<ByteString | null> | undefined {
+    const { attempt, value } = this.delivery;
+    const mayHaveRun = attempt > 1 || this.#attempts === 1 || this.#mayHave.state || this.#hasSteps;
+    return mayHaveRun || value.joins === true ? this.#load() : undefined;
+  }
+
+  async #load(): Promise<ByteString | null> {
     const { keys } = this.#typeContext;
     const { attempt, value } = this.delivery;
     if (value.joins === true) {

@@ -31,16 +31,27 @@ interface FinishingTask {
 export async function finishTask(task: FinishingTask, record: FinishedRecord, options: FinishOptions): Promise<void> {
   const { typeContext, delivery, log } = task;
   const { keys, resultLeases } = typeContext;
-  if (record.state === "cancelled" && log !== null) {
-    using ctx = contextOf(task);
-    await cancelChildrenIn(typeContext, log.data, ctx);
-  }
+  if (record.state === "cancelled" && log !== null) await cancelChildren(task, log);
   const localRun = typeContext.completionWatcherFor(typeContext.type).localRuns.beginFinish(delivery.value.id);
   let { parent } = delivery.value;
   for (let hasLostLease = false; ; ) {
     try {
       const lease = resultLeases.tryLease() ?? (await grantLease(task));
-      const change = await write(task, { ...options, record, lease, parent });
+      const isFailed = record.state === "failed";
+      const archive = log === null ? null : await log.archive({ isFailed, lease, mayHaveNotices: task.hasNotices });
+      const { effects, result } = options;
+      const change = task.plan({
+        type: "finish",
+        record,
+        history: task.history,
+        lease,
+        archive,
+        parent,
+        result,
+        effects,
+      });
+      const hasChunks = (change.chunks?.length ?? 0) + (change.parentChunks?.length ?? 0) > 0;
+      await delivery.settleWith(hasChunks ? await writeChunks(delivery, change) : change);
       if (localRun !== undefined) localRun.record = storedRecord(keys.record(delivery.value.id), change);
       break;
     } catch (error) {
@@ -72,14 +83,8 @@ function warnAboutParent({ type, store }: TaskTypeContext, { id, parent }: Job):
   );
 }
 
-async function write(
-  { delivery, history, log, hasNotices, plan }: FinishingTask,
-  ending: Omit<Finishing, "type" | "history" | "archive">,
-): Promise<Change> {
-  const { record, lease } = ending;
-  const archive =
-    log === null ? null : await log.archive({ isFailed: record.state === "failed", lease, mayHaveNotices: hasNotices });
-  const change = plan({ ...ending, type: "finish", history, archive });
+/** Writes what must precede a change. Returns the change with the conditions that follow from that. */
+async function writeChunks(delivery: Delivery<Job>, change: Change): Promise<Change> {
   const { chunks = [], parentChunks = [] } = change;
   for (const chunk of chunks) await delivery.write([chunk]);
   const isResultKept: Compare[] = [];
@@ -89,14 +94,18 @@ async function write(
     });
     if (isResultKept.length === 0) isResultKept.push(comparison(key, { modRevision: revision }));
   }
-  await delivery.settleWith({ ...change, compare: [...change.compare, ...isResultKept] });
-  return change;
+  return { ...change, compare: [...change.compare, ...isResultKept] };
 }
 
 /** Returns the final record as a reader decodes it, so that it shares no objects with the handler. */
 function storedRecord(key: ByteString, { success }: Change): FinishedRecord | null {
   const put = success.filter((op) => op.type === "put").find(({ request }) => request.key === key);
   return put === undefined ? null : (decodeRecord(key, put.request.value) as FinishedRecord);
+}
+
+async function cancelChildren(task: FinishingTask, log: StepLog): Promise<void> {
+  using ctx = contextOf(task);
+  await cancelChildrenIn(task.typeContext, log.data, ctx);
 }
 
 async function grantLease(task: FinishingTask): Promise<LeaseId> {

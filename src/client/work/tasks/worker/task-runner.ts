@@ -2,6 +2,7 @@
 
 import type { QuorateError } from "../../../../errors.ts";
 import { PendingMap } from "../../../../shared/collections/pending-map.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
@@ -31,6 +32,9 @@ const MAX_SINGLE_STARTS = 4;
 const RATE_RECHECK_MS = 1_000;
 /** How often a resumed task checks whether the locks of its previous run are released. */
 const HOLDS_RECHECK_MS = 500;
+
+/** Why a claimed task does not run. `locks` are those of its previous run. */
+type Obstacle = "cancelled" | "deadline" | "late" | "crashed" | "locks";
 
 export class TaskRunner {
   readonly #parts: TaskWorkerParts;
@@ -101,58 +105,90 @@ export class TaskRunner {
 
   /** Resolves when the task's outcome is committed. Calls `onHandled` as soon as the next handler may start. */
   async process(task: ClaimedTask, handler: Handler, onHandled: () => void): Promise<void> {
+    const { delivery } = task;
+    const { id, queueMs } = delivery.value;
+    let attempt: Attempt<unknown> | null = null;
     try {
-      await this.#work(task, handler, onHandled);
+      // Each step before the handler returns a promise only if it takes a request, which is rare.
+      const isFirstRun = !delivery.hasRunBefore && !task.hasRun;
+      const isLate = isFirstRun && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
+      const loading = task.load();
+      const checkpoint = loading === undefined ? null : await loading;
+      if (task.hasCompletions && (await this.#settler.completeIfCommitted(task))) return;
+      task.isCleaningUp = task.hasCleanups && this.#isCancelled(task);
+      const obstacle = this.#obstacleOf(task, isLate);
+      if (obstacle !== null) return await this.#skip(task, obstacle);
+      const starting = this.#start(task);
+      // Only a start that the rate limit denies resolves to false.
+      if (starting !== undefined && (await starting) === false) return await this.#settler.applyCancellation(id);
+      const preparing = this.#parts.consumer.closing ? undefined : task.prepare();
+      if (preparing !== undefined) await preparing;
+      // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
+      if (!task.isCleaningUp && this.#isCancelled(task)) return await this.#skip(task, "cancelled");
+      // The claim may have been lost, for example if another handler blocked the event loop for longer than the
+      // session's TTL.
+      if (!delivery.held) return;
+      // A drain that began during the reads above would neither count nor abort a handler that starts now.
+      if (this.#parts.consumer.closing) return await task.handBack();
+      attempt = this.#newAttempt(task, checkpoint);
+      const onEnded = this.#measure(task);
+      let outcome: Outcome;
+      try {
+        outcome = await this.#runHandler(delivery, attempt, handler);
+      } catch (error) {
+        // An aborted handler may throw any error, so the abort reason takes precedence.
+        outcome = { type: "failed", thrown: attempt.reason ?? error };
+      }
+      onEnded();
+      const closing = attempt.closeSteps(outcome.type === "failed");
+      if (closing !== undefined) await closing;
+      if (task.batchState === "thrown" && attempt.reason === null) return await this.#settler.split(task, attempt);
+      onHandled();
+      if (outcome.type === "suspended") this.#trackRelease(attempt);
+      await this.#settler.settle(task, attempt, outcome);
     } catch (error) {
+      this.#forget(attempt);
       await this.#settler.handleError(task, error);
     } finally {
+      this.#forget(attempt);
       onHandled();
-      if (task.batchState !== "split") this.#resumer.onReleased(task.delivery.value.id);
+      if (task.batchState !== "split") this.#resumer.onReleased(id);
     }
   }
 
-  async #work(task: ClaimedTask, handler: Handler, onHandled: () => void): Promise<void> {
-    const { delivery } = task;
-    const { id, queueMs } = delivery.value;
-    const isFirstRun = !delivery.hasRunBefore && !task.hasRun;
-    const isLate = isFirstRun && queueMs !== undefined && !(await this.#isWithinQueueTimeout(delivery));
-    const checkpoint = await task.load();
-    if (task.hasCompletions && (await this.#settler.completeIfCommitted(task))) return;
-    task.isCleaningUp = task.hasCleanups && this.#isCancelled(task);
-    const { attemptsUsed, maxAttempts, isCleaningUp } = task;
-    const isCancelled = (): boolean => !isCleaningUp && this.#isCancelled(task);
-    const isPastDeadline = task.remainingMs === 0;
-    const willStart = !isCancelled() && !isLate && !isPastDeadline && attemptsUsed <= maxAttempts;
-    if (willStart && this.#releasing.has(id)) {
-      await task.release({ type: "snooze", delayMs: HOLDS_RECHECK_MS });
-      return await this.#settler.applyCancellation(id);
+  #obstacleOf(task: ClaimedTask, isLate: boolean): Obstacle | null {
+    if (!task.isCleaningUp && this.#isCancelled(task)) return "cancelled";
+    if (task.remainingMs === 0) return "deadline";
+    if (isLate) return "late";
+    if (task.attemptsUsed > task.maxAttempts) return "crashed";
+    return this.#releasing.has(task.delivery.value.id) ? "locks" : null;
+  }
+
+  /** Settles a task without running its handler. */
+  async #skip(task: ClaimedTask, obstacle: Obstacle): Promise<void> {
+    const { value, attempt } = task.delivery;
+    const fail = (reason: string, attempts: number): Promise<void> =>
+      this.#settler.fail(task, reason, attempts, taskFailed(value.id, reason));
+    switch (obstacle) {
+      case "cancelled":
+        return await this.#settler.cancel(task);
+      case "deadline": {
+        const error = deadlinePassed(this.#parts.deadlineMs);
+        task.recordFailure(error);
+        return await this.#settler.fail(task, error.message, attempt, error);
+      }
+      case "late":
+        return await fail(taskTimeout("queue", value.queueMs ?? 0).message, 0);
+      case "crashed":
+        return await fail(`its worker crashed or stalled in each of ${task.attemptsUsed - 1} attempts`, attempt - 1);
+      case "locks":
+        await task.release({ type: "snooze", delayMs: HOLDS_RECHECK_MS });
+        return await this.#settler.applyCancellation(value.id);
     }
-    const starting = willStart ? this.#start(task) : undefined;
-    // Only a start that the rate limit denies resolves to false.
-    if (starting !== undefined && (await starting) === false) return await this.#settler.applyCancellation(id);
-    const preparing = willStart && !this.#parts.consumer.closing ? task.prepare() : undefined;
-    if (preparing !== undefined) await preparing;
-    // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
-    if (isCancelled()) return await this.#settler.cancel(task);
-    if (isPastDeadline) {
-      const error = deadlinePassed(this.#parts.deadlineMs);
-      task.recordFailure(error);
-      return await this.#settler.fail(task, error.message, delivery.attempt, error);
-    }
-    if (isLate) {
-      const reason = taskTimeout("queue", queueMs).message;
-      return await this.#settler.fail(task, reason, 0, taskFailed(id, reason));
-    }
-    if (attemptsUsed > maxAttempts) {
-      const reason = `its worker crashed or stalled in each of ${attemptsUsed - 1} attempts`;
-      return await this.#settler.fail(task, reason, delivery.attempt - 1, taskFailed(id, reason));
-    }
-    // The claim may have been lost, for example if another handler blocked the event loop for longer than the session's
-    // TTL.
-    if (!delivery.held) return;
-    // Release the task if drain() began during the reads above: drain() would neither count nor abort a handler that
-    // starts now.
-    if (this.#parts.consumer.closing) return await task.handBack();
+  }
+
+  #newAttempt(task: ClaimedTask, checkpoint: ByteString | null): Attempt<unknown> {
+    const { id } = task.delivery.value;
     const dependencies = (): Promise<readonly TaskOutcome[]> => this.#dependencies(task);
     const attempt = new Attempt<unknown>({
       worker: this.#parts,
@@ -164,27 +200,30 @@ export class TaskRunner {
     this.#running.set(id, attempt);
     // It may have arrived after the steps were loaded.
     if (this.#resumer.hasNotices(id)) attempt.notify();
+    return attempt;
+  }
+
+  #forget(attempt: Attempt<unknown> | null): void {
+    if (attempt === null) return;
+    attempt[Symbol.dispose]();
+    // A retry of the same task may already have replaced the entry.
+    if (this.#running.get(attempt.id) === attempt) this.#running.delete(attempt.id);
+  }
+
+  /** Records the start of a handler. Call the returned function when it has ended. */
+  #measure(task: ClaimedTask): () => void {
     const isRepeated = task.hasRun;
     task.recordStart();
     this.#startTimes.add(task);
     const { metrics, typeContext } = this.#parts;
     const timedFrom = timingTarget() === undefined ? null : typeContext.store.clock.now();
     if (timedFrom !== null && !isRepeated) metrics.queueTime.record(task.queuedMs);
-    try {
-      const outcome = await this.#runHandler(delivery, attempt, handler);
+    const onHandlerDone = this.#prefetch?.startHandler();
+    return () => {
+      onHandlerDone?.();
       if (timedFrom !== null) metrics.runTime.record(typeContext.store.clock.now() - timedFrom);
       this.#startTimes.delete(task);
-      const closing = attempt.closeSteps(outcome.type === "failed");
-      if (closing !== undefined) await closing;
-      if (task.batchState === "thrown" && attempt.reason === null) return await this.#settler.split(task, attempt);
-      onHandled();
-      if (outcome.type === "suspended") this.#trackRelease(attempt);
-      await this.#settler.settle(task, attempt, outcome);
-    } finally {
-      attempt[Symbol.dispose]();
-      // A retry of the same task may already have replaced the entry.
-      if (this.#running.get(id) === attempt) this.#running.delete(id);
-    }
+    };
   }
 
   #trackRelease({ id, releasingHolds }: Attempt<unknown>): void {
@@ -219,36 +258,25 @@ export class TaskRunner {
   }
 
   /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */
-  async #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>, handler: Handler): Promise<Outcome> {
-    const ended = this.#prefetch?.startHandler();
-    try {
-      const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
-      const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
-      return await traceProcess<Outcome>(destination, message, async () => {
-        let result: unknown;
-        try {
-          result = await attempt.run(handler);
-        } catch (error) {
-          if (attempt.suspension === null) throw error;
-          return { type: "suspended", suspension: attempt.suspension };
-        }
-        if (snoozeDelayOf(result) !== undefined) throw result;
-        if (result instanceof Continuation) {
-          const input = await this.#parts.storeInput(result.input, "task.continueWith");
-          checkSize(
-            encodeJson(input).length + attempt.effectList.bytes,
-            "task.continueWith: the input, with the effects,",
-          );
-          return { type: "continued", input };
-        }
-        return { type: "done", result: attempt.encodeResult(result), returned: result };
-      });
-    } catch (error) {
-      // An aborted handler may throw any error, so the abort reason takes precedence.
-      return { type: "failed", thrown: attempt.reason ?? error };
-    } finally {
-      ended?.();
-    }
+  #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>, handler: Handler): Promise<Outcome> {
+    const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
+    const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
+    const onResult = (result: unknown): Outcome | Promise<Outcome> => {
+      if (snoozeDelayOf(result) !== undefined) throw result;
+      if (result instanceof Continuation) return this.#continued(attempt, result);
+      return { type: "done", result: attempt.encodeResult(result), returned: result };
+    };
+    const onError = (error: unknown): Outcome => {
+      if (attempt.suspension === null) throw error;
+      return { type: "suspended", suspension: attempt.suspension };
+    };
+    return traceProcess(destination, message, () => attempt.run(handler).then(onResult, onError));
+  }
+
+  async #continued({ effectList }: Attempt<unknown>, continuation: Continuation): Promise<Outcome> {
+    const input = await this.#parts.storeInput(continuation.input, "task.continueWith");
+    checkSize(encodeJson(input).length + effectList.bytes, "task.continueWith: the input, with the effects,");
+    return { type: "continued", input };
   }
 
   /** Returns true if the task's queue timeout has not expired, by the store's clock. */

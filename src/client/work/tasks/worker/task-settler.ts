@@ -61,7 +61,12 @@ export class TaskSettler {
     this.#events = events;
   }
 
-  async settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
+  settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
+    const isPlainResult = outcome.type === "done" && task.delivery.held && !task.hasCompletions;
+    return isPlainResult ? this.#settleResult(task, attempt, outcome) : this.#settle(task, attempt, outcome);
+  }
+
+  async #settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
     const { delivery } = task;
     if (!delivery.held) return;
     if (task.hasCompletions) {
@@ -77,10 +82,17 @@ export class TaskSettler {
       await task.continueWith(outcome.input, attempt.effectList);
       return await this.applyCancellation(attempt.id);
     }
-    if (task.isCleaningUp) return await this.finish(task, { state: "cancelled" });
-    await this.#complete(task, outcome.result, attempt.effectList);
-    const { type } = this.#parts.typeContext;
-    this.#events.emit("completed", { type, id: attempt.id, attempt: delivery.attempt, result: outcome.returned });
+    await this.#settleResult(task, attempt, outcome);
+  }
+
+  #settleResult(
+    task: ClaimedTask,
+    { id, attempt, effectList }: Attempt<unknown>,
+    { result, returned }: Extract<Outcome, { readonly type: "done" }>,
+  ): Promise<void> {
+    if (task.isCleaningUp) return this.finish(task, { state: "cancelled" });
+    const event = { type: this.#parts.typeContext.type, id, attempt, result: returned };
+    return this.#complete(task, result, effectList).then(() => this.#events.emit("completed", event));
   }
 
   async #settleError(
@@ -197,10 +209,11 @@ export class TaskSettler {
     this.#events.emit("failed", { type, id: task.delivery.value.id, attempt, reason, error, willRetry: false });
   }
 
-  async finish(task: ClaimedTask, record: FinishedRecord, options?: FinishOptions): Promise<void> {
-    await task.finish(record, options);
-    this.counts[record.state] += 1;
-    this.#parts.metrics.outcomes[record.state] += 1;
+  finish(task: ClaimedTask, record: FinishedRecord, options?: FinishOptions): Promise<void> {
+    return task.finish(record, options).then(() => {
+      this.counts[record.state] += 1;
+      this.#parts.metrics.outcomes[record.state] += 1;
+    });
   }
 
   /**

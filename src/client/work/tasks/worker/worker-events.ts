@@ -67,6 +67,7 @@ export class WorkerEvents {
     this.#activity.count("willRetry" in event ? (event.willRetry ? "retried" : "failed") : "done");
     if ("willRetry" in event && !event.willRetry)
       logFailure(this.#clock, describeNamed("task type", event.type), "task", event, this.#listeners.failed.size > 0);
+    if (this.#listeners[name].size === 0) return;
     for (const listener of Array.from(this.#listeners[name])) {
       (async () => await outsideHoldScope(() => listener(event)))().catch((error: unknown) => {
         logOf(this.#clock).warnOnce(
