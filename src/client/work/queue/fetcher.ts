@@ -129,8 +129,8 @@ export class Fetcher {
         if (claimed.length > 0) {
           // A consumer that is never idle must also find the messages whose claims have expired.
           this.#polling.pollIfDue();
-          // Lets handlers start before the next scan is prepared.
-          await new Promise<void>((resolve) => this.#clock.soon(resolve));
+          // Lets handlers start, and fast ones send their outcomes, before the next scan is prepared.
+          await new Promise<void>((resolve) => this.#clock.afterEvent(() => this.#clock.soon(resolve)));
         } else if (notifications === this.#notifications && !pause.isPaused) {
           if (buffer.hasWaitingReceivers && queue.lastAttempt > 1) inbox.offer(partitions.idle());
           await this.#sleepUntilPoll(nextDue, ctx);
