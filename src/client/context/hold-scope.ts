@@ -8,7 +8,13 @@
  */
 import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
-import { enclosingRun, type HandlerContext, runAsHandler, runOnStack, type ScopedAcquisition } from "./acquisitions.ts";
+import {
+  enclosingRun,
+  type HandlerContext,
+  runAsHandler,
+  runOnStack,
+  type ScopedAcquisition,
+} from "./guesses/acquisitions.ts";
 
 export interface HoldRelease<Wait> {
   readonly clock: Clock;

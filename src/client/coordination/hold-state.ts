@@ -4,7 +4,7 @@ import type { QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { beginAcquisition } from "../context/acquisitions.ts";
+import { beginAcquisition } from "../context/guesses/acquisitions.ts";
 import { type EndSignal, hasCode, OperationContext } from "../context/operation-context.ts";
 import { released } from "./errors.ts";
 import type { HeldLock, HoldOptions } from "./held-lock.ts";

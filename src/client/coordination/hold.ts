@@ -19,7 +19,7 @@ import { textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { runCallbackOf } from "../context/acquisitions.ts";
+import { runCallbackOf } from "../context/guesses/acquisitions.ts";
 import type { Session } from "../session/session.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { dispose, HoldState } from "./hold-state.ts";

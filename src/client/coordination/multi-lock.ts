@@ -17,7 +17,7 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { processIdentity, processLabel } from "../connection/process-identity.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { runCallbackOf } from "../context/acquisitions.ts";
+import { runCallbackOf } from "../context/guesses/acquisitions.ts";
 import { type OperationContext } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import type { Session, SessionSource } from "../session/session.ts";

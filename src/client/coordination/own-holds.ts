@@ -5,7 +5,7 @@
  * to all other code of the client, in which case concurrent callers cannot be told apart.
  */
 import type { Clock } from "../../environment.ts";
-import { type CallerScope, callerScopes, runInCallerScope } from "../context/caller-scope.ts";
+import { type CallerScope, callerScopes, runInCallerScope } from "../context/guesses/caller-scope.ts";
 import { monitorWait, type WaitCause } from "../context/stuck-waits.ts";
 
 interface OwnHold {

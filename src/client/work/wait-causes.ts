@@ -1,6 +1,6 @@
 /** The causes of endless waits that queues, tasks and schedules share. */
 import type { Store } from "../connection/store.ts";
-import { callerScopes, type HandlerPool } from "../context/caller-scope.ts";
+import { callerScopes, type HandlerPool } from "../context/guesses/caller-scope.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import { monitorWait, type WaitCause, type WaitHost } from "../context/stuck-waits.ts";
 import { getPrefixOp, readNamed } from "../kv/multi-read.ts";

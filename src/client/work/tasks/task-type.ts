@@ -3,6 +3,7 @@
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
+import { ErrorClasses } from "../../context/guesses/error-classes.ts";
 import { describeNamed, identifier, namePrefix } from "../../kv/names.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
@@ -38,7 +39,6 @@ import type { TaskState } from "./state/stage.ts";
 import type { TaskContext } from "./steps/attempt-context.ts";
 import type { ChildType } from "./steps/children.ts";
 import type { DurableContext } from "./steps/context.ts";
-import { ErrorClasses } from "./steps/error-classes.ts";
 import type { CompletionWatcher } from "./store/completion-watcher.ts";
 import {
   type SubmitOptions,

@@ -1,5 +1,5 @@
 /** Finds out why an awaited task cannot finish, following its children and dependencies. */
-import { type CallerScope, callerScopes } from "../../../context/caller-scope.ts";
+import { type CallerScope, callerScopes } from "../../../context/guesses/caller-scope.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { monitorWait, type WaitCause } from "../../../context/stuck-waits.ts";
 import { readKeys } from "../../../kv/multi-read.ts";

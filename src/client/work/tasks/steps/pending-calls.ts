@@ -4,11 +4,11 @@
  */
 import { QuorateError } from "../../../../errors.ts";
 import { ignoreIfUnhandled } from "../../../context/expected-rejections.ts";
+import type { StepPromise } from "../../../context/guesses/step-promise.ts";
 import type { HoldScope } from "../../../context/hold-scope.ts";
 import { MAX_STEPS } from "../state/step-format.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 import type { StepFunctions } from "./step-functions.ts";
-import type { StepPromise } from "./step-promise.ts";
 import {
   warnEndlessHandler,
   warnKeptHold,

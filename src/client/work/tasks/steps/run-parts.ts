@@ -2,15 +2,15 @@
 
 import type { QuorateError } from "../../../../errors.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { ErrorClasses } from "../../../context/guesses/error-classes.ts";
+import type { StepPromise } from "../../../context/guesses/step-promise.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Job, Suspension } from "../state/record.ts";
 import type { Step } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Completions } from "./completions.ts";
-import type { ErrorClasses } from "./error-classes.ts";
 import type { StepLog } from "./step-log.ts";
-import type { StepPromise } from "./step-promise.ts";
 
 /** What the steps need of their attempt. */
 export interface StepHost {

@@ -5,11 +5,11 @@
  * handler therefore sees the same winner of a race, and numbers the repeated names of concurrent branches alike.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
+import type { StepPromise } from "../../../context/guesses/step-promise.ts";
 import { NEVER, needsInbox } from "../state/record.ts";
 import { PATHS, type Step } from "../state/step-format.ts";
 import type { Call } from "./run-parts.ts";
 import type { StepLog } from "./step-log.ts";
-import type { StepPromise } from "./step-promise.ts";
 import { type Ending, endingsOf, MessageIndex, type OpenWait } from "./waits.ts";
 
 /** Timers follow the monotonic clock, so this bounds the effect of a change to the wall clock. */

@@ -1,6 +1,8 @@
 /** Runs the functions of a handler's steps, and encodes what they return. */
 
 import type { QuorateError } from "../../../../errors.ts";
+import type { StepPromise } from "../../../context/guesses/step-promise.ts";
+import { currentScope, runInScope, type StepScope } from "../../../context/guesses/step-scope.ts";
 import { outsideHoldScope } from "../../../context/hold-scope.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
@@ -9,9 +11,7 @@ import { checkSize } from "../state/record.ts";
 import { idempotencyKey, type Step } from "../state/step-format.ts";
 import { COMPLETE, type Completable } from "./completions.ts";
 import type { StepHost, StepRunnerParts } from "./run-parts.ts";
-import type { StepPromise } from "./step-promise.ts";
 import { bytesOf, type Finish, type StepResults } from "./step-results.ts";
-import { currentScope, runInScope, type StepScope } from "./step-scope.ts";
 import type { TaskStepAttempt } from "./workflow-context.ts";
 
 export interface StepFunction {

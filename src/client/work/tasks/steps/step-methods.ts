@@ -2,6 +2,8 @@
 import { badValue, checkOptions, invalidArgument, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { delay } from "../../../../shared/arguments/times.ts";
+import { StepPromise } from "../../../context/guesses/step-promise.ts";
+import type { StepScope } from "../../../context/guesses/step-scope.ts";
 import { stepAbandoned } from "../state/errors.ts";
 import { PATHS, stepName, totalsOf } from "../state/step-format.ts";
 import { callChild, spawnChild } from "./child-calls.ts";
@@ -9,10 +11,8 @@ import { Cleanups } from "./cleanups.ts";
 import type { ChildOptions, TaskReceiveOptions } from "./context.ts";
 import { Outputs } from "./outputs.ts";
 import type { StepFunction } from "./step-functions.ts";
-import { StepPromise } from "./step-promise.ts";
 import { runAttempts, STEP } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
-import type { StepScope } from "./step-scope.ts";
 import type { TaskStepOptions } from "./workflow-context.ts";
 
 const MAX_PATCHES = 1_000;

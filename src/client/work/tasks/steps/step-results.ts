@@ -5,6 +5,7 @@
  * continues with another step or a wait, the failure is stored first, so that every later run takes the same path.
  */
 import { reasonOf } from "../../../context/error-message.ts";
+import type { StepPromise } from "../../../context/guesses/step-promise.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { encodeJson, type StepKind } from "../state/record.ts";
@@ -12,7 +13,6 @@ import { chunkedBytesOf, MAX_STEP_BYTES, type Step, type StepWrites, valueOf } f
 import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { checkBytes, checkCapacity, errorOf, failureOf } from "./step-errors.ts";
-import type { StepPromise } from "./step-promise.ts";
 import { warnLargeResults, warnUnawaitedFailure, warnUndeclaredError } from "./step-warnings.ts";
 import type { Ending } from "./waits.ts";
 

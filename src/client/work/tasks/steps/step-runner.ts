@@ -2,6 +2,7 @@
 import { QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { StepPromise } from "../../../context/guesses/step-promise.ts";
 import type { HoldScope } from "../../../context/hold-scope.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { isRefusal } from "../../../session/errors.ts";
@@ -15,7 +16,6 @@ import { Replay } from "./replay.ts";
 import type { Actions, Call, StepHost, StepRunnerParts } from "./run-parts.ts";
 import { Scheduler } from "./scheduler.ts";
 import { StepFunctions } from "./step-functions.ts";
-import { StepPromise } from "./step-promise.ts";
 import { type Finish, StepResults } from "./step-results.ts";
 import { warnNotRetried, warnNullMessage, warnOvertakenReceive, warnUncaughtCopy } from "./step-warnings.ts";
 import { suspensionFor } from "./waits.ts";

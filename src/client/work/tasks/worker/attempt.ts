@@ -7,6 +7,7 @@ import type { Clock, Scheduled } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { StepPromise } from "../../../context/guesses/step-promise.ts";
 import { HoldScope } from "../../../context/hold-scope.ts";
 import { byteStringOf, type Encoded } from "../../../kv/codec.ts";
 import { deleteOp, putOp } from "../../../kv/requests.ts";
@@ -36,7 +37,6 @@ import type { CompletingTransaction, StagedCompletion } from "../steps/completio
 import { type ParsedInput, parseOnce } from "../steps/parsed-input.ts";
 import type { StepHost } from "../steps/run-parts.ts";
 import { StepMethods } from "../steps/step-methods.ts";
-import type { StepPromise } from "../steps/step-promise.ts";
 import { StepRunner } from "../steps/step-runner.ts";
 import type { WorkflowContext } from "../steps/workflow-context.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";

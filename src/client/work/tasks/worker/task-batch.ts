@@ -2,7 +2,7 @@
  * One call of a batch handler. Each task takes its usual path through `TaskRunner`, with a handler that waits for the
  * shared call. A task that ends before it, such as a cancelled one, is left out.
  */
-import { type HandlerPool, runInCallerScope } from "../../../context/caller-scope.ts";
+import { type HandlerPool, runInCallerScope } from "../../../context/guesses/caller-scope.ts";
 import { outsideHoldScope } from "../../../context/hold-scope.ts";
 import { traceBatch } from "../../../telemetry/tracing.ts";
 import { advance } from "../../attempts/life-cycle.ts";

@@ -9,7 +9,7 @@ import { addedLater, checkOptions, olderNameOf, type Spec } from "../../../../sh
 import * as type from "../../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { endedPromise } from "../../../context/background.ts";
-import { type HandlerPool, runInCallerScope } from "../../../context/caller-scope.ts";
+import { type HandlerPool, runInCallerScope } from "../../../context/guesses/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import type { ShutdownPolicy } from "../../attempts/life-cycle.ts";
 import { runBatches } from "../../batches/run-batches.ts";

@@ -1,11 +1,11 @@
 /** The consumer and settings that a task worker shares with its runner and settler. */
 
+import type { ErrorClasses } from "../../../context/guesses/error-classes.ts";
 import type { TaskMetrics } from "../../../telemetry/task-metrics.ts";
 import type { Policy } from "../../attempts/life-cycle.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { Consumer } from "../../queue/consumer.ts";
 import type { Job } from "../state/record.ts";
-import type { ErrorClasses } from "../steps/error-classes.ts";
 import type { KeyLimits } from "../store/options.ts";
 import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";

@@ -1,12 +1,13 @@
 /** Tells whether code runs inside the function of a step, which later runs of the handler skip. */
-import { AsyncVariable } from "../../../context/async-variable.ts";
-import type { Effect } from "../state/effects.ts";
+
+import type { ByteString } from "../../../shared/wire/kv.ts";
+import { AsyncVariable } from "./async-variable.ts";
 
 /** It references no runner, because a connection that the step opens retains its scope. */
 export interface StepScope {
   readonly owner: symbol;
   readonly name: string;
-  readonly effects: Effect[];
+  readonly effects: (readonly [key: ByteString, value: ByteString])[];
   readonly source: { readonly step: string; readonly occurrence: number; readonly execution: string };
   isOver: boolean;
 }

@@ -1,6 +1,17 @@
 /** Gives the copy of a stored error its application's class again, so that `instanceof` holds in a replay. */
-import type { Step } from "../state/step-format.ts";
-import type { ErrorClass } from "../store/options.ts";
+
+/** The part of a stored step that names the classes of its error. */
+interface Step {
+  readonly thrown?:
+    | object
+    | { readonly className: unknown; readonly subclasses?: readonly string[] | undefined }
+    | undefined;
+}
+
+interface ErrorClass {
+  readonly name: string;
+  readonly prototype: object;
+}
 
 const MAX_SEEN = 256;
 

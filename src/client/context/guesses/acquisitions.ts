@@ -2,7 +2,7 @@
  * Records which locks and permits are requested in the async context of a task's handler. That does not prove that they
  * are the handler's: a limiter, pool or emitter can run another caller's code in its context. `hold-scope.ts` decides.
  */
-import type { QuorateError } from "../../errors.ts";
+import type { QuorateError } from "../../../errors.ts";
 import { AsyncVariable } from "./async-variable.ts";
 
 export interface ScopedHold {
