@@ -13,7 +13,7 @@ export const BESIDE_QUICK = [
   "src/simulator/testkit/test-cluster.test.ts",
   "test/{dashboard/work-routes,examples/snippets,interop/etcd3-npm,nestjs/handlers}.test.ts",
   "test/{embedded/cluster,embedded/fake-timers,storage/real-disk,telemetry/telemetry}.test.ts",
-  "test/work/{attempts,closing,large-results,queue-fairness,queue-options,task-management,task-model/task-model,topic-fairness,topics}.test.ts",
+  "test/work/{attempts,closing,large-results,queue-fairness,queue-options,shutdown-policy,task-budget,unsent-writes,task-management,task-model/task-model,topic-fairness,topics}.test.ts",
   "src/server/replica/lease-{carry-over,checkpoints,clock}.test.ts",
   "test/{sagas/close,sagas/large-outputs,work/task-stages}.test.ts",
   "src/client/work/tasks/state/transitions.test.ts",

@@ -31,10 +31,14 @@ class Table<T extends object> {
     if (this.#evicted.get(key)?.deref() === undefined) this.#evicted.delete(key);
   });
 
+  #lastKey: string | undefined;
+
   get(key: string, create: () => T): T {
+    if (key === this.#lastKey) return this.#recent.get(key) as T;
     const state = this.#recent.get(key) ?? this.#evicted.get(key)?.deref() ?? create();
     this.#recent.delete(key);
     this.#recent.set(key, state);
+    this.#lastKey = key;
     if (this.#recent.size > RECENT_ENTRIES) this.#evictOldest();
     return state;
   }

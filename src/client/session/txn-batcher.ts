@@ -95,6 +95,8 @@ interface PendingWrite extends WriteFootprint {
   readonly caller: Caller | undefined;
   readonly resolve: (result: WriteResult) => void;
   readonly reject: (error: unknown) => void;
+  /** See `settle`. */
+  readonly awaitsSpace: boolean;
   /** Set once the write has been blocked. It then gets a transaction of its own. */
   blocked: Backoff | null;
 }
@@ -159,11 +161,27 @@ export class TxnBatcher {
     return this.#enqueue(write, "soon");
   }
 
-  #enqueue(write: BatchedWrite, when: "afterEvent" | "soon", ctx?: OperationContext): Promise<WriteResult> {
+  #enqueue(
+    write: BatchedWrite,
+    when: "afterEvent" | "soon",
+    ctx?: OperationContext,
+    awaitsSpace = false,
+  ): Promise<WriteResult> {
     const { promise, resolve, reject } = Promise.withResolvers<WriteResult>();
     const { bytes, ops, keys, ranges } = footprintOf(write.request);
     const caller = ctx ?? write.caller;
-    const pending: PendingWrite = { write, caller, bytes, ops, keys, ranges, resolve, reject, blocked: null };
+    const pending: PendingWrite = {
+      write,
+      caller,
+      bytes,
+      ops,
+      keys,
+      ranges,
+      resolve,
+      reject,
+      awaitsSpace,
+      blocked: null,
+    };
     this.#pending.push(pending);
     ctx?.onEnd((reason) => reject(withdraw(this.#pending, pending) ? reason : outcomeUnknown("it", reason)));
     if (!this.#scheduled[when]) {
@@ -183,12 +201,13 @@ export class TxnBatcher {
    * @throws QuorateError the same errors as `add`
    */
   settle(write: BatchedWrite): Promise<WriteResult> {
-    return this.addLater(write).catch(async (error: unknown) => {
-      if (!hasCode(error, "NO_SPACE")) throw error;
-      using ctx = new OperationContext(this.#store.clock, {}, this.session);
-      await ctx.sleep(NO_SPACE_PAUSE_MS);
-      return await this.settle(write);
-    });
+    return this.#enqueue(write, "soon", undefined, true);
+  }
+
+  async #settleAgain(write: BatchedWrite): Promise<WriteResult> {
+    using ctx = new OperationContext(this.#store.clock, {}, this.session);
+    await ctx.sleep(NO_SPACE_PAUSE_MS);
+    return await this.settle(write);
   }
 
   /**
@@ -290,7 +309,8 @@ export class TxnBatcher {
             groupResponse.type === "txn" ? groupResponse.result.responses : [],
           )
         : settled.responses;
-      for (const [index, pending] of batch.entries()) {
+      for (let index = 0; index < batch.length; index++) {
+        const pending = batch[index] as PendingWrite;
         const response = responses?.[index];
         if (response?.type === "txn") {
           pending.resolve({ succeeded: response.result.succeeded, revision, responses: response.result.responses });
@@ -320,6 +340,8 @@ export class TxnBatcher {
       const reason = sent && !session.check() ? outcomeUnknown("the session's last write", error) : error;
       for (const pending of batch) {
         if (isBlocked) this.#retryBlocked(pending).catch(pending.reject);
+        else if (pending.awaitsSpace && hasCode(reason, "NO_SPACE"))
+          this.#settleAgain(pending.write).then(pending.resolve, pending.reject);
         else pending.reject(reason);
       }
     }

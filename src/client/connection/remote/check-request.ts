@@ -23,11 +23,14 @@ export function checkRequest(request: object, call: string): void {
 /** Names the fields instead of enumerating them, because a batch has thousands of operations. */
 function checkTxn({ compare, success, failure }: Partial<TxnRequest>, call: string): void {
   for (const comparison of compare ?? []) checkKeyFields(comparison, call);
-  for (const operations of [success, failure]) {
-    for (const operation of operations ?? []) {
-      if (operation.type === "txn") checkTxn(operation.request, call);
-      else if (operation.type !== "empty") checkKeyFields(operation.request, call);
-    }
+  checkBranch(success ?? [], call);
+  checkBranch(failure ?? [], call);
+}
+
+function checkBranch(operations: TxnRequest["success"], call: string): void {
+  for (const operation of operations) {
+    if (operation.type === "txn") checkTxn(operation.request, call);
+    else if (operation.type !== "empty") checkKeyFields(operation.request, call);
   }
 }
 

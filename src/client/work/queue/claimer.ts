@@ -147,7 +147,8 @@ export class Claimer {
       return;
     }
     const values = responses === null ? [] : rangeAt(responses, 0).kvs;
-    for (const [index, { candidate, messageId, claimKey, countKey, startsAtOnce }] of entries.entries()) {
+    for (let index = 0; index < entries.length; index++) {
+      const { candidate, messageId, claimKey, countKey, startsAtOnce } = entries[index] as (typeof entries)[number];
       const { key, createRevision } = candidate.kv;
       const listed = values[index]?.key === key ? values[index] : values.find((kv) => kv.key === key);
       const read = listed ?? (await batcher.read(rangeRequest(key)))[0];

@@ -130,7 +130,7 @@ export class Fetcher {
           // A consumer that is never idle must also find the messages whose claims have expired.
           this.#polling.pollIfDue();
           // Lets handlers start, and fast ones send their outcomes, before the next scan is prepared.
-          await new Promise<void>((resolve) => this.#clock.afterEvent(() => this.#clock.soon(resolve)));
+          await new Promise<void>((resolve) => this.#clock.soon(() => this.#clock.soon(resolve)));
         } else if (notifications === this.#notifications && !pause.isPaused) {
           if (buffer.hasWaitingReceivers && queue.lastAttempt > 1) inbox.offer(partitions.idle());
           await this.#sleepUntilPoll(nextDue, ctx);

@@ -85,7 +85,11 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
   const chunks: RequestOp[] = [];
   const putInput = (at: number, part: ByteString): number =>
     chunks.push(putOp(keys.inputChunks(open.messageId) + hex(at, 4), part, lease));
-  const whole = { ...event.history, finishedAt: event.history.finishedAt ?? now, stepBytes: archive?.stepBytes };
+  const { finishedAt, stepBytes } = event.history;
+  const isWhole = finishedAt !== undefined && stepBytes === archive?.stepBytes;
+  const whole = isWhole
+    ? event.history
+    : { ...event.history, finishedAt: finishedAt ?? now, stepBytes: archive?.stepBytes };
   const history = retained(whole, record.state === "failed", open.messageId, putInput);
   const success = deleteUnfinished(space, task, open);
   const inline = record.state === "done" ? encodeJson({ ...record, history }) : null;

@@ -10,12 +10,12 @@ import { actionOf, type Facts } from "../../attempts/life-cycle.ts";
 import type { AttemptRules } from "../../queue/attempt-count.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { encodeStored, type Stored } from "../../queue/envelope.ts";
-import { hiddenPartition, isHidden } from "../../queue/layout.ts";
+import { hiddenPartition, isHidden, visiblePartition } from "../../queue/layout.ts";
 import { cancelChildrenIn } from "../changes/cancel.ts";
 import { encodeCleanups } from "../state/cleanup-marker.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Change, Finishing, TaskEvent } from "../state/events.ts";
-import { attemptsOf, cancels, decodeRecord, fieldsOf, locationOf, parseCheckpoint } from "../state/format.ts";
+import { attemptsOf, cancels, decodeRecord, fieldsOf, parseCheckpoint } from "../state/format.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import {
   dueAtOf,
@@ -128,8 +128,19 @@ export class ClaimedTask {
     const { value, stored, fence, hasRunBefore } = this.delivery;
     const { messageId } = stored;
     const { l: partition, p: priority } = stored.stored.envelope;
-    const location = locationOf({ partition, priority, messageId }, value.key);
-    const record = { state: "open", ...location, reason, errors: this.#history.errors, parent: value.parent } as const;
+    const { key, parent } = value;
+    const { errors } = this.#history;
+    const record = {
+      state: "open",
+      priority,
+      messageId,
+      partition: visiblePartition(partition),
+      hasSteps: isHidden(partition),
+      key,
+      reason,
+      errors,
+      parent,
+    } as const;
     const message = new HeldMessage(stored);
     const holder = { fence, hasRunBefore, mayHave: this.#mayHave };
     return { id: value.id, position: "held", record, message, unchanged: [], holder };
