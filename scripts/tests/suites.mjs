@@ -49,7 +49,7 @@ export const RULES = [
   ["integration", "test/e2e/{encrypted-cluster,oversize-writes,restore}.test.ts"],
   ["integration", "test/dashboard/*.browser.test.ts"],
   ["integration", "test/{dashboard,examples}/frameworks.test.ts"],
-  ["integration", "test/sagas/sql-barrier.test.ts"],
+  ["integration", "test/sagas/sql-barrier*.test.ts"],
   ["integration", "test/template/{escaping,haproxy,nginx}.test.ts"],
   ["integration", "test/transport/encryption.test.ts"],
   ["integration", "src/cli/replace-file.test.ts"],

@@ -31,10 +31,7 @@ function expected(call: Call, before: readonly Call[]): "done" | "duplicate" | "
     if (firstTry < 0 || firstTry > firstUndo) return "empty";
     return first < 0 ? "done" : "duplicate";
   }
-  if (undoneBy !== undefined) {
-    const undone = before.indexOf(undoneBy);
-    if (undone >= 0 && (first < 0 || undone < first)) return "refused";
-  }
+  if (undoneBy !== undefined && before.includes(undoneBy)) return "refused";
   return first < 0 ? "done" : "duplicate";
 }
 

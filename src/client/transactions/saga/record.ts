@@ -101,6 +101,8 @@ export interface SagaRecord {
   readonly shape: string;
   /** The steps that have a compensation. Absent if the saga has only had owners of earlier releases. */
   readonly compensations?: readonly string[];
+  /** Set before the first step, if the idempotency keys contain `startedAt`. */
+  readonly uniqueKeys?: true;
   readonly input: unknown;
   /** Why the saga is compensating, compensated or stuck; otherwise null. */
   readonly reason: string | null;
@@ -199,13 +201,17 @@ export class SagaKeys {
 }
 
 export function encodeRecord(record: SagaRecord): ByteString {
-  return byteStringOfText(JSON.stringify(record));
+  if (record.uniqueKeys !== true || record.endedAt !== null) return byteStringOfText(JSON.stringify(record));
+  // Earlier releases would resume the saga with other idempotency keys. They do not claim a record without `events`.
+  const { events, ...rest } = record;
+  return byteStringOfText(JSON.stringify({ ...rest, history: events }));
 }
 
 /** @throws QuorateError `MALFORMED` */
 export function decodeRecord(key: ByteString, value: ByteString): SagaRecord {
-  const record = decodeJson(key, value) as Partial<SagaRecord> | null;
-  if (typeof record?.state !== "string" || typeof record.steps !== "object" || !Array.isArray(record.events)) {
+  const { history, ...rest } = (decodeJson(key, value) ?? {}) as Partial<SagaRecord> & { history?: SagaEvent[] };
+  const record = history === undefined ? rest : { ...rest, events: history };
+  if (typeof record.state !== "string" || typeof record.steps !== "object" || !Array.isArray(record.events)) {
     throw malformed(`the saga at ${key}`);
   }
   return record as SagaRecord;

@@ -9,6 +9,7 @@
 import type { Scheduled } from "../../../environment.ts";
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
 import { warnNotStored } from "../../../shared/arguments/result.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
@@ -18,6 +19,7 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { comparison, deleteOp, isAbsent, putOp, rangeRequest } from "../../kv/requests.ts";
 import type { TtlLeases } from "../../session/ttl-leases.ts";
 import type { GuardedWrite, Ownership, SessionWriter } from "../ownership.ts";
+import { BARRIER_KEEP_MS } from "../tcc/barrier.ts";
 import { outputName, SagaAttempt } from "./attempt.ts";
 import { sagaCompensated } from "./errors.ts";
 import { expireChunks } from "./output-chunks.ts";
@@ -304,13 +306,22 @@ export class Run {
     if (this.#leaving) return this.#enqueue({ type: "unstarted", step: begin.step, kind: begin.kind });
     const { store, plan, path } = this.#options;
     const step = stepOf(plan, begin.step);
-    const { input } = this.#record;
+    const { input, uniqueKeys, startedAt } = this.#record;
+    if (store.clock.wallClock() - startedAt > BARRIER_KEEP_MS) {
+      logOf(store.clock).warnOnce(
+        `${path}: the saga ${this.id} started over a week ago, so a barrier or service that has forgotten its ` +
+          "idempotency keys repeats a step or skips a compensation: check its effects, and keep those keys longer",
+        "QUORATE_SAGA_OLD",
+        `old ${path}`,
+      );
+    }
     const attempt = new SagaAttempt(step, begin, {
       clock: store.clock,
       sagaName: path,
       input,
       id: this.id,
-      path: `${path}/${encodeURIComponent(this.id)}`,
+      // An encoded ID has no "@". An ID stays taken for over a minute, so its sagas have different start times.
+      path: `${path}/${encodeURIComponent(this.id)}${uniqueKeys === true ? `@${startedAt}` : ""}`,
       fence: BigInt(this.#ownership.fence),
       outputs: this.#outputs.byStep(this.#record),
     });

@@ -40,6 +40,7 @@ export interface SagaRunnerOptions extends RunOptions {
   readonly runners: Set<SagaRunner>;
   /** Maximum number of concurrent sagas. Further sagas wait, or are claimed by other processes. */
   readonly concurrency: number;
+  readonly uniqueKeys: boolean;
 }
 
 export class SagaRunner {
@@ -91,7 +92,7 @@ export class SagaRunner {
   /** Creates a saga, and runs it if there is free capacity. Returns false if the ID already exists. */
   async create(id: string, initial: SagaRecord, caller?: Caller): Promise<boolean> {
     if (this.#closing) throw closedDefinition(this.#options.keys.type);
-    initial = { ...initial, compensations: compensationsOf(this.#options.plan) };
+    initial = this.#adopt(initial);
     if (this.#isFull || this.#claiming.has(id)) return await createUnowned(this.#options, id, initial, caller);
     const { writer, keys, plan, store } = this.#options;
     const keySet = keys.of(id);
@@ -150,6 +151,13 @@ export class SagaRunner {
   /** Fails the running attempts. */
   interrupt(reason: QuorateError): void {
     for (const run of this.#running.values()) run.interrupt(reason);
+  }
+
+  /** Adds this definition's settings to a record. The form of the idempotency keys is fixed once a step has begun. */
+  #adopt(record: SagaRecord): SagaRecord {
+    const { plan, uniqueKeys } = this.#options;
+    const adopted = { ...record, shape: plan.shape, compensations: compensationsOf(plan) };
+    return uniqueKeys && Object.keys(record.steps).length === 0 ? { ...adopted, uniqueKeys } : adopted;
   }
 
   async #idle(): Promise<void> {
@@ -293,12 +301,7 @@ export class SagaRunner {
       if (ownership === null) return;
       this.#backoff.reset();
       const claimed = { id, keySet, modRevision, ownership, begin: null };
-      if (cancelReason === undefined) {
-        return this.#run({
-          ...claimed,
-          record: { ...record, shape: plan.shape, compensations: compensationsOf(plan) },
-        });
-      }
+      if (cancelReason === undefined) return this.#run({ ...claimed, record: this.#adopt(record) });
       // Apply the cancellation before the run starts, so that it resumes no step.
       const byName = compensationPlan(record, plan);
       const context = { at: store.clock.wallClock(), busy: 0, leaving: true };

@@ -29,7 +29,7 @@
  *     definitions.ts, mismatch.ts, unmatched.ts    sagas that no running definition matches
  */
 
-import { checkOptions, invalidArgument, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
+import { addedLater, checkOptions, invalidArgument, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
 import { stringifyExact } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { period, timerDuration } from "../../../shared/arguments/times.ts";
@@ -59,6 +59,11 @@ export interface SagaOptions {
   readonly timeoutMs?: number;
   /** How long a finished saga is retained, in ms; default one day. Stuck sagas do not expire. */
   readonly keepMs?: number;
+  /**
+   * Adds the saga's start time to `context.key` and `context.branch`, so that a saga that reuses the ID of an expired
+   * one shares no idempotency key with it. Sagas that have begun keep their keys. Default: false.
+   */
+  readonly uniqueKeys?: boolean;
   /** Maximum number of sagas that this process runs concurrently; default 100. */
   readonly concurrency?: number;
   /** Older name of `concurrency`. */
@@ -68,6 +73,7 @@ export interface SagaOptions {
 const SAGA: Spec<SagaOptions> = {
   timeoutMs: is.orInfinity(timerDuration),
   keepMs: period,
+  uniqueKeys: addedLater(is.boolean),
   concurrency: is.positiveLimit,
   capacity: olderNameOf("concurrency"),
 };
@@ -199,7 +205,12 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
     name: string,
     kind: string,
     plan: SagaPlan<Input, Outputs>,
-    { timeoutMs = Number.POSITIVE_INFINITY, keepMs = DEFAULT_KEEP_MS, concurrency = DEFAULT_CONCURRENCY }: SagaOptions,
+    {
+      timeoutMs = Number.POSITIVE_INFINITY,
+      keepMs = DEFAULT_KEEP_MS,
+      concurrency = DEFAULT_CONCURRENCY,
+      uniqueKeys = false,
+    }: SagaOptions,
     onClose: () => void,
   ) {
     super(parts, name, kind);
@@ -214,6 +225,7 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
       path: `${kind}/${encodeURIComponent(name)}`,
       timeoutMs,
       concurrency,
+      uniqueKeys,
     });
   }
 

@@ -2,15 +2,18 @@
  * An idempotency barrier protects a service from duplicate, late and reordered calls. It writes one row per call, in
  * the same local transaction as the call's work.
  *
- *     try, run            own row exists, written by a try ─────▶ duplicate: return the stored result
- *                         own row exists, written by a cancel ──▶ refused: it would never be cancelled
+ *     try, run            the cancel's row exists ──────────────▶ refused: it would never be cancelled, or was undone
+ *                         own row exists ───────────────────────▶ duplicate: return the stored result
  *     cancel, compensate  the try's row is missing ─────────────▶ empty: nothing to undo; insert the try's row
  *                         own row exists ───────────────────────▶ duplicate
- *     confirm             own row exists ───────────────────────▶ duplicate
+ *                         the try was confirmed ────────────────▶ empty: no reservation is left
+ *     confirm             the try was cancelled ────────────────▶ refused
+ *                         own row exists ───────────────────────▶ duplicate
  *
  * Guarantees: each call takes effect at most once, a try that arrives after its cancel never runs, and a cancel without
  * a try is reported as `empty`. Rows are retained for a limited time, which must exceed the time for which a saga
- * retries.
+ * retries or is stuck. The rows of a branch expire together. They can outlast the saga, so a call may come from a later
+ * saga with the same ID, which must not take an undone step for a completed one.
  *
  * A call is identified by the idempotency key that sagas and TCC pass to each step:
  * `<kind>/<type>/<id>/<step>/<operation>`.
@@ -31,7 +34,7 @@ import { sha256 } from "../sha256.ts";
  *
  * - `done`: the work ran now; `duplicate`: it ran earlier, and the stored result is returned. Reading a part
  *   that was not stored throws `RESULT_NOT_STORED`.
- * - `empty`: there was nothing to compensate, and the original call will be rejected if it arrives later
+ * - `empty`: there was nothing to compensate. If the original call has not arrived, it will be rejected.
  */
 export type BarrierResult<T> =
   | { readonly did: "done"; readonly result: T }
@@ -64,6 +67,8 @@ export interface ParsedCallKey {
   readonly operation: CallOperation;
   /** The operation that this one undoes, or null. */
   readonly undoes: CallOperation | null;
+  /** The operation after which this one is refused, or null. */
+  readonly refusedAfter: CallOperation | null;
 }
 
 const UNDOES: Readonly<Record<CallOperation, CallOperation | null>> = {
@@ -73,6 +78,15 @@ const UNDOES: Readonly<Record<CallOperation, CallOperation | null>> = {
   confirm: null,
   cancel: "try",
 };
+const REFUSED_AFTER: Readonly<Record<CallOperation, CallOperation | null>> = {
+  run: "compensate",
+  compensate: null,
+  try: "cancel",
+  confirm: "cancel",
+  cancel: null,
+};
+/** How long `storeBarrier` remembers a call by default. */
+export const BARRIER_KEEP_MS = 604_800_000;
 /** The width of a row's branch column. A percent-encoded ID can exceed it, for example with 60 Chinese characters. */
 const MAX_BRANCH_LENGTH = 500;
 const TRUNCATED_PREFIX_LENGTH = 400;
@@ -86,7 +100,12 @@ export async function parseCallKey(key: string): Promise<ParsedCallKey> {
     throw invalidArgument(`invalid idempotency key ${JSON.stringify(key)}: pass the step's context.key`);
   }
   const known = operation as CallOperation;
-  return { branch: await shortenBranch(key.slice(0, at)), operation: known, undoes: UNDOES[known] };
+  return {
+    branch: await shortenBranch(key.slice(0, at)),
+    operation: known,
+    undoes: UNDOES[known],
+    refusedAfter: REFUSED_AFTER[known],
+  };
 }
 
 /**
@@ -104,7 +123,9 @@ export function duplicateOf<T>(key: string, stored: StoredResult): BarrierResult
 
 /** The error for a try that arrives after its cancel. */
 export function cancelledBefore({ branch, operation }: ParsedCallKey): QuorateError {
-  return refused(`${operation} of ${branch} arrived after its compensation, so it was rejected and had no effect`);
+  return refused(
+    `${operation} of ${branch} arrived after its compensation, so it was rejected and had no effect: to repeat a compensated saga, use a new ID or uniqueKeys`,
+  );
 }
 
 /** The error for a row that was not written by a barrier. */

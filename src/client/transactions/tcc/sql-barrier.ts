@@ -7,6 +7,7 @@ import { checkOptions, invalidArgument, required, type Spec } from "../../../sha
 import { describe } from "../../../shared/arguments/describe.ts";
 import { type Omission, type StoredResult, storedResult } from "../../../shared/arguments/partial-result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { messageOf } from "../../context/error-message.ts";
 import { partiallyCommitted } from "../errors.ts";
 import { sha256 } from "../sha256.ts";
 import {
@@ -17,6 +18,7 @@ import {
   malformedRow,
   parseCallKey,
 } from "./barrier.ts";
+import { PENDING, STATEMENTS, SWEEP_ROWS } from "./barrier-statements.ts";
 
 /** The result of an SQL statement. */
 export interface SqlOutcome {
@@ -43,7 +45,10 @@ export interface SqlBarrierOptions<Tx> {
 export interface SqlBarrier<Tx> extends CallBarrier<Tx> {
   /** The SQL statement that creates the table if it does not exist. */
   readonly createTable: string;
-  /** Deletes rows older than `olderThanMs` and returns their count. Use an age longer than any saga can retry. */
+  /**
+   * Deletes the rows of the steps whose last recorded call is older than `olderThanMs`, in short transactions, and
+   * returns their count. Use an age longer than any saga can retry or be stuck.
+   */
   sweep(olderThanMs: number): Promise<number>;
 }
 
@@ -55,8 +60,8 @@ const OPTIONS: Spec<SqlBarrierOptions<unknown>> = {
   now: is.callback,
 };
 
-/** The placeholder in a row's result column until the work has finished. It is not valid JSON. */
-const PENDING = "pending";
+/** One of the deadlocked calls proceeds each time, so only more failing duplicates than this exhaust the attempts. */
+const DEADLOCK_ATTEMPTS = 100;
 
 /**
  * Creates an idempotency barrier in a PostgreSQL, MariaDB or MySQL table.
@@ -85,7 +90,9 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
   const statements = STATEMENTS[dialect](table);
   const rowOf = async (tx: Tx, branch: string, operation: string): Promise<Row | null> => {
     const [row] = (await query(tx, statements.select, [branch, operation])).rows;
-    return row === undefined ? null : decodeRow(row);
+    if (row === undefined) return null;
+    const [cause, result] = decodeRow(row, "cause", "result");
+    return { cause, result };
   };
   const change = async (tx: Tx, text: string, values: readonly (string | number | null)[]): Promise<number> => {
     const { affected } = await query(tx, text, values);
@@ -98,26 +105,48 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
     createTable: statements.create,
     async sweep(olderThanMs) {
       olderThanMs = is.duration(olderThanMs, "barrier.sweep", "olderThanMs");
-      return await transaction((tx) => change(tx, statements.sweep, [Math.floor(now() - olderThanMs)]));
+      const before = Math.floor(now() - olderThanMs);
+      let deleted = 0;
+      for (let from: string | undefined = ""; from !== undefined; ) {
+        const bounds: (string | number)[] = [from, before, before];
+        const { rows } = await transaction((tx) => query(tx, statements.expired, bounds));
+        const found = rows.map((row) => decodeRow(row, "branch", "operation"));
+        // The last branch of a full page may have more rows, so it starts the next page.
+        from = found[SWEEP_ROWS - 1]?.[0];
+        const keys = found.filter(([branch]) => branch !== from);
+        if (keys.length === 0) break;
+        deleted += await transaction((tx) => change(tx, statements.delete(keys.length), [before, ...keys.flat()]));
+      }
+      return deleted;
     },
     async once<T>(key: string, work: (tx: Tx) => Promise<T> | T): Promise<BarrierResult<T>> {
       is.callback(work, "barrier.once", "work");
       const parts = await parseCallKey(is.text(key, "barrier.once", "key"));
-      const { operation, undoes } = parts;
+      const { operation, undoes, refusedAfter } = parts;
       const branch = dialect === "mariadb" ? await asciiBranch(parts.branch) : parts.branch;
       const at = Math.floor(now());
-      return await transaction(async (tx): Promise<BarrierResult<T>> => {
+      let hasWorked = false;
+      const runOnce = async (tx: Tx): Promise<BarrierResult<T>> => {
+        const refuseIfUndone = async (): Promise<void> => {
+          if (refusedAfter === null) return;
+          if ((await query(tx, statements.peek, [branch, refusedAfter])).rows.length > 0) throw cancelledBefore(parts);
+        };
         const insert = async (rowOperation: string): Promise<boolean> =>
           (await change(tx, statements.insert, [branch, rowOperation, operation, at])) === 1;
         // A cancel or compensation first inserts the row of the operation that it undoes, so that a concurrent try and
         // cancel serialize on that row.
         const isEmpty = undoes !== null && (await insert(undoes));
+        // A cancel and a confirm exclude each other through the confirm's row.
+        if (operation === "cancel" && !isEmpty && !(await insert("confirm"))) {
+          if ((await rowOf(tx, branch, "confirm"))?.cause === "confirm") return { did: "empty" };
+        }
         const isFirst = await insert(operation);
         if (isEmpty) return { did: "empty" };
         if (!isFirst) {
           const own = await rowOf(tx, branch, operation);
           if (own === null) throw malformedRow(key, own);
           if (own.cause !== operation) throw cancelledBefore(parts);
+          await refuseIfUndone();
           const origin = undoes === null ? null : await rowOf(tx, branch, undoes);
           if (origin?.cause === operation) return { did: "empty" };
           if (own.result === PENDING) {
@@ -127,6 +156,7 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
           }
           return duplicateOf(key, decodeResult(own.result));
         }
+        hasWorked = true;
         const result = await work(tx);
         const text = encodeResult(storedResult(result, `sqlBarrier ${table}: the result`));
         // Run the update even if there is no result to store. If the row is gone, `work` caught an error that had
@@ -138,10 +168,28 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
             `${key} was rolled back while its work was running, so later statements may have committed`,
           );
         }
+        // The sweep of an earlier release can leave a compensation's row alone, which would make the next one a
+        // duplicate. Reading it before the work would fix the work's snapshot before it has taken its locks.
+        await refuseIfUndone();
         return { did: "done", result };
-      });
+      };
+      for (let attempt = 1; ; attempt++) {
+        try {
+          return await transaction(runOnce);
+        } catch (error) {
+          // When a call rolls back, InnoDB deadlocks the duplicates that were waiting to insert the same row.
+          if (hasWorked || attempt === DEADLOCK_ATTEMPTS || !isDeadlock(error)) throw error;
+        }
+      }
     },
   };
+}
+
+/** Recognizes MySQL's error 1213. Query builders wrap the driver's error, and keep it as the cause or quote its text. */
+function isDeadlock(error: unknown): boolean {
+  return [error, (error as Error | undefined)?.cause].some(
+    (each) => (each as { errno?: unknown } | undefined)?.errno === 1213 || messageOf(each).includes("Deadlock found"),
+  );
 }
 
 /**
@@ -170,13 +218,13 @@ interface Row {
  * Decodes a row in any format that a driver can be configured with: objects, arrays, objects nested by table, or raw
  * bytes.
  */
-function decodeRow(row: object): Row {
-  const columns: unknown[] = "cause" in row && "result" in row ? [row.cause, row.result] : Object.values(row);
-  if (columns.length === 1 && typeof columns[0] === "object" && columns[0] !== null) return decodeRow(columns[0]);
-  const [cause, result] = columns.map((value) =>
-    value instanceof Uint8Array ? new TextDecoder().decode(value) : value,
-  );
-  if (typeof cause === "string" && (typeof result === "string" || result === null)) return { cause, result };
+function decodeRow(row: object, first: string, second: string): [string, string | null] {
+  const columns: unknown[] =
+    first in row && second in row ? [Reflect.get(row, first), Reflect.get(row, second)] : Object.values(row);
+  if (columns.length === 1 && typeof columns[0] === "object" && columns[0] !== null)
+    return decodeRow(columns[0], first, second);
+  const [one, two] = columns.map((value) => (value instanceof Uint8Array ? new TextDecoder().decode(value) : value));
+  if (typeof one === "string" && (typeof two === "string" || two === null)) return [one, two];
   throw invalidArgument(`sqlBarrier: query() returned the row ${describe(row)}: return the driver's rows unchanged`);
 }
 
@@ -192,38 +240,3 @@ async function asciiBranch(branch: string): Promise<string> {
 function asciiJson(json: string): string {
   return json.replace(/[\u0080-\uffff]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
-
-interface Statements {
-  readonly create: string;
-  readonly insert: string;
-  readonly select: string;
-  readonly update: string;
-  readonly sweep: string;
-}
-
-const COLUMNS = "(branch, operation, cause, at, result)";
-
-const STATEMENTS: Readonly<Record<"postgres" | "mariadb", (table: string) => Statements>> = {
-  postgres: (table) => ({
-    create:
-      `CREATE TABLE IF NOT EXISTS ${table} (branch VARCHAR(500) NOT NULL, operation VARCHAR(16) NOT NULL, ` +
-      "cause VARCHAR(16) NOT NULL, result TEXT, at BIGINT NOT NULL, PRIMARY KEY (branch, operation))",
-    insert: `INSERT INTO ${table} ${COLUMNS} VALUES ($1, $2, $3, $4, '${PENDING}') ON CONFLICT DO NOTHING`,
-    select: `SELECT cause, result FROM ${table} WHERE branch = $1 AND operation = $2`,
-    update: `UPDATE ${table} SET result = $1 WHERE branch = $2 AND operation = $3 AND result = '${PENDING}'`,
-    sweep: `DELETE FROM ${table} WHERE at < $1`,
-  }),
-  mariadb: (table) => ({
-    create:
-      `CREATE TABLE IF NOT EXISTS ${table} (branch VARCHAR(500) CHARACTER SET ascii COLLATE ascii_bin NOT NULL, ` +
-      "operation VARCHAR(16) CHARACTER SET ascii COLLATE ascii_bin NOT NULL, " +
-      "cause VARCHAR(16) CHARACTER SET ascii COLLATE ascii_bin NOT NULL, " +
-      "result LONGTEXT CHARACTER SET utf8mb4, at BIGINT NOT NULL, PRIMARY KEY (branch, operation)) ENGINE=InnoDB",
-    insert: `INSERT IGNORE INTO ${table} ${COLUMNS} VALUES (?, ?, ?, ?, '${PENDING}')`,
-    // Use a locking read (`FOR UPDATE`), because it also sees rows that were committed after this transaction's
-    // snapshot.
-    select: `SELECT cause, result FROM ${table} WHERE branch = ? AND operation = ? FOR UPDATE`,
-    update: `UPDATE ${table} SET result = ? WHERE branch = ? AND operation = ? AND result = '${PENDING}'`,
-    sweep: `DELETE FROM ${table} WHERE at < ?`,
-  }),
-};

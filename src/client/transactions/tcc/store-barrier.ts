@@ -24,7 +24,9 @@ import type { Kv } from "../../kv/kv.ts";
 import { keyPart, namePrefix } from "../../kv/names.ts";
 import { TRANSACTION, type Transaction, type TransactionOptions } from "../../kv/transaction.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
+import { refused } from "../saga/errors.ts";
 import {
+  BARRIER_KEEP_MS,
   type BarrierResult,
   type CallBarrier,
   cancelledBefore,
@@ -35,7 +37,7 @@ import {
 
 /** Options of `storeBarrier`. */
 export interface StoreBarrierOptions {
-  /** How long calls are remembered, in ms; default one week. Must be longer than any saga can retry. */
+  /** How long calls are remembered, in ms; default one week. Must be longer than any saga can retry or be stuck. */
   readonly keepMs?: number;
 }
 
@@ -53,18 +55,23 @@ export interface StoreBarrier extends CallBarrier<Transaction<Encoded, string>> 
 }
 
 interface Row {
-  /** The operation that wrote the row: either the row's own operation, or the one that undoes it. */
+  /** The operation that wrote the row: the row's own operation, the one that undoes it, or `UNDONE`. */
   readonly by: string;
+  /** Set in the row of a confirm that followed a try, whose row may be too large to move to the same lease. */
+  readonly tried?: true;
   readonly result?: unknown;
   readonly notStored?: Omission | undefined;
 }
 
-const WEEK_MS = 604_800_000;
+/** Replaces `by` in the row of a call that was undone. Barriers of earlier releases then refuse that call too. */
+const UNDONE = "undone";
 const LEASE_MARGIN_MS = 60_000;
 /** The store's default request size limit. A larger result would make the commit fail. */
 const MAX_RESULT_BYTES = 1.5 * 1024 * 1024;
 /** A shortened result leaves space in the request for the work's own writes. */
 const MAX_SHORTENED_BYTES = 1_400_000;
+/** Writing a larger row again could push the work's transaction over the request size limit. */
+const MAX_MOVED_BYTES = 16_384;
 
 /**
  * Creates an idempotency barrier in the key-value store.
@@ -84,7 +91,7 @@ const MAX_SHORTENED_BYTES = 1_400_000;
  */
 export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions = {}): StoreBarrier {
   is.objectWith("a Kv, such as q.kv", "store", "scope")(kv, "storeBarrier", "kv");
-  const { keepMs = WEEK_MS } = checkOptions("storeBarrier", options, { keepMs: period });
+  const { keepMs = BARRIER_KEEP_MS } = checkOptions("storeBarrier", options, { keepMs: period });
   const prefix = namePrefix("barrier", name);
   const { store } = kv;
   const retentionLeases = new TtlLeases(store, keepMs, LEASE_MARGIN_MS);
@@ -97,7 +104,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
       is.callback(work, "barrier.once", "work");
       options = checkOptions("barrier.once", options, TRANSACTION);
       const parts = await parseCallKey(key);
-      const { branch, operation, undoes } = parts;
+      const { branch, operation, undoes, refusedAfter } = parts;
       const rowKey = (rowOperation: string): Uint8Array =>
         bytesOf(`${prefix}${keyPart(branch, "a branch")}/${rowOperation}`);
       using ctx = new OperationContext(store.clock, options);
@@ -112,15 +119,24 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         const put = (rowOperation: string, row: Row): void =>
           tx.put(rowKey(rowOperation), JSON.stringify(row), { lease });
         const [own, origin] = [await read(operation), undoes === null ? null : await read(undoes)];
-        if (own !== null && own.by !== operation) throw cancelledBefore(parts);
+        const isUndone = refusedAfter !== null && (await read(refusedAfter)) !== null;
+        if (isUndone || (own !== null && own.by !== operation)) throw cancelledBefore(parts);
+        if (operation === "cancel" && own === null && (await read("confirm")) !== null) return { did: "empty" };
         if (undoes !== null && (origin === null || origin.by === operation)) {
           if (own === null) for (const rowOperation of [undoes, operation]) put(rowOperation, { by: operation });
           return { did: "empty" };
         }
         if (own !== null) return duplicateOf(key, { value: own.result, notStored: own.notStored });
+        if (operation === "try" && (await read("confirm"))?.tried === true) {
+          throw refused(`${branch} was already confirmed, so its try was rejected: use a new ID or uniqueKeys`);
+        }
         const result = await work(tx);
+        // Move the branch's first row to this call's lease, so that neither row outlives the other.
+        if (undoes !== null) put(undoes, { by: UNDONE });
         const { value, notStored } = rowResult(result, `storeBarrier ${JSON.stringify(name)}: the result`);
-        put(operation, { by: operation, result: value, notStored });
+        const tried = operation === "confirm" ? await read("try") : null;
+        put(operation, { by: operation, result: value, notStored, ...(tried === null ? {} : { tried: true }) });
+        if (tried !== null && jsonBytes(tried) <= MAX_MOVED_BYTES) put("try", tried);
         return { did: "done", result };
       };
       const attempt = async (): Promise<BarrierResult<T>> => {
