@@ -188,6 +188,13 @@ const TRANSACTIONS: readonly Probe[] = [
       return await barrier.once("a/run", fail);
     },
   ],
+  [
+    flag,
+    async ({ api, q }, uniqueKeys) => {
+      const run = await q.sagas.define("s", api.saga().step("a", { run: () => 1 }), { uniqueKeys }).start(null);
+      return await run.result(WAIT);
+    },
+  ],
   [short, ({ api, q }, keepMs) => api.storeBarrier(q.kv, "b", { keepMs }).once("a/run", () => 1)],
   [
     short,
