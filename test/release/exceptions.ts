@@ -43,31 +43,30 @@ export const EXCEPTIONS: readonly Exception[] = [
   {
     corrected:
       "A barrier reported a run or try that had been undone as a successful duplicate, although the manual says " +
-      "STEP_REFUSED. A saga that reused an expired ID then ended as done without that step's effect.",
+      "STEP_REFUSED. A saga that reused an expired ID then ended as done without that step's effect. " +
+      "The test of sweep() counts the rows that the test of every order leaves.",
     tests: {
-      "e0cf9c7:test/sagas/barrier.test.ts": [
-        "in every order of tries, confirmations and cancellations each takes effect once, and none for ever",
-      ],
       "e0cf9c7:test/sagas/sql-barrier.test.ts": [
         "keeps empty cancels, hanging tries and duplicates out, in every order",
+        "what failed was not done, what returned nothing is known again, and old rows go",
       ],
       "597440a:test/sagas/barrier.test.ts": [
         "in every order of tries, confirmations and cancellations each takes effect once, and none for ever",
       ],
       "597440a:test/sagas/sql-barrier.test.ts": [
         "keeps empty cancels, hanging tries and duplicates out, in every order",
-      ],
-      "ec2a199:test/sagas/barrier.test.ts": [
-        "in every order of try, confirm and cancel, each call takes effect at most once, and a try after its cancel has no effect",
+        "what failed was not done, what returned nothing is known again, and old rows go",
       ],
       "ec2a199:test/sagas/sql-barrier.test.ts": [
         "filters out a cancel without a try, a try after its cancel, and duplicates, in every order",
+        "a failed call can be retried, a call that returns undefined is still deduplicated, and sweep() deletes old rows",
       ],
       "c2809dd:test/sagas/barrier.test.ts": [
         "in every order of try, confirm and cancel, each call takes effect at most once, and a try after its cancel has no effect",
       ],
       "c2809dd:test/sagas/sql-barrier.test.ts": [
         "filters out a cancel without a try, a try after its cancel, and duplicates, in every order",
+        "a failed call can be retried, a call that returns undefined is still deduplicated, and sweep() deletes old rows",
       ],
     },
   },
