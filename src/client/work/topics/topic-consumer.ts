@@ -13,7 +13,7 @@ import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
-import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { reasonOf } from "../../context/error-message.ts";
@@ -35,9 +35,10 @@ import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import { interruptAll, trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
-import { assignPartitions, BALANCED } from "./assignment.ts";
+import { assignPartitions } from "./assignment.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 import { LossReporter, type TopicLoss } from "./loss-reporter.ts";
+import { Membership } from "./membership.ts";
 import { formatOffset } from "./offset.ts";
 import { PartitionConsumer } from "./partition-consumer.ts";
 import { TopicMessage } from "./topic-message.ts";
@@ -102,6 +103,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   #claimsRevision = 0;
   /** The values of the membership keys, by member ID. */
   #members: ReadonlyMap<string, ByteString> = new Map();
+  #membersRevision = 0;
   #lost: readonly KeyValue[] = [];
   #isStale = true;
   #wakeups = 0;
@@ -210,7 +212,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
         this.#isStale = true;
       }),
       // The membership keys and loss records are adjacent, so one watch covers both.
-      this.#follow({ key: group.members, rangeEnd: prefixEnd(group.allLost) }, ({ kvs }) => {
+      this.#follow({ key: group.members, rangeEnd: prefixEnd(group.allLost) }, ({ kvs, revision }) => {
+        this.#membersRevision = revision;
         const members = [...kvs.values()].filter(({ key }) => key.startsWith(group.members));
         this.#members = new Map(members.map(({ key, value }) => [key.slice(group.members.length), value]));
         this.#lost = [...kvs.values()].filter(({ key }) => key.startsWith(group.allLost));
@@ -245,17 +248,16 @@ export class TopicConsumer<T> implements AsyncDisposable {
     const self = `${session.id.toString(16)}.${session.nextNumber()}`;
     const batcher = new TxnBatcher(sessions.store, session, group.writers);
     using ctx = new OperationContext(this.#clock, { signal: this.#buffer.signal }, session);
-    const member = group.member(self);
-    const joined = await batcher.add({
-      request: { compare: [], success: [putOp(member, BALANCED, session.id)], failure: [] },
-    });
+    const membership = new Membership(this.#parts, batcher, self);
+    await membership.join();
     this.#isStale = true;
     try {
       while (!ctx.isDone) {
         const wakeups = this.#wakeups;
         if (this.#isStale) {
           this.#isStale = false;
-          await this.#rebalance(batcher, self);
+          await this.#rebalance(batcher, self, membership.condition);
+          if (!this.#members.has(self)) await membership.onMissing(this.#membersRevision, ctx);
           for (const kv of this.#lost) await this.#losses.report(kv, this.#runs);
         }
         this.#dispatch();
@@ -263,12 +265,12 @@ export class TopicConsumer<T> implements AsyncDisposable {
         if (wakeups === this.#wakeups) await this.#idle(ctx);
       }
     } finally {
-      await batcher.discard(member, joined.revision);
+      await membership.leave();
     }
   }
 
   /** Claims the unclaimed partitions that are assigned to this consumer, and releases those assigned to others. */
-  async #rebalance(batcher: TxnBatcher, self: ByteString): Promise<void> {
+  async #rebalance(batcher: TxnBatcher, self: ByteString, isMember: Compare): Promise<void> {
     const { layout, group } = this.#parts;
     for (const [partition, run] of this.#runs) {
       const fence = this.#claims.get(group.claim(partition))?.createRevision ?? 0;
@@ -289,15 +291,16 @@ export class TopicConsumer<T> implements AsyncDisposable {
       if (!isOwn && run !== undefined && !run.releasing) this.#release(run);
       if (isOwn && run === undefined && !this.#claims.has(group.claim(partition))) wanted.push(partition);
     }
-    await Promise.all(wanted.map((partition) => this.#claim(batcher, self, partition)));
+    await Promise.all(wanted.map((partition) => this.#claim(batcher, self, isMember, partition)));
   }
 
-  async #claim(batcher: TxnBatcher, self: ByteString, partition: number): Promise<void> {
+  async #claim(batcher: TxnBatcher, self: ByteString, isMember: Compare, partition: number): Promise<void> {
     const { layout, group, sessions, description } = this.#parts;
     const key = group.claim(partition);
     const result = await batcher.add({
       request: {
-        compare: [isAbsent(key)],
+        // After a drop, the watch of the claims can be ahead of that of the members.
+        compare: [isAbsent(key), isMember],
         success: [putOp(key, self, batcher.session.id)],
         failure: [],
       },

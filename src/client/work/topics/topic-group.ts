@@ -103,10 +103,12 @@ export class TopicGroup<T> {
 
   #consumerFor(options: TopicConsumerOptions | undefined, batchCapacity?: number): TopicConsumer<T> {
     const { ensurePartitionCount: _, ...parts } = this.#parts;
-    return new TopicConsumer(
-      { ...parts, batchCapacity, attempts: this.#attempts, ensureGroup: (ctx) => this.#ensureGroup(ctx) },
-      options,
-    );
+    const ensureGroup = (ctx: OperationContext): Promise<void> => {
+      // Another client may have dropped the group.
+      this.#createdIn = -1;
+      return this.#ensureGroup(ctx);
+    };
+    return new TopicConsumer({ ...parts, batchCapacity, attempts: this.#attempts, ensureGroup }, options);
   }
 
   /**
