@@ -29,7 +29,7 @@ import {
   isFatal,
   type ReceiveOptions,
 } from "./consumer-options.ts";
-import { Deliverer } from "./deliverer.ts";
+import { Deliverer, type OnUnreadable } from "./deliverer.ts";
 import type { Delivery } from "./delivery.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { Fetcher } from "./fetcher.ts";
@@ -134,6 +134,11 @@ export class Consumer<T> implements AsyncDisposable {
   unstarted(onShutdown: Policy["onShutdown"] = "default"): ReceiveBuffer<Delivery<T>> {
     this.#onShutdown = onShutdown;
     return this.#buffer;
+  }
+
+  /** @internal Lets the queue's owner settle the messages that cannot be read. */
+  onUnreadable(settle: OnUnreadable): void {
+    this.#deliverer.onUnreadable = settle;
   }
 
   /** @internal See `PrefetchWindow.claimsInBulk`. */

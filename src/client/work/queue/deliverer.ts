@@ -37,7 +37,11 @@ export interface DelivererOptions<T> {
 
 type OnSettled = (settlement: Settlement) => void;
 
+/** Settles a message that cannot be read. Resolves with false to have it dead-lettered instead. */
+export type OnUnreadable = (delivery: Delivery<null>, reason: string) => Promise<boolean>;
+
 export class Deliverer<T> {
+  onUnreadable: OnUnreadable | null = null;
   readonly #options: DelivererOptions<T>;
   readonly #unsettled = new PendingMap<Delivery<T>>();
   #nextId = 0;
@@ -142,7 +146,9 @@ export class Deliverer<T> {
         ? `the message cannot be read: ${reasonOf(error)}`
         : `delivered ${used} times and never acknowledged`;
     try {
-      await new Delivery({ ...parts, visibilityMs: Number.POSITIVE_INFINITY }, null).reject(reason);
+      const delivery = new Delivery({ ...parts, visibilityMs: Number.POSITIVE_INFINITY }, null);
+      if (used === undefined && this.onUnreadable !== null && (await this.onUnreadable(delivery, reason))) return;
+      await delivery.reject(reason);
       this.#options.failures.deadLettered(held.message.messageId, used ?? parts.count.attempt, reason, error);
     } catch (refusal) {
       await this.#giveUp(parts, refusal);

@@ -52,7 +52,8 @@ export async function promote(
     const messageId = messageIdOf(kv.key);
     const { decodeError, ...stored } = decodeLenient(kv.key, kv.value, 0);
     const { envelope } = stored;
-    if (decodeError !== null) {
+    // The message of a task goes to a worker, which also fails the task.
+    if (decodeError !== null && !layout.hasHidden) {
       const dead = {
         reason: `the message cannot be read: ${String(decodeError)}`,
         at: store.clock.wallClock(),
@@ -69,7 +70,7 @@ export async function promote(
     const groupKey = envelope.k === undefined ? null : keyPart(envelope.k, "a message's key");
     // A task's queue time starts when it is due, and its worker reads only the message.
     const ready = { ...envelope, r: layout.dueOf(kv.key) };
-    const value = layout.hasHidden ? encodeStored({ ...stored, envelope: ready }) : kv.value;
+    const value = layout.hasHidden && decodeError === null ? encodeStored({ ...stored, envelope: ready }) : kv.value;
     for (;;) {
       const entry = entryOf(layout, envelope, groupKey, orderedIds.next(), messageId, 0);
       const result = await batcher.add({

@@ -1,4 +1,4 @@
-/** Prepares the end of a task that no worker holds: a cancellation, or the failure of a dependency. */
+/** Prepares the end of a task that no handler runs: a cancellation, the failure of a dependency, or an unreadable message. */
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Change } from "../state/events.ts";
 import type { FinishedRecord, History } from "../state/record.ts";
@@ -32,8 +32,9 @@ export async function finishUnclaimed(
       : null;
   if (archive !== null) await withSteps?.(archive.data);
   const { parent } = open;
-  const history: History = { ...read, ...(isFailed ? { blocked: true } : { parent }) };
-  const change = changeOf(typeContext, task, { type: "finish", record, history, lease, archive, parent });
+  const history: History = { ...read, ...(isFailed && task.position !== "held" ? { blocked: true } : { parent }) };
+  const type = task.position === "held" || (isFailed && read.input === undefined) ? "unreadable" : "finish";
+  const change = changeOf(typeContext, task, { type, record, history, lease, archive, parent });
   for (const chunk of change?.chunks ?? []) {
     await commit(typeContext, [{ compare: unchanged, success: [chunk], wakeKeys: [] }], ctx);
   }

@@ -36,10 +36,10 @@ import { textOfPart } from "../../../kv/names.ts";
 import { ORDERED_ID_LENGTH } from "../../../kv/ordered-ids.ts";
 import { comparison, deleteOp, getOp, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { readValues } from "../../bulk.ts";
-import { decodeStored } from "../../queue/envelope.ts";
+import { decodeLenient } from "../../queue/envelope.ts";
 import { messageIdOf } from "../../queue/layout.ts";
 import type { MessageLocation } from "../../queue/new-message.ts";
-import { decodeSlot, fieldsOf, locationOf, TASK_HEADER } from "../state/format.ts";
+import { decodeSlot, fieldsOf, locationOf, taskIdOf } from "../state/format.ts";
 import { fittingPrefix } from "../state/record.ts";
 import { taskAt } from "../state/stage.ts";
 import { requestOf } from "../state/transitions.ts";
@@ -132,7 +132,7 @@ export class KeyLimiter {
       if (state.markerRevision > 0) await ctx.race(store.txn(this.#deleteMarkerTxn(state), ctx.callOptions()));
       return false;
     }
-    const { priority, hasYielded } = fieldsOf(decodeStored(next.key, next.value).envelope);
+    const { priority, hasYielded } = fieldsOf(decodeLenient(next.key, next.value, 0).envelope);
     if (state.free <= 0) return await this.#preempt(state, priority, ctx);
     const isFairTurn =
       hasYielded &&
@@ -176,7 +176,7 @@ export class KeyLimiter {
       ctx.race(store.range(rangeRequest(first.key, { rangeEnd, maxCount: 0, ...options }), ctx.callOptions()));
     const { kvs, more } = await read({ keysOnly: true, limit: MAX_COMPARED });
     const [last] = more ? await readValues(store, kvs.slice(-1), ctx) : [];
-    if (last !== undefined && fieldsOf(decodeStored(last.key, last.value).envelope).hasYielded) {
+    if (last !== undefined && fieldsOf(decodeLenient(last.key, last.value, 0).envelope).hasYielded) {
       // All of those may be returning tasks, so the store sorts the whole backlog.
       return (await read({ sortOrder: SortOrder.ascend, sortTarget: SortTarget.create, limit: count })).kvs;
     }
@@ -203,12 +203,15 @@ export class KeyLimiter {
       isRated: rate !== undefined,
     } as const;
     const admissions = chosen.flatMap((message) => {
-      const { envelope } = decodeStored(message.key, message.value);
+      const stored = decodeLenient(message.key, message.value, 0);
+      const { envelope } = stored;
       const { partition, priority } = fieldsOf(envelope);
-      const id = envelope.h?.[TASK_HEADER] ?? "";
-      if (id === "" && event.takesSlot) throw malformed(`the message at ${message.key}`);
+      const id = (stored.decodeError === null ? taskIdOf(stored) : undefined) ?? "";
+      if (id === "" && event.takesSlot && envelope.c !== undefined) throw malformed(`the message at ${message.key}`);
       const location = locationOf({ partition, priority, messageId: messageIdOf(message.key) }, textOfPart(limitKey));
-      return changeOf(this.#typeContext, taskAt(id, "limits", location, { message }), event) ?? [];
+      // A message that names no task needs no slot, because the worker that claims it cannot read it either.
+      const admission = id === "" ? { ...event, takesSlot: false } : event;
+      return changeOf(this.#typeContext, taskAt(id, "limits", location, { message }), admission) ?? [];
     });
     const slots = keys.slots(limitKey);
     const noNewSlot = event.takesSlot ? [comparison(slots, { modRevision: revision + 1 }, "<", prefixEnd(slots))] : [];

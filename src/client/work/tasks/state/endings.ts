@@ -13,8 +13,9 @@ import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { CHUNK_BYTES } from "../../chunks.ts";
+import { decodeLenient, encodeStored } from "../../queue/envelope.ts";
 import { childOutcome, reportWrites } from "./child-outcome.ts";
-import type { Finishing, Writes } from "./events.ts";
+import type { Finishing, Unreadable, Writes } from "./events.ts";
 import { decodeHistory, encodeHistory } from "./format.ts";
 import { encodeLimitKey } from "./keys.ts";
 import { generationOf, notStoredOf, splitValue } from "./large-value.ts";
@@ -123,6 +124,26 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
     parentChunks: report.largeResult,
     attempt,
   };
+}
+
+/** The dead letter and its chunks have no lease, because they are the only copy of the input. */
+export function unreadable(
+  space: KeySpace,
+  task: Task,
+  open: OpenRecord,
+  event: Unreadable,
+  now: number,
+): Writes | null {
+  const { layout } = space;
+  const { record } = event;
+  const writes = finish(space, task, open, { ...event, type: "finish" }, now);
+  if (writes === null || task.message === undefined || record.state !== "failed") return null;
+  const { envelope, payload } = decodeLenient(task.message.key, task.message.value, open.partition);
+  const dead = { reason: record.reason, at: now, attempts: record.attempts };
+  const chunks = layout.chunks(open.messageId);
+  const success = writes.success.filter((op) => op.type !== "deleteRange" || op.request.key !== chunks);
+  success.push(putOp(layout.dead(open.messageId), encodeStored({ envelope: { ...envelope, dead }, payload })));
+  return { ...writes, success };
 }
 
 /** Returns the part of a history that is kept. Calls `putChunk` for each part of a large input that is. */

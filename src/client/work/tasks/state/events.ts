@@ -69,6 +69,11 @@ export interface Finishing {
   readonly effects?: Pick<Effects, "operations" | "bytes"> | undefined;
 }
 
+/** The task fails, and its message, which cannot be read, is kept as a dead letter together with its chunks. */
+export interface Unreadable extends Omit<Finishing, "type"> {
+  readonly type: "unreadable";
+}
+
 export type TaskEvent =
   | Submission
   /** Precedes a submission, which cannot be repeated if a lease has expired. */
@@ -102,6 +107,7 @@ export type TaskEvent =
   /** It is cancelled, and needs a worker for its cleanup steps. */
   | { readonly type: "wakeForCleanup" }
   | Finishing
+  | Unreadable
   /** `parent` is told that its child no longer exists. */
   | { readonly type: "remove"; readonly parent?: TaskReference | undefined };
 

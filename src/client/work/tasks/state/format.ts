@@ -13,7 +13,7 @@ import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.t
 import { decodeJson } from "../../../kv/codec.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { comparison } from "../../../kv/requests.ts";
-import { decodeStored, type Envelope, encodeStored } from "../../queue/envelope.ts";
+import { decodeLenient, type Envelope, encodeStored, type Stored as StoredMessage } from "../../queue/envelope.ts";
 import { hiddenPartition, isHidden, visiblePartition } from "../../queue/layout.ts";
 import type { MessageLocation } from "../../queue/new-message.ts";
 import {
@@ -174,15 +174,34 @@ export function fieldsOf({ l, p, at, r = at, s, h }: TaskEnvelope): MessageField
   return { partition: l, priority: p, readyAt: r, hasYielded: s === 1, isRated: h?.[RATE_HEADER] !== undefined };
 }
 
-/**
- * Returns a stored message with changed fields.
- * @throws QuorateError `MALFORMED`
- */
+export function isJob(value: unknown): value is Job {
+  const id = (value as Partial<Job> | null)?.id;
+  return typeof id === "string" && id !== "";
+}
+
+/** Returns the task ID that a message shows without its chunks, even if the rest is damaged. */
+export function taskIdOf({ envelope, payload }: StoredMessage): string | undefined {
+  try {
+    return (
+      envelope.h?.[TASK_HEADER] ?? (decodeJson("", /^\{"id":("(?:[^"\\]|\\.)+")/.exec(payload)?.[1] ?? "") as string)
+    );
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether a stored record is that of the unfinished task with this message. */
+export function isRecordOf(value: ByteString, messageId: ByteString): boolean {
+  return value.startsWith('{"state":"open"') && /"token":"([^"]*)"/.exec(value)?.[1] === messageId;
+}
+
+/** Returns a stored message with changed fields, or unchanged if it cannot be read. */
 export function withFields(
   { key, value }: Pick<KeyValue, "key" | "value">,
   fields: Partial<MessageFields>,
 ): ByteString {
-  const stored = decodeStored(key, value);
+  const stored = decodeLenient(key, value, 0);
+  if (stored.decodeError !== null) return value;
   const old: TaskEnvelope = stored.envelope;
   const { partition: l = old.l, priority: p = old.p, readyAt: r = old.r, hasYielded = old.s === 1, isRated } = fields;
   const { [RATE_HEADER]: _, ...headers } = old.h ?? {};

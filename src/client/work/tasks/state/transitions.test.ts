@@ -82,6 +82,7 @@ function eventsAt(now, revision) {
     finish({ state: "done", result: null, attempts: 1, apart: true }, { result: LARGE }),
     finish({ state: "failed", reason: "no", attempts: 1 }, { history: { input: "x".repeat(5_000) } }),
     finish({ state: "cancelled" }),
+    finish({ state: "failed", reason: "no", attempts: 0 }, { type: "unreadable", history: {} }),
   ];
 }
 
@@ -131,11 +132,17 @@ function committed(state, task, event, change, branch) {
   if (change.attempt?.endsWith("counted")) {
     operations.push(putOp(layout.attempts(task.record.messageId), change.attempt === "counted" ? "1" : "0.0"));
   }
-  return applied(
+  const next = applied(
     (change.chunks ?? []).reduce((before, chunk) => applied(before, [chunk]), state),
     operations,
     branch,
   );
+  if (event.type === "unreadable") {
+    // The bytes outlast the task, until an operator deletes them.
+    const { messageId } = task.record;
+    for (const key of [layout.dead(messageId), layout.chunk(messageId, 0)]) assert.ok(next.kvs.delete(key), key);
+  }
+  return next;
 }
 
 /** Returns the states that the queue and time lead to. */

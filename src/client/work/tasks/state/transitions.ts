@@ -11,7 +11,8 @@
  * A task skips the places that do not apply to it. Dependencies come before the delay, because their results could expire
  * during it. A task that keeps its slot, as a retry does, returns straight to the queue. `resume`, `wakeForCleanup` and
  * `reschedule` end a delay early. A
- * task that no worker holds can also be finished, removed, or replaced by a debounced submission.
+ * task that no worker holds can also be finished, removed, or replaced by a debounced submission. A message that cannot be
+ * read moves on unchanged until a worker claims it, and then `unreadable` fails its task.
  *
  * Invariants: the message of an unfinished task is under exactly one key, which its record determines, and a finished task
  * has only its outcome (`endings.ts`).
@@ -20,7 +21,7 @@
 import type { ByteString, RequestOp, TxnRequest } from "../../../../shared/wire/kv.ts";
 import { comparison, deleteOp, deletePrefixOp, isAbsent, prefixEnd, putOp } from "../../../kv/requests.ts";
 import { continuation } from "./continuation.ts";
-import { deleteOutcome, deleteUnfinished, finish, remove } from "./endings.ts";
+import { deleteOutcome, deleteUnfinished, finish, remove, unreadable } from "./endings.ts";
 import type { Change, Deadline, Rescheduling, Submission, Suspending, TaskEvent, Writes, Yielding } from "./events.ts";
 import {
   decodeBlocked,
@@ -64,6 +65,7 @@ export const FROM: Readonly<Record<TaskEvent["type"], readonly Position[]>> = {
   reschedule: UNCLAIMED,
   requestCancellation: [...UNCLAIMED, "claimed"],
   finish: [...UNCLAIMED, "held"],
+  unreadable: ["dependencies", "held"],
   remove: [...UNCLAIMED, "finished"],
 };
 
@@ -93,6 +95,7 @@ function writesOf(space: KeySpace, task: Task, event: TaskEvent, now: number): W
   if (event.type === "remove") return remove(space, task, event.parent, now);
   if (record?.state !== "open") return null;
   if (event.type === "finish") return finish(space, task, record, event, now);
+  if (event.type === "unreadable") return unreadable(space, task, record, event, now);
   if (event.type === "requestCancellation") return { success: [putOp(space.keys.cancellation(id), record.messageId)] };
   return message === undefined ? null : new OpenTask(space, task, record, message, now).apply(event);
 }
@@ -153,7 +156,7 @@ function queueTarget({ layout }: KeySpace, location: TaskLocation): Target {
 
 type Move = Exclude<
   TaskEvent,
-  { readonly type: "submit" | "setDeadline" | "remove" | "finish" | "requestCancellation" }
+  { readonly type: "submit" | "setDeadline" | "remove" | "finish" | "unreadable" | "requestCancellation" }
 >;
 
 /** The transitions that keep a task unfinished. */

@@ -204,6 +204,11 @@ export class Scheduler {
     this.#admitAll();
   }
 
+  /** Whether no step, wait or result is outstanding, so that only the handler's own code can continue the run. */
+  get isEmpty(): boolean {
+    return this.#activities.size + this.#waits.size + this.#results.length === 0;
+  }
+
   get #isIdle(): boolean {
     return this.#activities.size === this.#pauses.size;
   }

@@ -40,6 +40,7 @@ export async function runAttempts(
     if (dueAt !== undefined && runner.mayStart) await scheduler.pause({ ...step, dueAt }, call);
     if (!runner.mayStart) return;
     if (runner.leavesToNextWorker()) return;
+    runner.hasRunStep = true;
     const outcome = await functions.run(step, call.promise, given, runner.tracer).catch((error: unknown) => {
       // A step that its handler has left behind has nothing to store.
       if (runner.isClosed) return { thrown: error };

@@ -42,6 +42,8 @@ export class StepRunner {
   #isHandingOver = false;
   /** Whether a step has waited for another attempt in this run. */
   hasBackedOff = false;
+  /** Whether the function of a step has been called in this run. */
+  hasRunStep = false;
   #awaitsSteps = false;
   /**
    * After a return, the steps that the handler has called may still start. After a throw, they may only finish. The

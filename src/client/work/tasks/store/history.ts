@@ -8,12 +8,11 @@ import { readKeys } from "../../../kv/multi-read.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
 import { readChunks } from "../../chunks.ts";
 import { decodeStored } from "../../queue/envelope.ts";
-import { decodeBlocked, decodeHistory } from "../state/format.ts";
+import { decodeBlocked, decodeHistory, isJob } from "../state/format.ts";
 import {
   type FinishedRecord,
   type History,
   historyOfJob,
-  type Job,
   type OpenRecord,
   type TaskLocation,
   type TaskRecord,
@@ -71,7 +70,7 @@ export async function readOpenHistory(
       message.key,
       count === 0 ? payload : await chunksAt(typeContext, layout.chunks(messageId), count, ctx),
     );
-    return { ...known, after, ...historyOfJob(Object(job) as Job, at, priority) };
+    return { ...known, after, ...(isJob(job) && historyOfJob(job, at, priority)) };
   } catch (error) {
     if (!hasCode(error, "MALFORMED")) throw error;
     return known;

@@ -4,6 +4,7 @@ import { assert, type QuorateError } from "../../../../errors.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
+import { malformed } from "../../../kv/errors.ts";
 import { byKey } from "../../../kv/multi-read.ts";
 import { getOp, rangeRequest } from "../../../kv/requests.ts";
 import { actionOf, type Facts } from "../../attempts/life-cycle.ts";
@@ -15,7 +16,7 @@ import { cancelChildrenIn } from "../changes/cancel.ts";
 import { encodeCleanups } from "../state/cleanup-marker.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Change, Finishing, TaskEvent } from "../state/events.ts";
-import { attemptsOf, cancels, decodeRecord, fieldsOf, parseCheckpoint } from "../state/format.ts";
+import { attemptsOf, cancels, decodeRecord, fieldsOf, isJob, parseCheckpoint } from "../state/format.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import {
   dueAtOf,
@@ -39,14 +40,19 @@ import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import type { Resumer } from "./resumer.ts";
+import { recordReturn } from "./stalls.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** A cancelled task may have used its attempts, and must still clean up. */
 const CLEANUP_ATTEMPTS = 3;
 
-/** Returns how a task's attempts are recorded. `job` is null if another program stored that as a message. */
+/**
+ * Returns how a task's attempts are recorded.
+ * @throws QuorateError `MALFORMED` if the message is not a task
+ */
 export function attemptRulesOf(job: Job | null, defaultAttempts: number): AttemptRules {
-  return { lastAttempt: attemptsOf(job ?? {}) ?? defaultAttempts, hasStartDeadline: job?.queueMs !== undefined };
+  if (!isJob(job)) throw malformed("a message without a task ID");
+  return { lastAttempt: attemptsOf(job) ?? defaultAttempts, hasStartDeadline: job.queueMs !== undefined };
 }
 
 /** Encodes the message only for a transition that moves it. */
@@ -384,7 +390,8 @@ export class ClaimedTask {
   }
 
   /** Leaves the task to another attempt. Does nothing if it is already being settled, and never rejects. */
-  async onStoreError(reason?: QuorateError): Promise<void> {
+  async onStoreError(reason?: QuorateError, cause: unknown = reason): Promise<void> {
+    if (this.delivery.held) recordReturn(this.#typeContext, this.delivery, "storeError", cause);
     await this.handBack(actionOf("storeError", this.factsWith(false)) === "redeliver", reason).catch(() => undefined);
   }
 

@@ -74,7 +74,7 @@ export async function finishTask(task: FinishingTask, record: FinishedRecord, op
   if (parent !== delivery.value.parent) warnAboutParent(typeContext, delivery.value);
 }
 
-function warnAboutParent({ type, store }: TaskTypeContext, { id, parent }: Job): void {
+export function warnAboutParent({ type, store }: TaskTypeContext, { id, parent }: Pick<Job, "id" | "parent">): void {
   const subject = `task ${JSON.stringify(type)}: its worker may not report to parents of type ${JSON.stringify(parent?.type)}`;
   logOf(store.clock).warnOnce(
     `${subject}, so the task ${parent?.id} keeps waiting for its child ${id}; grant the worker read and write access to that type, then retry() the failed children`,

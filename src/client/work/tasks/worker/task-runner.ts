@@ -19,6 +19,7 @@ import { outcomesOf, type TaskOutcome } from "../store/dependencies.ts";
 import { Attempt, Continuation, type Handler } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import type { Resumer } from "./resumer.ts";
+import { IdleHandlers, recordReturn } from "./stalls.ts";
 import { StartTimes } from "./start-times.ts";
 import type { Outcome, TaskSettler } from "./task-settler.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
@@ -43,6 +44,7 @@ export class TaskRunner {
   readonly #starts: StartLimiter;
   readonly #resumer: Resumer;
   readonly #startTimes: StartTimes;
+  readonly #idleHandlers: IdleHandlers;
   readonly #running = new PendingMap<Attempt<unknown>, string>();
   /** The values of the cancellation requests, by task ID. */
   readonly #cancellations = new Map<string, string>();
@@ -56,6 +58,7 @@ export class TaskRunner {
     this.#resumer = resumer;
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
+    this.#idleHandlers = new IdleHandlers(parts.typeContext, this.#running);
     this.#settler = settler;
     this.#prefetch = prefetch;
     this.#starts = new StartLimiter(parts.typeContext, parts.perKey, () => parts.consumer.closing);
@@ -101,6 +104,7 @@ export class TaskRunner {
 
   close(): void {
     this.#starts.close();
+    this.#idleHandlers.close();
   }
 
   /** Resolves when the task's outcome is committed. Calls `onHandled` as soon as the next handler may start. */
@@ -144,7 +148,10 @@ export class TaskRunner {
       if (closing !== undefined) await closing;
       if (task.batchState === "thrown" && attempt.reason === null) return await this.#settler.split(task, attempt);
       onHandled();
-      if (outcome.type === "suspended") this.#trackRelease(attempt);
+      if (outcome.type === "suspended") {
+        this.#trackRelease(attempt);
+        this.#idleHandlers.onSuspended(outcome.suspension);
+      }
       await this.#settler.settle(task, attempt, outcome);
     } catch (error) {
       this.#forget(attempt);
@@ -182,6 +189,7 @@ export class TaskRunner {
       case "crashed":
         return await fail(`its worker crashed or stalled in each of ${task.attemptsUsed - 1} attempts`, attempt - 1);
       case "locks":
+        recordReturn(this.#parts.typeContext, task.delivery, "locks");
         await task.release({ type: "snooze", delayMs: HOLDS_RECHECK_MS });
         return await this.#settler.applyCancellation(value.id);
     }
@@ -198,6 +206,7 @@ export class TaskRunner {
       isOutOfTime: this.#isOutOfTime,
     });
     this.#running.set(id, attempt);
+    this.#idleHandlers.watch();
     // It may have arrived after the steps were loaded.
     if (this.#resumer.hasNotices(id)) attempt.notify();
     return attempt;

@@ -12,10 +12,11 @@ import { clusterContext } from "../../../session/cluster-context.ts";
 import { fenced, isRefusal } from "../../../session/errors.ts";
 import { type Action, type AttemptEvent, actionOf } from "../../attempts/life-cycle.ts";
 import { handlerRetryDelayMs } from "../../handler-retry.ts";
+import type { Delivery } from "../../queue/delivery.ts";
 import { CLOSED_IN_LAST_ATTEMPT, endsWithin } from "../../shutdown.ts";
 import { completeCancellations } from "../changes/cancel.ts";
 import { describeKey, Effects, unstorable } from "../state/effects.ts";
-import { isNonRetryable } from "../state/errors.ts";
+import { isNonRetryable, taskFailed } from "../state/errors.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import type { FinishedRecord } from "../state/record.ts";
 import { MAX_INLINE_BYTES, type Suspension } from "../state/record.ts";
@@ -24,6 +25,8 @@ import { warnCleanupFailed } from "../steps/step-warnings.ts";
 import type { Attempt } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import type { FinishOptions } from "./finish.ts";
+import { warnEmptyHandOver } from "./stalls.ts";
+import { failUnreadable } from "./unreadable.ts";
 import type { WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
@@ -102,6 +105,9 @@ export class TaskSettler {
     thrown: unknown,
   ): Promise<void> {
     if (action === "cancel") return await this.cancel(task, attempt);
+    if (attempt.abortedBy === "handOver" && task.delivery.hasRunBefore && attempt.steps?.hasRunStep === false) {
+      warnEmptyHandOver(this.#parts.typeContext, attempt.id);
+    }
     if (action === "release") return await task.handBack();
     if (action === "snooze") {
       await task.release({ type: "snooze", delayMs: snoozeDelayOf(thrown) ?? 0 });
@@ -209,6 +215,19 @@ export class TaskSettler {
     this.#events.emit("failed", { type, id: task.delivery.value.id, attempt, reason, error, willRetry: false });
   }
 
+  /** See `OnUnreadable`. */
+  async failUnreadable(delivery: Delivery<null>, problem: string): Promise<boolean> {
+    const { typeContext, metrics } = this.#parts;
+    const failed = await failUnreadable(typeContext, delivery, problem);
+    if (failed === null) return false;
+    const { id, reason, attempts: attempt } = failed;
+    this.counts.failed += 1;
+    metrics.outcomes.failed += 1;
+    const error = taskFailed(id, reason);
+    this.#events.emit("failed", { type: typeContext.type, id, attempt, reason, error, willRetry: false });
+    return true;
+  }
+
   finish(task: ClaimedTask, record: FinishedRecord, options?: FinishOptions): Promise<void> {
     return task.finish(record, options).then(() => {
       this.counts[record.state] += 1;
@@ -225,7 +244,7 @@ export class TaskSettler {
     const { delivery } = task;
     if (!(error instanceof QuorateError) || hasCode(error, "CLOSED")) throw error;
     if (!delivery.held) return;
-    if (!isRefusal(error) && !hasCode(error, "MALFORMED")) return await task.onStoreError();
+    if (!isRefusal(error) && !hasCode(error, "MALFORMED")) return await task.onStoreError(undefined, error);
     // Try to record the failure with its history. If the store rejects that, try without the history. If it rejects
     // that too, stop the worker.
     if (refusals === 0) task.recordFailure(error);

@@ -106,6 +106,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#runner = new TaskRunner(parts, this.#settler, typeof handler === "function" ? prefetch : null, this.#resumer);
     if ((parts.sharedStarts || parts.attempts === 1) && typeof handler === "function") parts.consumer.claimInBulk();
     parts.consumer.onClientClose((event, reason) => this.#runner.interrupt(event, reason));
+    parts.consumer.onUnreadable((delivery, reason) => this.#settler.failUnreadable(delivery, reason));
     const watching = this.#watchControlKeys();
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
