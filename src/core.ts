@@ -246,6 +246,7 @@ export { Delivery } from "./client/work/queue/delivery.ts";
 export {
   type BatchProcessorOptions,
   type Handled,
+  type MessageInBatch,
   Processor,
   type ProcessorOptions,
   type Source,
@@ -328,7 +329,13 @@ export {
   TaskType,
   type WorkflowHandler,
 } from "./client/work/tasks/tasks.ts";
-export type { BatchContext, BatchHandler, BatchTask } from "./client/work/tasks/worker/batch-task.ts";
+export type {
+  BatchContext,
+  BatchHandler,
+  BatchTask,
+  TaskBatchHandler,
+  TaskInBatch,
+} from "./client/work/tasks/worker/batch-task.ts";
 export { TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
 export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/worker/worker-events.ts";
 export type { TopicLoss } from "./client/work/topics/loss-reporter.ts";

@@ -68,6 +68,7 @@ export type ProfileName =
   | `scenario ${ScenarioName}`
   | "paused workflows"
   | "task features"
+  | "batches"
   | "cancelled workflows"
   | "sagas";
 
@@ -451,6 +452,16 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       if (plan.recipes === null || plan.recipes.work === null) return plan;
       const work = { ...plan.recipes.work, featureShare: 0.9, capacity: 4 };
       return { ...plan, recipes: { ...plan.recipes, recipes: ["tasks"], thinkMs: 60, holdMs: 20, work } };
+    },
+  },
+
+  /** Batch handlers meet poison items, snoozes and per-key limits. */
+  batches: {
+    shape: ({ seed, cluster }) => {
+      const plan = drawPlan(seed, { engine: cluster.engine, work: true, members: 1, faults: [], durationMs: 3_000 });
+      if (plan.recipes === null || plan.recipes.work === null) return plan;
+      const work = { ...plan.recipes.work, featureShare: 0, batches: true };
+      return { ...plan, recipes: { ...plan.recipes, recipes: ["tasks", "queue"], thinkMs: 150, holdMs: 20, work } };
     },
   },
 

@@ -310,6 +310,21 @@ export const work: readonly Mutant[] = [
     ],
   },
   {
+    name: "batch-halving-forgotten",
+    module: "work",
+    description: "A released half of a batch joins a full batch again, so its poison item never runs alone.",
+    source: "client/work/batches/batch-limit.ts",
+    engine: "any",
+    profile: "batches",
+    patches: [
+      {
+        file: "src/client/work/batches/batch-limit.ts",
+        text: "  return zeros === null ? NO_BATCH_LIMIT : 2 ** (zeros[0].length - 1);",
+        replacement: "  return NO_BATCH_LIMIT;",
+      },
+    ],
+  },
+  {
     name: "outbox-dropped-by-recovery",
     module: "work",
     description: "Recovery deletes a committed transaction's outbox without applying it, so its tasks are lost.",

@@ -3,6 +3,7 @@ import { isError } from "../../../errors.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { snoozeDelayOf } from "../../context/snooze.ts";
+import { mayListFailures, unwrapSettled } from "../guesses/batch-entries.ts";
 import { NonRetryableError } from "../non-retryable.ts";
 import type { BatchSettings } from "./options.ts";
 
@@ -21,16 +22,19 @@ export interface ItemOutcome {
   /** `unattributed` is an error that any item of the batch may have caused. */
   readonly type: "result" | "error" | "unattributed";
   readonly value: unknown;
+  /** Whether the whole call has failed. */
+  readonly isThrown?: boolean;
 }
 
 /** Calls a batch handler, and returns an outcome for each item. Never rejects. */
 export async function outcomesOf<Item>(
   items: readonly Item[],
+  settings: BatchSettings & { readonly storesResults: boolean },
   handle: (items: readonly Item[]) => unknown,
 ): Promise<readonly ItemOutcome[]> {
   const count = items.length;
-  const forAll = (type: ItemOutcome["type"], value?: unknown): ItemOutcome[] =>
-    Array.from({ length: count }, () => ({ type, value }));
+  const forAll = (type: ItemOutcome["type"], value?: unknown, isThrown = false): ItemOutcome[] =>
+    Array.from({ length: count }, () => ({ type, value, isThrown }));
   // Another attempt would repeat work that is probably done.
   const unmatched = (problem: string): ItemOutcome[] =>
     forAll(
@@ -45,36 +49,48 @@ export async function outcomesOf<Item>(
     if (isError(returned)) throw returned;
     if (!Array.isArray(returned))
       return mayListFailures(returned) ? unmatched("returned a collection that is not an array") : forAll("result");
-    const outcomes = (await Promise.allSettled(returned)).map(outcomeOf);
+    const { entries, isDoubtful } = unwrapSettled(await Promise.allSettled(returned), settings.storesResults);
+    if (isDoubtful) warnAboutShape(settings);
+    const outcomes = entries.map(outcomeOf);
     if (outcomes.length !== count) return unmatched(`returned ${outcomes.length} entries for ${count} items`);
     const isReordered = given.length === count && given.some((item, at) => item !== items[at]);
     return isReordered ? unmatched("reordered its items instead of a copy") : outcomes;
   } catch (error) {
-    return forAll(count === 1 || snoozeDelayOf(error) !== undefined ? "error" : "unattributed", error);
+    return forAll(count === 1 || snoozeDelayOf(error) !== undefined ? "error" : "unattributed", error, true);
   }
 }
 
-/** `batchItemFailures` is how AWS Lambda's handlers report them. */
-function mayListFailures(value: unknown): boolean {
-  return value instanceof Map || value instanceof Set || "batchItemFailures" in Object(value);
-}
-
 function outcomeOf(settled: PromiseSettledResult<unknown>): ItemOutcome {
-  if (settled.status === "fulfilled" && isSettledResult(settled.value)) settled = settled.value;
   if (settled.status === "rejected") return { type: "error", value: settled.reason };
   return { type: isError(settled.value) ? "error" : "result", value: settled.value };
 }
 
-function isSettledResult(value: unknown): value is PromiseSettledResult<unknown> {
-  if (typeof value !== "object" || value === null || !("status" in value)) return false;
-  const other = value.status === "fulfilled" ? "value" : value.status === "rejected" ? "reason" : null;
-  return other !== null && other in value && Object.keys(value).length === 2;
+function warnAboutShape({ source, clock }: BatchSettings): void {
+  logOf(clock).warnOnce(
+    `${source}: the batch handler returned an entry with the status "rejected" or "fulfilled", which may be a result or come from Promise.allSettled(); call complete(result), ack() or fail(error) on each item instead`,
+    "QUORATE_BATCH",
+    `${source}: shape`,
+  );
+}
+
+/** For an error or a method call that no item can record. */
+export function warnAboutLate({ source, clock }: BatchSettings, what: string): void {
+  logOf(clock).warnOnce(`${source}: the batch handler ${what}`, "QUORATE_BATCH", `${source}: late`);
+}
+
+/** Reports what the handler has thrown, if anything, after it has settled all its items. */
+export function warnIfThrown(settings: BatchSettings, outcome: ItemOutcome | undefined): void {
+  if (outcome?.isThrown !== true) return;
+  warnAboutLate(
+    settings,
+    `threw (${reasonOf(outcome.value)}) after it had settled all its items, whose outcomes stand`,
+  );
 }
 
 /** No item records this error if the smaller batches succeed, as when an API limits the size of a request. */
 export function warnAboutSplit({ source, clock }: BatchSettings, error: unknown): void {
   logOf(clock).warnOnce(
-    `${source}: the batch handler threw (${reasonOf(error)}), so its items run again in smaller batches; to avoid that, return an Error for each item that has failed`,
+    `${source}: the batch handler threw (${reasonOf(error)}), so its items run again in smaller batches; to avoid that, call fail(error) on each item that has failed`,
     "QUORATE_BATCH",
     `${source}: split`,
   );

@@ -6,6 +6,7 @@
  *                                                  └───────────────────────┘
  *
  * Items stay in the buffer until their batch starts, so a pause or a drain releases them like any prefetched message.
+ * A half that is released keeps its size (`batch-limit.ts`).
  */
 
 import { builtIn } from "../added-members.ts";
@@ -18,6 +19,9 @@ export interface Batchable {
   readonly isLastAttempt: boolean;
   /** Whether its previous run may have crashed or stalled a consumer. */
   readonly isSuspect: boolean;
+  /** The size of the largest batch that it may join in this attempt. */
+  readonly batchLimit: number;
+  limitBatch(size: number): void;
   /** Restarts the visibility timeout. Its expiry uses no attempt while the item waits for another part of its batch. */
   setWaiting?(isWaiting: boolean): void;
 }
@@ -43,7 +47,10 @@ export async function runBatches<Item extends Batchable>(
         for (const item of part) builtIn(item, "setWaiting")?.call(item, false);
         const again = await run(part);
         const middle = again.length >> 1;
-        parts.push(...[again.slice(middle), again.slice(0, middle)].filter(({ length }) => length > 0));
+        for (const half of [again.slice(middle), again.slice(0, middle)]) {
+          for (const item of half) builtIn(item, "limitBatch").call(item, half.length);
+          if (half.length > 0) parts.push(half);
+        }
         for (const item of parts.flat()) builtIn(item, "setWaiting")?.call(item, true);
       }
     }
@@ -68,11 +75,13 @@ async function nextBatch<Item extends Batchable>(
       await buffer.untilChanged();
       continue;
     }
-    const waitMs = items.length >= size ? 0 : buffer.filledAt + maxWaitMs - clock.now();
+    const limit = Math.min(size, first.batchLimit);
+    const waitMs = items.length >= limit ? 0 : buffer.filledAt + maxWaitMs - clock.now();
     if (waitMs <= 0 && !runsAlone(first)) {
-      // Retries stay apart from first attempts, so that a poison item does not disturb a new batch each time.
+      // Retries and halves stay apart from new items, so that a poison item does not disturb a new batch each time.
       const isRetry = first.attempt > 1;
-      return buffer.take(items.filter((item) => !runsAlone(item) && item.attempt > 1 === isRetry).slice(0, size));
+      const isAlike = (item: Item): boolean => item.attempt > 1 === isRetry && item.batchLimit === first.batchLimit;
+      return buffer.take(items.filter((item) => !runsAlone(item) && isAlike(item)).slice(0, limit));
     }
     const single = items.find(runsAlone);
     if (single !== undefined) return buffer.take([single]);

@@ -7,12 +7,14 @@
  *     "N"      N attempts have started
  *     "N."     like "N", after a takeover of "0": one more run may have crashed without being counted
  *     "N.0"    N attempts count; a later run was handed back or snoozed
+ *     "0…N.0"  like "N.0", for a part of a split batch (`../batches/batch-limit.ts`)
  *
  * Earlier releases also wrote "+1" for "0.0", and an empty value if the key's version is the count.
  */
 import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { deleteOp, getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
+import { batchLimitOf, NO_BATCH_LIMIT, withBatchLimit } from "../batches/batch-limit.ts";
 
 export const PREFETCHED = "0";
 const COUNTED_BY_CLAIM = "01";
@@ -109,6 +111,8 @@ export class AttemptCount {
   hasStarted = false;
   /** Whether this attempt may have written something, such as a checkpoint. */
   hasWritten = false;
+  /** See `Batchable`. */
+  batchLimit: number;
   readonly #key: ByteString;
   readonly #prior: StoredCount | null;
   readonly #rules: AttemptRules;
@@ -122,6 +126,7 @@ export class AttemptCount {
     const before = alwaysWritesStart && prior?.value === COUNTED_BY_CLAIM ? 0 : attemptCountOf(prior);
     this.attempt = before + 1;
     this.hasRunBefore = before > 0 || (prior !== null && wasHandedBack(prior));
+    this.batchLimit = prior !== null && wasHandedBack(prior) ? batchLimitOf(prior.value) : NO_BATCH_LIMIT;
     this.needsStartWrite = alwaysWritesStart || prior !== null;
     this.isCounted = startsAtOnce && !this.needsStartWrite;
   }
@@ -147,7 +152,8 @@ export class AttemptCount {
   /** Returns the writes that leave this attempt uncounted. */
   uncountOps(): readonly RequestOp[] {
     if (!this.hasStarted) return this.#prior === null ? [deleteOp(this.#key)] : [];
-    if (this.attempt > 1) return [putOp(this.#key, `${this.attempt - 1}.0`)];
+    if (this.attempt > 1 || this.batchLimit !== NO_BATCH_LIMIT)
+      return [putOp(this.#key, withBatchLimit(`${this.attempt - 1}.0`, this.batchLimit))];
     const isForgettable = this.#prior === null && !this.hasWritten && !this.#rules.hasStartDeadline;
     return [isForgettable ? deleteOp(this.#key) : putOp(this.#key, "0.0")];
   }

@@ -44,6 +44,7 @@ export class Delivery<T = unknown> {
       "hasRunBefore",
       "isLastAttempt",
       "isSuspect",
+      "batchLimit",
       "isRunning",
       "startsAlone",
       "stored",
@@ -159,6 +160,16 @@ export class Delivery<T = unknown> {
         warnIfLasting(this.#parts.store.clock, this.#parts.source, "release an expired message", error),
       );
     });
+  }
+
+  /** @internal See `Batchable`. */
+  get batchLimit(): number {
+    return this.#parts.count.batchLimit;
+  }
+
+  /** @internal */
+  limitBatch(size: number): void {
+    this.#parts.count.batchLimit = size;
   }
 
   /** @internal See `Batchable`. */

@@ -23,7 +23,7 @@ import {
   type ShutdownPolicy,
 } from "../attempts/life-cycle.ts";
 import { BATCH, type BatchOptions, type BatchSettings } from "../batches/options.ts";
-import { outcomesOf, warnAboutSplit } from "../batches/results.ts";
+import { outcomesOf, warnAboutLate, warnAboutSplit } from "../batches/results.ts";
 import { type Batchable, runBatches } from "../batches/run-batches.ts";
 import { endsDelivery } from "../errors.ts";
 import { type HandlerRetry, handlerRetry, handlerRetryDelayMs, warnBadDelay } from "../handler-retry.ts";
@@ -67,9 +67,18 @@ export const BATCH_PROCESSING: Spec<Omit<BatchProcessorOptions, keyof ConsumerOp
   retry: handlerRetry,
 };
 
+/** A message that `processBatch` passes to its handler. */
+export type MessageInBatch<Message> = Message & {
+  /**
+   * Fails the attempt as if a handler had thrown `error` for this message alone: it is retried after the backoff, or
+   * dead-lettered after its last attempt or a `NonRetryableError`. Does nothing if it is already settled, and never rejects.
+   */
+  fail(this: void, error: unknown): Promise<void>;
+};
+
 /** The handler of `processBatch`. */
 interface Batching<Message> {
-  readonly handle: (messages: readonly Message[]) => unknown;
+  readonly handle: (messages: readonly MessageInBatch<Message>[]) => unknown;
   readonly settings: BatchSettings;
   readonly destination: Destination;
 }
@@ -225,6 +234,25 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
   async #runBatches({ handle, settings, destination }: Batching<Message>): Promise<void> {
     const buffer = this.#consumer.unstarted?.(this.#options.onShutdown) as ReceiveBuffer<Message & BatchMessage>;
     const settlements = new Settlements(this.#consumer, endsDelivery);
+    /** How the processor has begun to settle a message. */
+    const settledBy = new WeakMap<Message, "fail" | "return">();
+    const withFail = <Item extends Message & Controlled>(message: Item): MessageInBatch<Item> => {
+      const fail = async (error: unknown): Promise<void> => {
+        if (settledBy.get(message) === "return")
+          warnAboutLate(
+            settings,
+            "called fail() after it had ended, which has no effect: await the work of every item",
+          );
+        if (settledBy.has(message) || !message.held) return;
+        settledBy.set(message, "fail");
+        const settling = this.#settle(message, error, true);
+        settlements.add(settling);
+        await settling.catch(() => undefined);
+      };
+      if (!("fail" in message))
+        Reflect.defineProperty(message, "fail", { value: fail, writable: true, configurable: true });
+      return message as MessageInBatch<Item>;
+    };
     await runBatches(buffer, settings, async (taken) => {
       if (buffer.isClosed) {
         await Promise.allSettled(taken.map(async (message) => await message.unused()));
@@ -233,19 +261,22 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       await Promise.all(
         taken.flatMap((message) => (builtIn(message, "isRunning") ? [] : (message.start(taken.length > 1) ?? []))),
       );
-      const batch = taken.filter(({ held }) => held);
+      const batch = taken.filter(({ held }) => held).map(withFail);
       if (batch.length === 0) return [];
       const scope = { pool: this.#pool, isActive: true };
-      const outcomes = await outcomesOf(batch, (given) =>
+      const outcomes = await outcomesOf(batch, { ...settings, storesResults: false }, (given) =>
         traceBatch(destination, batch, () => runInCallerScope(scope, () => handle(given))),
       );
       scope.isActive = false;
       const again: typeof batch = [];
       for (const [at, { type, value }] of outcomes.entries()) {
         const message = batch[at];
-        if (message?.held !== true) continue;
+        if (message?.held !== true || settledBy.has(message)) continue;
         if (type === "unattributed" && this.#actionOf("throwInBatch", message) === "split") again.push(message);
-        else settlements.add(this.#settle(message, value, type !== "result"));
+        else {
+          settledBy.set(message, "return");
+          settlements.add(this.#settle(message, value, type !== "result"));
+        }
       }
       if (again.length > 0) warnAboutSplit(settings, outcomes[0]?.value);
       return again;

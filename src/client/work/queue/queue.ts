@@ -57,6 +57,7 @@ import type { ExtraOps, MessageLocation, StagedExtras } from "./new-message.ts";
 import {
   BATCH_PROCESSING,
   type BatchProcessorOptions,
+  type MessageInBatch,
   PROCESSING,
   Processor,
   type ProcessorOptions,
@@ -362,12 +363,12 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   }
 
   /**
-   * Like `process`, but `handle` gets up to `size` messages, with at most one of each key. To fail only some, return an
-   * array with an entry for each message, and an `Error` for those. If `handle` throws, it is called again with each half
+   * Like `process`, but `handle` gets up to `size` messages, with at most one of each key. It can call `ack`, `fail` or
+   * `snooze` on each. The rest are acknowledged when it returns. If `handle` throws, it is called again with each half
    * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
    */
   processBatch(
-    handle: (messages: readonly Delivery<Out>[]) => unknown,
+    handle: (messages: readonly MessageInBatch<Delivery<Out>>[]) => unknown,
     options: BatchProcessorOptions = {},
   ): Processor<Out> {
     is.callback(handle, "queue.processBatch", "handle");

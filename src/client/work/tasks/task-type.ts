@@ -51,7 +51,7 @@ import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-
 import type { TaskTypeContext } from "./store/type-context.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
 import type { Handler } from "./worker/attempt.ts";
-import type { BatchHandler } from "./worker/batch-task.ts";
+import type { TaskBatchHandler } from "./worker/batch-task.ts";
 import { attemptRulesOf } from "./worker/claimed-task.ts";
 import { untracedStateCheck } from "./worker/saved-state.ts";
 import { type TaskBatching, TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
@@ -218,12 +218,12 @@ export class TaskType<In, Out, Parsed = In> {
   }
 
   /**
-   * Starts a worker whose handler gets up to `size` tasks, for one bulk insert or API call. It returns a result or an
-   * `Error` for each task, or nothing. If it throws, it is called again with each half of the batch, until the task that
+   * Starts a worker whose handler gets up to `size` tasks, for one bulk insert or API call. It calls `complete`, `fail`
+   * or `snooze` on each. If it throws, it is called again with each half of the batch, until the task that
    * causes the error is alone. Only that one uses an attempt.
    */
   workBatch<State = unknown>(
-    handler: BatchHandler<Parsed, Out, State>,
+    handler: TaskBatchHandler<Parsed, Out, State>,
     options: BatchOptions = {},
   ): TaskWorker<NoInfer<Out>> {
     is.callback(handler, "tasks.workBatch", "handler");

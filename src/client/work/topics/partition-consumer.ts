@@ -12,6 +12,7 @@
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import { getPrefixOp, opsOf, resultsOf } from "../../kv/multi-read.ts";
 import { deleteOp, getOp, putOp } from "../../kv/requests.ts";
+import { batchLimitOf, NO_BATCH_LIMIT, withBatchLimit } from "../batches/batch-limit.ts";
 import type { Claim } from "../queue/claim.ts";
 import type { Starts } from "../starts.ts";
 import { BEGINNING } from "./offset.ts";
@@ -51,6 +52,8 @@ export class PartitionConsumer {
   #isReleasing = false;
   #isReleaseSent = false;
   #pendingAcks: PendingAck[] = [];
+  /** The parts of split batches, by offset. `unsaved` is set until the limit is written. */
+  readonly #batchLimits = new Map<ByteString, { readonly size: number; unsaved?: Entry }>();
 
   constructor(parts: PartitionParts) {
     this.#parts = parts;
@@ -83,6 +86,14 @@ export class PartitionConsumer {
 
   get maxAttempts(): number {
     return this.#parts.maxAttempts;
+  }
+
+  batchLimitOf({ offset }: Entry): number {
+    return this.#batchLimits.get(offset)?.size ?? NO_BATCH_LIMIT;
+  }
+
+  limitBatch(entry: Entry, size: number): void {
+    this.#batchLimits.set(entry.offset, { size, unsaved: entry });
   }
 
   get releasing(): boolean {
@@ -125,6 +136,7 @@ export class PartitionConsumer {
     if (!this.claim.held) return Promise.reject(this.claim.reason);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#window?.settle(entry, "done");
+    this.#batchLimits.delete(entry.offset);
     this.#pendingAcks.push({ entry, resolve, reject });
     this.#commit();
     this.#parts.onChange();
@@ -142,6 +154,7 @@ export class PartitionConsumer {
       : [putOp(group.done(partition, entry.offset), "")];
     await this.#write([...ackOps, ...extraOps]);
     this.#hasMarkers = true;
+    this.#batchLimits.delete(entry.offset);
     entry.isMarked = true;
     this.#window?.settle(entry, "done");
     this.#commit();
@@ -165,6 +178,7 @@ export class PartitionConsumer {
    * @throws QuorateError `FENCED`
    */
   async retry(entry: Entry, delayMs: number, attempts: number): Promise<void> {
+    if (attempts === entry.attempts) this.#batchLimits.delete(entry.offset);
     await this.recordAttempts(entry, attempts);
     entry.attempts = attempts;
     const { clock } = this.#parts.store;
@@ -181,7 +195,9 @@ export class PartitionConsumer {
     const { group, partition } = this.#parts;
     this.#hasAttempts = true;
     entry.storedAttempts = attempts;
-    const write = (): Promise<void> => this.#write([putOp(group.attempts(partition, entry.offset), `${attempts}`)]);
+    delete this.#batchLimits.get(entry.offset)?.unsaved;
+    const count = withBatchLimit(`${attempts}`, this.batchLimitOf(entry));
+    const write = (): Promise<void> => this.#write([putOp(group.attempts(partition, entry.offset), count)]);
     entry.countWrite = entry.countWrite?.then(write, write) ?? write();
     await entry.countWrite;
   }
@@ -221,6 +237,10 @@ export class PartitionConsumer {
     const counts = new Map(
       attempts.kvs.map(({ key, value }) => [key.slice(group.allAttempts(partition).length), Number(value)]),
     );
+    for (const { key, value } of attempts.kvs) {
+      const size = batchLimitOf(value);
+      if (size !== NO_BATCH_LIMIT) this.#batchLimits.set(key.slice(group.allAttempts(partition).length), { size });
+    }
     this.#hasMarkers = markers.size > 0;
     this.#hasAttempts = counts.size > 0;
     this.#window = new Window(position.kvs[0]?.value ?? BEGINNING);
@@ -336,8 +356,9 @@ export class PartitionConsumer {
 
   async #writeRelease(): Promise<void> {
     const { group, partition } = this.#parts;
-    const overcounted = this.#window?.overcounted() ?? [];
-    await Promise.all(overcounted.map((entry) => this.recordAttempts(entry, entry.attempts)));
+    const outdated = new Set(this.#window?.overcounted());
+    for (const { unsaved } of this.#batchLimits.values()) if (unsaved !== undefined) outdated.add(unsaved);
+    await Promise.all(Array.from(outdated, (entry) => this.recordAttempts(entry, entry.attempts)));
     // No message is in flight, so delete the started offset. The next owner then treats no message as a suspect.
     const clearStarted = this.#window === null ? [] : [deleteOp(group.startedUpTo(partition))];
     await this.#write([this.claim.releaseOp, ...clearStarted]);

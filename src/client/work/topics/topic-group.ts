@@ -18,7 +18,13 @@ import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
 import { type BatchOptions, batchSettings } from "../batches/options.ts";
-import { BATCH_PROCESSING, PROCESSING, Processor, type ProcessorOptions } from "../queue/processor.ts";
+import {
+  BATCH_PROCESSING,
+  type MessageInBatch,
+  PROCESSING,
+  Processor,
+  type ProcessorOptions,
+} from "../queue/processor.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { trackWorker } from "../running-workers.ts";
 import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
@@ -142,12 +148,12 @@ export class TopicGroup<T> {
   }
 
   /**
-   * Like `process`, but `handle` gets up to `size` messages, with at most one of each key. To fail only some, return an
-   * array with an entry for each message, and an `Error` for those. If `handle` throws, it is called again with each half
+   * Like `process`, but `handle` gets up to `size` messages, with at most one of each key. It can call `ack`, `fail` or
+   * `snooze` on each. The rest are acknowledged when it returns. If `handle` throws, it is called again with each half
    * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
    */
   processBatch(
-    handle: (messages: readonly TopicMessage<T>[]) => unknown,
+    handle: (messages: readonly MessageInBatch<TopicMessage<T>>[]) => unknown,
     options: TopicBatchOptions = {},
   ): Processor<T, TopicMessage<T>> {
     is.callback(handle, "group.processBatch", "handle");

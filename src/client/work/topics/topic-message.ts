@@ -28,7 +28,7 @@ import type { Entry } from "./window.ts";
 /** A topic message delivered to a consumer group. Settle it with `ack`, `retry` or `reject`. */
 export class TopicMessage<T = unknown> {
   static {
-    allowAssignment(this.prototype, ["isLastAttempt", "isSuspect", "isRunning"]);
+    allowAssignment(this.prototype, ["isLastAttempt", "isSuspect", "batchLimit", "isRunning"]);
   }
 
   readonly value: T;
@@ -148,6 +148,16 @@ export class TopicMessage<T = unknown> {
   /** @internal */
   get isLastAttempt(): boolean {
     return this.attempt >= this.#run.maxAttempts;
+  }
+
+  /** @internal See `Batchable`. */
+  get batchLimit(): number {
+    return this.#run.batchLimitOf(this.#entry);
+  }
+
+  /** @internal */
+  limitBatch(size: number): void {
+    this.#run.limitBatch(this.#entry, size);
   }
 
   /** @internal See `Batchable`. */

@@ -1,5 +1,7 @@
 /** Runs the workload's handlers of single tasks and messages in batches, some of which throw. */
+import { snooze } from "../../../client/context/snooze.ts";
 import type { BatchOptions } from "../../../client/work/batches/options.ts";
+import { NonRetryableError } from "../../../client/work/non-retryable.ts";
 import type { ConsumerOptions } from "../../../client/work/queue/consumer.ts";
 import type { Delivery } from "../../../client/work/queue/delivery.ts";
 import type { Queue } from "../../../client/work/queue/queue.ts";
@@ -9,6 +11,36 @@ import type { TaskWorker } from "../../../client/work/tasks/worker/task-worker.t
 import type { ClientContext } from "../recipes/client-context.ts";
 
 class Poison extends Error {}
+
+/** The ID prefix of a task for which every batch handler throws. */
+export const POISON_PREFIX = "poison";
+const SNOOZE_MS = 20;
+
+interface PoisonItem {
+  readonly id: string;
+  readonly attempt: number;
+}
+
+/**
+ * Returns a function that throws for a shared batch with a poison item. In most workers it then snoozes the halves, like a
+ * service that throttles its client after an error.
+ */
+function poisonCheck(
+  { shared, random }: ClientContext,
+  report: (error: unknown) => void,
+): (ids: readonly string[], poison: PoisonItem | undefined) => void {
+  const snoozesHalves = random.bernoulli(0.7);
+  const throttled = new Set<string>();
+  return (ids, poison) => {
+    if (ids.filter((id) => throttled.delete(id)).length > 0) snooze(SNOOZE_MS);
+    if (poison === undefined) return;
+    if (ids.length === 1) return shared.work.poisonItems.onAlone(poison.id);
+    const violation = shared.work.poisonItems.onThrow(poison.id, poison.attempt, ids.length);
+    if (violation !== null) report(violation);
+    if (snoozesHalves) for (const id of ids) throttled.add(id);
+    throw new Poison(poison.id);
+  };
+}
 
 /** Decides whether the next worker or consumer has a batch handler. */
 export function usesBatches({ shared, random }: ClientContext): boolean {
@@ -27,8 +59,21 @@ export function startBatchWorker<In, Out, State>(
 ): TaskWorker {
   const { shared, random, incarnation } = ctx;
   const report = (error: unknown): void => shared.reportUnexpected(incarnation, `batches of ${type.name}`, error);
+  const checkPoison = poisonCheck(ctx, report);
   const worker = type.workBatch<State>(async (tasks) => {
-    const results = await Promise.allSettled(tasks.map(run));
+    const invalid = tasks.find(({ id }) => id.startsWith(POISON_PREFIX));
+    checkPoison(
+      tasks.map(({ id }) => id),
+      invalid,
+    );
+    if (invalid !== undefined) throw invalid.attempt === 1 ? new Poison(invalid.id) : new NonRetryableError("poison");
+    const results = await Promise.allSettled(
+      tasks.map((task) => {
+        const running = run(task);
+        if (random.bernoulli(0.5)) running.then(task.complete as (result: Out) => void, task.fail);
+        return running;
+      }),
+    );
     const poison = tasks.find(() => !shared.faultsEnded && random.bernoulli(0.15));
     if (poison !== undefined) throw new Poison(poison.id);
     return results;
@@ -41,7 +86,7 @@ export function startBatchWorker<In, Out, State>(
 }
 
 /** @param process settles a message, or leaves it to its visibility timeout */
-export async function processBatches<T>(
+export async function processBatches<T extends { readonly number: number }>(
   ctx: ClientContext,
   queue: Queue<T>,
   options: Omit<ConsumerOptions, "prefetch">,
@@ -53,8 +98,14 @@ export async function processBatches<T>(
     await process(delivery).catch(report);
     if (delivery.held) await new Promise((resolve) => delivery.signal.addEventListener("abort", resolve));
   };
+  const checkPoison = poisonCheck(ctx, report);
   const handle = (batch: readonly Delivery<T>[]): unknown => {
-    if (batch.length > 1 && random.bernoulli(0.3)) throw new Poison("a message used an attempt because of its batch");
+    const invalid = batch.find(({ value }) => value.number % 8 === 0);
+    checkPoison(
+      batch.map(({ messageId }) => messageId),
+      invalid && { id: invalid.messageId, attempt: invalid.attempt },
+    );
+    if (batch.length > 1 && random.bernoulli(0.15)) throw new Poison("a message used an attempt because of its batch");
     return batch.map(untilSettled);
   };
   const processor = queue.processBatch(handle, { ...options, ...drawOptions(ctx) });

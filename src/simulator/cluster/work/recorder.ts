@@ -20,6 +20,7 @@ import type {
   TransactionalSubmission,
   WorkHistory,
 } from "./history.ts";
+import { PoisonItems } from "./poison-items.ts";
 
 /** The body of a simulated message. */
 export interface Message {
@@ -45,6 +46,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   readonly ends: ReportedOutcome[] = [];
   readonly cancellations: Cancellation[] = [];
   readonly schedules: SchedulePut[] = [];
+  readonly poisonItems: PoisonItems = new PoisonItems();
   readonly attempts: number;
 
   constructor(timestamp: () => EventTime, attempts: number) {

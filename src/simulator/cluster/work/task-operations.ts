@@ -10,7 +10,7 @@ import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
 import type { TaskWorker } from "../../../client/work/tasks/worker/task-worker.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
-import { startBatchWorker, usesBatches } from "./batch-operations.ts";
+import { POISON_PREFIX, startBatchWorker, usesBatches } from "./batch-operations.ts";
 import { useFeature } from "./feature-operations.ts";
 import { EFFECT_PREFIX, GUARDED_PREFIX, KEY_CONCURRENCY, type Submission, type TaskRun } from "./history.ts";
 import { workPlanOf } from "./queue-operations.ts";
@@ -47,11 +47,12 @@ function typeOf(ctx: ClientContext): TaskType<Input, Result> {
 
 export const useTasks: Operation = async (ctx) => {
   const { random, shared } = ctx;
-  const { sharedIds, featureShare } = workPlanOf(ctx);
+  const { sharedIds, featureShare, batches } = workPlanOf(ctx);
   while (estimateBacklog(ctx) > MAX_BACKLOG && !shared.faultsEnded) await ctx.sleep(RETRY_DELAY_MS);
   if (!shared.faultsEnded && random.bernoulli(featureShare)) {
     return await useFeature(ctx, { type: typeOf(ctx), earlier: lastSubmitted(ctx), input: (debounced) => debounced });
   }
+  if (batches && !shared.faultsEnded && random.bernoulli(0.25)) return await submitWithPoison(ctx);
   const isShared = random.bernoulli(sharedIds);
   const id = isShared ? `s${Math.floor(shared.nextNumber("shared task") / 2)}` : `t${shared.nextNumber("task")}`;
   const handle = await submit(ctx, id);
@@ -63,13 +64,19 @@ export const useTasks: Operation = async (ctx) => {
   if (random.bernoulli(0.6)) await awaitResult(ctx, handle);
 };
 
+/** Submits a poison task with others of the limited key. The liveness check requires that all of them end. */
+async function submitWithPoison(ctx: ClientContext): Promise<void> {
+  const ids = [POISON_PREFIX, "t", "t"].map((prefix) => `${prefix}${ctx.shared.nextNumber("task")}`);
+  for (const handle of await Promise.all(ids.map((id) => submit(ctx, id, true)))) await awaitResult(ctx, handle);
+}
+
 /** Submits a task, and retries while the outcome is unknown, until the workload stops. */
-async function submit(ctx: ClientContext, id: string): Promise<TaskHandle<Result>> {
+async function submit(ctx: ClientContext, id: string, isLimited = false): Promise<TaskHandle<Result>> {
   const { random, shared, incarnation } = ctx;
   const delayMs = random.bernoulli(0.2) ? random.between(1, MAX_DELAY_MS) : 0;
   const earlier = lastSubmitted(ctx);
   const scheduling = {
-    ...(random.bernoulli(0.3) ? { key: "k" } : {}),
+    ...(isLimited || random.bernoulli(0.3) ? { key: "k" } : {}),
     ...(random.bernoulli(0.3) ? { priority: random.below(10) } : {}),
     ...(earlier !== undefined && random.bernoulli(0.15) ? ({ after: [earlier], join: "settled" } as const) : {}),
   };
@@ -127,7 +134,8 @@ async function awaitResult(ctx: ClientContext, handle: TaskHandle<Result>): Prom
 function estimateBacklog({ shared }: ClientContext): number {
   const { submissions, runs } = shared.work;
   const started = new Set(runs.map(({ id }) => id));
-  return new Set(submissions.map(({ id }) => id).filter((id) => !started.has(id))).size;
+  return new Set(submissions.map(({ id }) => id).filter((id) => !started.has(id) && !id.startsWith(POISON_PREFIX)))
+    .size;
 }
 
 /** Executes tasks forever, periodically draining and replacing the worker. */

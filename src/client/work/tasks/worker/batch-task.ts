@@ -1,7 +1,9 @@
 /** What a batch handler of tasks receives. */
 
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { SnoozeError } from "../../../context/snooze.ts";
 import { allowAssignment } from "../../added-members.ts";
-import type { BatchResults } from "../../batches/results.ts";
+import type { BatchResults, ItemOutcome } from "../../batches/results.ts";
 import type { TaskContext, TaskGuard } from "../steps/attempt-context.ts";
 import type { WorkflowContext } from "../steps/workflow-context.ts";
 import type { Attempt } from "./attempt.ts";
@@ -13,6 +15,16 @@ export interface BatchTask<In = unknown, State = unknown> extends TaskContext<St
   readonly log: WorkflowContext["log"];
 }
 
+/** A task that `workBatch` passes to its handler. The first call of one of these methods ends its attempt at once. */
+export interface TaskInBatch<In = unknown, Out = unknown, State = unknown> extends BatchTask<In, State> {
+  /** Completes the task with its effects so far. */
+  complete(this: void, ...result: undefined extends Out ? [result?: Out] : [result: Out]): void;
+  /** Retries the task after the backoff, or fails it after its last attempt or a `NonRetryableError`. */
+  fail(this: void, error: unknown): void;
+  /** Runs the task again after `delayMs`, without using an attempt. */
+  snooze(this: void, delayMs: number): void;
+}
+
 /** The second argument of a batch handler. */
 export interface BatchContext {
   /** Aborted once the signals of all tasks are, as after a timeout. A cancellation of one task does not abort it. */
@@ -21,17 +33,36 @@ export interface BatchContext {
   heartbeat(this: void): void;
 }
 
-/** Runs several tasks at once. If it returns nothing, all are done with the result `null`. */
+/** Runs several tasks at once. If it returns nothing, those that it has not settled are done with the result `null`. */
+export type TaskBatchHandler<In, Out, State = unknown> = (
+  tasks: readonly TaskInBatch<In, Out, State>[],
+  batch: BatchContext,
+) => Promise<BatchResults<Out> | void> | BatchResults<Out> | void;
+
+/** A `TaskBatchHandler` that does not use `complete`, `fail` or `snooze`. */
 export type BatchHandler<In, Out, State = unknown> = (
   tasks: readonly BatchTask<In, State>[],
   batch: BatchContext,
 ) => Promise<BatchResults<Out> | void> | BatchResults<Out> | void;
 
+/** Receives the outcome that a method of a task chooses. */
+export interface OutcomeSink {
+  readonly isSettled: boolean;
+  settle(outcome: ItemOutcome): void;
+}
+
+/** By attempt, because a private field would not work through an application's proxy of a task. */
+const sinks = new WeakMap<Attempt<unknown>, OutcomeSink>();
+
+function sinkOf(item: BatchItem): OutcomeSink {
+  return sinks.get(sourceOf(item)) as OutcomeSink;
+}
+
 function sourceOf(item: BatchItem): Attempt<unknown> {
   return attemptOf(item) as Attempt<unknown>;
 }
 
-export class BatchItem implements BatchTask {
+export class BatchItem implements TaskInBatch {
   static {
     allowAssignment(this.prototype, [
       "fence",
@@ -44,6 +75,9 @@ export class BatchItem implements BatchTask {
       "effect",
       "log",
       "guard",
+      "complete",
+      "fail",
+      "snooze",
     ]);
   }
 
@@ -51,11 +85,22 @@ export class BatchItem implements BatchTask {
   readonly input: unknown;
   readonly attempt: number;
 
-  constructor(input: unknown, context: Attempt<unknown>) {
+  constructor(input: unknown, context: Attempt<unknown>, sink: OutcomeSink) {
     this.id = context.id;
     this.input = input;
     this.attempt = context.attempt;
     setAttempt(this, context);
+    sinks.set(context, sink);
+  }
+
+  get complete(): TaskInBatch["complete"] {
+    return (value) => sinkOf(this).settle({ type: "result", value });
+  }
+  get fail(): TaskInBatch["fail"] {
+    return (value) => sinkOf(this).settle({ type: "error", value });
+  }
+  get snooze(): TaskInBatch["snooze"] {
+    return (delayMs) => sinkOf(this).settle({ type: "error", value: new SnoozeError(delayMs) });
   }
 
   get fence(): bigint {
@@ -80,7 +125,11 @@ export class BatchItem implements BatchTask {
     return sourceOf(this).heartbeat;
   }
   get effect(): BatchTask["effect"] {
-    return sourceOf(this).effect;
+    return (key, value) => {
+      if (sinkOf(this).isSettled)
+        throw invalidArgument(`task.effect: the task ${this.id} is already settled; add its effects before complete()`);
+      sourceOf(this).effect(key, value);
+    };
   }
   get log(): BatchTask["log"] {
     return sourceOf(this).log;

@@ -7,17 +7,18 @@ import { outsideHoldScope } from "../../../context/hold-scope.ts";
 import { traceBatch } from "../../../telemetry/tracing.ts";
 import { advance } from "../../attempts/life-cycle.ts";
 import type { BatchSettings } from "../../batches/options.ts";
-import { outcomesOf, warnAboutSplit } from "../../batches/results.ts";
+import { type ItemOutcome, outcomesOf, warnAboutLate, warnAboutSplit, warnIfThrown } from "../../batches/results.ts";
 import { NonRetryableError } from "../../non-retryable.ts";
 import type { Settlements } from "../../settlements.ts";
+import { taskTimeout } from "../state/errors.ts";
 import type { Attempt, Handler } from "./attempt.ts";
-import { type BatchContext, type BatchHandler, BatchItem } from "./batch-task.ts";
+import { type BatchContext, BatchItem, type OutcomeSink, type TaskBatchHandler } from "./batch-task.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { attemptOf } from "./handler-context.ts";
 import type { TaskRunner } from "./task-runner.ts";
 
 export interface TaskBatchParts {
-  readonly handler: BatchHandler<unknown, unknown>;
+  readonly handler: TaskBatchHandler<unknown, unknown>;
   readonly settings: BatchSettings;
   readonly runner: TaskRunner;
   readonly pool: HandlerPool;
@@ -25,7 +26,9 @@ export interface TaskBatchParts {
 }
 
 /** A task whose handler is waiting. */
-interface Member {
+interface Member extends OutcomeSink {
+  /** Whether the handler has called one of its methods. */
+  isSettled: boolean;
   readonly task: ClaimedTask;
   readonly attempt: Attempt<unknown>;
   readonly input: unknown;
@@ -42,6 +45,7 @@ export class TaskBatch {
   #starting = 0;
   #running = 0;
   #hasEnded = false;
+  #lastHandled: Member | undefined;
 
   constructor(parts: TaskBatchParts) {
     this.#parts = parts;
@@ -54,10 +58,39 @@ export class TaskBatch {
     await this.#ready.promise;
     const members = this.#members.filter(({ attempt }) => attempt.reason === null);
     const controller = new AbortController();
-    if (members.length > 0) void this.#call(members, controller.signal);
+    const call = members.length > 0 ? this.#call(members, controller.signal) : undefined;
     await this.#handled.promise;
-    if (!this.#hasEnded) controller.abort(members.at(-1)?.attempt.reason);
+    if (call !== undefined && !this.#hasEnded) {
+      const last = this.#lastHandled;
+      if (last?.isSettled === true) await this.#awaitRest(call, last.attempt.timeoutMs, controller);
+      else controller.abort(last?.attempt.reason);
+    }
     return tasks.filter(({ batchState }) => batchState === "split");
+  }
+
+  /** A handler that has settled its tasks still counts for `concurrency` and a drain, but no attempt times it any more. */
+  async #awaitRest(call: Promise<void>, timeoutMs: number, controller: AbortController): Promise<void> {
+    if (timeoutMs === Number.POSITIVE_INFINITY) return await call;
+    const { settings } = this.#parts;
+    const { promise: expired, resolve } = Promise.withResolvers<void>();
+    const timer = settings.clock.after(timeoutMs, resolve);
+    await Promise.race([call, expired]);
+    timer.cancel();
+    if (this.#hasEnded) return;
+    warnAboutLate(settings, `was aborted ${timeoutMs} ms after it had settled all its items, whose outcomes stand`);
+    controller.abort(taskTimeout("run", timeoutMs));
+  }
+
+  #settle(member: Member, { type, value }: ItemOutcome): void {
+    if (member.isSettled || member.attempt.reason !== null) return;
+    if (this.#hasEnded) {
+      return warnAboutLate(
+        this.#parts.settings,
+        "settled a task after it had ended, which has no effect: await the work of every item",
+      );
+    }
+    member.isSettled = true;
+    (type === "result" ? member.resolve : member.reject)(value);
   }
 
   #start(task: ClaimedTask, at: number): void {
@@ -71,6 +104,7 @@ export class TaskBatch {
       if (state === "handled") return;
       onReady();
       state = "handled";
+      this.#lastHandled = this.#members[at];
       if (--this.#running === 0) this.#handled.resolve();
     };
     const join: Handler = (input, context) =>
@@ -80,7 +114,10 @@ export class TaskBatch {
             "it has durable steps, which a batch handler cannot run: retry() it with a worker from work()",
           );
         }
-        this.#members[at] = { task, attempt: attemptOf(context) as Attempt<unknown>, input, resolve, reject };
+        const attempt = attemptOf(context) as Attempt<unknown>;
+        const settle = (outcome: ItemOutcome): void => this.#settle(member, outcome);
+        const member: Member = { task, attempt, input, resolve, reject, settle, isSettled: false };
+        this.#members[at] = member;
         onReady();
       });
     task.batchState = "alone";
@@ -90,7 +127,7 @@ export class TaskBatch {
   async #call(members: readonly Member[], signal: AbortSignal): Promise<void> {
     const { handler, pool, settings } = this.#parts;
     if (members.length > 1) for (const { task } of members) task.batchState = "shared";
-    const items = members.map(({ input, attempt }) => new BatchItem(input, attempt));
+    const items = members.map((member) => new BatchItem(member.input, member.attempt, member));
     const scope = { pool, isActive: true };
     const call = (given: readonly BatchItem[]): unknown =>
       runInCallerScope(scope, () => handler(given, contextOf(members, signal)));
@@ -99,17 +136,19 @@ export class TaskBatch {
       headers: delivery.value.trace,
       attempt: delivery.attempt,
     }));
-    const outcomes = await outcomesOf(items, (given) =>
+    const outcomes = await outcomesOf(items, { ...settings, storesResults: true }, (given) =>
       traceBatch(destination, traced, () => outsideHoldScope(() => call(given))),
     );
     scope.isActive = false;
     this.#hasEnded = true;
     for (const [at, { type, value }] of outcomes.entries()) {
-      const { task, attempt, resolve, reject } = members[at] as Member;
+      const { task, attempt, resolve, reject, isSettled } = members[at] as Member;
+      if (isSettled) continue;
       const next = type === "unattributed" ? advance(attempt.phase, "throwInBatch", attempt.facts) : null;
       if (next?.action === "split") task.batchState = "thrown";
       (type === "result" ? resolve : reject)(value);
     }
+    if (members.every(({ isSettled }) => isSettled)) warnIfThrown(settings, outcomes[0]);
     if (members.some(({ task }) => task.batchState === "thrown")) warnAboutSplit(settings, outcomes[0]?.value);
   }
 }
@@ -124,7 +163,7 @@ function contextOf(members: readonly Member[], signal: AbortSignal): BatchContex
       return signal;
     },
     heartbeat: () => {
-      for (const { attempt } of members) attempt.heartbeat();
+      for (const { attempt, isSettled } of members) if (!isSettled) attempt.heartbeat();
     },
   };
 }
