@@ -308,6 +308,7 @@ export type {
   TaskStepAttempt,
   TaskStepOptions,
   WorkflowContext,
+  WorkflowStepContext,
 } from "./client/work/tasks/steps/workflow-context.ts";
 export type { TaskOutcome } from "./client/work/tasks/store/dependencies.ts";
 export type {

@@ -11,9 +11,9 @@ function model(history: string[]): { tokens: string[]; tool: string | null } {
 const agent = q.tasks.define("workflows/agent", async (prompt: string, task) => {
   const history = [prompt];
   for (;;) {
-    const tool = await task.step("think", async () => {
+    const tool = await task.step("think", async (step) => {
       const reply = model(history);
-      for (const token of reply.tokens) await task.append("events", { token });
+      for (const token of reply.tokens) await step.append("events", { token });
       return reply.tool;
     });
     if (tool === null) return history;

@@ -123,6 +123,7 @@ export const CONTENTS = [
     items: [
       "docs/reference/api.md",
       "docs/reference/task-edge-cases.md",
+      "docs/reference/host-process.md",
       "docs/reference/cli.md",
       "docs/reference/configuration.md",
       "docs/errors.md",

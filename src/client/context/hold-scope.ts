@@ -5,7 +5,9 @@
  *     run(), whose callback awaits one, and has used the      released at once: the call stack has shown whose it is
  *       task's context before its first `await`
  *     any other run(), and acquire()                          released after a delay, in which its holder can end it
+ *     acquire() in the context of a step                      never released
  */
+
 import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
 import {
@@ -13,8 +15,10 @@ import {
   type HandlerContext,
   runAsHandler,
   runOnStack,
+  runWithoutHolder,
   type ScopedAcquisition,
 } from "./guesses/acquisitions.ts";
+import type { CallerScope } from "./guesses/caller-scope.ts";
 
 export interface HoldRelease<Wait> {
   readonly clock: Clock;
@@ -34,13 +38,13 @@ interface Usage<Wait> {
 }
 
 export class HoldScope<Wait> {
-  readonly #handler: HandlerContext = { group: null };
+  readonly handler: HandlerContext = { group: null };
   /** Both are created on demand, because most handlers hold no lock. */
   #usages: Map<ScopedAcquisition, Usage<Wait>> | null = null;
   #delays: Map<ScopedAcquisition, { readonly ended: Promise<void>; isAbandoned(): boolean }> | null = null;
 
-  run<T>(handler: () => T): T {
-    return runAsHandler(this.#handler, handler);
+  run<T>(handler: () => T, caller?: CallerScope): T {
+    return runAsHandler(this.handler, caller, handler);
   }
 
   /** Reports that the caller has started a step or wait. */
@@ -53,7 +57,7 @@ export class HoldScope<Wait> {
     this.recordCall();
     for (let run = enclosingRun(); run !== null; run = run.parent) {
       // A shared limiter can run this handler's code in the context of another handler.
-      if (run.handler === this.#handler || this.#usages?.has(run) === true) this.#usageOf(run).waits.add(wait);
+      if (run.handler === this.handler || this.#usages?.has(run) === true) this.#usageOf(run).waits.add(wait);
     }
   }
 
@@ -68,8 +72,8 @@ export class HoldScope<Wait> {
    * come from a timer that outlives the handler.
    */
   release(release: HoldRelease<Wait>): void {
-    const { group } = this.#handler;
-    this.#handler.group = null;
+    const { group } = this.handler;
+    this.handler.group = null;
     if (group !== null) group.onGranted = (acquisition) => this.#releaseLater(acquisition, release);
     const held = new Set([...(group?.held ?? []), ...(this.#usages?.keys() ?? [])]);
     for (const acquisition of held) {
@@ -108,7 +112,7 @@ export class HoldScope<Wait> {
   #isAbandoned(acquisition: ScopedAcquisition, release: HoldRelease<Wait>): boolean {
     // A hold from `acquire()` goes with the callback that has requested it, while that runs.
     const run = acquisition.isRun ? acquisition : acquisition.parent;
-    if (run === null || run.holds.size === 0) return true;
+    if (run === null || run.holds.size === 0) return acquisition.step === undefined;
     return [...(this.#usages?.get(run)?.waits ?? [])].some((wait) => release.isBlocking(wait));
   }
 }
@@ -123,7 +127,7 @@ function giveUp({ holds }: ScopedAcquisition, release: HoldRelease<never>): Prom
   );
 }
 
-/** Runs code whose locks are not the calling handler's, such as a step or a callback of background work. */
+/** Runs code whose locks are not the calling handler's, such as a callback of background work. */
 export function outsideHoldScope<T>(run: () => T): T {
-  return runAsHandler(undefined, run);
+  return runWithoutHolder(run);
 }

@@ -3,6 +3,7 @@ import type {
   RetryOptions,
   RetryPolicy,
   TaskDefinition,
+  TaskStepAttempt,
   Tasks,
   TaskType,
   WorkflowContext,
@@ -64,3 +65,15 @@ declare function identity<T>(input: T): Promise<T>;
 tasks.type<string, string>("a").work(identity);
 const stateful = tasks.define("a", (_, { state }: WorkflowContext<Date>) => state);
 export const state: Promise<Date | null> = stateful.handle("a").result();
+
+const stepContext: TaskStepAttempt = { key: "k", attempt: 1, signal: AbortSignal.abort() };
+export const stepMocks: Pick<WorkflowContext, "step" | "onCancel"> = {
+  step: async (key, run) => await run({ key, attempt: 1, signal: stepContext.signal }),
+  onCancel: (_, run) => void run(stepContext),
+};
+stepMocks.step = async <T>(_: string, run: (step: TaskStepAttempt) => T | PromiseLike<T>) => await run(stepContext);
+stepMocks.onCancel = (_: string, run: (step: TaskStepAttempt) => unknown) => void run(stepContext);
+export const runsStep = (...[, run]: Parameters<WorkflowContext["step"]>): unknown => run(stepContext);
+export const forwards: WorkflowContext["step"] = (name, run) => stepMocks.step(name, (step) => run({ ...step }));
+// @ts-expect-error A step's context is still checked.
+void stepMocks.step<number>("a", (step) => step.missing);

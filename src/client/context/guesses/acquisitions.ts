@@ -3,7 +3,9 @@
  * are the handler's: a limiter, pool or emitter can run another caller's code in its context. `hold-scope.ts` decides.
  */
 import type { QuorateError } from "../../../errors.ts";
-import { AsyncVariable } from "./async-variable.ts";
+import { type AsyncScope, currentScope, runInScope } from "./async-scope.ts";
+import type { CallerScope } from "./caller-scope.ts";
+import { currentStep, isExecuting, type StepScope } from "./step-scope.ts";
 
 export interface ScopedHold {
   readonly what: string;
@@ -23,8 +25,6 @@ export interface HandlerContext {
   group: AcquisitionGroup | null;
 }
 
-/** A handler, or a `run()` callback in its async context. */
-const current = new AsyncVariable<HandlerContext | ScopedAcquisition>();
 /** The innermost `run()` whose callback is on the call stack. */
 let onStack: ScopedAcquisition | null = null;
 const byHold = new WeakMap<object, ScopedAcquisition>();
@@ -35,6 +35,8 @@ export class ScopedAcquisition {
   /** Those that have not ended. A multi-lock has several. */
   readonly holds: Set<ScopedHold> = new Set();
   isRun = false;
+  /** The step in whose async context it was requested. */
+  readonly step: StepScope | undefined = currentStep();
   /** The `run()` in whose async context it was requested. */
   parent: ScopedAcquisition | null = enclosingRun();
   /** The `run()` whose callback was on the call stack when it was requested. */
@@ -56,6 +58,8 @@ export class ScopedAcquisition {
     }
     if (this.holds.size === 0) return;
     byHold.set(hold, this);
+    // What a step's function is granted is its own.
+    if (this.step !== undefined && isExecuting(this.step)) return;
     this.#group?.held.add(this);
     this.#group?.onGranted?.(this);
   }
@@ -70,13 +74,22 @@ export class ScopedAcquisition {
   }
 }
 
-export function runAsHandler<T>(handler: HandlerContext | undefined, run: () => T): T {
-  return enter(handler, null, run);
+export function runAsHandler<T>(handler: HandlerContext, caller: CallerScope | undefined, run: () => T): T {
+  return enter({ caller, handler, holder: handler }, null, run);
+}
+
+export function runAsStep<T>(handler: HandlerContext, step: StepScope, run: () => T): T {
+  return enter({ caller: currentScope().caller, handler, holder: handler, step }, null, run);
+}
+
+export function runWithoutHolder<T>(run: () => T): T {
+  const scope = currentScope();
+  return scope.holder === undefined ? run() : enter({ ...scope, holder: undefined }, null, run);
 }
 
 /** Returns null outside a handler. */
 export function beginAcquisition(): ScopedAcquisition | null {
-  const context = current.get();
+  const context = currentScope().holder as HandlerContext | ScopedAcquisition | undefined;
   if (context === undefined) return null;
   return new ScopedAcquisition(context instanceof ScopedAcquisition ? context.handler : context);
 }
@@ -87,12 +100,12 @@ export function runCallbackOf<T>(hold: object, use: () => Promise<T>): Promise<T
   if (acquisition === undefined) return use();
   acquisition.isRun = true;
   // A wait that the callback only returns must be awaited in its context too.
-  return enter(acquisition, acquisition, async () => await use());
+  return enter({ ...currentScope(), holder: acquisition }, acquisition, async () => await use());
 }
 
 /** The innermost `run()` of the caller's async context. */
 export function enclosingRun(): ScopedAcquisition | null {
-  const context = current.get();
+  const context = currentScope().holder;
   return context instanceof ScopedAcquisition ? context : null;
 }
 
@@ -100,15 +113,11 @@ export function runOnStack(): ScopedAcquisition | null {
   return onStack;
 }
 
-function enter<T>(
-  context: HandlerContext | ScopedAcquisition | undefined,
-  callback: ScopedAcquisition | null,
-  run: () => T,
-): T {
+function enter<T>(scope: AsyncScope, callback: ScopedAcquisition | null, run: () => T): T {
   const outer = onStack;
   onStack = callback;
   try {
-    return current.run(context, run);
+    return runInScope(scope, run);
   } finally {
     onStack = outer;
   }

@@ -1,5 +1,5 @@
 /** Tells which handler or `run()` callback a call comes from, to recognize code that waits for itself. */
-import { AsyncVariable, IS_ASYNC_CONTEXT_CHEAP } from "./async-variable.ts";
+import { currentScope, IS_ASYNC_CONTEXT_CHEAP, runInScope } from "./async-scope.ts";
 
 /** The handlers of one worker or processor. It has no reference to them, because timers and connections retain scopes. */
 export interface HandlerPool {
@@ -18,17 +18,17 @@ export interface CallerScope {
 }
 
 const TOP_LEVEL: CallerScope = { isActive: true };
-const current = new AsyncVariable<CallerScope>();
 
-/** Where async context is costly, only task handlers get a scope, because they use it anyway. */
+/** Where async context is costly, only task handlers get a scope, from `runAsHandler`. */
 export function runInCallerScope<T>(scope: CallerScope, run: () => T): T {
-  return IS_ASYNC_CONTEXT_CHEAP || scope.taskId !== undefined ? current.run(scope, run) : run();
+  return IS_ASYNC_CONTEXT_CHEAP ? runInScope({ ...currentScope(), caller: scope }, run) : run();
 }
 
 /** Returns the caller's active scopes, innermost first. */
 export function callerScopes(): CallerScope[] {
   const scopes: CallerScope[] = [];
-  for (let scope: CallerScope | undefined = current.get() ?? TOP_LEVEL; scope !== undefined; scope = scope.parent) {
+  const caller = currentScope().caller as CallerScope | undefined;
+  for (let scope: CallerScope | undefined = caller ?? TOP_LEVEL; scope !== undefined; scope = scope.parent) {
     if (scope.isActive) scopes.push(scope);
   }
   return scopes;

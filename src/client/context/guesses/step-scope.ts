@@ -1,25 +1,36 @@
-/** Tells whether code runs inside the function of a step, which later runs of the handler skip. */
+/**
+ * Guesses whether a call on the task's context comes from the function of a step, which later runs of the handler skip.
+ * A limiter, pool or emitter can run that function's code in any async context, so the context is checked against the
+ * functions that are running. Calls on a step's own context need none of this.
+ */
+import { currentScope } from "./async-scope.ts";
 
-import type { ByteString } from "../../../shared/wire/kv.ts";
-import { AsyncVariable } from "./async-variable.ts";
-
-/** It references no runner, because a connection that the step opens retains its scope. */
+/** One call of a step's function. It references no runner, because a connection that the step opens retains it. */
 export interface StepScope {
-  readonly owner: symbol;
-  readonly name: string;
-  readonly effects: (readonly [key: ByteString, value: ByteString])[];
   readonly source: { readonly step: string; readonly occurrence: number; readonly execution: string };
-  isOver: boolean;
+  /** A function that has `timedOut` is still running, and becomes `failed` when it ends. */
+  state: "running" | "timedOut" | "done" | "failed";
 }
 
-const current = new AsyncVariable<StepScope>();
+export type GuessedCaller =
+  | { readonly is: "handler"; readonly step?: undefined }
+  | { readonly is: "step"; readonly step: StepScope }
+  /** The context is that of a function that has ended, of another run, or missing. `step` is the only running one. */
+  | { readonly is: "unknown"; readonly step: StepScope | undefined; readonly ended: StepScope | undefined };
 
-export function runInScope<T>(scope: StepScope, run: () => T): T {
-  return current.run(scope, run);
+/** The step of the async context, of whichever task. */
+export function currentStep(): StepScope | undefined {
+  return currentScope().step as StepScope | undefined;
 }
 
-/** Ignores the scope of another handler, which a worker inherits if a step has started it. */
-export function currentScope(owner: symbol): StepScope | undefined {
-  const scope = current.get();
-  return scope?.owner === owner ? scope : undefined;
+export function isExecuting({ state }: StepScope): boolean {
+  return state === "running" || state === "timedOut";
+}
+
+export function guessCaller(handler: object, running: ReadonlySet<StepScope>): GuessedCaller {
+  const scope = currentScope();
+  const step = scope.handler === handler ? currentStep() : undefined;
+  if (scope.handler === handler && step === undefined) return { is: "handler" };
+  if (step !== undefined && isExecuting(step)) return { is: "step", step };
+  return { is: "unknown", step: running.size === 1 ? [...running][0] : undefined, ended: step };
 }

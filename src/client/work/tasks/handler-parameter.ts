@@ -5,19 +5,13 @@
  * context of its own, which lacks the members that were added after the mock was written. The parameter therefore has one
  * type for calls and another for mocks.
  */
-import type { WorkflowContext } from "./steps/workflow-context.ts";
+import type { ExtraContexts, WorkflowContext } from "./steps/workflow-context.ts";
 
 /** Runs a task, and may use the whole context. Every `DurableHandler` is one. */
 export type WorkflowHandler<In, Out, State = unknown> = (
   input: In,
   context: WorkflowContext<State>,
 ) => Promise<Out> | Out;
-
-interface ExtraContexts {
-  readonly call: never;
-  // oxlint-disable-next-line typescript/no-explicit-any -- only `any` is compatible with the context of every release in both directions
-  readonly [use: string]: any;
-}
 
 /**
  * A `WorkflowHandler`. The method declares `Use extends string = "call"`: a call gets that default, and a mock does not.

@@ -67,6 +67,8 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
       error: undefined,
       thrown: undefined,
       effects: undefined,
+      sharedEffects: undefined,
+      checksum: undefined,
       failures: undefined,
       value: "",
     };

@@ -7,7 +7,8 @@ import { putOp } from "../../../kv/requests.ts";
 
 const MAX_EFFECTS = 48;
 
-export type Effect = readonly [key: ByteString, value: ByteString];
+/** An effect is replaceable if its caller is uncertain, and so may run again although the effect is kept. */
+export type Effect = readonly [key: ByteString, value: ByteString, isReplaceable?: true];
 
 /** Returns the effects whose keys are empty, or too long for a database server. */
 export async function unstorable(store: Store, effects: readonly Effect[]): Promise<Effect[]> {
@@ -43,24 +44,35 @@ export class Effects {
   }
 
   /** @throws QuorateError `INVALID_ARGUMENT` */
-  add(key: string, value: Encoded): Effect {
-    if (this.#all.length >= MAX_EFFECTS) {
+  add(key: string, value: Encoded, isReplaceable = false): Effect {
+    const pair = [byteStringOf(key, "a key"), byteStringOf(value, "a value")] as const;
+    const others = this.#all.filter(([other]) => other !== pair[0]);
+    if (others.length >= MAX_EFFECTS) {
       throw invalidArgument(
         `a task has more than ${MAX_EFFECTS} effects: combine them, or write some earlier with context.guard`,
       );
     }
-    const effect = [byteStringOf(key, "a key"), byteStringOf(value, "a value")] as const;
-    if (this.#has(effect)) {
+    if (this.isFinal(key)) {
       throw invalidArgument(
         `a task has two effects on ${JSON.stringify(key)}: effects commit together, so pass only the final value`,
       );
     }
-    this.#all = [...this.#all, effect];
+    const effect: Effect = isReplaceable ? [...pair, true] : pair;
+    this.#all = [...others, effect];
     return effect;
+  }
+
+  /** Whether the key has an effect that cannot be replaced. */
+  isFinal(key: string): boolean {
+    const encoded = byteStringOf(key, "a key");
+    return this.#all.some(([other, , isReplaceable]) => other === encoded && isReplaceable !== true);
   }
 
   /** Adds the effects of a stored step, except on keys that a changed handler has already given a value. */
   restore(effects: readonly Effect[]): void {
+    this.#all = this.#all.filter(
+      ([key, , isReplaceable]) => isReplaceable !== true || !effects.some(([other]) => other === key),
+    );
     this.#all = [...this.#all, ...effects.filter((effect) => !this.#has(effect))];
   }
 

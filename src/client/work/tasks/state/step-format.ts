@@ -130,6 +130,10 @@ export interface Step extends StepIdentity {
   readonly thrown?: ThrownValue | undefined;
   /** The effects that its function added. */
   readonly effects?: readonly Effect[] | undefined;
+  /** Effects that may be the handler's. Workers of 0.3 ignore them, and would refuse the handler's second call. */
+  readonly sharedEffects?: readonly Effect[] | undefined;
+  /** Of the value of a `publish` or `append` that may not be the handler's; see `output-calls.ts`. */
+  readonly checksum?: number | undefined;
   /** Set if its error failed the task. */
   readonly isFatal?: true | undefined;
   /** The state of a call before `retry()`. Its child may have finished while the task had no inbox. */

@@ -1,6 +1,7 @@
 /** Turns the `publish` and `append` calls of one run of a handler into writes, within the task's limits. */
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { murmur53 } from "../../../placement/murmur3.ts";
 import { checkKeyLengths } from "../../key-lengths.ts";
 import {
   EMPTY_STREAM,
@@ -21,7 +22,16 @@ import type { StepRunnerParts } from "./run-parts.ts";
 
 export type { OutputSource };
 
-type OutputKind = "publish" | "append";
+export type OutputKind = "publish" | "append";
+
+export interface PreparedOutput {
+  checksum(): number;
+  /**
+   * Assigns the offset, so pass the writes to the log before the next call.
+   * @throws QuorateError `INVALID_ARGUMENT` if the task would exceed a limit
+   */
+  writes(source: OutputSource | null): StepWrites;
+}
 
 export class Outputs {
   readonly #parts: StepRunnerParts;
@@ -34,10 +44,10 @@ export class Outputs {
   }
 
   /**
-   * Encodes the value. The returned function assigns the offset, so pass its writes to the log before the next call.
-   * @throws QuorateError `INVALID_ARGUMENT`, as does the returned function if the task would exceed a limit
+   * Encodes the value.
+   * @throws QuorateError `INVALID_ARGUMENT`
    */
-  prepare(kind: OutputKind, name: string, value: unknown): (source: OutputSource | null) => StepWrites {
+  prepare(kind: OutputKind, name: string, value: unknown): PreparedOutput {
     const call = `task.${kind}`;
     stepName(name, call, "name");
     const stored = this.#parts.typeContext.codec.storeInput(value, call, false, "value");
@@ -47,7 +57,10 @@ export class Outputs {
         `${call}: the value for ${JSON.stringify(name)} has ${encoded.length} bytes, limit is ${MAX_OUTPUT_BYTES}; store the data separately and ${kind} a reference`,
       );
     }
-    return (source) => (kind === "publish" ? this.#publish(name, encoded) : this.#append(name, encoded, source));
+    return {
+      checksum: () => murmur53(encoded, 0),
+      writes: (source) => (kind === "publish" ? this.#publish(name, encoded) : this.#append(name, encoded, source)),
+    };
   }
 
   /** See `checkKeyLengths`. */

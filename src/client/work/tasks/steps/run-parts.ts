@@ -19,6 +19,8 @@ export interface StepHost {
   /** The shorter of `runMs` and `heartbeatMs`. */
   readonly timeoutMs: number;
   heartbeat(): void;
+  /** Adds a log line that is not part of a replay. */
+  addLogLine(values: readonly unknown[], step: string | undefined): void;
   /** Returns the marker of the schema's output once, unless it is stored already. */
   takeInputMarker(): ByteString | undefined;
   /** Whether the worker stops too soon for another step, given the duration of the longest so far. */
@@ -61,6 +63,8 @@ export interface Call {
 /** What differs between the kinds of steps. */
 export interface Actions {
   check(): unknown;
+  /** Whether the stored step with this call's number belongs to a call that this run does not make. */
+  isOtherCall?(stored: Step): boolean;
   readonly decode?: Call["decode"];
   /** Also called for a stored step that is between its own attempts, or a call that `retry()` has restored. */
   start(step: Step, call: Call): Promise<void>;

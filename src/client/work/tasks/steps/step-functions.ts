@@ -1,49 +1,79 @@
 /** Runs the functions of a handler's steps, and encodes what they return. */
 
 import type { QuorateError } from "../../../../errors.ts";
+import { type HandlerContext, runAsStep } from "../../../context/guesses/acquisitions.ts";
 import type { StepPromise } from "../../../context/guesses/step-promise.ts";
-import { currentScope, runInScope, type StepScope } from "../../../context/guesses/step-scope.ts";
-import { outsideHoldScope } from "../../../context/hold-scope.ts";
+import { type GuessedCaller, guessCaller, type StepScope } from "../../../context/guesses/step-scope.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { stepTimeout } from "../state/errors.ts";
 import { checkSize } from "../state/record.ts";
 import { idempotencyKey, type Step } from "../state/step-format.ts";
 import { COMPLETE, type Completable } from "./completions.ts";
+import type { OutputKind } from "./outputs.ts";
 import type { StepHost, StepRunnerParts } from "./run-parts.ts";
+import { withStepMethods } from "./step-context.ts";
+import { StepEffects } from "./step-effects.ts";
 import { bytesOf, type Finish, type StepResults } from "./step-results.ts";
-import type { TaskStepAttempt } from "./workflow-context.ts";
+import type { WorkflowStepContext } from "./workflow-context.ts";
 
 export interface StepFunction {
-  readonly run: (step: TaskStepAttempt) => unknown;
+  readonly run: (step: WorkflowStepContext) => unknown;
   readonly timeoutMs?: number | undefined;
   /** A cleanup step runs after the task's signal was aborted. */
   readonly isCleanup?: boolean;
 }
 
+interface StepOutputs {
+  fromStep(scope: StepScope, kind: OutputKind, name: string, value: unknown): Promise<void>;
+}
+
 export class StepFunctions {
   /** Each resolves when its step's function has ended or timed out. */
   readonly running: Map<StepPromise<unknown>, Promise<{ readonly hasThrown: boolean }>> = new Map();
+  readonly effects: StepEffects;
   longestMs = 0;
   readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
   readonly #results: StepResults;
-  readonly #owner = Symbol("run of a handler");
+  readonly #outputs: StepOutputs;
+  readonly #handler: HandlerContext;
+  readonly #runningScopes = new Set<StepScope>();
   /** The steps that have not finished, and the calls that have not submitted their child. */
   readonly #started = new Map<Promise<unknown>, StepPromise<unknown>>();
   /** Those of the running steps that do not use the task's signal. */
   readonly #controllers = new Set<AbortController>();
   #executions = 0;
 
-  constructor(parts: StepRunnerParts, host: StepHost, results: StepResults) {
+  constructor(
+    parts: StepRunnerParts,
+    host: StepHost,
+    results: StepResults,
+    outputs: StepOutputs,
+    handler: HandlerContext,
+  ) {
+    this.effects = new StepEffects(parts.typeContext, host.effectList);
+    this.#outputs = outputs;
+    this.#handler = handler;
     this.#parts = parts;
     this.#host = host;
     this.#results = results;
   }
 
-  /** Set if the caller is the function of one of this handler's steps. */
+  get caller(): GuessedCaller {
+    return guessCaller(this.#handler, this.#runningScopes);
+  }
+
+  /** Set if the caller has the async context of a step's function that has not ended. */
   get scope(): StepScope | undefined {
-    return currentScope(this.#owner);
+    const { is, step } = this.caller;
+    return is === "step" ? step : undefined;
+  }
+
+  /** Whether the caller may be a step's function, whose calls are never part of a replay. */
+  get mayBeCaller(): boolean {
+    const { caller } = this;
+    return caller.is === "unknown" ? this.isAnyRunning || caller.ended !== undefined : caller.is === "step";
   }
 
   get isAnyRunning(): boolean {
@@ -64,7 +94,8 @@ export class StepFunctions {
       occurrence: step.occurrence,
       execution: `${delivery.fence}.${++this.#executions}`,
     };
-    const scope: StepScope = { owner: this.#owner, name: step.name, effects: [], source, isOver: false };
+    const scope: StepScope = { source, state: "running" };
+    this.#runningScopes.add(scope);
     const description = `the result of the step ${JSON.stringify(step.name)}`;
     const [startedAt, ended] = [clock.now(), Promise.withResolvers<{ hasThrown: boolean }>()];
     this.running.set(promise, ended.promise);
@@ -73,7 +104,7 @@ export class StepFunctions {
       const completion = {
         step,
         value: typeContext.codec.encodeStep(result, description),
-        effects: scope.effects.slice(),
+        effects: [...this.effects.of(scope), ...this.effects.of(null)],
       };
       this.#results.reserve(step.name, bytesOf(completion));
       return completions.stage(completion, this.#host, () => outcome !== null, transaction);
@@ -90,11 +121,12 @@ export class StepFunctions {
     }
     this.longestMs = Math.max(this.longestMs, clock.now() - startedAt);
     this.running.delete(promise);
+    this.#runningScopes.delete(scope);
+    if (scope.state === "running") scope.state = "thrown" in outcome ? "failed" : "done";
     ended.resolve({ hasThrown: "thrown" in outcome });
     if ("thrown" in outcome) {
-      scope.isOver = true;
       const committed = completions.has(step) ? await completions.resolve(step) : null;
-      this.#host.effectList.remove(scope.effects.slice(committed?.effects.length ?? 0));
+      this.effects.end(scope, committed?.effects ?? []);
       if (committed === null) return notCommitted === null ? outcome : { thrown: await notCommitted() };
       return {
         fields: { state: "done", value: committed.value, effects: committed.effects },
@@ -102,11 +134,14 @@ export class StepFunctions {
       };
     }
     const { value } = outcome;
-    const effects = scope.effects.length === 0 ? undefined : scope.effects.slice();
-    const bytes = bytesOf({ value, effects });
-    checkSize(bytes, effects === undefined ? description : `${description}, with its effects,`);
+    const [own, shared] = [this.effects.of(scope), this.effects.of(null)];
+    const all = [...own, ...shared];
+    this.effects.end(scope, all);
+    const [effects, sharedEffects] = [own, shared].map((list) => (list.length === 0 ? undefined : list));
+    const bytes = bytesOf({ value, effects, sharedEffects });
+    checkSize(bytes, all.length === 0 ? description : `${description}, with its effects,`);
     this.#results.reserve(step.name, bytes);
-    return { fields: { state: "done", value, effects }, consumed: [] };
+    return { fields: { state: "done", value, effects, sharedEffects }, consumed: [] };
   }
 
   #call(
@@ -118,7 +153,7 @@ export class StepFunctions {
     const hasTimeout = timeoutMs !== Number.POSITIVE_INFINITY;
     const controller = hasTimeout || isCleanup === true ? new AbortController() : null;
     const owner = controller ?? this.#host;
-    const context = {
+    const members = {
       [COMPLETE]: complete,
       key: idempotencyKey(step),
       attempt: (step.failures ?? 0) + 1,
@@ -126,17 +161,27 @@ export class StepFunctions {
         return owner.signal;
       },
     };
-    const call = (): unknown => outsideHoldScope(() => runInScope(scope, () => run(context)));
+    const context = withStepMethods(members, {
+      effect: (key, value) => this.effects.add(scope, key, value),
+      publish: (name, value) => this.#outputs.fromStep(scope, "publish", name, value),
+      append: (name, value) => this.#outputs.fromStep(scope, "append", name, value),
+      log: (...values) => this.#host.addLogLine(values, step.name),
+    });
+    const call = (): unknown => runAsStep(this.#handler, scope, () => run(context));
     if (controller === null) return call();
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const onTimeout = (): void => {
       const error = stepTimeout(step.name, timeoutMs);
+      scope.state = "timedOut";
       reject(error);
       controller.abort(error);
     };
     const timer = hasTimeout ? this.#parts.typeContext.store.clock.after(timeoutMs, onTimeout) : null;
     this.#controllers.add(controller);
-    new Promise((settle) => settle(call())).then(resolve, reject);
+    const onEnded = (): void => {
+      if (scope.state === "timedOut") scope.state = "failed";
+    };
+    void new Promise((settle) => settle(call())).then(resolve, reject).then(onEnded);
     return promise.finally(() => {
       timer?.cancel();
       this.#controllers.delete(controller);

@@ -3,13 +3,10 @@ import { badValue, checkOptions, invalidArgument, type Spec, STRICT } from "../.
 import * as is from "../../../../shared/arguments/rules.ts";
 import { delay } from "../../../../shared/arguments/times.ts";
 import { StepPromise } from "../../../context/guesses/step-promise.ts";
-import type { StepScope } from "../../../context/guesses/step-scope.ts";
-import { stepAbandoned } from "../state/errors.ts";
 import { PATHS, stepName, totalsOf } from "../state/step-format.ts";
 import { callChild, spawnChild } from "./child-calls.ts";
 import { Cleanups } from "./cleanups.ts";
 import type { ChildOptions, TaskReceiveOptions } from "./context.ts";
-import { Outputs } from "./outputs.ts";
 import type { StepFunction } from "./step-functions.ts";
 import { runAttempts, STEP } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
@@ -24,17 +21,13 @@ const duration: typeof delay = (ms, call, name) =>
 /** Strict, because a receive whose timeout is ignored would wait for ever. */
 const RECEIVE: Spec<TaskReceiveOptions> = { timeoutMs: is.orInfinity(duration), [STRICT]: true };
 
-type OutputKind = "publish" | "append";
-
 export class StepMethods {
   readonly cleanups: Cleanups;
   readonly #runner: StepRunner;
-  readonly #outputs: Outputs;
   readonly #patches = new Map<string, boolean>();
 
   constructor(runner: StepRunner) {
     this.#runner = runner;
-    this.#outputs = new Outputs(runner.parts);
     this.cleanups = new Cleanups(runner);
   }
 
@@ -120,49 +113,8 @@ export class StepMethods {
     return isPatched;
   };
 
-  readonly publish = (name: string, value: unknown): Promise<unknown> => this.#output("publish", name, value);
-  readonly append = (name: string, value: unknown): Promise<unknown> => this.#output("append", name, value);
-
-  #output(kind: OutputKind, name: string, value: unknown): Promise<unknown> {
-    const runner = this.#runner;
-    const { scope } = runner.functions;
-    if (scope !== undefined) {
-      const writing = this.#outputInStep(scope, kind, name, value);
-      runner.scheduler.track(writing);
-      return writing;
-    }
-    let writesOf: ReturnType<Outputs["prepare"]>;
-    return runner.call(
-      "step",
-      name,
-      {
-        check: () => (writesOf = this.#outputs.prepare(kind, name, value)),
-        start: async (step, call) => {
-          await this.#outputs.checkKeys(kind, name);
-          await runner.scheduler.admit(() =>
-            runner.finish(step, call, { fields: { state: "done" }, consumed: [], writes: writesOf(null) }),
-          );
-        },
-      },
-      kind,
-    );
-  }
-
-  /** An error ends the attempt, because the step's function need not await this. */
-  async #outputInStep(scope: StepScope, kind: OutputKind, name: string, value: unknown): Promise<void> {
-    const runner = this.#runner;
-    const { log, delivery } = runner.parts;
-    const isOver = (): boolean => scope.isOver || runner.isClosed;
-    try {
-      const writesOf = this.#outputs.prepare(kind, stepName(name, `task.${kind}`, "name"), value);
-      const checking = this.#outputs.checkKeys(kind, name);
-      if (checking !== undefined) await checking;
-      if (isOver()) throw stepAbandoned(delivery.value.id);
-      runner.host.heartbeat();
-      await log.put(writesOf(scope.source));
-    } catch (error) {
-      if (!isOver()) runner.onError(error);
-      throw error;
-    }
-  }
+  readonly publish = (name: string, value: unknown): Promise<unknown> =>
+    this.#runner.outputs.fromTask("publish", name, value);
+  readonly append = (name: string, value: unknown): Promise<unknown> =>
+    this.#runner.outputs.fromTask("append", name, value);
 }

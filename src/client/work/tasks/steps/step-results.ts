@@ -21,7 +21,7 @@ const ALWAYS_STORED_BYTES = 1_024;
 
 /** How a step ends. */
 export interface Finish extends Pick<Ending, "consumed"> {
-  readonly fields: Ending["fields"] & Pick<Step, "effects">;
+  readonly fields: Ending["fields"] & Pick<Step, "effects" | "sharedEffects">;
   readonly writes?: StepWrites;
 }
 
@@ -234,10 +234,13 @@ function wasSeen({ isHanded, promise }: Call): boolean {
 export function bytesOf({
   value,
   effects,
+  sharedEffects,
   error,
   thrown,
-}: Pick<Step, "value" | "effects" | "error" | "thrown">): number {
+}: Pick<Step, "value" | "effects" | "sharedEffects" | "error" | "thrown">): number {
   return (
-    value.length + (effects === undefined && error === undefined ? 0 : encodeJson([effects, error, thrown]).length)
+    value.length +
+    (sharedEffects === undefined ? 0 : encodeJson(sharedEffects).length) +
+    (effects === undefined && error === undefined ? 0 : encodeJson([effects, error, thrown]).length)
   );
 }

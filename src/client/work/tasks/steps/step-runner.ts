@@ -11,6 +11,7 @@ import { checkStepKeys } from "../changes/key-check.ts";
 import type { StepKind } from "../state/record.ts";
 import { PATHS, type Step, stepName } from "../state/step-format.ts";
 import { suspensionDelayMs, watchSuspension } from "./late-work.ts";
+import { OutputCalls } from "./output-calls.ts";
 import { PendingCalls } from "./pending-calls.ts";
 import { Replay } from "./replay.ts";
 import type { Actions, Call, StepHost, StepRunnerParts } from "./run-parts.ts";
@@ -25,6 +26,7 @@ export class StepRunner {
   readonly host: StepHost;
   readonly scheduler: Scheduler;
   readonly functions: StepFunctions;
+  readonly outputs: OutputCalls;
   readonly results: StepResults;
   readonly replay: Replay;
   readonly pending: PendingCalls;
@@ -73,9 +75,11 @@ export class StepRunner {
     });
     this.results = new StepResults(parts, this.scheduler, (step, { promise }) => {
       this.pending.delete(promise);
+      this.outputs.onResult(step);
       this.replay.onResult(step);
     });
-    this.functions = new StepFunctions(parts, host, this.results);
+    this.outputs = new OutputCalls(this);
+    this.functions = new StepFunctions(parts, host, this.results, this.outputs, holds.handler);
     this.pending = new PendingCalls(parts, this.functions, holds);
   }
 
@@ -179,7 +183,7 @@ export class StepRunner {
   /** @throws QuorateError `INVALID_ARGUMENT` inside the function of a step */
   refuseInStep(method: string): void {
     const outer = this.functions.scope;
-    if (outer !== undefined) throw nested(method, outer.name);
+    if (outer !== undefined) throw nested(method, outer.source.step);
   }
 
   /**
@@ -237,7 +241,11 @@ export class StepRunner {
 
   #match(kind: StepKind, name: string, actions: Actions, promise: StepPromise<unknown>): void {
     const { typeContext } = this.parts;
-    const { identity, found } = this.replay.match(kind, name);
+    let { identity, found } = this.replay.match(kind, name);
+    while (found !== undefined && actions.isOtherCall?.(found) === true) {
+      this.replay.ignore((step) => step === found);
+      ({ identity, found } = this.replay.match(kind, name));
+    }
     this.#calls += 1;
     const stored = found?.state === "reset" ? undefined : found;
     // A stored wait ignores its duration.
@@ -248,6 +256,7 @@ export class StepRunner {
     this.host.heartbeat();
     this.pending.add(promise);
     if (stored?.finished !== undefined) {
+      if (stored.sharedEffects !== undefined) this.host.effectList.restore(stored.sharedEffects);
       if (stored.effects !== undefined) this.host.effectList.restore(stored.effects);
       actions.onStored?.(stored);
       this.results.replay(stored, stored.finished, call);

@@ -15,6 +15,11 @@ export function warnOvertakenReceive(typeContext: TaskTypeContext, name: string)
   warn(typeContext, "QUORATE_AMBIGUOUS_RECEIVE", "overtaken receive", problem);
 }
 
+export function warnAmbiguousCaller(typeContext: TaskTypeContext, method: string, name: string, outcome: string): void {
+  const problem = `task.${method}(${JSON.stringify(name)}) ${outcome}, but its caller is uncertain, because a limiter, pool or emitter can change the async context. Inside a step, call ${method}() on the argument of the step's function`;
+  warn(typeContext, "QUORATE_AMBIGUOUS_CALLER", `${method} ${outcome.split('"')[0]}`, problem);
+}
+
 export function warnNullMessage(typeContext: TaskTypeContext, name: string): void {
   const problem = `receive(${JSON.stringify(name)}) got the message null, which it also returns after its timeout; send another value, such as true`;
   warn(typeContext, "QUORATE_AMBIGUOUS_RECEIVE", "null message", problem);
@@ -56,7 +61,7 @@ export function warnReleasedHold(typeContext: TaskTypeContext, description: stri
 }
 
 export function warnKeptHold(typeContext: TaskTypeContext, description: string, cause: string): void {
-  const problem = `${description} is still held by a run() callback although ${cause}. If that callback depends on a wait of the handler, it never ends: await the wait outside it`;
+  const problem = `${description} is still held although ${cause}, because a run() callback or a step may be using it. If its holder depends on a wait of the handler, it is never released: release it before the wait`;
   warn(typeContext, "QUORATE_HELD_ACROSS_WAIT", "kept hold", problem);
 }
 

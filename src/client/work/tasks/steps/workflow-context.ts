@@ -1,4 +1,5 @@
 /** The whole context of a task handler. It extends `DurableContext`, which applications may implement in their tests. */
+import type { Encoded } from "../../../kv/codec.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { TaskReference } from "../state/record.ts";
 import type { ChildOptions, ChildTaskType, DurableContext, TaskStepContext } from "./context.ts";
@@ -20,6 +21,29 @@ export interface TaskStepOptions {
 export interface TaskStepAttempt extends TaskStepContext {
   /** Starts at 1, and grows with each retry that the step's own options cause. */
   readonly attempt: number;
+}
+
+/** The whole context of a step. Its methods can be destructured, and called through any limiter, pool or emitter. */
+export interface WorkflowStepContext extends TaskStepAttempt {
+  /**
+   * Adds a write that is stored with this step, and commits with the task's result. It is discarded if this attempt of
+   * the step fails.
+   * @throws QuorateError `INVALID_ARGUMENT` after the step has succeeded
+   */
+  effect(this: void, key: string, value: Encoded): void;
+  /** Sets a value that `TaskHandle.published` reads. Rejects after this attempt of the step has failed. */
+  publish(this: void, name: string, value: unknown): Promise<void>;
+  /** Like `publish`, for a stream that `TaskHandle.stream` reads. A step that runs again appends its values again. */
+  append(this: void, name: string, value: unknown): Promise<void>;
+  /** Adds a line to the task's log, under this step's name. */
+  log(this: void, ...values: unknown[]): void;
+}
+
+/** Lets a mock pass a context that lacks later members; see `../handler-parameter.ts`. */
+export interface ExtraContexts {
+  readonly call: never;
+  // oxlint-disable-next-line typescript/no-explicit-any -- only `any` is compatible with the context of every release in both directions
+  readonly [use: string]: any;
 }
 
 /** A child task, for use in its parent's handler. Each method is a step. */
@@ -46,10 +70,10 @@ export type RaceResult<Members> = {
 /** The context passed to a task handler. Its methods can be destructured. */
 export interface WorkflowContext<State = unknown> extends DurableContext<State> {
   /** Runs `run` and stores its result, unless the step has finished before. See `DurableContext.step`. */
-  step<T>(
+  step<T, Use extends string = "call">(
     this: void,
     name: string,
-    run: (step: TaskStepAttempt) => T | PromiseLike<T>,
+    run: (step: WorkflowStepContext | ExtraContexts[Use]) => T | PromiseLike<T>,
     options?: TaskStepOptions,
   ): Promise<T>;
   /**
@@ -79,7 +103,12 @@ export interface WorkflowContext<State = unknown> extends DurableContext<State> 
    * Registers a step that runs if the task is cancelled, even while it is suspended. Call it before the step that it
    * undoes. A worker replays the handler and then runs these steps in reverse order, by default with 5 attempts each.
    */
-  onCancel(this: void, name: string, run: (step: TaskStepAttempt) => unknown, options?: TaskStepOptions): void;
+  onCancel<Use extends string = "call">(
+    this: void,
+    name: string,
+    run: (step: WorkflowStepContext | ExtraContexts[Use]) => unknown,
+    options?: TaskStepOptions,
+  ): void;
   /**
    * Ends this run, and starts the handler again with a new input and no steps or checkpoint. The task keeps its ID,
    * unreceived messages, published values, streams and deadline, and commits its effects. No later step runs, even
@@ -96,11 +125,11 @@ export interface WorkflowContext<State = unknown> extends DurableContext<State> 
    * JSON. A replay adds no line, nor does a run that has ended. A task keeps its latest lines, up to 128 KiB.
    */
   log(this: void, ...values: unknown[]): void;
-  /** Sets a value that `TaskHandle.published` reads. Outside a step, it is a step itself, so a replay skips it. */
+  /** Sets a value that `TaskHandle.published` reads. It is a step itself. Inside a step, use `step.publish`. */
   publish(this: void, name: string, value: unknown): Promise<void>;
   /**
-   * Appends a value to a stream that `TaskHandle.stream` reads. Outside a step, it is a step itself, and appends exactly
-   * once. A step that runs again appends its values again.
+   * Appends a value to a stream that `TaskHandle.stream` reads. It is a step itself, and appends exactly once. Inside a
+   * step, use `step.append`.
    */
   append(this: void, name: string, value: unknown): Promise<void>;
 }

@@ -185,10 +185,10 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   }
   get log(): WorkflowContext["log"] {
     return (...values) => {
-      if (this.#accepts === "nothing" || (this.#task.isCleaningUp && this.#steps?.functions.scope === undefined))
-        return;
-      this.#logWriter ??= new LogWriter(this.#task.stepParts());
-      this.#logWriter.add(values, this.#steps);
+      const steps = this.#steps;
+      if (steps?.functions.mayBeCaller === true) this.addLogLine(values, steps.functions.caller.step?.source.step);
+      else if (!this.#task.isCleaningUp && (steps === null || !this.#lines.isRepeating(steps)))
+        this.addLogLine(values, undefined);
     };
   }
   get continueWith(): WorkflowContext["continueWith"] {
@@ -198,6 +198,14 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
       this.#onReturn?.(new Continuation(input));
       return this.#stepRunner.untilEnd();
     };
+  }
+
+  addLogLine(values: readonly unknown[], step: string | undefined): void {
+    if (this.#accepts !== "nothing") this.#lines.add(values, step);
+  }
+
+  get #lines(): LogWriter {
+    return (this.#logWriter ??= new LogWriter(this.#task.stepParts()));
   }
 
   get #stepMethods(): StepMethods {
@@ -300,13 +308,13 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
     const { typeContext, schema } = this.#worker;
     this.#saved.decode();
     const input = this.#codec.revive(this.#input, "the input");
-    if (schema === undefined) return this.#holds.run(() => handler(input, contextFor(this)));
+    if (schema === undefined) return this.#holds.run(() => handler(input, contextFor(this)), this.#task.callerScope);
     const inputOf = (): unknown => this.#codec.revive(this.#task.storedInput, "the input");
     const marker = this.#task.marker(PATHS.input);
     return parseOnce(typeContext, schema, { input, inputOf, marker }).then(({ value, markerOf }) => {
       if (this.#reason !== null) throw this.#reason;
       this.#inputMarkerOf = markerOf;
-      return this.#holds.run(() => handler(value, contextFor(this)));
+      return this.#holds.run(() => handler(value, contextFor(this)), this.#task.callerScope);
     });
   }
 
@@ -378,7 +386,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
 
   readonly progress = (value: unknown): Promise<void> => {
     // An earlier run has reported this, and possibly more.
-    const isRepeated = this.#steps?.replay.isActive === true && this.#steps.functions.scope === undefined;
+    const isRepeated = this.#steps?.replay.isActive === true && !this.#steps.functions.mayBeCaller;
     this.heartbeat();
     return isRepeated ? Promise.resolve() : suppressUnhandledRejection(this.#tracked(this.#saved.progress(value)));
   };
@@ -391,11 +399,9 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   };
 
   readonly effect = (key: string, value: Encoded): void => {
-    const scope = this.#steps?.functions.scope;
-    if (scope?.isOver === true) return;
-    const effect = this.effectList.add(key, value);
-    // Later runs skip the function of a step, so its effects are stored with it.
-    scope?.effects.push(effect);
+    const functions = this.#steps?.functions;
+    if (functions === undefined) this.effectList.add(key, value);
+    else functions.effects.addGuessed(functions.caller, functions.running.size, key, value);
   };
 
   /** Resolves when the checkpoints and progress reports so far are written or have failed. */

@@ -2,6 +2,7 @@
 
 import { assert, type QuorateError } from "../../../../errors.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { CallerScope } from "../../../context/guesses/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { malformed } from "../../../kv/errors.ts";
@@ -88,6 +89,8 @@ export class ClaimedTask {
   isCancelled = false;
   /** Whether this run only replays the handler of a cancelled task, and runs its cleanup steps. */
   isCleaningUp = false;
+  /** Not set in a batch, whose handler has one scope for all its tasks. */
+  callerScope: CallerScope | undefined;
   /** Whether the handler has been called. */
   hasRun = false;
   /**

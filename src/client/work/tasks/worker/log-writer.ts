@@ -19,15 +19,17 @@ export class LogWriter {
     this.#parts = parts;
   }
 
-  add(values: readonly unknown[], steps: StepRunner | null): void {
+  /** Whether an earlier run has logged what the handler logs now. */
+  isRepeating({ replay }: StepRunner): boolean {
+    const { delivery, log } = this.#parts;
+    // A suspension does not end the attempt, so its earlier run has logged everything up to the wait.
+    return replay.isActive || (log.lines.storedAttempt === delivery.attempt && replay.isResuming);
+  }
+
+  add(values: readonly unknown[], step: string | undefined): void {
     const { typeContext, delivery, log } = this.#parts;
     const { clock } = typeContext.store;
     const { attempt } = delivery;
-    const step = steps?.functions.scope?.name;
-    if (steps !== null && step === undefined) {
-      // A suspension does not end the attempt, so its earlier run has logged everything up to the wait.
-      if (steps.replay.isActive || (log.lines.storedAttempt === attempt && steps.replay.isResuming)) return;
-    }
     log.lines.add({ at: clock.wallClock(), attempt, step, message: values.map(textOf).join(" ") });
     this.#timer ??= clock.after(WRITE_AFTER_MS, () => {
       this.#writing = this.#write(this.#writing);

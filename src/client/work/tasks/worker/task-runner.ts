@@ -3,6 +3,7 @@
 import type { QuorateError } from "../../../../errors.ts";
 import { PendingMap } from "../../../../shared/collections/pending-map.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { ScopeUser } from "../../../context/guesses/async-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
@@ -43,6 +44,7 @@ export class TaskRunner {
   readonly #prefetch: AdaptivePrefetch | null;
   readonly #starts: StartLimiter;
   readonly #resumer: Resumer;
+  readonly asyncScope: ScopeUser;
   readonly #startTimes: StartTimes;
   readonly #idleHandlers: IdleHandlers;
   readonly #running = new PendingMap<Attempt<unknown>, string>();
@@ -59,6 +61,7 @@ export class TaskRunner {
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
     this.#idleHandlers = new IdleHandlers(parts.typeContext, this.#running);
+    this.asyncScope = new ScopeUser(parts.typeContext.store.clock);
     this.#settler = settler;
     this.#prefetch = prefetch;
     this.#starts = new StartLimiter(parts.typeContext, parts.perKey, () => parts.consumer.closing);
@@ -158,6 +161,7 @@ export class TaskRunner {
       await this.#settler.handleError(task, error);
     } finally {
       this.#forget(attempt);
+      if (attempt !== null) this.asyncScope.release();
       onHandled();
       if (task.batchState !== "split") this.#resumer.onReleased(id);
     }
@@ -205,6 +209,7 @@ export class TaskRunner {
       dependencies,
       isOutOfTime: this.#isOutOfTime,
     });
+    this.asyncScope.retain();
     this.#running.set(id, attempt);
     this.#idleHandlers.watch();
     // It may have arrived after the steps were loaded.

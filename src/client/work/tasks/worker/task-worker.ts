@@ -9,7 +9,7 @@ import { addedLater, checkOptions, olderNameOf, type Spec } from "../../../../sh
 import * as type from "../../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { endedPromise } from "../../../context/background.ts";
-import { type HandlerPool, runInCallerScope } from "../../../context/guesses/caller-scope.ts";
+import type { HandlerPool } from "../../../context/guesses/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import type { ShutdownPolicy } from "../../attempts/life-cycle.ts";
 import { runBatches } from "../../batches/run-batches.ts";
@@ -114,7 +114,10 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       typeof handler === "function"
         ? Array.from({ length: concurrency }, () => this.#run(handler))
         : [this.#runBatches(handler)];
-    parts.consumer.onStopped(() => activity.close(Promise.allSettled(runs)));
+    parts.consumer.onStopped(() => {
+      this.#runner.asyncScope.close();
+      return activity.close(Promise.allSettled(runs));
+    });
     const work = async (): Promise<void> => {
       await Promise.all(runs);
       this.#stop.abort();
@@ -183,10 +186,11 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
         const task = this.#taskOf(next, settlements);
         if (task === null) continue;
         const scope = { pool: this.#pool, taskId: next.value.id, isActive: true };
+        task.callerScope = scope;
         // The next handler does not wait for the commit, so outcomes are batched. The prefetch count limits how many
         // are uncommitted.
         await new Promise<void>((onHandled) => {
-          settlements.add(runInCallerScope(scope, () => this.#runner.process(task, handler, onHandled)));
+          settlements.add(this.#runner.process(task, handler, onHandled));
         });
         scope.isActive = false;
       }

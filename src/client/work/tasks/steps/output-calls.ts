@@ -1,0 +1,115 @@
+/**
+ * The `publish` and `append` calls of one run. A step's call writes directly, and the handler's is a step of its own.
+ *
+ * Such steps are matched by their order, so a step's call that is taken for the handler's would make a replay skip a later
+ * value. If its caller is uncertain, a call therefore stores the checksum of its value, which lets a replay pass over it.
+ */
+import type { StepScope } from "../../../context/guesses/step-scope.ts";
+import { stepAbandoned } from "../state/errors.ts";
+import { type Step, stepName } from "../state/step-format.ts";
+import { type OutputKind, Outputs, type PreparedOutput } from "./outputs.ts";
+import type { Actions, Call, StepHost, StepRunnerParts } from "./run-parts.ts";
+import type { Scheduler } from "./scheduler.ts";
+import type { StepFunctions } from "./step-functions.ts";
+import type { Finish } from "./step-results.ts";
+import { warnAmbiguousCaller } from "./step-warnings.ts";
+
+/** What the calls need of their `StepRunner`. */
+interface Runner {
+  readonly parts: StepRunnerParts;
+  readonly host: StepHost;
+  readonly scheduler: Scheduler;
+  readonly functions: StepFunctions;
+  readonly isClosed: boolean;
+  call(kind: "step", name: string, actions: Actions, method: string): Promise<unknown>;
+  finish(step: Step, call: Call, finish: Finish): void;
+  onError(error: unknown): void;
+}
+
+export class OutputCalls {
+  readonly #runner: Runner;
+  readonly #outputs: Outputs;
+  /** The latest position among the results that the handler has got. */
+  #position = 0;
+
+  constructor(runner: Runner) {
+    this.#runner = runner;
+    this.#outputs = new Outputs(runner.parts);
+  }
+
+  onResult({ finished = 0 }: Step): void {
+    this.#position = Math.max(this.#position, finished);
+  }
+
+  /** Implements the methods of a step's context. Without a scope, the entry has no source. */
+  fromStep(scope: StepScope | undefined, kind: OutputKind, name: string, value: unknown): Promise<void> {
+    const writing = this.#write(scope, kind, name, value);
+    this.#runner.scheduler.track(writing);
+    return writing;
+  }
+
+  /** Implements the methods of the task's context. */
+  fromTask(kind: OutputKind, name: string, value: unknown): Promise<unknown> {
+    const { functions, parts } = this.#runner;
+    const { caller, isAnyRunning } = functions;
+    if (caller.is === "step") return this.fromStep(caller.step, kind, name, value);
+    if (caller.is === "handler" || (!isAnyRunning && caller.ended === undefined)) {
+      return this.#asStep(kind, name, value, isAnyRunning || caller.is === "unknown");
+    }
+    const { step, ended } = caller;
+    // What a failed attempt has left behind must not be mixed into the entries of the next.
+    const isRetry = step?.source.step === ended?.source.step && step?.source.occurrence === ended?.source.occurrence;
+    const scope = !isAnyRunning || isRetry ? ended : step;
+    const outcome = scope?.state === "failed" ? "was refused, as the call of a failed step" : "counts as a step's call";
+    if (typeof name === "string") warnAmbiguousCaller(parts.typeContext, kind, name, outcome);
+    return this.fromStep(scope, kind, name, value);
+  }
+
+  #asStep(kind: OutputKind, name: string, value: unknown, isUncertain: boolean): Promise<unknown> {
+    const runner = this.#runner;
+    let prepared: PreparedOutput | undefined;
+    const prepare = (): PreparedOutput => (prepared ??= this.#outputs.prepare(kind, name, value));
+    return runner.call(
+      "step",
+      name,
+      {
+        check: prepare,
+        isOtherCall: ({ checksum, started }) => {
+          // Otherwise the handler is where it was when the stored call was made.
+          if (checksum === undefined || (started > this.#position && !runner.functions.isAnyRunning)) return false;
+          if (checksum !== prepare().checksum()) return true;
+          if (started < this.#position) {
+            warnAmbiguousCaller(runner.parts.typeContext, kind, name, "was skipped as the replay of an equal value");
+          }
+          return false;
+        },
+        start: async (step, call) => {
+          await this.#outputs.checkKeys(kind, name);
+          const marked = isUncertain ? { ...step, checksum: prepare().checksum() } : step;
+          await runner.scheduler.admit(() =>
+            runner.finish(marked, call, { fields: { state: "done" }, consumed: [], writes: prepare().writes(null) }),
+          );
+        },
+      },
+      kind,
+    );
+  }
+
+  /** An error ends the attempt, because the step's function need not await this. */
+  async #write(scope: StepScope | undefined, kind: OutputKind, name: string, value: unknown): Promise<void> {
+    const runner = this.#runner;
+    const { log, delivery } = runner.parts;
+    const isOver = (): boolean => scope?.state === "failed" || scope?.state === "timedOut" || runner.isClosed;
+    try {
+      const prepared = this.#outputs.prepare(kind, stepName(name, `task.${kind}`, "name"), value);
+      const checking = this.#outputs.checkKeys(kind, name);
+      if (checking !== undefined) await checking;
+      if (isOver()) throw stepAbandoned(delivery.value.id);
+      runner.host.heartbeat();
+      await log.put(prepared.writes(scope?.source ?? null));
+    } catch (error) {
+      if (!isOver()) runner.onError(error);
+      throw error;
+    }
+  }
+}
