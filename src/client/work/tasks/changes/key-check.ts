@@ -1,6 +1,8 @@
-/** Refuses steps and messages whose keys are too long for a store with a key limit; see `../../key-lengths.ts`. */
+/** Refuses steps, messages and effects whose keys are too long for a store with a key limit; see `../../key-lengths.ts`. */
+import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { checkKeyLengths } from "../../key-lengths.ts";
+import type { Effect } from "../state/effects.ts";
 import { idempotencyKey, type Step } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
@@ -22,4 +24,22 @@ export function checkMessageKeys(
     { id, "message ID": message.id },
   ];
   return checkKeyLengths(store, layout.prefix, keys, ctx);
+}
+
+/** Returns the effects whose keys are empty, or too long for a database server. */
+export async function unstorable(store: Store, effects: readonly Effect[]): Promise<Effect[]> {
+  const limit = store.databaseServer?.keyLimit;
+  const refused: Effect[] = [];
+  for (const effect of effects) {
+    const [key] = effect;
+    if (key === "" || (limit !== undefined && key.length > limit.bytes && !(await limit.accepts(key))))
+      refused.push(effect);
+  }
+  return refused;
+}
+
+/** Explains a result of `unstorable`. */
+export function describeKey(store: Store, [key]: Effect): string {
+  const shown = JSON.stringify(key.length > 40 ? `${key.slice(0, 40)}…` : key);
+  return `the key ${shown} of an effect has ${key.length} bytes: use 1 to ${store.databaseServer?.keyLimit.bytes} bytes`;
 }

@@ -1,7 +1,6 @@
 /** The writes that an attempt commits with its result. */
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
-import type { Store } from "../../../connection/store.ts";
 import { byteStringOf, type Encoded } from "../../../kv/codec.ts";
 import { putOp } from "../../../kv/requests.ts";
 
@@ -9,24 +8,6 @@ const MAX_EFFECTS = 48;
 
 /** An effect is replaceable if its caller is uncertain, and so may run again although the effect is kept. */
 export type Effect = readonly [key: ByteString, value: ByteString, isReplaceable?: true];
-
-/** Returns the effects whose keys are empty, or too long for a database server. */
-export async function unstorable(store: Store, effects: readonly Effect[]): Promise<Effect[]> {
-  const limit = store.databaseServer?.keyLimit;
-  const refused: Effect[] = [];
-  for (const effect of effects) {
-    const [key] = effect;
-    if (key === "" || (limit !== undefined && key.length > limit.bytes && !(await limit.accepts(key))))
-      refused.push(effect);
-  }
-  return refused;
-}
-
-/** Explains a result of `unstorable`. */
-export function describeKey(store: Store, [key]: Effect): string {
-  const shown = JSON.stringify(key.length > 40 ? `${key.slice(0, 40)}…` : key);
-  return `the key ${shown} of an effect has ${key.length} bytes: use 1 to ${store.databaseServer?.keyLimit.bytes} bytes`;
-}
 
 export class Effects {
   #all: readonly Effect[] = [];

@@ -13,7 +13,7 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { fenced } from "../../../session/errors.ts";
 import { NonRetryableError } from "../../non-retryable.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import { describeKey, unstorable } from "../state/effects.ts";
+import { describeKey, unstorable } from "../changes/key-check.ts";
 import { checkSize, type Job } from "../state/record.ts";
 import { type Completion, decodeItem, encodeItem, PATHS, type Step, stepsIn } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
