@@ -246,6 +246,7 @@ export { Delivery } from "./client/work/queue/delivery.ts";
 export {
   type BatchProcessorOptions,
   type Handled,
+  type MessageBatchHandler,
   type MessageInBatch,
   Processor,
   type ProcessorOptions,

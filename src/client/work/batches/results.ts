@@ -2,8 +2,8 @@
 import { isError } from "../../../errors.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../context/error-message.ts";
+import { mayListFailures, unwrapSettled } from "../../context/guesses/batch-entries.ts";
 import { snoozeDelayOf } from "../../context/snooze.ts";
-import { mayListFailures, unwrapSettled } from "../guesses/batch-entries.ts";
 import { NonRetryableError } from "../non-retryable.ts";
 import type { BatchSettings } from "./options.ts";
 

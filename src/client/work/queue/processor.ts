@@ -77,8 +77,14 @@ export type MessageInBatch<Message> = Message & {
 };
 
 /** The handler of `processBatch`. */
+export interface MessageBatchHandler<Message> {
+  (messages: readonly MessageInBatch<Message>[]): unknown;
+  /** With a property, TypeScript accepts a stub or override of `processBatch` whose handler takes plain messages. */
+  readonly name?: string;
+}
+
 interface Batching<Message> {
-  readonly handle: (messages: readonly MessageInBatch<Message>[]) => unknown;
+  readonly handle: MessageBatchHandler<Message>;
   readonly settings: BatchSettings;
   readonly destination: Destination;
 }

@@ -57,7 +57,7 @@ import type { ExtraOps, MessageLocation, StagedExtras } from "./new-message.ts";
 import {
   BATCH_PROCESSING,
   type BatchProcessorOptions,
-  type MessageInBatch,
+  type MessageBatchHandler,
   PROCESSING,
   Processor,
   type ProcessorOptions,
@@ -367,10 +367,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * `snooze` on each. The rest are acknowledged when it returns. If `handle` throws, it is called again with each half
    * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
    */
-  processBatch(
-    handle: (messages: readonly MessageInBatch<Delivery<Out>>[]) => unknown,
-    options: BatchProcessorOptions = {},
-  ): Processor<Out> {
+  processBatch(handle: MessageBatchHandler<Delivery<Out>>, options: BatchProcessorOptions = {}): Processor<Out> {
     is.callback(handle, "queue.processBatch", "handle");
     const { prefetch: _, ...fetching } = CONSUMER;
     options = checkOptions("queue.processBatch", options, { ...fetching, ...BATCH_PROCESSING });

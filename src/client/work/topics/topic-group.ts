@@ -20,7 +20,7 @@ import { tracedHandler } from "../../telemetry/tracing.ts";
 import { type BatchOptions, batchSettings } from "../batches/options.ts";
 import {
   BATCH_PROCESSING,
-  type MessageInBatch,
+  type MessageBatchHandler,
   PROCESSING,
   Processor,
   type ProcessorOptions,
@@ -153,7 +153,7 @@ export class TopicGroup<T> {
    * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
    */
   processBatch(
-    handle: (messages: readonly MessageInBatch<TopicMessage<T>>[]) => unknown,
+    handle: MessageBatchHandler<TopicMessage<T>>,
     options: TopicBatchOptions = {},
   ): Processor<T, TopicMessage<T>> {
     is.callback(handle, "group.processBatch", "handle");

@@ -70,7 +70,7 @@ export function startBatchWorker<In, Out, State>(
     const results = await Promise.allSettled(
       tasks.map((task) => {
         const running = run(task);
-        if (random.bernoulli(0.5)) running.then(task.complete as (result: Out) => void, task.fail);
+        if (random.bernoulli(0.5)) running.then(task.complete, task.fail);
         return running;
       }),
     );

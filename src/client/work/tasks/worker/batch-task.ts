@@ -34,10 +34,16 @@ export interface BatchContext {
 }
 
 /** Runs several tasks at once. If it returns nothing, those that it has not settled are done with the result `null`. */
-export type TaskBatchHandler<In, Out, State = unknown> = (
-  tasks: readonly TaskInBatch<In, Out, State>[],
-  batch: BatchContext,
-) => Promise<BatchResults<Out> | void> | BatchResults<Out> | void;
+export type TaskBatchHandler<In, Out, State = unknown> = {
+  // A method's parameters are bivariant, which keeps every task type assignable to `TaskType<unknown, unknown>`.
+  handle(
+    tasks: readonly TaskInBatch<In, Out, State>[],
+    batch: BatchContext,
+  ): Promise<BatchResults<Out> | void> | BatchResults<Out> | void;
+}["handle"] & {
+  /** With a property, TypeScript accepts a stub or override of `workBatch` that takes a `BatchHandler`. */
+  readonly name?: string;
+};
 
 /** A `TaskBatchHandler` that does not use `complete`, `fail` or `snooze`. */
 export type BatchHandler<In, Out, State = unknown> = (
