@@ -11,6 +11,7 @@ import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { readKeys } from "../../kv/multi-read.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { cancelTask, completeCancellations } from "./changes/cancel.ts";
+import { CANCEL, cancelWithDescendants, type TaskCancelOptions } from "./changes/cancel-descendants.ts";
 import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "./changes/mailbox.ts";
 import { REMOVE, removeTask, type TaskRemoveOptions } from "./changes/remove.ts";
 import { type RescheduleOptions, rescheduleTask } from "./changes/reschedule.ts";
@@ -232,9 +233,11 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
    * children are cancelled too.
    * @returns false if the task had already finished
    */
-  async cancel(options?: CallOptions): Promise<boolean> {
-    using ctx = clusterContext(this.#typeContext.store, checkOptions("task.cancel", options, is.CALL));
-    return await this.#orFromInbox(ctx, () => cancelTask(this.#typeContext, this.id, ctx));
+  async cancel(options?: TaskCancelOptions): Promise<boolean> {
+    const { allDescendants = false, ...call } = checkOptions("task.cancel", options, CANCEL);
+    using ctx = clusterContext(this.#typeContext.store, call);
+    const cancel = allDescendants ? cancelWithDescendants : cancelTask;
+    return await this.#orFromInbox(ctx, () => cancel(this.#typeContext, this.id, ctx));
   }
 
   /**

@@ -47,12 +47,14 @@ export const stepSelector: Rule = (value, call, name) => {
  * @throws QuorateError `INVALID_ARGUMENT` if the task has no such step
  */
 export function prepareRetry(id: string, data: StepData, from: StepSelector | undefined): TaskReference[] {
-  const all = stepsIn(data);
+  const stored = stepsIn(data);
+  const all = stored.filter(({ isLateStart }) => !isLateStart);
   const steps = all.filter(({ state }) => state !== "reset");
   const first = from === undefined ? undefined : select(id, steps, from);
   const lastStart = all.at(-1)?.started ?? 0;
   // A step that started before `first` had finished cannot depend on it.
   const isLater = ({ started }: Step): boolean => first !== undefined && started > (first.finished ?? first.started);
+  for (const step of stored) if (step.isLateStart && isLater(step)) data.delete(PATHS.step(step));
   const discarded = steps.filter((step) => isLater(step) || (step === first && step.state !== "failed"));
   const orphans = unfinishedChildren(discarded, data);
   // A step without an outcome may have run, and so have used its key.
@@ -91,10 +93,10 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
   data.delete(PATHS.firstStart);
   if (data.has(PATHS.cleanups)) data.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
   // Children that have failed are retried with their parent.
-  for (const [path, stored] of data) {
+  for (const [path, outcome] of data) {
     if (!path.startsWith(PATHS.outcomes)) continue;
-    const lacksResult = hasLargeResult(path, stored) && !data.has(PATHS.largeResult(PATHS.childOf(path)));
-    if (lacksResult || decodeItem<ChildOutcome>(path, stored).error) data.delete(path);
+    const lacksResult = hasLargeResult(path, outcome) && !data.has(PATHS.largeResult(PATHS.childOf(path)));
+    if (lacksResult || decodeItem<ChildOutcome>(path, outcome).error) data.delete(path);
   }
   return orphans;
 }

@@ -118,9 +118,10 @@ export function archiveChunks(keys: TaskKeys, id: string, bytes: number): ByteSt
   return `${keys.archive(id)}${bytes}/`;
 }
 
-/** Returns what the timeline, the readers of outputs and the deduplication of messages need of a key, or null if they need nothing. */
+/** Returns what the timeline, `cancel()`, the readers of outputs and the deduplication of messages need of a key, or null if they need nothing. */
 function abridged(path: ByteString, stored: ByteString): ByteString | null {
   if (path.startsWith(PATHS.messageIds) || path.startsWith(LOG_PREFIX) || isOutput(path)) return stored;
+  if (path.startsWith(PATHS.allChildren)) return stored;
   if (path.startsWith(PATHS.allMessages)) return stored.slice(0, stored.indexOf("\n") + 1);
   if (!path.startsWith(PATHS.steps)) return null;
   const valueAt = stored.indexOf("\n") + 1;

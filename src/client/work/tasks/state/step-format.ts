@@ -86,6 +86,12 @@ export const PATHS = {
   input: "k/input",
   /** The number of registered cleanup steps. */
   cleanups: "k/cleanups",
+  /** Identifies the last of them. Release 0.3 neither writes nor deletes it. */
+  lastCleanup: "k/last-cleanup",
+  /** Each says that earlier runs have children of a type, and how their IDs begin. They outlast a continuation. */
+  allChildren: "k/children/",
+  children: (type: string, run: string): ByteString =>
+    `${PATHS.allChildren}${encodeURIComponent(type)}/${encodeURIComponent(run)}`,
   patch: (name: string): ByteString => `k/patch/${encodeURIComponent(name)}`,
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */
   firstStart: "first-start",
@@ -110,6 +116,10 @@ export interface Step extends StepIdentity {
   readonly state: "waiting" | "done" | "failed" | "timedOut" | "reset";
   /** How often the step was discarded. Each generation has its own idempotency key. */
   readonly generation?: number | undefined;
+  /** The generation in which it last started. If that is the current one, even a `reset` step may have had its effect. */
+  readonly startedIn?: number | undefined;
+  /** Set on a start that only the end of its run has stored. `retry()` treats it as it would after a crash: as absent. */
+  readonly isLateStart?: true | undefined;
   /** The positions of the start and the finish among those of all the task's steps. */
   readonly started: number;
   readonly finished?: number | undefined;

@@ -13,15 +13,24 @@ import {
   usageOf,
 } from "../state/output-format.ts";
 import { encodeJson } from "../state/record.ts";
-import { decodeItem, PATHS, pendingIn, type StepWrites, totalsOf, valueBytesOf } from "../state/step-format.ts";
+import {
+  decodeItem,
+  PATHS,
+  pendingIn,
+  type StepWrites,
+  stepsIn,
+  totalsOf,
+  valueBytesOf,
+} from "../state/step-format.ts";
 import type { StepLog } from "./step-log.ts";
 
 const KEPT_MESSAGE_IDS = 1_000;
 const KEYS_PER_WRITE = 64;
 
 /** Deletes old message IDs and stream entries. Returns the writes to commit with the continuation. */
-export async function prepareContinuation(log: StepLog): Promise<StepWrites> {
+export async function prepareContinuation(log: StepLog, messageId: string): Promise<StepWrites> {
   await log.flush();
+  await markChildren(log, messageId);
   await trimStreams(log);
   if (!log.data.has(PATHS.totals)) return new Map();
   await log.read(PATHS.incoming);
@@ -33,6 +42,13 @@ export async function prepareContinuation(log: StepLog): Promise<StepWrites> {
   }
   await trimMessageIds(log, received.messages - KEPT_MESSAGE_IDS);
   return new Map([[PATHS.received, encodeJson(received)]]);
+}
+
+/** A child's ID begins with its run, and all runs of a message begin with its ID, so the markers do not grow with the runs. */
+async function markChildren(log: StepLog, messageId: string): Promise<void> {
+  const run = log.run.startsWith(messageId) ? messageId : log.run;
+  const paths = new Set(stepsIn(log.data).flatMap(({ child }) => (child ? [PATHS.children(child.type, run)] : [])));
+  await Promise.all([...paths].filter((path) => !log.data.has(path)).map((path) => log.put(new Map([[path, ""]]))));
 }
 
 async function trimMessageIds(log: StepLog, firstKept: number): Promise<void> {

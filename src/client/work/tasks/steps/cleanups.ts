@@ -1,15 +1,22 @@
 /**
  * The steps that run when a task is cancelled. Their functions exist only in a running handler, so a worker replays it,
- * without starting a step or ending a wait, until it has registered them again.
+ * without starting a step or ending a wait, until it has registered them again. If a deploy keeps the replay from getting
+ * there, the cancellation waits for another handler: an unknown step may repeat an effect, and its result cannot be made up.
  */
 import { reasonOf } from "../../../context/error-message.ts";
+import { snooze } from "../../../context/snooze.ts";
+import { endsWithin } from "../../shutdown.ts";
 import { decodeCleanups, encodeCleanups } from "../state/cleanup-marker.ts";
-import { PATHS } from "../state/step-format.ts";
+import { PATHS, type Step } from "../state/step-format.ts";
 import type { StepFunction } from "./step-functions.ts";
 import { DEFAULT_STEP_ATTEMPTS, runAttempts } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
-import { warnCleanupFailed } from "./step-warnings.ts";
+import { warnCleanupBlocked, warnCleanupFailed } from "./step-warnings.ts";
 import type { TaskStepOptions } from "./workflow-context.ts";
+
+/** How long a blocked replay gets for a branch that awaits something other than a step. */
+const SLOW_BRANCH_MS = 5_000;
+const BLOCKED_RECHECK_MS = 15_000;
 
 type Cleanup = StepFunction & TaskStepOptions & { readonly name: string };
 
@@ -17,10 +24,16 @@ export class Cleanups {
   readonly #runner: StepRunner;
   readonly #registered: Cleanup[] = [];
   readonly #storedCount: number;
+  #isCancelled = false;
 
   constructor(runner: StepRunner) {
     this.#runner = runner;
     this.#storedCount = decodeCleanups(runner.parts.log.data.get(PATHS.cleanups)).count;
+  }
+
+  /** Whether the task is cancelled, and an earlier run has registered more cleanup steps than this one. */
+  get isBehind(): boolean {
+    return this.#isCancelled && this.#registered.length < this.#storedCount;
   }
 
   register(cleanup: Cleanup): void {
@@ -29,15 +42,19 @@ export class Cleanups {
       attempts: cleanup.attempts ?? DEFAULT_STEP_ATTEMPTS,
       isCleanup: true,
     });
-    if (count > this.#storedCount) this.#runner.mark(PATHS.cleanups, encodeCleanups({ count }));
+    if (count > this.#storedCount) {
+      this.#runner.mark(PATHS.cleanups, encodeCleanups({ count }));
+      this.#runner.mark(PATHS.lastCleanup, this.#identify(count, cleanup.name));
+    }
     this.#runner.scheduler.wake();
   }
 
   /**
    * @param onReplayed aborts the handler's signal, and returns the reason
-   * @throws what the handler throws before it has registered all cleanup steps
+   * @throws what the handler throws before it has registered all cleanup steps, or a snooze if the replay is blocked
    */
   async run(handler: () => unknown, onReplayed: () => Error): Promise<void> {
+    this.#isCancelled = true;
     const runner = this.#runner;
     const { log, typeContext, delivery } = runner.parts;
     const warn = (reason: string): void => warnCleanupFailed(typeContext, delivery.value.id, reason);
@@ -47,9 +64,19 @@ export class Cleanups {
     const isComplete = (): boolean => this.#registered.length >= Math.max(1, count);
     const replayed = runner.replayOnly(isComplete);
     const ended = new Promise((resolve) => resolve(handler())).catch((error: unknown) => {
-      if (!isComplete()) throw error;
+      if (!isComplete() || this.#blockedBefore(startedAfter) !== undefined) throw error;
     });
     await Promise.race([replayed, ended]);
+    if (this.#blockedBefore(startedAfter) !== undefined) {
+      const timeoutMs = Math.min(SLOW_BRANCH_MS, runner.host.timeoutMs / 4);
+      await endsWithin(typeContext.store.clock, ended, { timeoutMs, signal: runner.host.signal });
+    }
+    const unreached = this.#blockedBefore(startedAfter);
+    if (unreached !== undefined) {
+      warnCleanupBlocked(typeContext, delivery.value.id, unreached);
+      runner.endReplay(onReplayed());
+      snooze(BLOCKED_RECHECK_MS);
+    }
     const cleanups = this.#registered.toReversed();
     if (cleanups.length < count)
       warn(`its handler has registered only ${cleanups.length} of ${count} cleanup steps again`);
@@ -65,5 +92,22 @@ export class Cleanups {
         warn(`the step ${JSON.stringify(cleanup.name)} has failed: ${reasonOf(error)}`);
       }
     }
+  }
+
+  /** If the replay lacks both a cleanup step and a stored step, which that may have to undo, returns the stored step. */
+  #blockedBefore(lastStart: number): Step | undefined {
+    const { unreached } = this.#runner.replay;
+    if (this.isBehind) return unreached[0];
+    // Added cleanup steps can make up the number. But if the replay has got to the end, the last one was only renamed.
+    const last = this.#runner.parts.log.data.get(PATHS.lastCleanup) ?? "";
+    const lacksLast =
+      last.startsWith(this.#identify(this.#storedCount, "")) &&
+      !this.#registered.some(({ name }) => this.#identify(this.#storedCount, name) === last);
+    return lacksLast && unreached.at(-1)?.started === lastStart ? unreached[0] : undefined;
+  }
+
+  /** The run and the count show whether the marker is current. */
+  #identify(count: number, name: string): string {
+    return `${this.#runner.parts.log.run} ${count} ${encodeURIComponent(name)}`;
   }
 }

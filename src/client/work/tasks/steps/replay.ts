@@ -17,6 +17,8 @@ export class Replay {
   readonly #uncalled: Map<ByteString, Step>;
   /** The stored results that the handler has not got, and the stored waits that it has not reached. */
   readonly #remaining: Set<Step>;
+  /** The steps that have started and have no outcome. Those that `retry({ from })` has discarded are meant to run anew. */
+  readonly #interrupted: Set<Step>;
   /** The last result that the handler has got, if it was stored by an earlier run. */
   #lastReplayed: Step | null = null;
   #hasMovedOn = false;
@@ -27,12 +29,18 @@ export class Replay {
     this.#parts = parts;
     this.#uncalled = new Map(loaded.map((step) => [PATHS.step(step), step]));
     this.#remaining = new Set(loaded.filter(({ state }) => state !== "reset"));
+    this.#interrupted = new Set(loaded.filter((step) => step.state === "reset" && step.startedIn === step.generation));
     this.#advancedAt = this.#now;
   }
 
   /** Whether an earlier run got further than this one has. */
   get isBehind(): boolean {
     return this.#remaining.size > 0;
+  }
+
+  /** The steps that an earlier run has started, with or without an outcome, and that this one has not called. */
+  get unreached(): Step[] {
+    return [...this.#uncalled.values()].filter((step) => this.#remaining.has(step) || this.#interrupted.has(step));
   }
 
   /** Whether the handler is repeating what an earlier run did. */
@@ -59,7 +67,9 @@ export class Replay {
 
   /** Leaves out steps that the handler does not call. */
   ignore(isIgnored: (step: Step) => boolean): void {
-    for (const step of this.#remaining) if (isIgnored(step)) this.#remaining.delete(step);
+    for (const steps of [this.#remaining, this.#interrupted]) {
+      for (const step of steps) if (isIgnored(step)) steps.delete(step);
+    }
   }
 
   /** Called just before the handler gets a result. */
@@ -74,7 +84,7 @@ export class Replay {
     if (this.#hasMovedOn) return;
     this.#hasMovedOn = true;
     this.#lastReplayed = null;
-    const skipped = this.skippedAfter(0);
+    const [skipped] = this.unreached;
     if (skipped !== undefined) warnChangedPath(this.#parts.typeContext, this.#parts.delivery.value.id, skipped);
   }
 
@@ -89,7 +99,7 @@ export class Replay {
     const failed = this.#lastReplayed;
     const className = failed?.state === "failed" ? errorClasses.undeclared(failed) : undefined;
     if (failed === null || className === undefined) return null;
-    const next = log.loaded.find(({ started }) => started > (failed.finished ?? 0));
+    const next = log.loaded.find(({ started, isLateStart }) => !isLateStart && started > (failed.finished ?? 0));
     const wasDiscarded = next?.state === "reset" && next.generation !== undefined;
     if (next === undefined || wasDiscarded || !this.#uncalled.has(PATHS.step(next))) return null;
     return invalidArgument(

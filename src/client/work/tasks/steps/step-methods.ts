@@ -107,7 +107,9 @@ export class StepMethods {
       throw error;
     }
     const stored = runner.parts.log.data.get(path);
-    const isPatched = stored === undefined ? !runner.replay.isBehind : stored === "true";
+    const hasPassed = (): boolean =>
+      runner.replay.isBehind || runner.replay.unreached.length > 0 || this.cleanups.isBehind;
+    const isPatched = stored === undefined ? !hasPassed() : stored === "true";
     if (stored === undefined) runner.mark(path, String(isPatched));
     this.#patches.set(name, isPatched);
     return isPatched;

@@ -9,7 +9,15 @@ import type { StepPromise } from "../../../context/guesses/step-promise.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { encodeJson, type StepKind } from "../state/record.ts";
-import { chunkedBytesOf, MAX_STEP_BYTES, type Step, type StepWrites, valueOf } from "../state/step-format.ts";
+import {
+  chunkedBytesOf,
+  decodeItem,
+  MAX_STEP_BYTES,
+  PATHS,
+  type Step,
+  type StepWrites,
+  valueOf,
+} from "../state/step-format.ts";
 import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { checkBytes, checkCapacity, errorOf, failureOf } from "./step-errors.ts";
@@ -36,6 +44,8 @@ export class StepResults {
   /** The stored failures, by the error that the handler received. */
   readonly #storedFailures = new Map<unknown, Step>();
   readonly #finalFailures = new Map<Step, Call>();
+  /** The steps whose function has been called, and of which nothing is stored. */
+  readonly #unrecorded = new Map<Step["started"], Step>();
   #firstRefusal: { readonly promise: StepPromise<unknown>; readonly error: unknown } | null = null;
   #position = 0;
   /** The positions of the last failure that the handler has got, and of the last start that is known to be stored. */
@@ -52,7 +62,7 @@ export class StepResults {
     this.#scheduler = scheduler;
     for (const step of parts.log.loaded) {
       this.#position = Math.max(this.#position, step.finished ?? step.started);
-      this.#lastStoredStart = Math.max(this.#lastStoredStart, step.started);
+      if (!step.isLateStart) this.#lastStoredStart = Math.max(this.#lastStoredStart, step.started);
       if (step.state !== "reset") this.#count += 1;
       this.#addBytes(step);
     }
@@ -87,6 +97,7 @@ export class StepResults {
     const attempt = fields.state === "failed" ? undefined : delivery.attempt;
     const step = { ...started, ...fields, ...this.#finishTimes(), attempt, restoredFrom: undefined };
     if (step.kind !== "step") this.#addBytes(step);
+    this.#unrecorded.delete(step.started);
     const prepare = (): Promise<() => void> => {
       tracer?.recordWait(step);
       return this.#prepare(step, call);
@@ -148,9 +159,39 @@ export class StepResults {
 
   /** Stores the start of a step that follows a failure. It may compensate, so `retry()` must then keep that failure. */
   async storeStart(step: Step): Promise<void> {
-    if (!this.followsFailure(step)) return;
-    this.#lastStoredStart = step.started;
-    await this.#parts.log.write({ step: { ...step, state: "reset" } });
+    if (this.followsFailure(step)) await this.recordStart(step);
+  }
+
+  /** Stores that a step may have had its effect. Later runs repeat it with the same key. */
+  recordStart(step: Step): Promise<void> {
+    this.#lastStoredStart = Math.max(this.#lastStoredStart, step.started);
+    return this.#parts.log.write({ step: { ...step, state: "reset" } });
+  }
+
+  /** Called before the function of a step whose start may not be stored. */
+  onUnrecordedStart(step: Step): void {
+    this.#unrecorded.set(step.started, step);
+  }
+
+  /** Stores the starts of the steps that this run leaves without an outcome. Returns null if there are none. */
+  recordInterrupted(): Promise<unknown> | null {
+    if (this.#unrecorded.size === 0 || !this.#parts.delivery.held) return null;
+    const writes = Array.from(this.#unrecorded.values(), (step) => {
+      const path = PATHS.step(step);
+      const stored = this.#parts.log.data.get(path);
+      return this.recordStart({
+        ...step,
+        isLateStart: stored === undefined || decodeItem<Step>(path, stored).isLateStart,
+      });
+    });
+    this.#unrecorded.clear();
+    return Promise.all(writes);
+  }
+
+  /** Stores a step that waits for its next attempt. */
+  storeBackoff(step: Step): Promise<void> {
+    this.#unrecorded.delete(step.started);
+    return this.#parts.log.write({ step });
   }
 
   /** Returns the stored step whose error `thrown` is. Every later attempt would throw it again. */
@@ -168,6 +209,7 @@ export class StepResults {
 
   /** Adds the failures to the archive of a task whose handler has returned. */
   recordReturn(): void {
+    this.#unrecorded.clear();
     const { log, typeContext } = this.#parts;
     const warn = ({ name, error }: Step): void =>
       warnUnawaitedFailure(typeContext, `the step ${JSON.stringify(name)}`, error?.message ?? "");
@@ -192,6 +234,7 @@ export class StepResults {
     const className = step.error?.code === "ERR_ASSERTION" ? undefined : errorClasses.undeclared(step);
     if (className !== undefined) warnUndeclaredError(typeContext, step, className);
     this.#addBytes(step);
+    this.#unrecorded.delete(step.started);
     return log.write({ step });
   }
 

@@ -1,5 +1,5 @@
 /** Takes a step through its own attempts. Between them it is stored as `waiting`, with its failures and its due time. */
-import { MISPLACED, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
+import { addedLater, MISPLACED, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { handlerRetry, handlerRetryDelayMs } from "../../handler-retry.ts";
@@ -20,6 +20,7 @@ export const STEP: Spec<TaskStepOptions> = {
   attempts: is.countLimit,
   retry: handlerRetry,
   timeoutMs: is.positiveLimit,
+  recordStart: addedLater(is.boolean),
   [MISPLACED]: { runms: "use timeoutMs", backoff: "use retry" },
   [STRICT]: true,
 };
@@ -34,13 +35,16 @@ export async function runAttempts(
   const { clock, random } = parts.typeContext.store;
   const { retry, attempts = retry === undefined ? undefined : DEFAULT_STEP_ATTEMPTS } = given;
   runner.hasBackedOff ||= started.dueAt !== undefined;
-  // The stored results may show that this step has lost a race, and was compensated.
-  let dueAt = started.dueAt ?? (runner.replay.isBehind ? started.startedAt : undefined);
+  const recordsStart = given.recordStart === true && started.failures === undefined;
+  if (recordsStart) await results.recordStart(started);
+  // The stored results, or those that came during that write, may show that this step has lost a race, and was compensated.
+  let dueAt = started.dueAt ?? (recordsStart || runner.replay.isBehind ? started.startedAt : undefined);
   for (let step = { ...started, dueAt: undefined, error: undefined }; ; ) {
     if (dueAt !== undefined && runner.mayStart) await scheduler.pause({ ...step, dueAt }, call);
     if (!runner.mayStart) return;
     if (runner.leavesToNextWorker()) return;
     runner.hasRunStep = true;
+    if (!recordsStart && step.failures === undefined) results.onUnrecordedStart(step);
     const outcome = await functions.run(step, call.promise, given, runner.tracer).catch((error: unknown) => {
       // A step that its handler has left behind has nothing to store.
       if (runner.isClosed) return { thrown: error };
@@ -66,6 +70,6 @@ export async function runAttempts(
     };
     runner.hasBackedOff = true;
     runner.host.heartbeat();
-    await parts.log.write({ step: { ...step, dueAt, error } });
+    await results.storeBackoff({ ...step, dueAt, error });
   }
 }

@@ -37,6 +37,8 @@ export class StepRunner {
   readonly #lastReceives = new Map<string, Call[]>();
   /** The writes of failures and markers, which must precede the side effects of later steps. */
   #storing: Promise<unknown> | null = null;
+  /** The last write of a run that has left steps without an outcome. */
+  #recording: Promise<unknown> | undefined;
   #calls = 0;
   /** Set by a suspension. Reports that the handler has continued nevertheless. */
   onLateWork: (() => void) | null = null;
@@ -137,12 +139,14 @@ export class StepRunner {
     await this.functions.settled(lastKind !== "sleep" && lastKind !== "receive");
   }
 
-  /** Stores no more steps, and resolves when no write is in flight. */
+  /** Stores the starts of the unfinished steps and nothing after them, and resolves when no write is in flight. */
   async close(): Promise<void> {
     this.scheduler.stop();
     this.#state = "closed";
     this.parts.completions.close();
+    this.#recording ??= this.results.recordInterrupted()?.catch((error: unknown) => this.onError(error));
     await Promise.allSettled(this.submissions);
+    if (this.#recording !== undefined) await this.#recording;
     await this.parts.log.flush();
   }
 
@@ -265,7 +269,8 @@ export class StepRunner {
     } else if (stored === undefined) {
       const start = this.#begin(name, found === undefined);
       if (start === null) return;
-      const step = { ...identity, state: "waiting", generation: found?.generation, ...start, value: "" } as const;
+      const generation = found?.generation;
+      const step = { ...identity, state: "waiting", generation, startedIn: generation, ...start, value: "" } as const;
       this.#start(step, call, actions);
     } else if (stored.restoredFrom !== undefined || kind === "step") {
       this.#start(stored, call, actions);

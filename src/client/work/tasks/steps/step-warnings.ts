@@ -102,3 +102,9 @@ export function warnCleanupFailed(typeContext: TaskTypeContext, id: string, reas
   const problem = `the cleanup of the cancelled task ${id} is incomplete, so check what it has left: ${reason}`;
   warn(typeContext, "QUORATE_CLEANUP_FAILED", problem, problem);
 }
+
+/** Appears for each task, because it stays unfinished until the handler changes. */
+export function warnCleanupBlocked(typeContext: TaskTypeContext, id: string, { kind, name }: Step): void {
+  const problem = `the cancellation of the task ${id} is waiting, because its replay reaches neither all its cleanup steps nor the stored ${kind} ${JSON.stringify(name)}. Deploy the handler that it ran with, or guard the change with task.patched(). To give up the cleanup, throw a NonRetryableError for this task at the start of the handler`;
+  warn(typeContext, "QUORATE_CLEANUP_BLOCKED", problem, problem);
+}

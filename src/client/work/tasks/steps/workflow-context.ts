@@ -15,6 +15,11 @@ export interface TaskStepOptions {
   readonly retry?: HandlerRetry;
   /** Aborts the `signal` of an attempt after this many ms, and fails it with `TIMEOUT`; default: no limit. */
   readonly timeoutMs?: number;
+  /**
+   * Stores the step's start before its function runs, so that `patched` knows of the step even after a crash in it. It
+   * costs one more write. Default: false.
+   */
+  readonly recordStart?: boolean;
 }
 
 /** What the function of a step receives, with the number of its attempt. */

@@ -403,7 +403,7 @@ export class ClaimedTask {
     const { delivery, keepsSlot } = this;
     const log = this.#stepLog;
     await log.write();
-    const carried = new Map(await prepareContinuation(log));
+    const carried = new Map(await prepareContinuation(log, delivery.messageId));
     // A cancellation before the next run has registered its cleanup steps must not skip them.
     if (this.hasCleanups) carried.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
     const job = { ...delivery.value, input, run: `${delivery.messageId}-${delivery.fence.toString(36)}` };

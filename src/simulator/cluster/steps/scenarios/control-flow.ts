@@ -85,7 +85,7 @@ export const patch: Scenario = {
     const isDeployed = instance.position++ >= instance.variant % 4;
     await suspend();
     const branch = isDeployed && task.patched("change") ? "new" : "old";
-    await task.step(branch, work(`${branch}Step`));
+    await task.step(branch, work(`${branch}Step`), { recordStart: instance.index % 2 === 0 });
     note(branch);
     await suspend();
     await suspend();
@@ -94,7 +94,9 @@ export const patch: Scenario = {
   outcome: /^true$/,
   // An old step that was never stored does not bind the task.
   notes: /^((oldStep )+(old )+|(oldStep )*(newStep )+(new )+)$/,
-  *check({ variant, notes }) {
+  *check({ index, variant, notes }) {
+    const ranBoth = ["oldStep", "newStep"].every((step) => notes.some(({ text }) => text === step));
+    if (index % 2 === 0 && ranBoth) yield "both branches ran despite recordStart";
     if (variant % 4 === 0 && notes.some(({ text }) => text === "old")) yield "a new task took the old branch";
   },
 };

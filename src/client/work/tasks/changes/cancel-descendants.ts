@@ -1,0 +1,109 @@
+/**
+ * Cancels the descendants that a plain cancellation leaves: those of earlier runs, and those of finished tasks. The caller
+ * does this work, and can repeat it, because a finished task keeps what identifies its children.
+ */
+import { addedLater, type Spec } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import type { CallOptions } from "../../../connection/store.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { prefixEnd, rangeRequest } from "../../../kv/requests.ts";
+import { outcomeUnknown } from "../../../session/errors.ts";
+import { batchesOf } from "../../bulk.ts";
+import { PATHS, type StepData, stepsIn } from "../state/step-format.ts";
+import { readRecords } from "../store/dependencies.ts";
+import { readFinishedHistory } from "../store/history.ts";
+import { readArchive, readerFor, readSteps } from "../store/read-steps.ts";
+import { TASKS_PER_CHANGE } from "../store/stored-task.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import { cancelTask, cancelTasks } from "./cancel.ts";
+
+/** Options of `TaskHandle.cancel`. */
+export interface TaskCancelOptions extends CallOptions {
+  /**
+   * Also cancels the children from before a `continueWith`, and those of a task that has finished, for example at its
+   * deadline, at any depth. Repeat the call if it fails. Default: false.
+   */
+  readonly allDescendants?: boolean;
+}
+
+export const CANCEL: Spec<TaskCancelOptions> = { ...is.CALL, allDescendants: addedLater(is.boolean) };
+
+/** Each read holds all the steps of a task. */
+const CONCURRENT_READS = 8;
+/** What follows the marked run in the ID of a child. */
+const CHILD_SUFFIX = /^(-[0-9a-z]+)?:call:/;
+
+/** Like `cancelTask`. */
+export async function cancelWithDescendants(
+  typeContext: TaskTypeContext,
+  id: string,
+  ctx: OperationContext,
+): Promise<boolean> {
+  try {
+    return await withDescendants(typeContext, [id], () => cancelTask(typeContext, id, ctx), ctx);
+  } catch (error) {
+    throw hasCode(error, "TIMEOUT", "ABORTED") ? outcomeUnknown("the cancellation", error) : error;
+  }
+}
+
+/** Cancels the parents first, so that they neither react to the end of a child nor start another. */
+async function withDescendants<T>(
+  typeContext: TaskTypeContext,
+  ids: readonly string[],
+  cancel: () => Promise<T>,
+  ctx: OperationContext,
+): Promise<T> {
+  // The archive may expire at once, or lack the markers if release 0.3 writes it.
+  const before = await readMarkers(typeContext, ids, ctx);
+  const result = await cancel();
+  for (const marker of new Set([...before, ...(await readMarkers(typeContext, ids, ctx))])) {
+    const [type = "", run = ""] = marker.slice(PATHS.allChildren.length).split("/").map(decodeURIComponent);
+    const ofChild = type === typeContext.type ? typeContext : typeContext.otherType(type);
+    for await (const children of childrenOf(ofChild, run, ctx)) {
+      await withDescendants(ofChild, children, () => cancelTasks(ofChild, children, () => true, ctx), ctx);
+    }
+  }
+  return result;
+}
+
+/** Returns the paths of the tasks' markers of children, with those that their current runs would leave. */
+async function readMarkers(
+  typeContext: TaskTypeContext,
+  ids: readonly string[],
+  ctx: OperationContext,
+): Promise<Set<string>> {
+  const markers = new Set<string>();
+  for (const batch of batchesOf(ids, CONCURRENT_READS)) {
+    for (const data of await Promise.all(batch.map((id) => readData(typeContext, id, ctx)))) {
+      for (const path of data.keys()) if (path.startsWith(PATHS.allChildren)) markers.add(path);
+      for (const { child, run } of stepsIn(data, { skipsDamaged: true })) {
+        if (child === undefined) continue;
+        const isMarked = markers.has(PATHS.children(child.type, run.replace(/-[0-9a-z]+$/, "")));
+        if (!isMarked) markers.add(PATHS.children(child.type, run));
+      }
+    }
+  }
+  return markers;
+}
+
+async function readData(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<StepData> {
+  const { store, keys, type } = typeContext;
+  // In this order, because the task may finish in between.
+  const { data } = await readSteps(readerFor(typeContext, ctx), keys.steps(id));
+  const [record = null] = await readRecords(store, [{ type, id }], ctx);
+  if (record === null || record.state === "open") return data;
+  return (await readArchive(typeContext, id, await readFinishedHistory(typeContext, id, record, ctx), ctx)) ?? data;
+}
+
+/** Yields the IDs of the children of a run and of its continuations, in batches. */
+async function* childrenOf(typeContext: TaskTypeContext, run: string, ctx: OperationContext): AsyncGenerator<string[]> {
+  const prefix = typeContext.keys.record(run);
+  const page = { rangeEnd: prefixEnd(prefix), limit: TASKS_PER_CHANGE, keysOnly: true, maxCount: 0 };
+  for (let from = prefix; ; ) {
+    const kvs = await readerFor(typeContext, ctx)(rangeRequest(from, page));
+    const suffixes = kvs.map(({ key }) => decodeURIComponent(key.slice(prefix.length)));
+    yield suffixes.filter((suffix) => CHILD_SUFFIX.test(suffix)).map((suffix) => run + suffix);
+    if (kvs.length < TASKS_PER_CHANGE) return;
+    from = `${kvs.at(-1)?.key}\0`;
+  }
+}
