@@ -1,12 +1,16 @@
 /** Compares a workflow's run without a crash with one run for each point at which its worker can crash. */
 import { isDeepStrictEqual } from "node:util";
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { checkOptions, type Spec, STRICT } from "../../../shared/arguments/check.ts";
+import { addedLater, checkOptions, type Spec, STRICT } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { testCluster } from "../test-cluster.ts";
-import { type Plan, show, Trace } from "./trace.ts";
+import { checkDeploys } from "./deploys.ts";
+import { findLostState } from "./lost-state.ts";
+import { type Plan, Trace } from "./trace.ts";
 import type { DefineWorkflow, RepeatedEffect, WorkflowCheckOptions, WorkflowReport } from "./types.ts";
-import { type Ending, WorkflowRun } from "./workflow-run.ts";
+import { excerpt, show } from "./values.ts";
+import { differs, requireEnd } from "./verdicts.ts";
+import { withDate } from "./virtual-date.ts";
+import { type Run, WorkflowRun } from "./workflow-run.ts";
 
 const CHECK: Spec<WorkflowCheckOptions<unknown, unknown>> = {
   input: is.anything,
@@ -14,20 +18,19 @@ const CHECK: Spec<WorkflowCheckOptions<unknown, unknown>> = {
   beforeRun: is.callback,
   maxSteps: is.integer(1, 10_000),
   timeoutMs: is.positiveDuration,
+  deploy: addedLater(is.callback),
+  strict: addedLater(is.boolean),
+  virtualDate: addedLater(is.boolean),
   [STRICT]: true,
 };
 
-const MAX_SHOWN_LENGTH = 1_000;
 const REMEDY =
   "Move the time, random numbers and mutable state into the results of steps, list your error classes in the type's `errors`, and make each step idempotent.";
 
-interface Run<Out> extends Ending<Out> {
-  readonly trace: Trace;
-}
-
 /**
  * Runs a workflow in virtual time, first without a crash, and then with its worker killed before each step, after each
- * step's function and before each handler ends. Every run must have the same outcome and the same steps.
+ * step's function and before each handler ends. Every run must have the same outcome and the same steps. Further runs
+ * look for values that a replay loses, and test the version in `deploy`.
  *
  * @throws QuorateError `WORKFLOW_DIFFERS` for the first crash that changes them; `TIMEOUT` if the first run does not end
  * @example
@@ -45,34 +48,33 @@ export async function checkWorkflow<In, Out>(
   is.callback(define, "checkWorkflow", "define");
   options = checkOptions("checkWorkflow", options, CHECK);
   const { input, drive = () => undefined, beforeRun = () => undefined, maxSteps = 200, timeoutMs = 60_000 } = options;
+  const { deploy, strict = false, virtualDate = false } = options;
+  const settings = { define, deploy: deploy ?? define, input, drive, maxSteps, timeoutMs };
+  const startDate = Date.now();
   const run = async (plan: Plan): Promise<Run<Out>> => {
     await beforeRun();
     using trace = new Trace(plan, maxSteps);
-    await using cluster = await testCluster({ members: 1, clock: "manual" });
-    return {
-      trace,
-      ...(await new WorkflowRun(cluster, trace, define).run({ input, drive, beforeRun, maxSteps, timeoutMs })),
+    const simulate = async (): Promise<Run<Out>> => {
+      await using cluster = await testCluster({
+        members: 1,
+        clock: "manual",
+        seed: plan.seed ?? (plan.isVaried ? 0 : 1),
+      });
+      return { trace, ...(await new WorkflowRun(cluster, trace, settings).run()) };
     };
+    return await (virtualDate ? withDate(() => startDate + trace.elapsedMs, simulate) : simulate());
   };
 
   const first = await run({ crash: null });
-  const {
-    outcome,
-    trace: { executions: pinned, points, steps },
-  } = first;
-  if (outcome.state === "unfinished") {
-    throw new QuorateError(
-      "TIMEOUT",
-      GrpcStatus.deadlineExceeded,
-      `the workflow did not end, even without a crash: ${outcome.reason}`,
-    );
-  }
+  const { executions: pinned, points, steps } = first.trace;
+  const outcome = requireEnd(first, "the workflow");
   // The second run shows which steps throw for other reasons than a crash, such as a fake that was not reset.
   const second = await run({ crash: null, pinned });
   const throwing = [...pinned, ...second.trace.executions].filter(([, all]) => all.some((each) => "thrown" in each));
   const unreliable = new Set(throwing.map(([step]) => step));
   const repeated = [...first.trace.repeated];
   const [crashes, notes]: [string[], string[]] = [[], []];
+  const crashed: Run[] = [];
   for (const crash of [null, ...points]) {
     const other = crash === null ? second : await run({ crash, pinned, unreliable });
     repeated.push(...other.trace.repeated);
@@ -85,25 +87,26 @@ export async function checkWorkflow<In, Out>(
       continue;
     }
     const difference = differenceOf(first, other);
+    if (difference === null && crash !== null) crashed.push(other);
     if (difference === null) continue;
     // Parallel branches that share a name can get each other's pinned results.
     if (first.trace.hasRepeatedNames && differenceOf(first, await run({ crash })) === null) continue;
     const twice = distinct(other.trace.repeated).map(({ name, kind }) => `${JSON.stringify(name)} (${kind})`);
     const when = crashes.at(-1) === crash ? `with a crash ${crash}` : "even without a crash";
-    throw new QuorateError(
-      "WORKFLOW_DIFFERS",
-      GrpcStatus.failedPrecondition,
-      `the workflow differs ${when}: ${difference}.\nRan twice: ${twice.join(", ") || "nothing"}.\n${REMEDY}`,
-    );
+    throw differs(when, difference, `Ran twice: ${twice.join(", ") || "nothing"}.\n${REMEDY}`);
   }
-  return { outcome, steps: [...steps], crashes, repeated: distinct(repeated), notes };
+  const agrees = (other: Run): boolean => differenceOf<unknown>(first, other) === null;
+  const omitted = await findLostState(run, { first, second, crashed, strict, agrees });
+  if (strict) notes.push(...omitted);
+  const report = { outcome, steps: [...steps], crashes, repeated: distinct(repeated), notes };
+  return deploy === undefined ? report : { ...report, deploys: await checkDeploys(run, first, second, notes) };
 }
 
 /** Ignores the order of steps, which are matched by name, and which parallel branches reach in any order. */
 function differenceOf<Out>(first: Run<Out>, other: Run<Out>): string | null {
   const added = [...other.trace.steps].find((step) => !first.trace.steps.has(step));
   const missing = [...first.trace.steps].find((step) => !other.trace.steps.has(step));
-  const [expected, actual] = [first, other].map(({ outcome }) => show(outcome).slice(0, MAX_SHOWN_LENGTH));
+  const [expected, actual] = [first, other].map(({ outcome }) => excerpt(show(outcome)));
   const differences = [
     added && `it reached ${added}, which the first run did not`,
     missing && `it did not reach ${missing}`,

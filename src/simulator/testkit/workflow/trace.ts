@@ -3,29 +3,48 @@
  * promises of steps are returned untouched, because subscribing to one tells the task that the handler awaits it.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { createHash } from "node:crypto";
-import { inspect, isDeepStrictEqual } from "node:util";
 import type { TaskContext } from "../../../client/work/tasks/steps/attempt-context.ts";
 import type { TaskStepContext } from "../../../client/work/tasks/steps/context.ts";
+import { Observations } from "./observations.ts";
+import { type HandlerRun, type ReplayMode, Replays } from "./replays.ts";
 import type { RepeatedEffect } from "./types.ts";
+import { shorten, show, snapshot } from "./values.ts";
 
 const STEP_METHODS = new Set(["step", "sleep", "receive", "call", "spawn", "publish", "append"]);
-const MAX_LABEL_LENGTH = 60;
+/** A later start alone would not vary the time after a sleep until a fixed date. */
+const VARIED_STEP_MS = 1_001;
+const OUTPUT_METHODS = new Set(["effect", "publish", "append"]);
 
-type Execution = { readonly value: unknown } | { readonly thrown: unknown };
+/** `at` is the run's `elapsedMs` when the function ended. */
+export type Execution = ({ readonly value: unknown } | { readonly thrown: unknown }) & { readonly at: number };
+export type Pins = ReadonlyMap<string, readonly Execution[]>;
 type StepFunction = (step: TaskStepContext) => unknown;
 
 export interface TracedWorker {
   readonly isDead: boolean;
+  /** Whether it runs the version in the option `deploy`. */
+  readonly isNext: boolean;
   kill(): void;
 }
 
 export interface Plan {
   readonly crash: string | null;
   /** What the steps gave in the first run. It replaces what they give now, so that random results take the same path. */
-  readonly pinned?: ReadonlyMap<string, readonly Execution[]>;
+  readonly pinned?: Pins | undefined;
   /** The steps that throw even without a crash. The error of any other is not replaced. Default: all. */
   readonly unreliable?: ReadonlySet<string>;
+  /** Default: handlers are replayed after waits, as in production. */
+  readonly replays?: ReplayMode;
+  /** Changes what a correct step may depend on: IDs, revisions, the time, the process and the attempt number. */
+  readonly isVaried?: boolean;
+  /** Changes only IDs and latencies. */
+  readonly seed?: number;
+  /** Ends the run as unfinished after this many strides of virtual time. */
+  readonly maxStrides?: number;
+  /** When the next version takes over, and what replaces `pinned` then. */
+  readonly deploy?: { readonly at: "start" | "crash"; readonly pinned?: Pins };
+  /** Replaces the results of `task.patched`. */
+  readonly patches?: ReadonlyMap<string, boolean>;
 }
 
 /** One call of a handler or of a step's function. */
@@ -33,11 +52,18 @@ interface Scope {
   readonly label: string;
   readonly kind: "inside" | "outside";
   readonly counts: Map<string, number>;
+  /** The idempotency key of a step. */
+  readonly key?: string;
 }
 
 export class Trace implements Disposable {
   readonly steps: Set<string> = new Set();
   readonly points: Set<string> = new Set();
+  /** The further points for a deploy, at which no handler runs. */
+  readonly idlePoints: Set<string> = new Set();
+  readonly patches: Map<string, boolean> = new Map();
+  readonly observed: Observations = new Observations();
+  readonly replays: Replays;
   readonly executions: Map<string, Execution[]> = new Map();
   readonly repeated: RepeatedEffect[] = [];
   /** The workers of the step functions that are running. */
@@ -47,7 +73,11 @@ export class Trace implements Disposable {
   hasRepeatedNames = false;
   /** Grows with each new step, task and continuation. */
   size = 0;
-  readonly #plan: Plan;
+  /** The virtual time since the run began. */
+  clock: () => number = () => 0;
+  readonly plan: Plan;
+  /** Keeps the time from being earlier than one that a pinned result holds. */
+  #aheadMs = 0;
   readonly #maxSize: number;
   readonly #scopes = new AsyncLocalStorage<Scope>();
   readonly #identities = new Map<string, string[]>();
@@ -55,23 +85,39 @@ export class Trace implements Disposable {
   readonly #effects = new Map<string, Map<string, string>>();
 
   constructor(plan: Plan, maxSize: number) {
-    this.#plan = plan;
+    this.plan = plan;
     this.#maxSize = maxSize;
+    this.replays = new Replays(plan.replays);
+  }
+
+  get elapsedMs(): number {
+    return this.clock() + this.#aheadMs;
+  }
+
+  /** Reports that every task waits, and returns whether the worker survives that. */
+  onIdle(worker: TracedWorker): boolean {
+    return this.#survives(worker, `during the wait after it reached ${[...this.steps].at(-1)}`, this.idlePoints);
   }
 
   [Symbol.dispose](): void {
     this.#scopes.disable();
+    this.replays.close();
+    this.clock = () => 0;
   }
 
   record(name: string, key: unknown): void {
     const scope = this.#scopes.getStore();
+    const subject = `the side effect ${JSON.stringify(name)}`;
+    if (scope?.kind !== "inside") this.observed.add({ kind: "outside", subject }, key);
     if (scope === undefined) return;
     const effects = this.#effects.get(scope.label) ?? new Map<string, string>();
     const effect = numbered(scope, JSON.stringify(name));
+    if (scope.kind === "inside")
+      this.observed.add({ kind: "record", subject, step: scope.label, call: effect }, key, scope.key);
     const [before, now] = [effects.get(effect), show(key)];
     this.#effects.set(scope.label, effects.set(effect, now));
     if (before === undefined) return;
-    this.repeated.push({ name, kind: scope.kind, crash: this.#plan.crash });
+    this.repeated.push({ name, kind: scope.kind, crash: this.plan.crash });
     if (before !== now)
       this.changedEffect ??= `the side effect ${effect} in ${scope.label} ran with the key ${before}, and again with ${now}`;
   }
@@ -80,23 +126,41 @@ export class Trace implements Disposable {
     worker: TracedWorker,
     type: string,
     handler: (input: In, task: Context) => unknown,
+    hasKeyLimit: boolean,
   ): (input: In, task: Context) => Promise<unknown> {
     return async (input, task) => {
       // IDs differ between runs, so a task is identified by its input.
       const label = this.#identify(`${type}(${shorten(show(input))})`, task.id);
       const scope: Scope = { label, kind: "outside", counts: new Map() };
+      const run = this.replays.begin(label, task, hasKeyLimit);
+      this.observed.discardEffects(label);
       const get = (_: unknown, method: string | symbol): unknown => {
         const member: unknown = Reflect.get(task, method);
+        if (method === "attempt" || method === "state") run.maySkipSteps = true;
+        if (method === "attempt" && this.plan.isVaried && !worker.isNext) return task.attempt + 1;
         if (typeof member !== "function" || typeof method !== "string") return member;
-        // The calls of a run that is unwinding start no step.
-        return (...args: unknown[]): unknown =>
-          (task.signal.aborted && !worker.isDead) || this.#intercept(worker, scope, method, args)
-            ? Reflect.apply(member, task, args)
-            : never();
+        return (...args: unknown[]): unknown => {
+          if (STEP_METHODS.has(method) && this.#scopes.getStore()?.kind !== "inside") run.beforeCall();
+          // The calls of a run that is unwinding start no step.
+          const isUnwinding = task.signal.aborted && !worker.isDead;
+          if (!isUnwinding && !this.#intercept(worker, scope, run, method, args)) return never();
+          const caller = this.#scopes.getStore();
+          if (caller?.kind === "inside") this.#observeOutput(caller, method, args);
+          const successor = caller?.kind === "inside" ? run.successor : undefined;
+          const forwarded: unknown = successor && Reflect.get(successor, method);
+          const result: unknown = Reflect.apply(typeof forwarded === "function" ? forwarded : member, task, args);
+          run.afterCall();
+          if (method !== "patched") return result;
+          const patch = `${String(args[0])} of ${label}`;
+          this.patches.set(patch, result === true);
+          return this.plan.patches?.get(patch) ?? result;
+        };
       };
       this.#add(`task ${label}`);
       try {
-        return await this.#scopes.run(scope, handler, input, new Proxy<Context>(task, { get }));
+        const result = await this.#scopes.run(scope, handler, input, new Proxy<Context>(task, { get }));
+        run.onReturn();
+        return result;
       } finally {
         if (!this.#survives(worker, `before ${label} ends`)) await never();
       }
@@ -104,45 +168,83 @@ export class Trace implements Disposable {
   }
 
   /** Replaces the function among the arguments, and returns whether the call may proceed. */
-  #intercept(worker: TracedWorker, scope: Scope, method: string, args: unknown[]): boolean {
+  #intercept(worker: TracedWorker, scope: Scope, run: HandlerRun, method: string, args: unknown[]): boolean {
     if (worker.isDead || this.size > this.#maxSize) return false;
     if (this.#scopes.getStore()?.kind === "inside") return true;
-    const [name, run] = args;
-    if ((method === "step" || method === "onCancel") && typeof run === "function") {
-      args[1] = (step: TaskStepContext) => {
-        const label = `${this.#identify(`${method} ${JSON.stringify(name)}`, step.key, scope.label)} of ${scope.label}`;
-        return this.#execute(worker, String(name), label, () => (run as StepFunction)(step));
+    const [name, given] = args;
+    const subject = `${method} ${typeof name === "string" ? JSON.stringify(name) : show(name)}`;
+    const call = `${numbered(scope, subject)} of ${scope.label}`;
+    if ((method === "step" || method === "onCancel") && typeof given === "function") {
+      const body = run.register(method, call, given as StepFunction);
+      args[1] = async (step: TaskStepContext) => {
+        const label = `${this.#identify(subject, step.key, scope.label)} of ${scope.label}`;
+        const inside: Scope = { label, kind: "inside", counts: new Map(), key: step.key };
+        const result = await this.#execute(worker, String(name), inside, () => body(this.#observing(step, inside)));
+        if (method === "step") run.onResult(call);
+        return result;
       };
     }
+    if (method === "effect")
+      this.observed.add({ kind: "argument", subject: `${subject} of ${scope.label}`, pendingIn: scope.label }, given);
     if (method === "continueWith") {
       this.size += 1;
       this.#effects.delete(scope.label);
+      this.replays.forget(scope.label);
       return this.#survives(worker, `before ${scope.label} continues`);
     }
     if (!STEP_METHODS.has(method)) return true;
-    const label = `${numbered(scope, `${method} ${JSON.stringify(name)}`)} of ${scope.label}`;
-    this.#add(label);
-    return this.#survives(worker, `before ${label}`);
+    this.#add(call);
+    if (!this.#survives(worker, `before ${call}`)) return false;
+    if (method === "sleep" || method === "receive") this.observed.addOnce("wait", call, given);
+    else if (OUTPUT_METHODS.has(method)) this.observed.addOnce("argument", call, given);
+    else this.observed.calls.add(call);
+    return true;
   }
 
-  async #execute(worker: TracedWorker, name: string, label: string, run: () => unknown): Promise<unknown> {
+  /** Wraps the context of a step. */
+  #observing(step: TaskStepContext, scope: Scope): TaskStepContext {
+    const get = (_: unknown, method: string | symbol): unknown => {
+      const member: unknown = Reflect.get(step, method);
+      if (typeof member !== "function" || typeof method !== "string") return member;
+      return (...args: unknown[]): unknown => {
+        this.#observeOutput(scope, method, args);
+        return Reflect.apply(member, step, args);
+      };
+    };
+    return new Proxy<TaskStepContext>(step, { get });
+  }
+
+  #observeOutput(scope: Scope, method: string, [name, value]: readonly unknown[]): void {
+    if (!OUTPUT_METHODS.has(method)) return;
+    const subject = `${method} ${JSON.stringify(name)}`;
+    this.observed.add({ kind: "output", subject, step: scope.label, call: numbered(scope, subject) }, value, scope.key);
+  }
+
+  async #execute(worker: TracedWorker, name: string, scope: Scope, run: () => unknown): Promise<unknown> {
+    const { label } = scope;
     this.#add(label);
     if (!this.#survives(worker, `before ${label}`)) return await never();
     let actual: Execution;
     this.running.push(worker);
+    this.observed.order.push(label);
     try {
-      actual = { value: snapshot(await this.#scopes.run({ label, kind: "inside", counts: new Map() }, run)) };
+      actual = { value: snapshot(await this.#scopes.run(scope, run)), at: this.elapsedMs };
     } catch (thrown) {
-      actual = { thrown };
+      actual = { thrown, at: this.elapsedMs };
     }
+    this.observed.order.push(label);
+    if ("value" in actual)
+      this.observed.add({ kind: "result", subject: `the result of ${label}` }, actual.value, scope.key);
     this.running.splice(this.running.indexOf(worker), 1);
-    const { crash, pinned, unreliable } = this.#plan;
+    const { crash, deploy, unreliable } = this.plan;
+    const pinned = worker.isNext ? deploy?.pinned : this.plan.pinned;
     const earlier = this.executions.get(label) ?? [];
     this.executions.set(label, [...earlier, actual]);
     if (earlier.some((each) => "value" in each)) this.repeated.push({ name, kind: "step", crash });
     const isNewError = "thrown" in actual && unreliable?.has(label) === false;
     const first = isNewError ? undefined : pinned?.get(label);
     const outcome = first?.[earlier.length] ?? first?.at(-1) ?? actual;
+    this.#aheadMs += Math.max(0, outcome.at - this.elapsedMs);
     const point = `after ${label} ${"thrown" in outcome ? "threw" : "ran"}, before that was stored`;
     if (!this.#survives(worker, point)) return await never();
     if ("thrown" in outcome) throw outcome.thrown;
@@ -150,14 +252,16 @@ export class Trace implements Disposable {
   }
 
   #add(step: string): void {
-    if (!this.steps.has(step)) this.size += 1;
+    if (this.steps.has(step)) return;
+    this.size += 1;
+    if (this.plan.isVaried) this.#aheadMs += VARIED_STEP_MS;
     this.steps.add(step);
   }
 
-  #survives(worker: TracedWorker, point: string): boolean {
+  #survives(worker: TracedWorker, point: string, points = this.points): boolean {
     if (worker.isDead) return false;
-    const isCrash = point === this.#plan.crash && !this.points.has(point);
-    this.points.add(point);
+    const isCrash = point === this.plan.crash && !points.has(point);
+    points.add(point);
     if (isCrash) worker.kill();
     return !isCrash;
   }
@@ -172,16 +276,6 @@ export class Trace implements Disposable {
   }
 }
 
-export function show(value: unknown): string {
-  const limits = { depth: null, maxArrayLength: null, maxStringLength: null, breakLength: Number.POSITIVE_INFINITY };
-  return inspect(value, { ...limits, compact: true, sorted: true });
-}
-
-function shorten(text: string): string {
-  if (text.length <= MAX_LABEL_LENGTH) return text;
-  return `${text.slice(0, MAX_LABEL_LENGTH)}… ${createHash("sha256").update(text).digest("hex").slice(0, 8)}`;
-}
-
 function numbered({ counts }: Scope, label: string): string {
   const count = (counts.get(label) ?? 0) + 1;
   counts.set(label, count);
@@ -190,16 +284,6 @@ function numbered({ counts }: Scope, label: string): string {
 
 function withNumber(label: string, count: number): string {
   return count === 1 ? label : `${label} #${count}`;
-}
-
-/** Copies plain data, because a fake service may change an object after it has returned it. */
-function snapshot(value: unknown): unknown {
-  try {
-    const copy = structuredClone(value);
-    return isDeepStrictEqual(copy, value) ? copy : value;
-  } catch {
-    return value;
-  }
 }
 
 /** A killed process runs no further code, not even `finally`. */

@@ -22,6 +22,15 @@ export interface WorkflowCheckOptions<In, Out> {
   readonly maxSteps?: number;
   /** The most real time for one run, in ms. Default: 60,000. */
   readonly timeoutMs?: number;
+  /** Defines the next version. It takes over at each crash point and during each wait, each in a run of its own. */
+  readonly deploy?: DefineWorkflow<In, unknown>;
+  /**
+   * Also rejects if a new process changes a step's result or omits a side effect, even one as harmless as
+   * `{ cached: true }`. Default: only if a value becomes `undefined`, `null` or `NaN`.
+   */
+  readonly strict?: boolean;
+  /** Replaces the global `Date` during each run, so that handlers, steps and `drive` read virtual time. Default: false. */
+  readonly virtualDate?: boolean;
 }
 
 /** How a workflow has ended. */
@@ -47,6 +56,8 @@ export interface WorkflowReport<Out> {
   readonly steps: readonly string[];
   /** The points at which a worker was killed, each in a run of its own. */
   readonly crashes: readonly string[];
+  /** With `deploy`: the points at which the next version took over. */
+  readonly deploys?: readonly string[];
   /** The side effects that must be idempotent, each name once. */
   readonly repeated: readonly RepeatedEffect[];
   /** Explains each run that was not compared, because its crash used a task's last attempt or was not reached. */

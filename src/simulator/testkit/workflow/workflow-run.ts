@@ -9,7 +9,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { invalid } from "../options.ts";
 import type { TestCluster } from "../test-cluster.ts";
-import type { Trace } from "./trace.ts";
+import type { Plan, Trace } from "./trace.ts";
 import type { DefineWorkflow, WorkflowCheckOptions, WorkflowOutcome } from "./types.ts";
 
 const SESSION_TTL_MS = 2_000;
@@ -24,32 +24,60 @@ const STUCK_MS = 300_000;
 /** Virtual time follows real time for this long in a step's function, which may be waiting for real IO. */
 const REAL_TIME_MS = 2_000;
 const TICK_MS = 5;
+/** A running worker notices a jump within this time. */
+const NOTICE_MS = 61_000;
+/** Handlers that wait in their worker each need a slot. */
+const WAITING_CONCURRENCY = 256;
+const VARIED_SHIFT_MS = 61_001;
 
-type Task = TaskDetails<unknown> & { readonly type: string };
+type Task = TaskDetails<unknown> & { readonly id: string; readonly type: string };
 
 export interface Ending<Out> {
   readonly outcome: WorkflowOutcome<Out> | { readonly state: "unfinished"; readonly reason: string };
   /** The type of a task whose last attempt the crash has used. */
   readonly exhausted?: string | undefined;
+  /** Why each task has failed, including children. */
+  readonly failures: readonly string[];
+  readonly strides: number;
+}
+
+export interface Run<Out = unknown> extends Ending<Out> {
+  readonly trace: Trace;
+}
+
+export type Runner = (plan: Plan) => Promise<Run>;
+
+export interface RunSettings<In, Out>
+  extends Required<Pick<WorkflowCheckOptions<In, Out>, "input" | "drive" | "maxSteps" | "timeoutMs" | "deploy">> {
+  readonly define: DefineWorkflow<In, Out>;
 }
 
 export class WorkflowRun<In, Out> {
   readonly #cluster: TestCluster;
   readonly #trace: Trace;
-  readonly #define: DefineWorkflow<In, Out>;
+  readonly #settings: RunSettings<In, Out>;
   readonly #clients: Quorate[] = [];
   readonly #sleeps = new Set<{ readonly dueAt: number; readonly wake: () => void }>();
   #shiftMs = 0;
 
-  constructor(cluster: TestCluster, trace: Trace, define: DefineWorkflow<In, Out>) {
+  constructor(cluster: TestCluster, trace: Trace, settings: RunSettings<In, Out>) {
     this.#cluster = cluster;
     this.#trace = trace;
-    this.#define = define;
+    this.#settings = settings;
+    trace.clock = () => Math.floor(cluster.now + this.#shiftMs);
   }
 
-  async run({ input, drive, maxSteps, timeoutMs }: Required<WorkflowCheckOptions<In, Out>>): Promise<Ending<Out>> {
+  async run(): Promise<Ending<Out>> {
+    const { input, drive, maxSteps, timeoutMs } = this.#settings;
+    const { isVaried, deploy, replays, maxStrides = Number.POSITIVE_INFINITY } = this.#trace.plan;
     const [cluster, trace, endAt] = [this.#cluster, this.#trace, nodeClock.now() + timeoutMs];
-    const { q, workflow, types } = await this.#connect("client");
+    const startsNext = deploy?.at === "start";
+    if (isVaried) await this.#vary(startsNext);
+    const { q, workflow, types } = await this.#connect("client", startsNext);
+    if (deploy?.at === "crash") {
+      const next = await this.#connect("client", true);
+      types.push(...next.types.filter(({ name }) => !types.some((type) => type.name === name)));
+    }
     const now = (): number => q.store.clock.wallClock();
     const sleep = (ms: number): Promise<void> =>
       new Promise((wake) => this.#sleeps.add({ dueAt: now() + is.duration(ms, "sleep", "ms"), wake }));
@@ -58,16 +86,19 @@ export class WorkflowRun<In, Out> {
     void (async () => await drive(handle, sleep))()
       .catch((error: unknown) => (driver.failure = `drive() threw ${String(error)}`))
       .finally(() => (driver.isDone = true));
-    let { worker } = await this.#connect("worker");
+    let { worker } = await this.#connect("worker", startsNext);
     let [seenRevision, changedAt, busyAt] = [0, cluster.now, cluster.now];
-    for (;;) {
-      if (worker.isDead) ({ worker } = await this.#connect("worker"));
+    for (let strides = 0; ; strides++) {
+      if (worker.isDead) ({ worker } = await this.#connect("worker", deploy !== undefined));
       const tasks = await cluster.play(tasksOf(types));
       const exhausted = tasks.find(
         (task) => task.state === "failed" && task.reason.startsWith("its worker crashed"),
       )?.type;
-      const unfinished = (reason: string): Ending<Out> => ({ outcome: { state: "unfinished", reason }, exhausted });
-      const dueAt = Math.min(...tasks.map(dueTimeOf), ...[...this.#sleeps].map((each) => each.dueAt));
+      const failures = tasks.flatMap((task) => (task.state === "failed" ? [`${task.type}: ${task.reason}`] : []));
+      const ending = { exhausted, failures, strides };
+      const unfinished = (reason: string): Ending<Out> => ({ outcome: { state: "unfinished", reason }, ...ending });
+      const dueTimes = tasks.map((task) => trace.replays.waitsUntil(task.id) ?? dueTimeOf(task));
+      const dueAt = Math.min(...dueTimes, ...[...this.#sleeps].map((each) => each.dueAt));
       // The tasks were read one by one, so they count only if nothing has changed meanwhile.
       const { revision } = cluster;
       const isQuiet = revision === seenRevision;
@@ -75,9 +106,10 @@ export class WorkflowRun<In, Out> {
       if (!isQuiet || Number.isFinite(dueAt)) busyAt = cluster.now;
       else if (driver.isDone && driver.failure === undefined) {
         const outcome = outcomeOf(await cluster.play(handle.status({ details: true })));
-        if (outcome !== null) return { outcome, exhausted };
+        if (outcome !== null) return { outcome, ...ending };
       }
       if (driver.failure !== undefined) return unfinished(driver.failure);
+      if (strides > maxStrides) return unfinished(describe(tasks));
       if (trace.size > maxSteps)
         return unfinished(
           `it exceeded maxSteps (${maxSteps}) at ${[...trace.steps].at(-1)}; end it in drive(), or raise the limit`,
@@ -88,13 +120,23 @@ export class WorkflowRun<In, Out> {
         );
       if (cluster.now - busyAt > STUCK_MS)
         return unfinished(`${describe(tasks)}; send each message in drive(), and define each child type`);
-      if (isQuiet && Number.isFinite(dueAt) && dueAt - now() > MIN_JUMP_MS && cluster.now - changedAt > SETTLE_MS) {
-        this.#jump(dueAt - now());
+      const isIdle = isQuiet && dueAt > now() && tasks.some(({ state }) => state === "waiting");
+      if (isIdle && !trace.onIdle(worker)) continue;
+      // Replacing a worker makes it notice a jump at once, but would interrupt the handlers that wait in it.
+      const queued = replays === "never" ? tasks.filter(({ state }) => state !== "running") : [];
+      const jumpMs = Math.min(dueAt, ...queued.map((task) => dueTimeOf(task) - NOTICE_MS)) - now();
+      if (isQuiet && Number.isFinite(dueAt) && jumpMs > MIN_JUMP_MS && cluster.now - changedAt > SETTLE_MS) {
+        this.#jump(jumpMs);
         changedAt = cluster.now;
-        // A running worker would notice the jump only after a minute.
-        for (const start of worker.starts) start();
+        if (replays === "never") trace.replays.onJump();
+        else for (const start of worker.starts) start();
       }
-      for (const each of this.#sleeps) if (each.dueAt <= now() && this.#sleeps.delete(each)) each.wake();
+      for (const each of this.#sleeps) {
+        if (each.dueAt > now()) continue;
+        this.#sleeps.delete(each);
+        trace.observed.order.push("drive");
+        each.wake();
+      }
       const strideMs = Math.min(
         MAX_STRIDE_MS,
         (cluster.now - changedAt) / 2,
@@ -108,18 +150,27 @@ export class WorkflowRun<In, Out> {
     }
   }
 
+  /** Moves the time, and uses up a process and a revision. */
+  async #vary(isNext: boolean): Promise<void> {
+    this.#jump(VARIED_SHIFT_MS);
+    const { q } = await this.#connect("client", isNext);
+    await this.#cluster.play(q.kv.put("checkWorkflow", ""));
+    await this.#cluster.play(q.kv.delete("checkWorkflow"));
+  }
+
   #jump(ms: number): void {
     this.#shiftMs += ms;
     for (const q of this.#clients) this.#cluster.program(q).shiftWallClock(this.#shiftMs);
   }
 
   /** Starts a process, and lets the application define its task types there. */
-  async #connect(role: "client" | "worker") {
+  async #connect(role: "client" | "worker", isNext: boolean) {
     const q = await this.#cluster.connect({ sessionTtlMs: SESSION_TTL_MS });
     this.#clients.push(q);
     this.#jump(0);
     const worker = {
       isDead: false,
+      isNext,
       starts: [] as (() => void)[],
       kill: (): void => {
         worker.isDead = true;
@@ -129,11 +180,11 @@ export class WorkflowRun<In, Out> {
     const types: TaskDefinition<unknown, unknown>[] = [];
     const define = q.tasks.define.bind(q.tasks);
     const defineTraced = (name: string, handler: DurableHandler<unknown, unknown>, options?: TaskOptions): unknown => {
-      const traced = this.#trace.wrap(worker, name, handler);
+      const traced = this.#trace.wrap(worker, name, handler, options?.perKey !== undefined);
+      const concurrency = this.#trace.plan.replays === "never" ? WAITING_CONCURRENCY : CONCURRENCY;
       const type = define(name, traced, options);
       const work = type.work.bind(type);
-      const start = (): void =>
-        void work(traced, { concurrency: CONCURRENCY, replace: true }).on("failed", () => undefined);
+      const start = (): void => void work(traced, { concurrency, replace: true }).on("failed", () => undefined);
       worker.starts.push(start);
       types.push(type);
       if (role === "worker") start();
@@ -143,11 +194,14 @@ export class WorkflowRun<In, Out> {
       return type;
     };
     Object.assign(q.tasks, { define: defineTraced });
-    const workflow = this.#define(q, (name, key) => {
+    const version = isNext ? "deploy" : "define";
+    const workflow = (this.#settings[version] as DefineWorkflow<In, Out>)(q, (name, key) => {
       if (!worker.isDead) this.#trace.record(name, key);
     });
     if (!types.some((type) => Object.is(type, workflow))) {
-      throw invalid("checkWorkflow: define must return the result of q.tasks.define(), on the client that it is given");
+      throw invalid(
+        `checkWorkflow: ${version} must return the result of q.tasks.define(), on the client that it is given`,
+      );
     }
     return { q, workflow, types, worker };
   }
@@ -159,7 +213,7 @@ async function tasksOf(types: readonly TaskDefinition<unknown, unknown>[]): Prom
     for await (const { id, state } of type.list()) {
       if (state === "done") continue;
       const details: TaskDetails<unknown> = await type.handle(id).status({ details: true });
-      tasks.push(Object.assign(details, { type: type.name }));
+      tasks.push(Object.assign(details, { id, type: type.name }));
     }
   }
   return tasks;

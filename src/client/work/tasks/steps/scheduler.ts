@@ -53,6 +53,8 @@ export class Scheduler {
   round = 0;
   /** False once the messages belong to the task's next run. */
   takesMessages = true;
+  /** False if the handler waits in its worker, as `checkWorkflow` needs for a run without replays. */
+  maySuspend = true;
   readonly #parts: SchedulerParts;
   readonly #waits = new Set<Wait>();
   /** The waits that the handler does not await, until it does. */
@@ -209,6 +211,15 @@ export class Scheduler {
     return this.#activities.size + this.#waits.size + this.#results.length === 0;
   }
 
+  /** When the next wait is due, or null unless the handler has waits and nothing else is in flight. */
+  get waitsUntil(): number | null {
+    return this.isBusy || this.#isStopped || this.#waits.size === 0 ? null : this.#nextDueAt;
+  }
+
+  get isBusy(): boolean {
+    return !this.#isIdle || this.#results.length > 0;
+  }
+
   get #isIdle(): boolean {
     return this.#activities.size === this.#pauses.size;
   }
@@ -283,7 +294,7 @@ export class Scheduler {
       wait.end(ending);
     }
     if (endings.length > 0 || (this.#hasNotice && isReadFresh)) this.#onChange();
-    else if (isIdle && this.#isWorthSuspending(waits, now)) this.#suspend(waits);
+    else if (isIdle && this.maySuspend && this.#isWorthSuspending(waits, now)) this.#suspend(waits);
     else this.#checkAgain(waits, Number.POSITIVE_INFINITY);
   }
 

@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { checkWorkflow } from "../index.ts";
+import { withDate } from "./virtual-date.ts";
+
+const RealDate = Date;
+const job = (handler) => (q) => q.tasks.define("job", (_, task) => handler(task));
+
+test("leaves Date and the report's fields alone by default", async () => {
+  assert.deepEqual(
+    await checkWorkflow(
+      job(() => Date === RealDate),
+      { input: 1 },
+    ),
+    {
+      outcome: { state: "done", result: true },
+      steps: ["task job(1)"],
+      crashes: ["before job(1) ends"],
+      repeated: [],
+      notes: [],
+    },
+  );
+});
+
+test("gives overlapping runs their own dates, and restores Date after an error", async () => {
+  const first = withDate(
+    () => 1,
+    async () => Date.now(),
+  );
+  const second = withDate(
+    () => 2,
+    async () => {
+      throw new Error([await first, Date.now(), Number(new Date()), Number(new Date(7))].join());
+    },
+  );
+  assert.ok(Date.now() > 2);
+  await assert.rejects(second, { message: "1,2,2,7" });
+  assert.equal(Date, RealDate);
+});
+
+test("finds a step that a deploy renames", async () => {
+  const [old, deploy] = ["charge", "pay"].map((name) => job((task) => task.step(name, () => 1)));
+  await assert.rejects(checkWorkflow(old, { input: 1, deploy }), { code: "WORKFLOW_DIFFERS", message: /ran both/ });
+});
