@@ -10,7 +10,7 @@ export const BESIDE_QUICK = [
   "src/server/{consensus/failover,persistence/crash,replica/replica,state-machine/watch-hub}.test.ts",
   "src/server/member/access/{passwords,revocation,tokens}.test.ts",
   "src/simulator/cluster/{checkers/linearizability,recipes/run,regressions}.test.ts",
-  "src/simulator/testkit/test-cluster.test.ts",
+  "src/simulator/testkit/{test-cluster,workflow/options}.test.ts",
   "test/{dashboard/work-routes,examples/snippets,interop/etcd3-npm,nestjs/handlers}.test.ts",
   "test/{embedded/cluster,embedded/fake-timers,storage/real-disk,telemetry/telemetry}.test.ts",
   "test/work/{attempts,batch-outcomes,closing,progress,unreadable-tasks,large-results,queue-fairness,queue-options,shutdown-policy,task-budget,unsent-writes,task-management,task-model/task-model,topic-fairness,topics}.test.ts",
