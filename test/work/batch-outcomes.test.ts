@@ -4,6 +4,7 @@ import { describe, test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { NonRetryableError, snooze } from "../../src/core.ts";
 import { addClient } from "./program.ts";
+import { setUpHandler } from "./steps/handler-fixture.ts";
 import { KINDS } from "./work-kinds.ts";
 
 const numbers = (length) => Array.from({ length }, (_, n) => `${n}`);
@@ -152,4 +153,13 @@ test("a handler that has completed its tasks keeps its slot until its timeout", 
   );
   assert.deepEqual(await results(), [1, 1]);
   assert.equal(signals[0].reason.code, "TIMEOUT");
+});
+
+test("complete() stores the value as it is at the call", async () => {
+  const { q, run } = setUpHandler();
+  const type = q.tasks.type("reused");
+  const handles = await run(type.submitAll([0, 1, 2].map((input) => ({ input }))));
+  const reused = {};
+  type.workBatch((tasks) => tasks.forEach((task) => task.complete(Object.assign(reused, { n: task.input }))));
+  assert.deepEqual(await run(Promise.all(handles.map((handle) => handle.result()))), [{ n: 0 }, { n: 1 }, { n: 2 }]);
 });

@@ -98,6 +98,7 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   #methods: StepMethods | null = null;
   #steps: StepRunner | null = null;
   #suspension: Suspension | null = null;
+  #capturedResult: ByteString | null = null;
   #hasNotice = false;
   #logWriter: LogWriter | null = null;
   readonly dependencies: () => Promise<readonly TaskOutcome[]>;
@@ -363,7 +364,12 @@ export class Attempt<State> implements WorkflowContext<State>, StepHost, Disposa
   /** @throws QuorateError `INVALID_ARGUMENT` if the effects are too large */
   encodeResult(value: unknown): ByteString {
     checkSize(this.effectList.bytes, "the set of a task's effects");
-    return this.#codec.encodeOutput(value, "the result");
+    return this.#capturedResult ?? this.#codec.encodeOutput(value, "the result");
+  }
+
+  /** Encodes the result at once, because a batch handler continues and may change the value. */
+  captureResult(value: unknown): void {
+    this.#capturedResult = this.#codec.encodeOutput(value, "the result");
   }
 
   /** Like `Completable`, for the task. */

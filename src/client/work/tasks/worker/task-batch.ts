@@ -90,6 +90,8 @@ export class TaskBatch {
       );
     }
     member.isSettled = true;
+    const isPromise = typeof (value as Partial<PromiseLike<unknown>> | null)?.then === "function";
+    if (type === "result" && !isPromise) member.attempt.captureResult(value);
     (type === "result" ? member.resolve : member.reject)(value);
   }
 
