@@ -48,7 +48,7 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   e0cf9c7: ["stubs-0.1.ts"],
   "597440a": ["stubs-0.1.ts"],
   ec2a199: ["stubs-0.2.ts", "retry-0.2.ts"],
-  c2809dd: ["stubs-0.1.ts", "stubs-0.2.ts", "stubs-0.3.ts"],
+  c2809dd: ["stubs-0.1.ts", "stubs-0.2.ts", "stubs-0.3.ts", "mocks-0.3.ts"],
 };
 
 /** Returns mocks.ts, which uses the types of 0.1, with the types that a user of the release would write. */

@@ -13,7 +13,7 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../context/snooze.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, traceBatch } from "../../telemetry/tracing.ts";
-import { builtIn } from "../added-members.ts";
+import { builtIn, type ExtraContexts } from "../added-members.ts";
 import {
   type Action,
   ANY_ATTEMPT,
@@ -77,11 +77,18 @@ export type MessageInBatch<Message> = Message & {
 };
 
 /** The handler of `processBatch`. */
-export interface MessageBatchHandler<Message> {
-  (messages: readonly MessageInBatch<Message>[]): unknown;
-  /** With a property, TypeScript accepts a stub or override of `processBatch` whose handler takes plain messages. */
-  readonly name?: string;
-}
+export type MessageBatchHandler<Message> = (messages: readonly MessageInBatch<Message>[]) => unknown;
+
+/** A `MessageBatchHandler` that a mock may call with messages of its own; see `../tasks/handler-parameter.ts`. */
+export type MessageBatchParameter<Message, Use extends string> = (
+  messages: readonly (MessageInBatch<Message> | ExtraContexts[Use])[],
+) => unknown;
+
+/** Like `MockedHandler`. */
+// oxlint-disable-next-line typescript/no-explicit-any -- no other default satisfies the constraint and accepts a partial item
+export type MockedMessageBatchHandler<Message> = <Item extends MessageInBatch<Message> = any>(
+  messages: readonly NoInfer<Item>[],
+) => unknown;
 
 interface Batching<Message> {
   readonly handle: MessageBatchHandler<Message>;

@@ -58,6 +58,8 @@ import {
   BATCH_PROCESSING,
   type BatchProcessorOptions,
   type MessageBatchHandler,
+  type MessageBatchParameter,
+  type MockedMessageBatchHandler,
   PROCESSING,
   Processor,
   type ProcessorOptions,
@@ -367,6 +369,15 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * `snooze` on each. The rest are acknowledged when it returns. If `handle` throws, it is called again with each half
    * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
    */
+  processBatch<Use extends string = "call">(
+    handle: MessageBatchParameter<Delivery<Out>, Use>,
+    options?: BatchProcessorOptions,
+  ): Processor<Out>;
+  /** The signature that stubs and mocks must match. */
+  processBatch<_Use extends string = "call">(
+    handle: MockedMessageBatchHandler<Delivery<Out>>,
+    options?: BatchProcessorOptions,
+  ): Processor<Out>;
   processBatch(handle: MessageBatchHandler<Delivery<Out>>, options: BatchProcessorOptions = {}): Processor<Out> {
     is.callback(handle, "queue.processBatch", "handle");
     const { prefetch: _, ...fetching } = CONSUMER;

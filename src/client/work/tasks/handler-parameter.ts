@@ -5,7 +5,8 @@
  * context of its own, which lacks the members that were added after the mock was written. The parameter therefore has one
  * type for calls and another for mocks.
  */
-import type { ExtraContexts, WorkflowContext } from "./steps/workflow-context.ts";
+import type { ExtraContexts } from "../added-members.ts";
+import type { WorkflowContext } from "./steps/workflow-context.ts";
 
 /** Runs a task, and may use the whole context. Every `DurableHandler` is one. */
 export type WorkflowHandler<In, Out, State = unknown> = (

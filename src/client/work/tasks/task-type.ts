@@ -51,7 +51,7 @@ import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-
 import type { TaskTypeContext } from "./store/type-context.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
 import type { Handler } from "./worker/attempt.ts";
-import type { TaskBatchHandler } from "./worker/batch-task.ts";
+import type { MockedTaskBatchHandler, TaskBatchHandler, TaskBatchParameter } from "./worker/batch-task.ts";
 import { attemptRulesOf } from "./worker/claimed-task.ts";
 import { untracedStateCheck } from "./worker/saved-state.ts";
 import { type TaskBatching, TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
@@ -222,7 +222,16 @@ export class TaskType<In, Out, Parsed = In> {
    * or `snooze` on each. If it throws, it is called again with each half of the batch, until the task that
    * causes the error is alone. Only that one uses an attempt.
    */
-  workBatch<State = unknown>(
+  workBatch<State = unknown, Use extends string = "call">(
+    handler: TaskBatchParameter<Parsed, Out, State, Use>,
+    options?: BatchOptions,
+  ): TaskWorker<NoInfer<Out>>;
+  /** The signature that stubs and mocks must match. */
+  workBatch<State = unknown, _Use extends string = "call">(
+    handler: MockedTaskBatchHandler<Parsed, Out, State>,
+    options?: BatchOptions,
+  ): TaskWorker<NoInfer<Out>>;
+  workBatch<State>(
     handler: TaskBatchHandler<Parsed, Out, State>,
     options: BatchOptions = {},
   ): TaskWorker<NoInfer<Out>> {

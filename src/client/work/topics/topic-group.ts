@@ -21,6 +21,8 @@ import { type BatchOptions, batchSettings } from "../batches/options.ts";
 import {
   BATCH_PROCESSING,
   type MessageBatchHandler,
+  type MessageBatchParameter,
+  type MockedMessageBatchHandler,
   PROCESSING,
   Processor,
   type ProcessorOptions,
@@ -152,6 +154,15 @@ export class TopicGroup<T> {
    * `snooze` on each. The rest are acknowledged when it returns. If `handle` throws, it is called again with each half
    * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
    */
+  processBatch<Use extends string = "call">(
+    handle: MessageBatchParameter<TopicMessage<T>, Use>,
+    options?: TopicBatchOptions,
+  ): Processor<T, TopicMessage<T>>;
+  /** The signature that stubs and mocks must match. */
+  processBatch<_Use extends string = "call">(
+    handle: MockedMessageBatchHandler<TopicMessage<T>>,
+    options?: TopicBatchOptions,
+  ): Processor<T, TopicMessage<T>>;
   processBatch(
     handle: MessageBatchHandler<TopicMessage<T>>,
     options: TopicBatchOptions = {},

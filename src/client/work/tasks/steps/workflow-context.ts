@@ -1,5 +1,7 @@
 /** The whole context of a task handler. It extends `DurableContext`, which applications may implement in their tests. */
+
 import type { Encoded } from "../../../kv/codec.ts";
+import type { ExtraContexts } from "../../added-members.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { TaskReference } from "../state/record.ts";
 import type { ChildOptions, ChildTaskType, DurableContext, TaskStepContext } from "./context.ts";
@@ -42,13 +44,6 @@ export interface WorkflowStepContext extends TaskStepAttempt {
   append(this: void, name: string, value: unknown): Promise<void>;
   /** Adds a line to the task's log, under this step's name. */
   log(this: void, ...values: unknown[]): void;
-}
-
-/** Lets a mock pass a context that lacks later members; see `../handler-parameter.ts`. */
-export interface ExtraContexts {
-  readonly call: never;
-  // oxlint-disable-next-line typescript/no-explicit-any -- only `any` is compatible with the context of every release in both directions
-  readonly [use: string]: any;
 }
 
 /** A child task, for use in its parent's handler. Each method is a step. */
