@@ -120,7 +120,7 @@ export class Completions {
         await this.#transactions.get(each)?.callEnded;
         if ((await this.#resolve(each, false)) !== false) throw alreadyCompleted(step);
       }
-      const [refused] = await unstorable(typeContext.store, given.effects);
+      const [refused] = await unstorable(typeContext.store, [...given.effects, ...(step?.sharedEffects ?? [])]);
       if (refused !== undefined) throw invalidArgument(`tx.complete: ${describeKey(typeContext.store, refused)}`);
       assertRunning();
       await log.put(new Map([[path, encoded]]));

@@ -101,12 +101,15 @@ export class StepFunctions {
     this.running.set(promise, ended.promise);
     let outcome: { readonly value: Step["value"] } | { readonly thrown: unknown } | null = null;
     const complete: Completable[typeof COMPLETE] = (result, transaction) => {
+      const shared = this.effects.of(null);
+      const sharedEffects = shared.length === 0 ? undefined : shared;
       const completion = {
-        step,
+        // Whichever worker finds the completion stores these with the step, even one of 0.3.
+        step: { ...step, sharedEffects },
         value: typeContext.codec.encodeStep(result, description),
-        effects: [...this.effects.of(scope), ...this.effects.of(null)],
+        effects: this.effects.of(scope),
       };
-      this.#results.reserve(step.name, bytesOf(completion));
+      this.#results.reserve(step.name, bytesOf({ ...completion, sharedEffects }));
       return completions.stage(completion, this.#host, () => outcome !== null, transaction);
     };
     let notCommitted: (() => Promise<Error>) | null = null;
@@ -126,10 +129,11 @@ export class StepFunctions {
     ended.resolve({ hasThrown: "thrown" in outcome });
     if ("thrown" in outcome) {
       const committed = completions.has(step) ? await completions.resolve(step) : null;
-      this.effects.end(scope, committed?.effects ?? []);
+      const sharedEffects = committed?.step?.sharedEffects;
+      this.effects.end(scope, [...(committed?.effects ?? []), ...(sharedEffects ?? [])]);
       if (committed === null) return notCommitted === null ? outcome : { thrown: await notCommitted() };
       return {
-        fields: { state: "done", value: committed.value, effects: committed.effects },
+        fields: { state: "done", value: committed.value, effects: committed.effects, sharedEffects },
         consumed: [committed.path],
       };
     }
