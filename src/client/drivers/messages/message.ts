@@ -46,7 +46,7 @@ export abstract class BrokerMessage<T = unknown> implements ReceivedMessage<T> {
   }
 
   get signal(): AbortSignal {
-    return this.#state.signal;
+    return this.#state.signalOf(this);
   }
 
   ack(operations?: readonly never[]): Promise<void> {

@@ -29,8 +29,13 @@ export class MessageState {
   }
 
   get signal(): AbortSignal {
+    return this.signalOf(this);
+  }
+
+  /** For a message that can know of its loss before the event is reported. */
+  signalOf(message: { readonly held: boolean }): AbortSignal {
     this.#controller ??= new AbortController();
-    if (!this.held && !this.#controller.signal.aborted) this.#controller.abort(this.reason);
+    if (!message.held && !this.#controller.signal.aborted) this.#controller.abort(this.reason);
     return this.#controller.signal;
   }
 

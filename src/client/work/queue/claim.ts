@@ -112,7 +112,14 @@ export class Claim implements EndSignal {
     if (!this.held) return Promise.reject(this.reason);
     const { compare, success, failure } = write.request;
     const request = { compare: [this.condition].concat(compare), success, failure };
-    return this.#batcher.settle({ ...write, request }).then((result) => {
+    let settling: Promise<WriteResult>;
+    try {
+      settling = this.#batcher.settle({ ...write, request });
+    } catch (error) {
+      // An application's raw request may lack a field.
+      return Promise.reject(error);
+    }
+    return settling.then((result) => {
       if (!result.succeeded && compare.length === 0) throw this.markLost();
       return result;
     });
