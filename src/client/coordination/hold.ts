@@ -20,6 +20,7 @@ import type { ByteString } from "../../shared/wire/kv.ts";
 import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { runCallbackOf } from "../context/guesses/acquisitions.ts";
+import { addToLossReport } from "../session/loss-report.ts";
 import type { Session } from "../session/session.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { dispose, HoldState } from "./hold-state.ts";
@@ -68,7 +69,10 @@ export class Hold implements HeldLock {
       clock: store.clock,
       lease: session,
       drop: async () => await drop(),
-      report: (event, state) =>
+      report: (event, state) => {
+        // A holder that has blocked the event loop may release before anything has noticed the loss.
+        const isLost = event === "lost" || (event === "released" && store.clock.now() >= session.heldUntil);
+        if (isLost) addToLossReport(session, "locks", what);
         publishDiagnostic(store, `quorate:hold:${event}`, () => ({
           store,
           what,
@@ -76,7 +80,8 @@ export class Hold implements HeldLock {
           fence: this.fence,
           lease,
           error: state.reason,
-        })),
+        }));
+      },
     });
   }
 

@@ -15,6 +15,12 @@ export interface Validity {
   readonly ttlMs: number;
 }
 
+/** Bounds of a time in which no timer could fire. It began between the scheduling of a timer and its due time. */
+export interface Stall {
+  readonly minMs: number;
+  readonly maxMs: number;
+}
+
 export interface Renewable {
   /** The lease's ID, if it is a lease of a `Store`. */
   readonly id?: bigint;
@@ -31,6 +37,8 @@ const RETRIES_PER_RENEWAL = 4;
 /** The safety margin allows for clock drift, and gives the holder time to react to the loss. */
 const MARGIN_MS = 100;
 const MARGIN_FRACTION = 0.02;
+/** A timer that is late by less than this fraction of the TTL does not explain a loss. */
+const STALL_FRACTION = 0.1;
 
 export class Renewal {
   ttlMs = 0;
@@ -40,11 +48,22 @@ export class Renewal {
   readonly #lease: Renewable;
   #next: Scheduled | null = null;
   #expiry: Scheduled | null = null;
+  /** When the next renewal starts, or the one in flight times out. */
+  #dueAt = Number.POSITIVE_INFINITY;
+  #waitMs = 0;
+  #stall: Stall | null = null;
 
   constructor(clock: Clock, granted: Validity, lease: Renewable) {
     this.#clock = clock;
     this.#lease = lease;
     this.#onRenewed(granted);
+  }
+
+  /** The longest stall of the event loop since the last successful renewal was sent. */
+  get stall(): Stall | null {
+    const lateMs = this.#clock.now() - this.#dueAt;
+    if (lateMs <= (this.#stall?.minMs ?? STALL_FRACTION * this.ttlMs)) return this.#stall;
+    return { minMs: Math.floor(lateMs), maxMs: Math.ceil(lateMs + this.#waitMs) };
   }
 
   stop(): void {
@@ -61,9 +80,21 @@ export class Renewal {
 
   #onRenewed(validity: Validity): void {
     this.extend(validity);
+    this.#stall = null;
     const intervalMs = Math.min(validity.ttlMs / RENEWALS_PER_TTL, this.#lease.renewEveryMs ?? Infinity);
     this.#scheduleRenewal(Math.min(validity.sentAt + intervalMs, this.heldUntil));
-    this.#next?.deferrable?.({ lease: this.#lease.id, onDeferred: (ms) => (this.heldUntil += ms) });
+    const onDeferred = (ms: number): void => {
+      this.heldUntil += ms;
+      this.#dueAt += ms;
+    };
+    this.#next?.deferrable?.({ lease: this.#lease.id, onDeferred });
+  }
+
+  #expectWakeUp(time: number): void {
+    const now = this.#clock.now();
+    this.#stall = this.stall;
+    this.#dueAt = Math.max(now, time);
+    this.#waitMs = this.#dueAt - now;
   }
 
   #scheduleAt(time: number, run: () => void): Scheduled {
@@ -78,6 +109,7 @@ export class Renewal {
   }
 
   #scheduleRenewal(time: number): void {
+    this.#expectWakeUp(time);
     this.#next = this.#scheduleAt(time, () => void this.#renew());
   }
 
@@ -88,8 +120,10 @@ export class Renewal {
     // renewal.
     if (this.#expiry === null) this.#watchExpiry();
     const intervalMs = this.ttlMs / RENEWALS_PER_TTL;
+    const timeoutMs = Math.min(intervalMs, this.heldUntil - startedAt, MAX_TIMER_MS);
+    this.#expectWakeUp(startedAt + timeoutMs);
     try {
-      const renewed = await this.#lease.renew(Math.min(intervalMs, this.heldUntil - startedAt, MAX_TIMER_MS));
+      const renewed = await this.#lease.renew(timeoutMs);
       if (renewed === null || !this.#lease.check()) return;
       this.lastError = null;
       this.#onRenewed(renewed);

@@ -32,6 +32,7 @@ import { countLostSessions } from "../telemetry/meter.ts";
 import { sessionClosed, sessionLost, sessionNotOpened } from "./errors.ts";
 import { ExactlyOnceWriter, type Leaseholder } from "./exactly-once-writer.ts";
 import { Lifetime } from "./lifetime.ts";
+import { reportLoss } from "./loss-report.ts";
 import { Renewal, type Validity } from "./renewal.ts";
 
 /** Options for opening a session. */
@@ -126,7 +127,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
     // End the session if the cluster is replaced. The lease is not revoked, because in the new cluster its ID may
     // belong to another client.
     this.#unlisten = store.onClusterChange?.((reason) => {
-      if (this.check()) this.#finish(sessionLost(this.id, reason.message, reason));
+      if (this.check()) this.#lose(reason.message, reason);
     });
     this.#unlistenEnd = store.privateSessions?.onEnd((cause) => this.gone(cause));
     this.#releaseConnections = store.databaseServer?.activity.onSession(granted.ttlMs);
@@ -166,7 +167,7 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   /** Returns whether the session is still alive. */
   check(): boolean {
     if (this.#lifetime.reason === null && this.#clock.now() >= this.#renewal.heldUntil) {
-      this.#finish(sessionLost(this.id, "it could not be renewed in time", this.#renewal.lastError));
+      this.#lose("it could not be renewed in time", this.#renewal.lastError);
     }
     return this.#lifetime.reason === null;
   }
@@ -223,7 +224,14 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   /** Marks the session as lost because its lease no longer exists or the store is closed. */
   gone(cause?: unknown): void {
     const why = hasCode(cause, "CLOSED") ? "the store is closed" : "its lease expired or was revoked";
-    if (this.check()) this.#finish(sessionLost(this.id, why, cause));
+    if (this.check()) this.#lose(why, cause);
+  }
+
+  #lose(why: string, cause: unknown): void {
+    const { stall } = this.#renewal;
+    const reason = sessionLost(this.id, why, cause);
+    this.#finish(reason);
+    if (this.store.state.is !== "closed" && !hasCode(cause, "CLOSED")) reportLoss(this, why, reason, stall);
   }
 
   #finish(reason: QuorateError): void {

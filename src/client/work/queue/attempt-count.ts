@@ -15,6 +15,7 @@ import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts
 import { deleteOp, getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
 import { batchLimitOf, NO_BATCH_LIMIT, withBatchLimit } from "../batches/batch-limit.ts";
+import type { Isolation } from "./last-attempts.ts";
 
 export const PREFETCHED = "0";
 const COUNTED_BY_CLAIM = "01";
@@ -36,6 +37,8 @@ export interface AttemptRules {
   readonly lastAttempt: number;
   /** Whether the first start has a deadline, so that later claims must know if it has happened. */
   readonly hasStartDeadline: boolean;
+  /** Set if the message is a task. */
+  readonly taskId?: string;
 }
 
 /** Returns the operation with which a first claim writes the count. The key must be absent. */
@@ -76,18 +79,19 @@ export function attemptCountOf(kv: Pick<KeyValue, "version" | "value"> | null | 
 }
 
 /**
- * Whether the next attempt must be staggered (`last-attempts.ts`): the previous one may have crashed its consumer, and
- * this is the last. A run that may be uncounted is included, because it has cost the messages beside it an attempt.
+ * Returns the slot that a suspect's next attempt needs (`last-attempts.ts`), or null if it has no attempt left. A run that
+ * may be uncounted is included, because it has cost the messages beside it an attempt.
+ * @param hasSteps a step that succeeds renews a task's attempts, so any attempt beyond the limit may be its last
  */
-export function needsIsolation(prior: StoredCount | null, enqueuedAt: number, lastAttempt: number): boolean {
-  if (!mayHaveCrashed(prior, enqueuedAt)) return false;
+export function isolationOf(prior: StoredCount | null, lastAttempt: number, hasSteps: boolean): Isolation | null {
   const counted = attemptCountOf(prior);
-  const mostRuns = counted + (mayHideRun(prior) ? 1 : 0);
-  return lastAttempt > 1 && counted < lastAttempt && mostRuns >= lastAttempt - 1;
+  if (lastAttempt === 1) return "shared";
+  if (counted >= lastAttempt && !hasSteps) return null;
+  return counted + (mayHideRun(prior) ? 1 : 0) >= lastAttempt - 1 ? "exclusive" : "shared";
 }
 
 /** A retry after a delay enqueues the message again, so it is not mistaken for a crash. */
-function mayHaveCrashed(prior: StoredCount | null, enqueuedAt: number): boolean {
+export function mayHaveCrashed(prior: StoredCount | null, enqueuedAt: number): boolean {
   return prior !== null && !wasHandedBack(prior) && prior.modRevision >= enqueuedAt;
 }
 
@@ -138,6 +142,10 @@ export class AttemptCount {
 
   isSuspect(enqueuedAt: number): boolean {
     return mayHaveCrashed(this.#prior, enqueuedAt);
+  }
+
+  get taskId(): string | undefined {
+    return this.#rules.taskId;
   }
 
   get isLast(): boolean {

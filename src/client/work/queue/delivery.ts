@@ -32,6 +32,8 @@ import type { Claim } from "./claim.ts";
 import type { DeliveryParts, OwnerSettlement, Settlement, StoredMessage } from "./delivery-parts.ts";
 import { cleanupOps } from "./entry.ts";
 import { encodeStored } from "./envelope.ts";
+import { reportIfInterrupted } from "./interrupted.ts";
+import { recordSuspectStart } from "./last-attempts.ts";
 import type { MessageLocation } from "./new-message.ts";
 
 /** A received queue message. Settle it with `ack`, `retry` or `reject`. */
@@ -80,7 +82,10 @@ export class Delivery<T = unknown> {
         this.#onLost?.(this.#state.reason);
       },
     );
-    this.#unsubscribe = parts.claim.onEnd((reason) => this.#state.apply("lose", reason));
+    this.#unsubscribe = parts.claim.onEnd((reason) => {
+      reportIfInterrupted(parts, reason);
+      this.#state.apply("lose", reason);
+    });
     this.extend();
   }
 
@@ -386,6 +391,7 @@ export class Delivery<T = unknown> {
     if (this.#state.phase !== "held") return;
     const { layout, message, count, inGroup } = this.#parts;
     count.hasStarted = true;
+    if (count.isSuspect(message.createRevision)) recordSuspectStart(this.#parts.claim.session);
     const compare = inGroup ? [isCreatedAt(message.key, message.createRevision)] : [];
     this.#starting = this.#writeCounted(compare, []).then(
       ({ succeeded, revision }) => {

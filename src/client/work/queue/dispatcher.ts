@@ -4,7 +4,7 @@
  *     message claim ─▶ one attempt ──────────────────────────────────────┬─▶ `deliverer.ts`
  *     group claim ───▶ one attempt after another (`message-group.ts`) ───┘
  *
- * The last attempt at a message that may have crashed a consumer is delayed, as `last-attempts.ts` describes.
+ * A message that may have crashed a consumer can be delayed, as `last-attempts.ts` describes.
  */
 
 import { logOf } from "../../../shared/arguments/warning.ts";
@@ -13,13 +13,14 @@ import { comparison } from "../../kv/requests.ts";
 import { PayloadBudget } from "../batches/payload-budget.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import type { Starts } from "../starts.ts";
-import { type ClaimedCount, needsIsolation } from "./attempt-count.ts";
+import { type ClaimedCount, isolationOf, mayHaveCrashed } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
 import type { Claimed, ClaimedGroup, ClaimedMessage } from "./claimer.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
 import type { Deliverer, HeldMessage } from "./deliverer.ts";
 import type { Settlement, StoredMessage } from "./delivery-parts.ts";
-import { acquireLastAttemptSlot } from "./last-attempts.ts";
+import { type Isolation, requestSuspectSlot, type SuspectSlot } from "./last-attempts.ts";
+import { isHidden } from "./layout.ts";
 import { type GroupReceiver, runGroup } from "./message-group.ts";
 import type { PauseState } from "./pause.ts";
 import { MAX_PARKED_GROUPS, type PrefetchWindow } from "./prefetch-window.ts";
@@ -27,7 +28,10 @@ import type { Rotation } from "./rotation.ts";
 import { DEFAULT_PRIORITY } from "./send-options.ts";
 
 export interface DispatcherOptions {
-  readonly queue: Pick<ConsumerParts<unknown>, "description" | "sessions" | "layout" | "lastAttempt" | "batchCapacity">;
+  readonly queue: Pick<
+    ConsumerParts<unknown>,
+    "description" | "sessions" | "layout" | "lastAttempt" | "decode" | "rulesOf" | "batchCapacity"
+  >;
   readonly window: PrefetchWindow;
   readonly deliverer: Pick<Deliverer<unknown>, "deliver">;
   readonly pause: Pick<PauseState, "isPaused">;
@@ -45,15 +49,20 @@ export class Dispatcher {
     this.#options = options;
   }
 
-  /** Resolves when the messages are buffered or released. Does not wait for groups, delayed last attempts or the payload budget. */
+  /** Resolves when the messages are buffered or released. Does not wait for groups, delayed suspects or the payload budget. */
   async dispatch(claims: readonly Claimed[]): Promise<void> {
     const { window } = this.#options;
     window.acquire(claims.length);
     const starting: Promise<void>[] = [];
     for (const claimed of claims) {
-      if (claimed.type === "group") this.#startGroup(claimed);
-      else if (this.#needsIsolation(claimed.message, claimed.count)) void this.#startMessage(claimed, true);
-      else if (this.#budgetedChunks(claimed.message) > 0) void this.#startMessage(claimed, false);
+      if (claimed.type === "group") {
+        this.#startGroup(claimed);
+        continue;
+      }
+      const slot = this.#slotFor(claimed.claim, claimed.message, claimed.count);
+      if (slot?.granted !== undefined || this.#budgetedChunks(claimed.message) > 0)
+        void this.#startMessage(claimed, slot);
+      else if (slot !== null) starting.push(this.#startMessage(claimed, slot));
       else {
         const delivering = this.#options.deliverer.deliver(heldOf(claimed), this.#releaseSlot);
         if (delivering !== undefined) starting.push(delivering);
@@ -66,16 +75,15 @@ export class Dispatcher {
 
   readonly #releaseSlot = (): void => this.#options.window.release();
 
-  async #startMessage(claimed: ClaimedMessage, isIsolated: boolean): Promise<void> {
+  async #startMessage(claimed: ClaimedMessage, slot: SuspectSlot | null): Promise<void> {
     const { queue, window } = this.#options;
     const { claim, message } = claimed;
-    let endIsolation = (): void => undefined;
     const onSettled = (): void => {
-      endIsolation();
+      slot?.end();
       window.release();
     };
     try {
-      if (isIsolated) endIsolation = await this.#isolate(claim);
+      if (slot?.granted !== undefined) await slot.granted;
       await this.#deliver(heldOf(claimed), onSettled);
     } catch {
       // Release the claim, because it would otherwise block the message until the session ends.
@@ -128,7 +136,11 @@ export class Dispatcher {
         return !isParked;
       },
       recordRepeats: () => rotation.recordGroupRepeats(DEFAULT_PRIORITY),
-      isolate: async (message, count) => (this.#needsIsolation(message, count) ? await this.#isolate(claim) : null),
+      isolate: async (message, count) => {
+        const slot = this.#slotFor(claim, message, count);
+        if (slot?.granted !== undefined) await slot.granted;
+        return slot?.end ?? null;
+      },
       fetch: (write) => starts.fetch(1, (atOnce) => write(atOnce > 0)),
     };
     runGroup(queue.sessions.store, queue.layout, group, consumer)
@@ -139,19 +151,22 @@ export class Dispatcher {
       .finally(() => (isParked ? window.removeParked() : window.release()));
   }
 
-  #needsIsolation({ createRevision }: StoredMessage, { prior }: ClaimedCount): boolean {
-    return needsIsolation(prior, createRevision, this.#options.queue.lastAttempt);
+  #slotFor(claim: Claim, message: StoredMessage, count: ClaimedCount): SuspectSlot | null {
+    const isolation = mayHaveCrashed(count.prior, message.createRevision) ? this.#isolationOf(message, count) : null;
+    return isolation === null ? null : requestSuspectSlot(claim, isolation, this.#options.signal);
   }
 
-  /**
-   * Waits for the slot that staggers this session's last attempts (see `last-attempts.ts`). Call the returned function
-   * when the attempt has ended.
-   */
-  async #isolate(claim: Claim): Promise<() => void> {
-    const { queue, signal } = this.#options;
-    const { clock } = queue.sessions.store;
-    using ctx = new OperationContext(clock, { signal }, claim);
-    return await acquireLastAttemptSlot(claim.session, clock, ctx);
+  #isolationOf({ stored: { envelope, payload } }: StoredMessage, { prior }: ClaimedCount): Isolation | null {
+    const { lastAttempt, decode, rulesOf } = this.#options.queue;
+    if (rulesOf === undefined) return isolationOf(prior, lastAttempt, false);
+    // A large task's own limit is in chunks that are not read yet, so this attempt may be its last.
+    if ((envelope.c ?? 0) > 0) return "exclusive";
+    try {
+      return isolationOf(prior, rulesOf(decode(payload)).lastAttempt, isHidden(envelope.l));
+    } catch {
+      // No handler runs for an unreadable task. The deliverer reports it.
+      return null;
+    }
   }
 }
 

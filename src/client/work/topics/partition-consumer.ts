@@ -14,6 +14,7 @@ import { getPrefixOp, opsOf, resultsOf } from "../../kv/multi-read.ts";
 import { deleteOp, getOp, putOp } from "../../kv/requests.ts";
 import { batchLimitOf, NO_BATCH_LIMIT, withBatchLimit } from "../batches/batch-limit.ts";
 import type { Claim } from "../queue/claim.ts";
+import { recordSuspectStart } from "../queue/last-attempts.ts";
 import type { Starts } from "../starts.ts";
 import { BEGINNING } from "./offset.ts";
 import { PartitionReader, type ReaderParts } from "./partition-reader.ts";
@@ -77,6 +78,7 @@ export class PartitionConsumer {
       if (!isRunning()) return;
       await this.recordAttempts(entry, entry.attempts).catch((error: unknown) => this.#drop(error));
     };
+    if (entry.isSuspect) recordSuspectStart(this.claim.session);
     const startsAlone = maxAttempts === 1 || (entry.isSuspect && entry.attempts === 1);
     if (startsAlone && !isInBatch) return starts.oneAtATime(count);
     if (startsAlone || entry.attempts > 1) return count();

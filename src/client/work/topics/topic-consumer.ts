@@ -31,6 +31,7 @@ import { MessageFailures } from "../message-failures.ts";
 import { pollInterval, prefetchCount } from "../option-rules.ts";
 import { Claim } from "../queue/claim.ts";
 import { isFatal } from "../queue/consumer-options.ts";
+import { requestSuspectSlot, type SuspectSlot } from "../queue/last-attempts.ts";
 import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import { interruptAll, trackConsumer } from "../shutdown.ts";
@@ -357,10 +358,12 @@ export class TopicConsumer<T> implements AsyncDisposable {
     let isSettled = false;
     let message: TopicMessage<T> | null = null;
     let freePayload: (() => void) | undefined;
+    let slot: SuspectSlot | undefined;
     const settled = (): void => {
       if (isSettled) return;
       isSettled = true;
       freePayload?.();
+      slot?.end();
       if (message !== null) this.#received.delete(message);
       this.#held -= 1;
       this.#wake();
@@ -371,6 +374,12 @@ export class TopicConsumer<T> implements AsyncDisposable {
       if (before >= attempts) {
         await this.#deadLetter(run, entry, before, `delivered ${before} times and never acknowledged`);
         return settled();
+      }
+      // The window keeps only the suspects of one partition apart. A retry by this consumer follows no crash.
+      if (entry.isSuspect && entry.notBefore === 0) {
+        const isolation = before > 0 && entry.attempts >= attempts ? "exclusive" : "shared";
+        slot = requestSuspectSlot(run.claim, isolation, this.#buffer.signal);
+        if (slot.granted !== undefined) await slot.granted;
       }
       const { c: chunks = 0 } = entry.record.envelope;
       if (chunks > 0 && this.#buffer.formsBatches) {

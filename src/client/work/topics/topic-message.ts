@@ -15,6 +15,7 @@ import { delay } from "../../../shared/arguments/times.ts";
 import type { Compare } from "../../../shared/wire/kv.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
+import { addToLossReport } from "../../session/loss-report.ts";
 import { allowAssignment, builtIn } from "../added-members.ts";
 import { actionOf, type Facts } from "../attempts/life-cycle.ts";
 import { MessageState } from "../attempts/message-state.ts";
@@ -57,7 +58,13 @@ export class TopicMessage<T = unknown> {
         onSettled();
       },
     );
-    this.#unsubscribe = run.claim.onEnd((reason) => this.#state.apply("lose", reason));
+    this.#unsubscribe = run.claim.onEnd((reason) => {
+      if (this.#isRunning && hasCode(reason, "SESSION_LOST")) {
+        const name = `${run.claim.description} (offset ${formatOffset(run.partition, entry.offset)}, attempt ${this.attempt})`;
+        addToLossReport(run.claim.session, "messages", name);
+      }
+      this.#state.apply("lose", reason);
+    });
   }
 
   /** The message's position in the topic, which `TopicGroup.seek` accepts. */

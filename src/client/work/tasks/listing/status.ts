@@ -63,7 +63,7 @@ export type TaskDetails<Out, In = unknown> = TaskStatus<Out> &
     /** Set while the task is running. */
     readonly worker?: TaskHolder;
     /**
-     * Failed attempts, oldest first. An attempt whose worker crashed has no entry. Each error has its stack and causes,
+     * Failed attempts, oldest first. A crashed one has the code `ATTEMPT_LOST`. Each error has its stack and causes,
      * truncated to 8 KiB. Beyond 48 KiB in total, the first and the latest remain.
      */
     readonly errors: readonly AttemptFailure[];

@@ -89,6 +89,8 @@ export type TaskEvent =
   | { readonly type: "useSlot"; readonly keepsSlot: boolean }
   /** Its key's rate window is full. */
   | { readonly type: "defer" }
+  /** Stores the errors that the holder has added to the record. */
+  | { readonly type: "recordErrors" }
   | { readonly type: "recordStart"; readonly at: number; readonly lease: LeaseId }
   | { readonly type: "checkpoint"; readonly value: ByteString; readonly number: number }
   | { readonly type: "progress"; readonly value: ByteString }

@@ -27,6 +27,14 @@ const MAX_ERRORS = 8;
 const MAX_TEXT_LENGTH = 2_048;
 const MAX_ERROR_BYTES = 8_192;
 const MAX_HISTORY_BYTES = 49_152;
+/** About as many as the history can hold. */
+const MAX_LOST_ATTEMPTS = 200;
+
+const ATTEMPT_LOST: TaskError = {
+  name: "Error",
+  code: "ATTEMPT_LOST",
+  message: "its worker crashed, stalled or lost contact with the store during this attempt: see that worker's log",
+};
 
 /** Copies a thrown value into a `TaskError`. Never throws, regardless of what the handler threw. */
 export function toTaskError(thrown: unknown): TaskError {
@@ -41,6 +49,19 @@ export function withFailure(earlier: readonly AttemptFailure[], last: AttemptFai
   const all = [...earlier, last];
   while (all.length > 2 && jsonBytes(all) > MAX_HISTORY_BYTES) all.splice(1, 1);
   return all;
+}
+
+/** Appends the attempts `first` to `last`, which ended without an outcome. Their times are unknown, so they get `noticedAt`. */
+export function withLostAttempts(
+  errors: readonly AttemptFailure[],
+  first: number,
+  last: number,
+  noticedAt: number,
+): readonly AttemptFailure[] {
+  for (let attempt = Math.max(first, last + 1 - MAX_LOST_ATTEMPTS); attempt <= last; attempt++) {
+    errors = withFailure(errors, { attempt, startedAt: noticedAt, failedAt: noticedAt, error: ATTEMPT_LOST });
+  }
+  return errors;
 }
 
 function copy(thrown: unknown, length: number, seen: unknown[]): TaskError {

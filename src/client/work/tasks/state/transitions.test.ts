@@ -70,6 +70,7 @@ function eventsAt(now, revision) {
     { type: "reschedule", priority: 1 },
     { type: "admit", takesSlot: true, isRated: true },
     { type: "useSlot", keepsSlot: true },
+    { type: "recordErrors" },
     { type: "recordStart", at: now, lease: OTHER_LEASE },
     { type: "checkpoint", value: LARGE, number: revision },
     { type: "progress", value: "1" },

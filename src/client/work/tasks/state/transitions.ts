@@ -51,6 +51,7 @@ export const FROM: Readonly<Record<TaskEvent["type"], readonly Position[]>> = {
   preempt: ["queue"],
   useSlot: ["held"],
   defer: ["held"],
+  recordErrors: ["held"],
   recordStart: ["held"],
   checkpoint: ["held"],
   progress: ["held"],
@@ -208,6 +209,8 @@ class OpenTask {
       case "defer":
         if (key === undefined) return null;
         return this.#release(this.#move(limitsTarget(space, record, key), { isRated: false }), "uncounted");
+      case "recordErrors":
+        return { success: [this.#put(record)] };
       case "recordStart":
         return { success: [putOp(keys.startTime(id), encodeStartTime(holder?.fence ?? 0n, event.at), event.lease)] };
       case "checkpoint":

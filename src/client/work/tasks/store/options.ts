@@ -134,10 +134,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
 export interface SubmitOptions extends CallOptions {
   /** Task ID. Submitting an existing ID returns the existing task; default: a generated ID. */
   readonly id?: string;
-  /**
-   * Maximum number of attempts for this task; default: the type's `attempts`. The staggering of final attempts after a
-   * crash still follows the type's `attempts`.
-   */
+  /** Maximum number of attempts for this task; default: the type's `attempts`. */
   readonly attempts?: number;
   /** 0 (highest) to 9; default 5. */
   readonly priority?: number;

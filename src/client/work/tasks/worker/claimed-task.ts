@@ -31,7 +31,7 @@ import {
 } from "../state/record.ts";
 import type { OptionalKey, Task } from "../state/stage.ts";
 import { PATHS } from "../state/step-format.ts";
-import { toTaskError, withFailure } from "../state/task-error.ts";
+import { toTaskError, withFailure, withLostAttempts } from "../state/task-error.ts";
 import { prepareContinuation } from "../steps/carry-over.ts";
 import { Completions } from "../steps/completions.ts";
 import type { StepRunnerParts } from "../steps/run-parts.ts";
@@ -53,7 +53,11 @@ const CLEANUP_ATTEMPTS = 3;
  */
 export function attemptRulesOf(job: Job | null, defaultAttempts: number): AttemptRules {
   if (!isJob(job)) throw malformed("a message without a task ID");
-  return { lastAttempt: attemptsOf(job) ?? defaultAttempts, hasStartDeadline: job.queueMs !== undefined };
+  return {
+    lastAttempt: attemptsOf(job) ?? defaultAttempts,
+    hasStartDeadline: job.queueMs !== undefined,
+    taskId: job.id,
+  };
 }
 
 /** Encodes the message only for a transition that moves it. */
@@ -102,6 +106,7 @@ export class ClaimedTask {
   /** Which of its keys the task may have. */
   readonly #mayHave: Record<OptionalKey, boolean>;
   #checkpoints = 0;
+  #hasUnsavedErrors = false;
   #history: { -readonly [Name in keyof History]: History[Name] };
 
   constructor(parts: TaskWorkerParts, delivery: Delivery<Job>, resumer: Resumer) {
@@ -207,10 +212,17 @@ export class ClaimedTask {
 
   /** Writes what must precede the handler. Returns a promise only if there is something. */
   prepare(): Promise<void> | undefined {
+    if (this.#hasUnsavedErrors) return this.#saveErrors().then(() => this.prepare());
     if (this.isCleaningUp) return this.#cancelChildren();
     if (this.#parts.deadlineMs === Number.POSITIVE_INFINITY || this.marker(PATHS.firstStart) !== undefined)
       return undefined;
     return this.#stepLog.put(new Map([[PATHS.firstStart, String(this.#typeContext.store.clock.wallClock())]]));
+  }
+
+  /** This attempt may crash too, so the errors cannot wait for its outcome. */
+  async #saveErrors(): Promise<void> {
+    this.#hasUnsavedErrors = false;
+    await this.delivery.write(this.#changeOf({ type: "recordErrors" }).success);
   }
 
   async #cancelChildren(): Promise<void> {
@@ -333,7 +345,19 @@ export class ClaimedTask {
     if (record?.state !== "open") return;
     this.#history.errors = record.errors;
     this.#lastReason = record.reason;
+    this.#addLostAttempts();
     if (record.waits !== undefined) this.#resumedAt = dueAtOf(record) ?? 0;
+  }
+
+  /** An earlier attempt that was counted and has left no error has ended without an outcome. */
+  #addLostAttempts(): void {
+    const { errors = [] } = this.#history;
+    // A worker of version 0.1 records only a reason, so its failures cannot be told from crashes.
+    if (errors.length === 0 && this.#lastReason !== undefined) return;
+    const [first, last] = [(errors.at(-1)?.attempt ?? 0) + 1, this.delivery.attempt - 1];
+    if (first > last) return;
+    this.#history.errors = withLostAttempts(errors, first, last, this.#typeContext.store.clock.wallClock());
+    this.#hasUnsavedErrors = true;
   }
 
   recordStart(): void {

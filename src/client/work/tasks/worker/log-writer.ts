@@ -1,12 +1,13 @@
 /** Writes the log lines of one run of a handler. They go with its next step or its outcome, or else after a second. */
 import type { Scheduled } from "../../../../environment.ts";
-import { isError, type QuorateError } from "../../../../errors.ts";
+import type { QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { describeNamed } from "../../../kv/names.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import type { StepRunnerParts } from "../steps/run-parts.ts";
 import type { StepRunner } from "../steps/step-runner.ts";
+import { logTextOf } from "./log-text.ts";
 
 const WRITE_AFTER_MS = 1_000;
 
@@ -30,7 +31,7 @@ export class LogWriter {
     const { typeContext, delivery, log } = this.#parts;
     const { clock } = typeContext.store;
     const { attempt } = delivery;
-    log.lines.add({ at: clock.wallClock(), attempt, step, message: values.map(textOf).join(" ") });
+    log.lines.add({ at: clock.wallClock(), attempt, step, message: values.map(logTextOf).join(" ") });
     this.#timer ??= clock.after(WRITE_AFTER_MS, () => {
       this.#writing = this.#write(this.#writing);
     });
@@ -63,17 +64,5 @@ export class LogWriter {
         subject,
       );
     }
-  }
-}
-
-function textOf(value: unknown): string {
-  const replace = (_: string, each: unknown): unknown =>
-    typeof each === "bigint" ? String(each) : isError(each) ? reasonOf(each) : each;
-  try {
-    if (isError(value)) return value.stack ?? reasonOf(value);
-    const isObject: boolean = typeof value === "object";
-    return isObject ? JSON.stringify(value, replace) : String(value);
-  } catch (error) {
-    return `[not JSON: ${reasonOf(error)}]`;
   }
 }
