@@ -39,6 +39,7 @@ export const MODULES = {
   "shared/wire": { layer: 1, pure: true, npm: ["@bufbuild/protobuf"] },
   "server/consensus": { layer: 1, pure: true, sameLayer: ["shared/wire"] },
   "simulator/virtual": { layer: 1, sameLayer: ["server/consensus", "shared/direct-io"] },
+  "shared/tracing": { layer: 1 },
   "shared/direct-io": { layer: 1 },
   "server/state-machine": { layer: 1, pure: true, sameLayer: ["shared/wire"] },
   "client/placement": { layer: 1, pure: true, sameLayer: ["shared/wire"] },

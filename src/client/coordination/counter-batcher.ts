@@ -7,6 +7,7 @@
  */
 
 import type { Clock } from "../../environment.ts";
+import { currentTrace, type InTrace } from "../../shared/tracing/context.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../context/caller.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import type { CounterLayout } from "./counter-options.ts";
@@ -16,6 +17,7 @@ import { outcomeUnknown } from "./errors.ts";
 type AddBatch = (sum: bigint, ctx: OperationContext, layout: CounterLayout | undefined) => Promise<bigint>;
 
 interface PendingAdd {
+  readonly inTrace: InTrace;
   readonly delta: bigint;
   readonly caller: Caller;
   readonly layout: CounterLayout | undefined;
@@ -40,7 +42,14 @@ export class CounterBatcher {
   /** Returns the value just before this addition. */
   async add(delta: bigint, ctx: OperationContext, layout?: CounterLayout): Promise<bigint> {
     ctx.throwIfDone();
-    const add: PendingAdd = { delta, caller: ctx, layout, done: Promise.withResolvers(), batch: null };
+    const add: PendingAdd = {
+      delta,
+      caller: ctx,
+      layout,
+      done: Promise.withResolvers(),
+      batch: null,
+      inTrace: currentTrace(),
+    };
     this.#waiting.push(add);
     if (!this.#isFlushing) void this.#flush();
     try {
@@ -64,7 +73,7 @@ export class CounterBatcher {
     while (this.#waiting.length > 0) {
       let adds = this.#waiting;
       this.#waiting = [];
-      while (adds.length > 0) adds = await this.#send(adds);
+      while (adds[0] !== undefined) adds = await adds[0].inTrace(() => this.#send(adds));
     }
     this.#isFlushing = false;
   }

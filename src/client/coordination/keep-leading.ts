@@ -3,6 +3,7 @@ import type { Clock, Random } from "../../environment.ts";
 import { isError, QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../shared/tracing/context.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { outsideHoldScope } from "../context/hold-scope.ts";
@@ -19,7 +20,7 @@ export type LeaderWork<L> = (leadership: L, signal: AbortSignal) => Promise<unkn
 type Term = HeldLock & { readonly challenged?: AbortSignal };
 
 export function keepLeading<L extends Term>(...call: Parameters<typeof campaignLoop<L>>): Promise<void> {
-  const ended = outsideHoldScope(() => campaignLoop(...call));
+  const ended = outsideHoldScope(() => outsideTrace(() => campaignLoop(...call)));
   // A `MEMBER_FAILED` error has already been logged, so it must not crash a process that does not await this promise
   // (see `endedPromise`).
   const reported: Promise<void> = ended.catch((error: unknown) => {

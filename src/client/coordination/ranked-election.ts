@@ -26,6 +26,7 @@
 
 import { checkOptions, nested, required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../shared/tracing/context.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, Compare, KeyValue } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
@@ -80,7 +81,7 @@ export class RankedLeadership extends Hold {
   constructor(description: string, waiter: WaiterKey, number: number, candidates: ByteString, handOverMs: number) {
     super(description, waiter);
     this.number = number;
-    this.#watchForChallengers(candidates, handOverMs).catch(() => undefined);
+    outsideTrace(() => this.#watchForChallengers(candidates, handOverMs)).catch(() => undefined);
   }
 
   /** Aborted when a higher-ranked candidate is waiting. Finish the current work, then resign. */

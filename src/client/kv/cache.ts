@@ -13,6 +13,7 @@
 import type { QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../shared/tracing/context.ts";
 import { type ByteString, type KeyValue, SortOrder, SortTarget } from "../../shared/wire/kv.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
@@ -62,7 +63,7 @@ export class Cache<Out> implements AsyncDisposable {
     this.#store = store;
     this.#range = range;
     this.#decoding = decoding;
-    this.#syncTask = this.#sync();
+    this.#syncTask = outsideTrace(() => this.#sync());
   }
 
   /** The revision that the cache reflects. */

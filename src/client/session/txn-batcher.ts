@@ -23,6 +23,7 @@
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { currentTrace, type InTrace, outsideTrace } from "../../shared/tracing/context.ts";
 import {
   type ByteString,
   type Compare,
@@ -91,6 +92,7 @@ interface WriteFootprint {
 }
 
 interface PendingWrite extends WriteFootprint {
+  readonly inTrace: InTrace;
   readonly write: BatchedWrite;
   readonly caller: Caller | undefined;
   readonly resolve: (result: WriteResult) => void;
@@ -181,6 +183,7 @@ export class TxnBatcher {
       reject,
       awaitsSpace,
       blocked: null,
+      inTrace: currentTrace(),
     };
     this.#pending.push(pending);
     ctx?.onEnd((reason) => reject(withdraw(this.#pending, pending) ? reason : outcomeUnknown("it", reason)));
@@ -225,7 +228,8 @@ export class TxnBatcher {
       const slot = this.#slots.shift();
       if (slot === undefined) return;
       const batch = this.#takeBatch();
-      void this.#run(batch, slot).finally(() => {
+      const inTrace = batch[0]?.inTrace ?? outsideTrace;
+      void inTrace(() => this.#run(batch, slot)).finally(() => {
         this.#slots.push(slot);
         this.#start();
       });

@@ -81,7 +81,7 @@ export async function traceSend<
   const injected = {};
   if (span !== undefined) guarded(() => propagation?.inject(withSpan(parent, span), injected, CARRIER));
   const headers = { ...injected, ...options.headers };
-  // The span is not made active: a send can start sessions and connections that outlive it.
+  // The span is not made active, so the requests of a send are children of the caller's span.
   return await endAfter(span, async () => {
     const sent = await whileSending(destination, () => send({ ...options, headers }));
     span?.setAttributes(identify(sent));
@@ -130,14 +130,6 @@ export function tracedHandler<Message extends Received>(
 ): (message: Message) => Promise<unknown> {
   return (message) =>
     registry().trace === undefined ? handle(message) : traceProcess(destination, message, () => handle(message));
-}
-
-/**
- * Runs `run` with no active span. Background loops use this, so that their spans do not all join the trace that started
- * the loop.
- */
-export function outsideTrace<T>(run: () => T): T {
-  return runIn(EMPTY_CONTEXT, run);
 }
 
 function extract(base: Context, headers: Carrier | undefined): Context {

@@ -1,6 +1,7 @@
 /** Group commit for three-phase records: compare-and-set calls made while a write is in flight share the next write. */
 
 import type { Clock } from "../../environment.ts";
+import { currentTrace, type InTrace } from "../../shared/tracing/context.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import type { TransactionName } from "./participant.ts";
@@ -18,6 +19,7 @@ export interface Replacement {
 export type WriteBatch = (batch: readonly Replacement[], call: CallOptions) => Promise<readonly boolean[]>;
 
 interface Queued extends Replacement {
+  readonly inTrace: InTrace;
   readonly result: PromiseWithResolvers<boolean>;
   readonly timeoutMs: number;
   /** Called when the caller stops waiting. */
@@ -49,7 +51,13 @@ export class RecordBatches {
     using ctx = new OperationContext(this.#clock, { ...call, timeoutMs });
     ctx.throwIfDone();
     const result = Promise.withResolvers<boolean>();
-    const queued: Queued = { ...replacement, result, timeoutMs, leave: () => void this.#queue.delete(queued) };
+    const queued: Queued = {
+      ...replacement,
+      result,
+      timeoutMs,
+      inTrace: currentTrace(),
+      leave: () => void this.#queue.delete(queued),
+    };
     this.#queue.add(queued);
     if (this.#freeSlots > 0) void this.#drain();
     try {
@@ -61,7 +69,9 @@ export class RecordBatches {
 
   async #drain(): Promise<void> {
     this.#freeSlots--;
-    while (this.#queue.size > 0) await this.#send(this.#take());
+    for (let batch = this.#take(); batch[0] !== undefined; batch = this.#take()) {
+      await batch[0].inTrace(() => this.#send(batch));
+    }
     this.#freeSlots++;
   }
 

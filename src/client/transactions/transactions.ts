@@ -19,6 +19,7 @@
 import { isError } from "../../errors.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../shared/tracing/context.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
@@ -147,7 +148,7 @@ export class Transactions implements AsyncDisposable {
           note: "",
         });
         this.#recordRecovered(name, outcome);
-        if (outcome === "committed") void this.#outboxes.recover();
+        if (outcome === "committed") void outsideTrace(() => this.#outboxes.recover());
       },
     };
     this.#sweeper = new Sweeper(this.#threePhaseContext, this.#lifetime);

@@ -16,6 +16,7 @@ import {
 } from "../../shared/arguments/check.ts";
 import { period } from "../../shared/arguments/times.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
+import { currentTrace, type InTrace } from "../../shared/tracing/context.ts";
 import type { ByteString, Compare, KeyValue, RequestOp } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { Store } from "../connection/store.ts";
@@ -98,6 +99,7 @@ interface Submission {
   readonly options: DebouncedOptions;
   readonly write: (attempt: DebounceAttempt) => Promise<Debounced | null>;
   readonly ctx: OperationContext;
+  readonly inTrace: InTrace;
   isWriting: boolean;
 }
 
@@ -134,7 +136,14 @@ export function debounced(
   const key = layout.debounceMarker(keyPart(options.debounce.key, "a debounce key"));
   const byKey = waitingByKey.get(store, "", () => new Map());
   const waiting = byKey.get(key) ?? [];
-  const submission: Submission = { ...Promise.withResolvers<Debounced>(), options, write, ctx, isWriting: false };
+  const submission: Submission = {
+    ...Promise.withResolvers<Debounced>(),
+    options,
+    write,
+    ctx,
+    inTrace: currentTrace(),
+    isWriting: false,
+  };
   waiting.push(submission);
   ctx.onEnd((reason) => {
     // A write in flight reports its own outcome.
@@ -154,7 +163,7 @@ async function writeAll(store: Store, key: ByteString, waiting: Submission[], on
     const earlier = waiting.splice(0);
     last.isWriting = true;
     try {
-      const { id, isCollapsed } = await writeOne(store, key, last);
+      const { id, isCollapsed } = await last.inTrace(writeOne.bind(null, store, key, last));
       for (const [at, { resolve }] of [...earlier, last].entries()) resolve({ id, isCollapsed: isCollapsed || at > 0 });
     } catch (error) {
       last.reject(error);

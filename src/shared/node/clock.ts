@@ -1,13 +1,17 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 import { MAX_TIMER_MS } from "../arguments/times.ts";
+import { outsideTrace } from "../tracing/context.ts";
 import { dateNow, realImmediate, realMicrotask, realNow, realTimeout } from "./real-timers.ts";
 
-/** The system clock. A timer keeps the process alive only if `held` is true. */
+/**
+ * The system clock. A timer keeps the process alive only if `held` is true. Its callback runs in no trace, but code that
+ * awaits a timer continues in its own.
+ */
 export const nodeClock: Clock = {
   now: realNow,
   wallClock: dateNow,
   after: (delayMs: number, run: () => void, held = false): Scheduled =>
-    delayMs > MAX_TIMER_MS ? afterLong(delayMs, run, held) : realTimeout(delayMs, run, held),
+    delayMs > MAX_TIMER_MS ? afterLong(delayMs, run, held) : outsideTrace(() => realTimeout(delayMs, run, held)),
   soon: realImmediate,
   afterEvent: realMicrotask,
 };

@@ -5,6 +5,7 @@
  */
 import { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import type { Claim, ClaimRequest, DriverContender, Grant, LeaderClaim, LockDriver } from "../../drivers/driver.ts";
 import { leaseLost } from "../../drivers/errors.ts";
@@ -125,9 +126,11 @@ class ConsulClaim implements Claim {
     // If this was the session's last claim, destroying the session also removes a key whose deletion was refused.
     await shared.leave(key);
     if (!session.lease.check() || (refusal === undefined && !this.#isUncertain)) return;
-    void this.#follow(session, new OperationContext(nodeClock, {}, session.lease), async (entry) => {
-      if (entry !== undefined) await this.#layout.leave(session.id);
-    });
+    void outsideTrace(() =>
+      this.#follow(session, new OperationContext(nodeClock, {}, session.lease), async (entry) => {
+        if (entry !== undefined) await this.#layout.leave(session.id);
+      }),
+    );
     if (refusal !== undefined) throw refusal;
   }
 

@@ -4,6 +4,7 @@
  * in flight per counter, which combines all updates that were waiting.
  */
 import { randomUUID } from "node:crypto";
+import { currentTrace, type InTrace } from "../../../shared/tracing/context.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { parseCounterValue } from "../../coordination/counter.ts";
 import { outcomeUnknown } from "../../coordination/errors.ts";
@@ -21,6 +22,7 @@ const MIN_RECEIPT_TTL_MS = 60_000;
 const CONFLICT_PAUSE_MS = 10;
 
 interface Update {
+  readonly inTrace: InTrace;
   readonly apply: (value: bigint) => bigint;
   readonly ctx: OperationContext;
   /** Settles with the value before the update. */
@@ -52,9 +54,10 @@ export class Counters {
     const description = describeNamed("counter", name);
     const update = (apply: Update["apply"], ctx: OperationContext): Promise<bigint> => {
       const result = Promise.withResolvers<bigint>();
+      const queued = { apply, ctx, result, inTrace: currentTrace() };
       const queue = this.#queues.get(key);
-      if (queue === undefined) void this.#drain(key, description, [{ apply, ctx, result }]);
-      else queue.push({ apply, ctx, result });
+      if (queue === undefined) void this.#drain(key, description, [queued]);
+      else queue.push(queued);
       return result.promise;
     };
     return {
@@ -71,13 +74,14 @@ export class Counters {
 
   async #drain(key: string, description: string, queue: Update[]): Promise<void> {
     this.#queues.set(key, queue);
-    while (queue.length > 0) {
+    while (queue[0] !== undefined) {
+      const { inTrace } = queue[0];
       const batch: Batch = { key, description, updates: queue.splice(0), unresolved: new Map() };
       const options = { background: true };
       const activity = new Activity(this.#api.progress, description, "call");
       let failure: unknown;
       try {
-        while (!(await this.#api.retry(activity, () => this.#attempt(batch), options)))
+        while (!(await this.#api.retry(activity, () => inTrace(() => this.#attempt(batch)), options)))
           await this.#api.pause(CONFLICT_PAUSE_MS, options);
       } catch (error) {
         if (hasCode(error, "SESSION_LOST")) batch.session?.lease.close();

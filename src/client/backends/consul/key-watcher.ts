@@ -3,6 +3,8 @@
  * others are polled in batches at a constant request rate. One blocking query on their common prefix would make the
  * servers scan unrelated keys after every write.
  */
+
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { Activity, isTransient } from "../../drivers/policy/failure-policy.ts";
 import { type ConsulApi, waitFor } from "./api.ts";
 import { blockingRead, type Entry, MAX_OPERATIONS, read, readMany, type Snapshot } from "./kv.ts";
@@ -39,7 +41,7 @@ export class KeyWatcher {
     const watches = this.#polled.get(key) ?? new Set();
     this.#polled.set(key, watches.add(watch));
     // Polling fails only when the client closes, which also aborts every signal.
-    if (!this.#isPolling) this.#poll().catch(() => undefined);
+    if (!this.#isPolling) outsideTrace(() => this.#poll()).catch(() => undefined);
     try {
       return await waitFor(promise, { signal, background: true });
     } finally {

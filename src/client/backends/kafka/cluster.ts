@@ -3,6 +3,7 @@ import type { API } from "@platformatic/kafka";
 import type { QuorateError } from "../../../errors.ts";
 import { clientClock, nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -112,7 +113,7 @@ export class Cluster {
   async any<Args extends unknown[], Response>(api: API<Args, Response>, ...args: NoInfer<Args>): Promise<Response> {
     this.#responsive ??= await this.#firstToRespond();
     // A comparison that fails is repeated with a later request.
-    this.#leaveIfOutdated(this.#responsive).catch(() => undefined);
+    outsideTrace(this.#leaveIfOutdated.bind(this, this.#responsive)).catch(() => undefined);
     try {
       return await this.control.overlap(this.#responsive, (versions) => versions.choose(api), args);
     } catch (error) {

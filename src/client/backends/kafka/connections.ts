@@ -1,5 +1,6 @@
 import type { API } from "@platformatic/kafka";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { addressOf, type Broker, Link, type LinkOptions } from "./link.ts";
 import { OverdueTimer } from "./overdue-timer.ts";
@@ -73,7 +74,7 @@ export class Connections implements Disposable {
     const timer = this.#overdue.start(() => {
       if (this.#closed) return;
       onOverdue?.();
-      const second = new Link(this.#peer, broker, this.#options);
+      const second = outsideTrace(() => new Link(this.#peer, broker, this.#options));
       spare = second;
       this.#spares.add(second);
       attempt(second).then((response) => {
@@ -103,7 +104,7 @@ export class Connections implements Disposable {
     if (this.#closed) throw unavailable(`the connection to ${address} was closed`);
     const known = this.#links.get(address);
     if (known?.isClosed === false) return known;
-    const link = new Link(this.#peer, broker, this.#options);
+    const link = outsideTrace(() => new Link(this.#peer, broker, this.#options));
     this.#links.set(address, link);
     return link;
   }

@@ -7,6 +7,7 @@
 import type { QuorateError } from "../../../errors.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { BrokerConsumer } from "../../drivers/messages/consumer.ts";
 import { decodeBody } from "../../drivers/messages/encoding.ts";
@@ -96,7 +97,7 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
   }
 
   protected start(): void {
-    this.#running = this.#run();
+    this.#running = outsideTrace(() => this.#run());
   }
 
   /** Does nothing: undelivered messages stay in their windows, so no commit includes them. */

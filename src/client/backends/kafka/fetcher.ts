@@ -5,6 +5,7 @@
 
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { TopicLoss } from "../../work/topics/loss-reporter.ts";
 import { describeTopic, EARLIEST, isSameTopic, LATEST, listOffsets, type TopicInfo } from "./admin.ts";
@@ -74,7 +75,7 @@ export class Fetcher {
   #schedule(): void {
     if (this.#isScheduled || this.#lifetimeCtx.isDone) return;
     this.#isScheduled = true;
-    nodeClock.soon(() => void this.#dispatch());
+    nodeClock.soon(() => void outsideTrace(() => this.#dispatch()));
   }
 
   async #dispatch(): Promise<void> {

@@ -5,6 +5,7 @@
 import { randomInt } from "node:crypto";
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { type EndSignal, hasCode } from "../../context/operation-context.ts";
@@ -135,7 +136,7 @@ export class Producer {
     if (this.#isFlushing) return;
     if (this.isIdle) return this.#onIdle();
     this.#isFlushing = true;
-    nodeClock.soon(() => void this.#flush());
+    nodeClock.soon(() => void outsideTrace(() => this.#flush()));
   }
 
   #onIdle(): void {

@@ -3,6 +3,7 @@
  * connections. The first few Lease names get a watch each, and all others share one watch of the whole namespace.
  */
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { clientClosed } from "../../session/errors.ts";
 import type { Api, WatchEvent } from "./api.ts";
@@ -54,7 +55,7 @@ export class Watches {
     const ofName = feed.subscriptions.get(name) ?? new Set();
     const subscription = new Subscription(
       (version) => {
-        if (feed.from === null) void this.#run(feed, version);
+        if (feed.from === null) void outsideTrace(() => this.#run(feed, version));
         return !isAfter(feed.from ?? version, version);
       },
       () => {

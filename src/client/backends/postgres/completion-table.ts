@@ -1,4 +1,6 @@
 /** Finds out whether the user's transactions have committed their completions, and deletes the rows afterwards. */
+
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
@@ -29,7 +31,7 @@ export class CompletionTable {
     using ctx = new OperationContext(clock, options, lifetime);
     for (const backoff = new Backoff(random, 5, 200); ; await ctx.sleep(backoff.next())) {
       const state = await ctx.race(this.#stateOf(key));
-      if (state === COMPLETION.committed) void this.#sweep();
+      if (state === COMPLETION.committed) void outsideTrace(() => this.#sweep());
       if (state !== COMPLETION.open) return state === COMPLETION.committed;
       if (!waits) return null;
       await guards.onRefused(guardedKey(key, 0), 0, ctx);

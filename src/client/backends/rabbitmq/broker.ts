@@ -10,6 +10,7 @@ import type { Clock } from "../../../environment.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
 import { type RetryOptions, retryDelayMs } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -89,7 +90,7 @@ export class Broker {
     // A node without a majority closes connections with an internal error, and accepts new ones.
     if (current !== undefined) this.#dialer.demote(current.address);
     this.#connections.delete(role);
-    const dialing = this.#dialing.get(role) ?? this.#dial(role, except);
+    const dialing = this.#dialing.get(role) ?? outsideTrace(() => this.#dial(role, except));
     this.#dialing.set(role, dialing);
     return await dialing;
   }

@@ -3,6 +3,7 @@ import type { ConfirmChannel, Message } from "amqplib";
 import type { QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { storeErrors } from "../../connection/errors.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { unavailable } from "../../drivers/errors.ts";
@@ -64,13 +65,15 @@ export class Confirms {
     this.#failedSends = failedSends;
     this.#channel = channel;
     this.#description = `a send to ${description}`;
-    this.#watchdog = setTimeout(() => {
-      this.#leaveIfWaiting();
-      this.#fail(new Error(`no confirmation within ${timeoutMs} ms: ${connection.blocked ?? "check the broker"}`));
-      void closeChannel(channel);
-    }, timeoutMs).unref();
+    this.#watchdog = outsideTrace(() =>
+      setTimeout(() => {
+        this.#leaveIfWaiting();
+        this.#fail(new Error(`no confirmation within ${timeoutMs} ms: ${connection.blocked ?? "check the broker"}`));
+        void closeChannel(channel);
+      }, timeoutMs),
+    ).unref();
     this.#activity = new Activity(broker.progress, this.#description, "call");
-    this.#stallCheck = setInterval(() => this.#checkProgress(), STALL_CHECK_MS).unref();
+    this.#stallCheck = outsideTrace(() => setInterval(() => this.#checkProgress(), STALL_CHECK_MS)).unref();
     channel.on("return", (raw: Message) => this.#markReturned(raw));
     channel.on("error", (error: Error) => this.#fail(error));
     // Run before amqplib's listener, which reports a closed channel in the same way as a rejection.

@@ -2,6 +2,7 @@
 
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { retryDelayMs } from "../../connection/retry-policy.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { BrokerConsumer } from "../../drivers/messages/consumer.ts";
@@ -84,7 +85,7 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
 
   protected start(): void {
     this.#context.broker.beforeClose.add(this.#shutDown);
-    this.#run().catch((error: unknown) => this.fail(error));
+    outsideTrace(() => this.#run()).catch((error: unknown) => this.fail(error));
   }
 
   protected async stop(unused: readonly RabbitMessage<T>[]): Promise<void> {

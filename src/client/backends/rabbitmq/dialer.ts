@@ -5,6 +5,7 @@ import type { Clock } from "../../../environment.ts";
 import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
 import { clientClock, nodeClock } from "../../../shared/node/clock.ts";
 import { loadPeer } from "../../../shared/node/peer-dependency.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { grpcSettings } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import { messageOf } from "../../context/error-message.ts";
@@ -92,7 +93,7 @@ export class Dialer {
     try {
       ctx.throwIfDone();
       const settings = { ...this.#tls, noDelay: true, signal: socket.signal };
-      const opening = amqp.connect({ ...this.#login, hostname: host, port }, settings);
+      const opening = outsideTrace(() => amqp.connect({ ...this.#login, hostname: host, port }, settings));
       opening.catch(() => undefined);
       // amqplib does not export its version. It has used native promises since 0.10.
       if (!isPromise(opening)) throw failedPrecondition("amqplib is older than 0.10: run npm install amqplib@latest");

@@ -4,6 +4,7 @@
 
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { FailedSends } from "../../drivers/messages/failed-sends.ts";
 import type { Batch } from "./batch.ts";
@@ -90,7 +91,7 @@ export class Publisher {
     try {
       await this.#broker.request(this.#description, ctx, async () => {
         await this.#topology.ensure(levels);
-        this.#opening ??= this.#open();
+        this.#opening ??= outsideTrace(() => this.#open());
         this.#confirms = await this.#opening;
       });
     } finally {

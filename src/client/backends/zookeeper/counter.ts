@@ -4,6 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { currentTrace, type InTrace } from "../../../shared/tracing/context.ts";
 import { isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import { mismatch, outcomeUnknown } from "../../coordination/errors.ts";
 import type { CounterDriver } from "../../drivers/driver.ts";
@@ -21,6 +22,7 @@ import { confirmWithQuorum, createPath, parentOf, readNode } from "./znodes.ts";
 const BITS = { curator: 64, kazoo: 8_192 } as const;
 
 interface Update {
+  readonly inTrace: InTrace;
   readonly apply: (value: bigint) => bigint;
   readonly ctx: OperationContext;
   /** Called with the counter's value before the update. */
@@ -60,7 +62,7 @@ export class ZooKeeperCounter implements CounterDriver {
 
   #enqueue(apply: Update["apply"], ctx: OperationContext): Promise<bigint> {
     const { promise, resolve, reject } = Promise.withResolvers<bigint>();
-    const update = { apply, ctx, resolve, reject };
+    const update = { apply, ctx, resolve, reject, inTrace: currentTrace() };
     const queue = this.#queues.get(this.#path);
     if (queue === undefined) void this.#drain([update]);
     else queue.push(update);
@@ -69,9 +71,9 @@ export class ZooKeeperCounter implements CounterDriver {
 
   async #drain(queue: Update[]): Promise<void> {
     this.#queues.set(this.#path, queue);
-    for (let batch = queue.splice(0); batch.length > 0; batch = batch.concat(queue.splice(0))) {
+    for (let batch = queue.splice(0); batch[0] !== undefined; batch = batch.concat(queue.splice(0))) {
       try {
-        batch = await this.#attempt(batch);
+        batch = await batch[0].inTrace(() => this.#attempt(batch));
       } catch (error) {
         for (const update of batch.splice(0)) update.reject(error);
       }

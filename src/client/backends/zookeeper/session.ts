@@ -8,6 +8,7 @@ import { assert, type QuorateError } from "../../../errors.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { Encryption } from "../../connection/grpc/tls.ts";
 import type { ProgressMonitor } from "../../connection/progress-monitor.ts";
@@ -77,7 +78,7 @@ export class Session {
     if (this.#end !== null) return Promise.reject(this.#end);
     if (this.#connection?.ended === false) return Promise.resolve(this.#connection);
     const { promise } = (this.#connecting ??= Promise.withResolvers());
-    if (this.#attempts.size === 0) void this.#tryServers();
+    if (this.#attempts.size === 0) void outsideTrace(() => this.#tryServers());
     return promise;
   }
 
@@ -187,7 +188,7 @@ export class Session {
     this.#terms = terms;
     const lease = new Lease(nodeClock, SESSION, { ttlMs: terms.timeOut, sentAt }, progress);
     const heartbeat = new Heartbeat(lease, this.#settings.servers.length > 1, (isSilent) => {
-      if (isSilent || this.#attempts.size === 0) void this.#tryServers();
+      if (isSilent || this.#attempts.size === 0) void outsideTrace(() => this.#tryServers());
     });
     this.#established = { lease, heartbeat };
     lease.onEnd((reason) => this.#finish(reason));

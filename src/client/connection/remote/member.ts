@@ -1,5 +1,6 @@
 import type { Clock, Random, Scheduled } from "../../../environment.ts";
 import { isError } from "../../../errors.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { Listeners } from "../../context/listeners.ts";
 import { Backoff } from "../backoff.ts";
 import type { Channel, Dialler } from "../channel.ts";
@@ -108,7 +109,7 @@ export class Member {
     if (this.#connectionState.type !== "idle") return;
     const attempt = new AbortController();
     this.#connectionState = { type: "dialling", attempt };
-    this.#ports.dial(this.dialler, attempt.signal).then(
+    outsideTrace(() => this.#ports.dial(this.dialler, attempt.signal)).then(
       (channel) => this.#onConnected(attempt, channel),
       (error: unknown) => this.#onDialFailed(attempt, error),
     );
@@ -117,7 +118,7 @@ export class Member {
 
   /** Opens another connection beside the one in use. The caller must close it. */
   async dialSpare(signal: AbortSignal): Promise<Connected> {
-    return { member: this, channel: await this.#ports.dial(this.dialler, signal) };
+    return { member: this, channel: await outsideTrace(() => this.#ports.dial(this.dialler, signal)) };
   }
 
   suspect(connected: Connected, reason: SuspectReason, error: Error): void {

@@ -11,6 +11,7 @@
  */
 import type { Clock, Random } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { bytesOf, textOf } from "../../../shared/wire/byte-string.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { Backoff } from "../backoff.ts";
@@ -142,7 +143,7 @@ export class Watches {
     this.#isAssigning = true;
     // Deferred to a microtask, so that watches created together are sent together.
     void Promise.resolve()
-      .then(() => this.#assignStreams())
+      .then(() => outsideTrace(() => this.#assignStreams()))
       .finally(() => {
         this.#isAssigning = false;
         if (!this.#options.inFlight.closed && this.#waiting.size > 0) this.#enqueue([]);

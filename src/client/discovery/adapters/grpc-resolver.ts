@@ -9,6 +9,7 @@
 import { isError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { BALANCER, type BalancerOptions } from "../../placement/balance/balancer.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import type { InstanceFilter } from "../registry/instance.ts";
@@ -130,7 +131,7 @@ export function registerQuorateResolver(
       if (this.#watching !== null) return;
       const watching = new AbortController();
       this.#watching = watching;
-      this.#watchInstances(watching.signal).catch((error: unknown) => {
+      outsideTrace(() => this.#watchInstances(watching.signal)).catch((error: unknown) => {
         if (watching.signal.aborted) return;
         // grpc-js will call `updateResolution` again, with backoff.
         this.#watching = null;

@@ -7,6 +7,7 @@ import type { Address } from "../../../environment.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { bind as bindTcp } from "../../../shared/node/bind.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { ServiceDiscovery, ServicesView } from "../registry/discovery.ts";
 import { isUsableAddress } from "../registry/instance.ts";
 import type { Channel } from "./reply.ts";
@@ -81,13 +82,13 @@ export async function serveDns(services: ServiceDiscovery, options: DnsOptions =
   const zone = isReachable ? { ...configured, serverAddress: bound.address } : configured;
   const abortController = new AbortController();
   let view: ServicesView | null = null;
-  const watching = (async () => {
+  const watching = outsideTrace(async () => {
     try {
       for await (const next of services.watchAll({ signal: abortController.signal })) view = next;
     } finally {
       view = null;
     }
-  })().catch(() => undefined);
+  }).catch(() => undefined);
   const respond = (bytes: Buffer, channel: Channel): Buffer | null => {
     try {
       return reply(bytes, channel, view, zone, randomInt);

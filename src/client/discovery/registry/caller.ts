@@ -9,6 +9,7 @@
 
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import {
@@ -115,7 +116,7 @@ export class Caller implements AsyncDisposable {
     this.#store = store;
     this.#options = options;
     this.#balancer = serviceBalancer(options, store.random.uint32());
-    this.#watching = this.#watchInstances(watch(this.#abortController.signal));
+    this.#watching = outsideTrace(() => this.#watchInstances(watch(this.#abortController.signal)));
   }
 
   /** The instances currently known to be up. */

@@ -10,6 +10,7 @@
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { implementation, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { OperationContext } from "../../context/operation-context.ts";
@@ -73,7 +74,7 @@ export class Health implements Disposable {
     this.#states = checks.map((check) => {
       return { check, ok: false, reason: "not checked yet", streak: 0, timer: null };
     });
-    for (const state of this.#states) void this.#probe(state);
+    for (const state of this.#states) void outsideTrace(() => this.#probe(state));
   }
 
   get status(): HealthStatus {

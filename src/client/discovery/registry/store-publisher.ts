@@ -3,6 +3,7 @@
  * process expires with the session. If a shared session is lost, the instance is registered again on its replacement.
  */
 import { isError, type QuorateError } from "../../../errors.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
@@ -48,7 +49,8 @@ export class StorePublisher implements Publisher {
     for (;;) {
       const session = await this.#sessions.current(ctx.callOptions());
       try {
-        this.stopped = this.#maintain(await this.#createKey(session, ctx));
+        const created = await this.#createKey(session, ctx);
+        this.stopped = outsideTrace(() => this.#maintain(created));
         return;
       } catch (error) {
         ctx.throwIfDone();

@@ -21,6 +21,7 @@
 
 import type { Scheduled } from "../../../environment.ts";
 import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../../connection/no-space.ts";
@@ -90,7 +91,7 @@ export class Recovery {
     if (this.#started) return;
     this.#started = true;
     this.#schedulePass(0);
-    void this.#watchOwners();
+    void outsideTrace(() => this.#watchOwners());
   }
 
   /** Runs one recovery pass. Concurrent callers share the pass that is in progress. */

@@ -14,6 +14,7 @@
 
 import type { Clock, Random, Scheduled } from "../../../environment.ts";
 import { GrpcStatus, QuorateError, unreachable } from "../../../errors.ts";
+import { currentTrace, outsideTrace } from "../../../shared/tracing/context.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import type { TransactionName } from "../participant.ts";
@@ -187,10 +188,12 @@ export class TwoPhaseRun {
     this.#timer = null;
     const at = wakeAt(this.#slot.state);
     if (at === null) return;
+    // Retries that have no time limit can outlive the call.
+    const inTrace = this.#slot.state.limitAt === null ? outsideTrace : currentTrace();
     this.#timer = this.#context.clock.after(Math.max(0, at - this.#now()), () => {
       const { limitAt } = this.#slot.state;
       if (limitAt !== null && this.#now() >= limitAt) this.#cause ??= voteTimeoutError(this.#options.voteTimeoutMs);
-      this.#feed({ type: "tick" });
+      inTrace(() => this.#feed({ type: "tick" }));
     });
   }
 

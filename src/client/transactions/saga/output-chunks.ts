@@ -8,6 +8,7 @@
  * refers to, because their writer crashed, expire with the others.
  */
 import { logOf } from "../../../shared/arguments/warning.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { ByteString, KeyValue, RangeRequest, RequestOp } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { messageOf } from "../../context/error-message.ts";
@@ -112,7 +113,7 @@ export class LeftChunks {
     if (isLeft) this.#ids.add(id);
     else this.#ids.delete(id);
     // It rejects only when the definition is closed.
-    if (isLeft && !this.#isRunning) this.#run().catch(() => undefined);
+    if (isLeft && !this.#isRunning) outsideTrace(() => this.#run()).catch(() => undefined);
   }
 
   async #run(): Promise<void> {

@@ -11,6 +11,7 @@
  */
 import type { Scheduled } from "../../../environment.ts";
 import type { QuorateError } from "../../../errors.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, WatchEvent } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
@@ -79,9 +80,12 @@ export class SagaRunner {
     this.#options = options;
     this.#backoff = new Backoff(options.store.random, 100, 5_000);
     this.#leftChunks = new LeftChunks(options.writer, options.keys, this.#stop.signal);
-    this.ended = endedPromise(options.store, this.#watch());
+    this.ended = endedPromise(
+      options.store,
+      outsideTrace(() => this.#watch()),
+    );
     options.runners.add(this);
-    void register(options.writer, options.keys, options.plan.shape, this.#stop.signal);
+    void outsideTrace(() => register(options.writer, options.keys, options.plan.shape, this.#stop.signal));
   }
 
   /** IDs of the sagas that this process is running. */
@@ -272,7 +276,7 @@ export class SagaRunner {
       if (this.#closing || this.#isFull) return;
       this.#waiting.delete(id);
       this.#claiming.add(id);
-      void this.#claim(id).finally(() => {
+      void outsideTrace(() => this.#claim(id)).finally(() => {
         this.#claiming.delete(id);
         this.#reconcile(id);
       });

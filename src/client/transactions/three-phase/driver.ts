@@ -4,6 +4,7 @@
  */
 
 import type { Scheduled } from "../../../environment.ts";
+import { currentTrace } from "../../../shared/tracing/context.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { abandon, type Reply, type Request, type Run, receive, retry } from "../protocol/three-phase/run.ts";
 import type { Ports } from "./calls.ts";
@@ -131,9 +132,10 @@ export class Driver {
 
   #after(ms: number, action: () => void): void {
     if (this.#stopped) return;
+    const inTrace = currentTrace();
     const timer = this.#ports.clock.after(ms, () => {
       this.#timers.delete(timer);
-      action();
+      inTrace(action);
     });
     this.#timers.add(timer);
   }

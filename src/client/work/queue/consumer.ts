@@ -12,6 +12,7 @@
 
 import type { QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { clientClosed } from "../../session/errors.ts";
@@ -205,7 +206,7 @@ export class Consumer<T> implements AsyncDisposable {
   }
 
   #start(): void {
-    const running = this.#run();
+    const running = outsideTrace(() => this.#run());
     this.#running = running;
     const idle = new Promise<void>((resolve) => {
       const onStopped = (): void => {

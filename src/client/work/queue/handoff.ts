@@ -3,6 +3,7 @@
  * This file is the sender's side and `inbox.ts` the consumer's. `docs/internals/work.md` describes the protocol.
  */
 
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { ByteString, Compare, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import { comparison, isAbsent, prefixRange, putOp } from "../../kv/requests.ts";
@@ -125,7 +126,7 @@ export class Handoff {
     const now = this.#store.clock.now();
     this.#streak.record(now, isSingle);
     if (!this.#streak.isActive(now)) return null;
-    if (!this.#isWatching) void this.#watch();
+    if (!this.#isWatching) void outsideTrace(() => this.#watch());
     const offer = this.#offers.get(partition);
     if (offer === undefined || now >= offer.expiresAt || value.length > MAX_HANDOFF_BYTES) return null;
     offer.expiresAt = now;

@@ -2,6 +2,8 @@
  * The consumer's side of a direct handoff (`handoff.ts`). Senders write the inbox key only while it is absent, and the
  * consumer deletes it only after reading it, so no claim goes unnoticed.
  */
+
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
@@ -50,7 +52,7 @@ export class Inbox {
     const { store, id } = this.#batcher.session;
     if (idle === null || !this.#needsOffer || this.#isDisabled || !this.#streak.isActive(store.clock.now())) return;
     this.#needsOffer = false;
-    this.#stopWatching ??= this.#watch();
+    this.#stopWatching ??= outsideTrace(() => this.#watch());
     const clear = {
       compare: [isCreatedAt(this.#key, this.#receivedRevision)],
       success: [deleteOp(this.#key)],

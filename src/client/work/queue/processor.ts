@@ -3,6 +3,7 @@
 import { QuorateError } from "../../../errors.ts";
 import { addedLater, checkOptions, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { retryDelayMs } from "../../connection/retry-policy.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { type BackgroundHost, endedPromise } from "../../context/background.ts";
@@ -162,8 +163,8 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
         : new AdaptivePrefetch(host.clock, { concurrency, minPrefetch: 2 * concurrency }, setPrefetch);
     const runs = outsideHoldScope(() =>
       typeof handle === "function"
-        ? Array.from({ length: concurrency }, () => this.#run(handle))
-        : [this.#runBatches(handle)],
+        ? Array.from({ length: concurrency }, () => outsideTrace(() => this.#run(handle)))
+        : [outsideTrace(() => this.#runBatches(handle))],
     );
     this.ended = endedPromise(host, Promise.all(runs));
   }

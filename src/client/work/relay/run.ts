@@ -5,6 +5,7 @@
  */
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { progressOf } from "../../connection/progress-monitor.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
@@ -82,7 +83,7 @@ export class RelayRun implements Relay {
     this.#sendCtx = new OperationContext(store.clock, { signal: this.#abandon.signal });
     this.ended = endedPromise(
       store,
-      outsideHoldScope(() => this.#run(target.capabilities.delays)),
+      outsideHoldScope(() => outsideTrace(() => this.#run(target.capabilities.delays))),
     );
   }
 

@@ -1,7 +1,7 @@
 /** Maps a relayed message to what its target supports. */
 import type { Clock } from "../../../environment.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { outsideTrace } from "../../telemetry/tracing.ts";
 import type { MessageCapabilities, MessageQueue, MessageTopic } from "../interfaces.ts";
 import { DEFAULT_PRIORITY } from "../queue/send-options.ts";
 import type { RelayedMessage } from "./source.ts";

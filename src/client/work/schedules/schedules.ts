@@ -19,6 +19,7 @@ import { checkOptions, invalidArgument } from "../../../shared/arguments/check.t
 import * as is from "../../../shared/arguments/rules.ts";
 import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -31,7 +32,6 @@ import { comparison, deleteRequest, prefixRange, putOp, rangeRequest } from "../
 import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { SessionSource } from "../../session/session.ts";
-import { outsideTrace } from "../../telemetry/tracing.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { isPermanentError } from "../tasks/state/errors.ts";
 import { checkSize, encodeJson } from "../tasks/state/record.ts";
@@ -228,14 +228,14 @@ export class Schedules {
     signal?.addEventListener("abort", end, { once: true });
     const cache = new Map<ByteString, CachedSchedule>();
     let wake = (): void => undefined;
-    const watching = (async () => {
+    const watching = outsideTrace(async () => {
       for await (const { kvs, events } of listAndWatch(store, prefixRange(PREFIX), { signal: ctx.signal })) {
         await inBatches(events, ctx, async ({ kv }) => this.#updateCache(cache, kv.key, kvs.get(kv.key)));
         wake();
       }
-    })();
+    });
     const backoff = new Backoff(store.random);
-    const firing = (async () => {
+    const firing = outsideTrace(async () => {
       while (!ctx.isDone) {
         const { promise, resolve } = Promise.withResolvers<void>();
         wake = resolve;
@@ -254,7 +254,7 @@ export class Schedules {
         await ctx.race(promise).catch(() => undefined);
         timer.cancel();
       }
-    })();
+    });
     try {
       await Promise.all([watching.finally(end), firing]);
     } finally {

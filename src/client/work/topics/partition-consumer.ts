@@ -9,6 +9,7 @@
  * is done out of order gets a marker instead.
  */
 
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import { getPrefixOp, opsOf, resultsOf } from "../../kv/multi-read.ts";
 import { deleteOp, getOp, putOp } from "../../kv/requests.ts";
@@ -298,7 +299,7 @@ export class PartitionConsumer {
     // Deferred, so that messages that are settled together share a transaction.
     this.#parts.store.clock.afterEvent(() => {
       this.#runInBackground(
-        this.#commitAll().finally(() => {
+        outsideTrace(() => this.#commitAll()).finally(() => {
           this.#isCommitting = false;
           if (this.#pendingAcks.length > 0 && this.claim.held) this.#commit();
           else this.#finishRelease();

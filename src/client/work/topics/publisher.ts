@@ -13,6 +13,7 @@
 
 import { MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { currentTrace, type InTrace } from "../../../shared/tracing/context.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../../context/caller.ts";
@@ -56,6 +57,7 @@ export interface Published {
 }
 
 interface Outgoing {
+  readonly inTrace: InTrace;
   readonly value: ByteString;
   /** The size of the value and the chunks. */
   readonly bytes: number;
@@ -115,7 +117,8 @@ export class Publisher {
     const value = encodeRecord(envelope, chunks.count === 0 ? payload : "");
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
     const bytes = value.length + (chunks.count === 0 ? 0 : payload.length);
-    const outgoing: Outgoing = { value, bytes, messageId, chunks, session, caller: ctx, resolve, reject };
+    const inTrace = currentTrace();
+    const outgoing: Outgoing = { value, bytes, messageId, chunks, session, caller: ctx, inTrace, resolve, reject };
     const { waiting } = this.#partitionStates[partition] as PartitionState;
     waiting.push(outgoing);
     ctx.onEnd((reason) => reject(withdraw(waiting, outgoing) ? reason : outcomeUnknown("a message", reason)));
@@ -164,9 +167,9 @@ export class Publisher {
   async #run(partition: number, state: PartitionState): Promise<void> {
     state.isInFlight = true;
     try {
-      for (let batch = takeBatch(state); batch.length > 0; batch = takeBatch(state)) {
+      for (let batch = takeBatch(state); batch[0] !== undefined; batch = takeBatch(state)) {
         try {
-          await this.#put(partition, state, batch);
+          await batch[0].inTrace(() => this.#put(partition, state, batch));
         } catch (error) {
           if (error instanceof WithdrawnError) state.waiting.unshift(...stillWanted(batch, drop));
           else for (const { reject } of batch) reject(error);

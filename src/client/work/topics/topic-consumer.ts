@@ -13,6 +13,7 @@ import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { MAX_DEFERRAL_MS } from "../../../shared/arguments/times.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { ByteString, Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -184,7 +185,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   }
 
   #start(): void {
-    this.#running = this.#run();
+    this.#running = outsideTrace(() => this.#run());
     const released = this.#running
       .catch(() => undefined)
       .then(() => Promise.all([...this.#runs.values()].map((run) => run.ended())));

@@ -21,6 +21,7 @@ import { emitOnce, logSafely } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { nullLogger } from "../../../shared/node/logger.ts";
+import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { nodeFlags } from "../memory-limit.ts";
 import { withOptionNames } from "./options.ts";
@@ -82,7 +83,7 @@ export class MemberThread {
   private constructor(script: URL | string, { logger, ...options }: MemberOptions, socketPath: string | null) {
     // Load the module lazily, because every application that imports the library loads this file.
     const { MessageChannel } = process.getBuiltinModule("node:worker_threads");
-    const { port1, port2 } = new MessageChannel();
+    const { port1, port2 } = outsideTrace(() => new MessageChannel());
     const config: ThreadConfig = {
       options,
       logs: logger !== undefined,

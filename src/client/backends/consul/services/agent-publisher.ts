@@ -4,6 +4,7 @@
  */
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { nodeRandom } from "../../../../shared/node/random.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
@@ -50,7 +51,7 @@ export class AgentPublisher implements Publisher {
     const { clock, changes, signal, label } = this.local;
     using ctx = new OperationContext(clock, { ...call, label });
     ctx.throwIfDone();
-    this.stopped = this.#run();
+    this.stopped = outsideTrace(() => this.#run());
     while (this.storedVersion === 0) {
       await ctx.raceKeepingAlive(changes.next);
       signal.throwIfAborted();

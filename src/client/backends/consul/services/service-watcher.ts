@@ -3,6 +3,7 @@
  * The others share two queries that return after any change of the catalog, and are then read again.
  */
 import { nodeClock } from "../../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { Activity } from "../../../drivers/policy/failure-policy.ts";
 import { type ConsulApi, type WaitOptions, waitFor } from "../api.ts";
 import type { ApiResponse } from "../responses.ts";
@@ -51,7 +52,7 @@ export class ServiceWatcher {
     const watch: Watch = { seen: JSON.stringify(seen.value), result: Promise.withResolvers() };
     const watches = this.#shared.get(path) ?? new Set();
     this.#shared.set(path, watches.add(watch));
-    if (this.#changed === undefined) void this.#run();
+    if (this.#changed === undefined) void outsideTrace(() => this.#run());
     else this.#changed.abort();
     try {
       return (await waitFor(watch.result.promise, call)) as ApiResponse<T>;

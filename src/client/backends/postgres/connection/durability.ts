@@ -1,4 +1,6 @@
 /** Finds out which failures the server's settings let fencing tokens and locks survive. */
+
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import type { PostgresStore } from "../store/postgres-store.ts";
 import { sqlStateOf } from "./errors.ts";
@@ -58,6 +60,6 @@ export function followDurability(store: PostgresStore, report: (found: Partial<D
   database.identity.onChange(() => {
     // A promoted server often has no standby yet.
     report({ fenceSurvivesFailover: false });
-    void refresh();
+    void outsideTrace(() => refresh());
   });
 }

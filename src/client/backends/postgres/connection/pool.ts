@@ -1,5 +1,6 @@
 /** A small connection pool whose waits and queries end with an `OperationContext`. */
 import type { Clock, Scheduled } from "../../../../environment.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { storeErrors } from "../../../connection/errors.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { sqlStateOf } from "./errors.ts";
@@ -121,7 +122,7 @@ export class Pool {
       this.#all.delete(idle.connection);
     }
     try {
-      const dialled = this.#dialler.dial();
+      const dialled = outsideTrace(() => this.#dialler.dial());
       this.#all.add(dialled.connection);
       return dialled;
     } catch (error) {

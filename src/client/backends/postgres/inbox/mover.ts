@@ -6,11 +6,11 @@
  * would serialize the commits of users' transactions.
  */
 import { logOf } from "../../../../shared/arguments/warning.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { CallOptions, TaskInbox } from "../../../connection/store.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { type EndSignal, hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { isTransient, outlasts } from "../../../drivers/policy/failure-policy.ts";
-import { outsideTrace } from "../../../telemetry/tracing.ts";
 import { transactWith } from "../../../transactions/store/staged-writes.ts";
 import type { TaskType } from "../../../work/tasks/task-type.ts";
 import type { Tasks } from "../../../work/tasks/tasks.ts";

@@ -2,6 +2,7 @@
 import type { Clock } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import type { Database } from "../connection/database.ts";
 import { classify, isMissing, SEVERAL_ROWS, sqlStateOf } from "../connection/errors.ts";
@@ -19,11 +20,11 @@ export class Copies {
   constructor(database: Database, clock: Clock) {
     this.#database = database;
     this.#clock = clock;
-    database.identity.onChange(() => void this.#check());
+    database.identity.onChange(() => void outsideTrace(() => this.#check()));
   }
 
   onRetry(error: QuorateError): void {
-    if (sqlStateOf(error.cause) === SEVERAL_ROWS) void this.#check();
+    if (sqlStateOf(error.cause) === SEVERAL_ROWS) void outsideTrace(() => this.#check());
   }
 
   async #check(): Promise<void> {

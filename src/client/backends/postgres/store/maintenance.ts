@@ -1,6 +1,7 @@
 /** Expires leases and compacts the log. Every active client does both, so no daemon is needed. */
 import type { Clock, Random } from "../../../../environment.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { type EndSignal, OperationContext } from "../../../context/operation-context.ts";
 import { isTransient } from "../../../drivers/policy/failure-policy.ts";
@@ -137,7 +138,7 @@ export class Maintenance {
         await activity.untilActive(running);
         dueMs = intervalMs;
         using ctx = OperationContext.forRequest(this.#store.clock, { label, timeoutMs: TIMEOUT_MS }, () => undefined);
-        dueMs = await step(ctx);
+        dueMs = await outsideTrace(() => step(ctx));
       } catch (error) {
         // The store reports outages.
         if (running.isDone || isTransient(error)) continue;

@@ -1,6 +1,7 @@
 /** Listens for the announcements of writes. They are only hints: without them, watches poll the log. */
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import type { Database } from "../connection/database.ts";
@@ -66,7 +67,7 @@ export class Notifications {
 
   /** Starts listening, unless it has already. A client that never watches needs no connection for it. */
   listen(): void {
-    if (this.#state === "idle" && this.isEnabled) void this.#connect();
+    if (this.#state === "idle" && this.isEnabled) void outsideTrace(() => this.#connect());
   }
 
   /** Stops listening until the next `listen`. */

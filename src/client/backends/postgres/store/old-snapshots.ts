@@ -4,6 +4,7 @@
  */
 import type { Clock } from "../../../../environment.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import type { Database, Statement } from "../connection/database.ts";
@@ -35,7 +36,7 @@ export class OldSnapshots {
     if (this.#operations < OPERATIONS_PER_CHECK || this.#clock.now() < this.#notBefore) return;
     this.#operations = 0;
     this.#notBefore = this.#clock.now() + CHECK_INTERVAL_MS;
-    this.#check().catch((error: unknown) => {
+    outsideTrace(() => this.#check()).catch((error: unknown) => {
       // The store reports outages.
       if (hasCode(error, "UNAVAILABLE", "TIMEOUT", "CLOSED")) return;
       logOf(this.#clock).warnOnce(`the check for old snapshots failed: ${messageOf(error)}`, CODE);

@@ -4,6 +4,7 @@
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import { QuorateError } from "../../../../errors.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { ByteString, WatchEvent } from "../../../../shared/wire/kv.ts";
 import { historyLost } from "../../../connection/cluster-change.ts";
 import { storeErrors } from "../../../connection/errors.ts";
@@ -141,8 +142,8 @@ export class Watches {
   }
 
   #readAll(): void {
-    void this.#read(this.#current);
-    void this.#read(this.#lagging);
+    void outsideTrace(() => this.#read(this.#current));
+    void outsideTrace(() => this.#read(this.#lagging));
   }
 
   async #read(group: Group): Promise<void> {

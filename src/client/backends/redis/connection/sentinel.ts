@@ -1,5 +1,6 @@
 import { describe } from "../../../../shared/arguments/describe.ts";
 import { sleep } from "../../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { misconfigured } from "./errors.ts";
 import type { Link } from "./link.ts";
 import { firstResponse, inBackground, type LinkPool, type Topology } from "./topology.ts";
@@ -71,7 +72,7 @@ export async function discoverPrimary(pool: LinkPool, sentinels: SentinelGroup):
   const pollAll = (): void => {
     for (const poll of polls) poll();
   };
-  const timer = setInterval(pollAll, POLL_MS).unref();
+  const timer = outsideTrace(() => setInterval(pollAll, POLL_MS)).unref();
   return {
     pool,
     addressOf: () => primary,

@@ -1,3 +1,4 @@
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { isTransient } from "../../../drivers/policy/failure-policy.ts";
 import type { Subscriber, Subscription } from "./connection.ts";
 import type { Link } from "./link.ts";
@@ -30,7 +31,7 @@ export class Subscriptions {
   add(channel: string, subscriber: Subscriber): Subscription {
     const entry: Entry = { active: false, subscriber, close: () => this.#remove(channel, entry) };
     this.#entries.set(channel, entry);
-    if (this.#link === null) this.#connect();
+    if (this.#link === null) outsideTrace(() => this.#connect());
     else this.#subscribe(this.#link, channel, entry);
     return entry;
   }

@@ -3,6 +3,7 @@
  * libraries' routers do not report whether a failed command was sent.
  */
 import { nodeClock } from "../../../../shared/node/clock.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { isTransient } from "../../../drivers/policy/failure-policy.ts";
 import { closed } from "./errors.ts";
 import type { Link } from "./link.ts";
@@ -69,7 +70,7 @@ export class LinkPool {
 
   #open(address: string): Link {
     if (this.#closed) throw closed();
-    const link = this.dial(address);
+    const link = outsideTrace(() => this.dial(address));
     this.#sockets.add(link);
     void link.ended.then(() => {
       this.#sockets.delete(link);
@@ -129,7 +130,7 @@ export function inBackground(lookUp: () => Promise<void>): () => void {
   return () => {
     if (running) return;
     running = true;
-    lookUp().then(finish, finish);
+    outsideTrace(() => lookUp()).then(finish, finish);
   };
 }
 

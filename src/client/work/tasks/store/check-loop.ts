@@ -3,6 +3,7 @@
  * a check cause one more. A failed check is repeated with backoff, and a lasting failure is reported as a warning.
  */
 import { logOf } from "../../../../shared/arguments/warning.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import { progressOf } from "../../../connection/progress-monitor.ts";
 import { isReportedByStore } from "../../../connection/remote/stall-reporter.ts";
@@ -43,7 +44,7 @@ export class CheckLoop {
     this.#pending.set(name, true);
     if (isPending) return;
     this.#queued.push(name);
-    if (this.#runners < MAX_CONCURRENT_CHECKS) void this.#run();
+    if (this.#runners < MAX_CONCURRENT_CHECKS) void outsideTrace(() => this.#run());
   }
 
   close(): void {

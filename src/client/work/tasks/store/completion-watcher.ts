@@ -11,6 +11,7 @@
 
 import type { Scheduled } from "../../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { Store } from "../../../connection/store.ts";
@@ -91,7 +92,7 @@ export class CompletionWatcher {
     this.#waiters.set(key, (this.#waiters.get(key) ?? new Set()).add(waiter));
     this.#unread.add(waiter);
     this.#linger?.cancel();
-    if (this.#watchController === null) void this.#watch();
+    if (this.#watchController === null) void outsideTrace(() => this.#watch());
     else if (this.#isEstablished) this.#read();
   }
 
@@ -134,7 +135,8 @@ export class CompletionWatcher {
       if (this.#watchController === controller) this.#watchController = null;
     }
     // Restart the watch if a new waiter arrived while it was shutting down.
-    if (signal.aborted && this.#watchController === null && this.#waiters.size > 0) void this.#watch();
+    if (signal.aborted && this.#watchController === null && this.#waiters.size > 0)
+      void outsideTrace(() => this.#watch());
   }
 
   async #watchOnce(signal: AbortSignal): Promise<void> {
@@ -186,7 +188,7 @@ export class CompletionWatcher {
   #read(): void {
     if (this.#isReading) return;
     this.#isReading = true;
-    void this.#readAll().finally(() => {
+    void outsideTrace(() => this.#readAll()).finally(() => {
       this.#isReading = false;
       if (this.#isEstablished && this.#unread.size > 0) this.#read();
     });

@@ -7,6 +7,7 @@
 import { QuorateError } from "../../../../errors.ts";
 import { addedLater, checkOptions, olderNameOf, type Spec } from "../../../../shared/arguments/check.ts";
 import * as type from "../../../../shared/arguments/rules.ts";
+import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { endedPromise } from "../../../context/background.ts";
 import type { HandlerPool } from "../../../context/guesses/caller-scope.ts";
@@ -107,13 +108,13 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     if ((parts.sharedStarts || parts.attempts === 1) && typeof handler === "function") parts.consumer.claimInBulk();
     parts.consumer.onClientClose((event, reason) => this.#runner.interrupt(event, reason));
     parts.consumer.onUnreadable((delivery, reason) => this.#settler.failUnreadable(delivery, reason));
-    const watching = this.#watchControlKeys();
+    const watching = outsideTrace(() => this.#watchControlKeys());
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
     const runs =
       typeof handler === "function"
-        ? Array.from({ length: concurrency }, () => this.#run(handler))
-        : [this.#runBatches(handler)];
+        ? Array.from({ length: concurrency }, () => outsideTrace(() => this.#run(handler)))
+        : [outsideTrace(() => this.#runBatches(handler))];
     parts.consumer.onStopped(() => {
       this.#runner.asyncScope.close();
       return activity.close(Promise.allSettled(runs));
