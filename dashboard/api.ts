@@ -65,7 +65,12 @@ export function get<Name extends QueryName>(name: Name, input: Loose<Input<Name>
 
 /** Runs an action, then refreshes the page's data: even a failed action may have changed it. */
 export function post<Name extends ActionName>(name: Name, input: Loose<Input<Name>>): Promise<Output<Name>> {
-  return request<Output<Name>>(name, input, undefined, ACTION_TIMEOUT_MS).finally(refresh);
+  return send(name, input).finally(refresh);
+}
+
+/** Runs one of several actions. The caller refreshes the page's data after the last. */
+export function send<Name extends ActionName>(name: Name, input: Loose<Input<Name>>): Promise<Output<Name>> {
+  return request(name, input, undefined, ACTION_TIMEOUT_MS);
 }
 
 export function messageOf(error: unknown): string {

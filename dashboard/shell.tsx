@@ -88,7 +88,7 @@ export function Shell({ session: { data, error } }: { session: Live<SessionInfo>
 }
 
 function focusSearch(event: KeyboardEvent): void {
-  const search = document.querySelector<HTMLElement>("input[type=search]");
+  const search = document.querySelector<HTMLElement>("input[aria-keyshortcuts]");
   if (event.key !== "/" || search === null || document.activeElement?.matches("input, textarea")) return;
   event.preventDefault();
   search.focus();

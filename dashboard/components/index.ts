@@ -1,5 +1,5 @@
 /** The components and helpers that pages are built from. */
-export { ApiError, get, post } from "../api.ts";
+export { ApiError, get, post, send } from "../api.ts";
 export * from "../format.ts";
 export { type Live, type Sample, useLive, useSamples } from "../live.ts";
 export { href, navigate, useParams } from "../router.ts";
@@ -8,4 +8,5 @@ export * from "./chart.tsx";
 export * from "./content.tsx";
 export * from "./loaded.tsx";
 export * from "./navigation.tsx";
+export * from "./selection.tsx";
 export * from "./table.tsx";

@@ -74,10 +74,12 @@ export function Tabs({ label, tabs }: { label: string; tabs: readonly Tab[] }): 
 export function Search({
   label,
   value = "",
+  hasShortcut = true,
   onSearch,
 }: {
   label: string;
   value: string | undefined;
+  hasShortcut?: boolean;
   onSearch: (text: string) => void;
 }): ReactNode {
   const [text, setText] = useState(value);
@@ -93,7 +95,7 @@ export function Search({
       <input
         type="search"
         aria-label={label}
-        aria-keyshortcuts="/"
+        aria-keyshortcuts={hasShortcut ? "/" : undefined}
         placeholder={label}
         spellCheck={false}
         value={text}

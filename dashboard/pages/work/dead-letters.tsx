@@ -1,10 +1,43 @@
 import type { ReactNode } from "react";
-import type { DeadLetterSource } from "../../../src/dashboard/routes/dead-letters.ts";
-import { Action, Card, Empty, Loaded, Pager, post, Table, Time, useLive, usePager } from "../../components/index.ts";
+import type { DeadLetterRow, DeadLetterSource } from "../../../src/dashboard/routes/dead-letters.ts";
+import {
+  Action,
+  Card,
+  Empty,
+  Loaded,
+  Pager,
+  post,
+  type RowAction,
+  SelectableTable,
+  send,
+  Time,
+  useLive,
+  usePager,
+} from "../../components/index.ts";
 import { PayloadCell, plural } from "./parts.tsx";
 
 const replayed = (count: number): string => `Replayed ${plural(count, "dead letter")}`;
 const dropped = (count: number): string => `Dropped ${plural(count, "dead letter")}`;
+
+function actionsOn(source: DeadLetterSource): RowAction<DeadLetterRow>[] {
+  const settle = async (operation: "replay" | "drop", id: string): Promise<boolean> =>
+    (await send("settleDeadLetters", { ...source, operation, ids: [id] })) === 1;
+  return [
+    {
+      label: "Replay selected",
+      confirm: (count) => `Deliver ${plural(count, "dead letter")} again?`,
+      done: replayed,
+      run: ({ id }) => settle("replay", id),
+    },
+    {
+      label: "Drop selected",
+      danger: true,
+      confirm: (count) => `Delete ${plural(count, "dead letter")}? This cannot be undone.`,
+      done: dropped,
+      run: ({ id }) => settle("drop", id),
+    },
+  ];
+}
 
 export function DeadLetterCard({ source, count }: { source: DeadLetterSource; count: number }): ReactNode {
   const pager = usePager();
@@ -36,10 +69,12 @@ export function DeadLetterCard({ source, count }: { source: DeadLetterSource; co
       <Loaded live={live}>
         {({ rows, next }) => (
           <>
-            <Table
+            <SelectableTable
               label="Dead letters"
               rows={rows}
               rowKey={(row) => row.id}
+              rowName={(row) => row.id}
+              actions={actionsOn(source)}
               empty={
                 <Empty title="No dead letters">
                   Messages appear here when they are rejected or use up their attempts.

@@ -1,6 +1,20 @@
 /** The search for tasks by key and submission time. The URL holds Unix milliseconds, so a link works in any time zone. */
-import type { ReactNode } from "react";
-import { navigate, useParams } from "../../components/index.ts";
+import { type ReactNode, useEffect } from "react";
+import type { TaskRows } from "../../../src/dashboard/routes/tasks.ts";
+import { navigate, type Paging, useParams } from "../../components/index.ts";
+
+/** Limits the load of a long search on the store. */
+const SEARCH_PAUSE_MS = 100;
+
+/** Continues a search until it has a match. Pages without one are left out of the trail. */
+export function useContinuedSearch(page: TaskRows | undefined, pager: Paging): void {
+  const skipTo = page?.tasks.length === 0 ? page.cursor : null;
+  useEffect(() => {
+    if (skipTo === null) return undefined;
+    const timer = window.setTimeout(() => pager.skipTo(skipTo), SEARCH_PAUSE_MS);
+    return () => window.clearTimeout(timer);
+  }, [skipTo, pager]);
+}
 
 export function useTaskSearch(): { key: string | undefined; from: number | undefined; before: number | undefined } {
   const { key, from, before } = useParams();

@@ -1,17 +1,60 @@
-/** The table of a type's tasks. */
+/** The table of tasks, and the actions on its selected rows. */
 import type { ReactNode } from "react";
 import type { TaskRow } from "../../../src/dashboard/routes/tasks.ts";
-import { formatDuration, href, Table, Time } from "../../components/index.ts";
-import { OneLine } from "./parts.tsx";
-import { StateBadge, TaskActions, WorkerLink } from "./task-state.tsx";
+import { formatDuration, href, type RowAction, SelectableTable, send, Time } from "../../components/index.ts";
+import { OneLine, plural } from "./parts.tsx";
+import { isFinished, StateBadge, TaskActions, WorkerLink } from "./task-state.tsx";
 import { summarizeWaits } from "./task-waits.tsx";
 
-export function TaskTable({ tasks, empty }: { tasks: readonly TaskRow[]; empty: ReactNode }): ReactNode {
+const ACTIONS: readonly RowAction<TaskRow>[] = [
+  {
+    label: "Retry selected",
+    appliesTo: ({ state }) => state === "failed",
+    confirm: (count) => `Run ${plural(count, "task")} again?`,
+    done: (count) => `Retried ${plural(count, "task")}`,
+    run: ({ type, id }) => send("changeTask", { type, id, operation: "retry" }),
+  },
+  {
+    label: "Run selected",
+    appliesTo: ({ stage }) => stage === "delayed" || stage === "backingOff",
+    confirm: (count) => `End the delay of ${plural(count, "task")}? Per-key limits still apply.`,
+    done: (count) => `Ended the delay of ${plural(count, "task")}`,
+    run: ({ type, id }) => send("runTaskNow", { type, id }),
+  },
+  {
+    label: "Cancel selected",
+    danger: true,
+    appliesTo: ({ state }) => !isFinished(state),
+    confirm: (count) => `Cancel ${plural(count, "task")}? A cancelled task cannot be retried.`,
+    done: (count) => `Requested cancellation of ${plural(count, "task")}`,
+    run: ({ type, id }) => send("changeTask", { type, id, operation: "cancel" }),
+  },
+  {
+    label: "Remove selected",
+    danger: true,
+    appliesTo: ({ state }) => isFinished(state),
+    confirm: (count) => `Delete ${plural(count, "task")} with input, result and errors? This cannot be undone.`,
+    done: (count) => `Removed ${plural(count, "task")}`,
+    run: ({ type, id }) => send("changeTask", { type, id, operation: "remove" }),
+  },
+];
+
+export function TaskTable({
+  showsType,
+  tasks,
+  empty,
+}: {
+  showsType?: boolean;
+  tasks: readonly TaskRow[];
+  empty: ReactNode;
+}): ReactNode {
   return (
-    <Table
+    <SelectableTable
       label="Tasks"
       rows={tasks}
-      rowKey={(task) => task.id}
+      rowKey={({ type, id }) => JSON.stringify([type, id])}
+      rowName={({ type, id }) => (showsType ? `${type} ${id}` : id)}
+      actions={ACTIONS}
       empty={empty}
       columns={[
         {
@@ -21,6 +64,7 @@ export function TaskTable({ tasks, empty }: { tasks: readonly TaskRow[]; empty: 
               <a className="mono" href={href("tasks", { type, id })}>
                 {id}
               </a>
+              {showsType && <a href={href("tasks", { type })}>{type}</a>}
               {key !== undefined && <OneLine text={`key ${key}`} mono />}
               {input !== null && <OneLine text={input} mono />}
               {reason !== undefined && <OneLine text={reason} bad />}

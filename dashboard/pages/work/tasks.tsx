@@ -1,4 +1,4 @@
-import { type ReactNode, useEffect } from "react";
+import type { ReactNode } from "react";
 import type { TaskTypeRow } from "../../../src/dashboard/routes/tasks.ts";
 import type { TaskPage, TaskState } from "../../../src/index.ts";
 import {
@@ -23,13 +23,11 @@ import {
 import { Activity } from "./activity.tsx";
 import { Count, NameTable, NoWorkerNotice, PauseAction, plural, StatusBadge, WorkerCount } from "./parts.tsx";
 import { TaskDetails } from "./task-details.tsx";
-import { TaskSearch, useTaskSearch } from "./task-search.tsx";
+import { TaskIdSearch, TasksWithId } from "./task-finder.tsx";
+import { TaskSearch, useContinuedSearch, useTaskSearch } from "./task-search.tsx";
 import { STAGES, STATES } from "./task-state.tsx";
 import { SubmitButton, SubmitPage } from "./task-submit.tsx";
 import { TaskTable } from "./task-table.tsx";
-
-/** Limits the load of a long search on the store. */
-const SEARCH_PAUSE_MS = 100;
 
 export function TasksPage(): ReactNode {
   const { type, id, view } = useParams();
@@ -46,11 +44,20 @@ function PauseType({ row: { name, paused } }: { row: TaskTypeRow }): ReactNode {
 }
 
 function TypeList(): ReactNode {
-  const { search } = useParams();
+  const { search, id } = useParams();
   const pager = usePager(search);
   const live = useLive("listTaskTypes", { search, after: pager.cursor });
   return (
-    <Page title="Tasks" actions={<SubmitButton />}>
+    <Page
+      title="Tasks"
+      actions={
+        <>
+          <TaskIdSearch />
+          <SubmitButton />
+        </>
+      }
+    >
+      {id && <TasksWithId id={id} />}
       <NameTable
         path="tasks"
         noun="task types"
@@ -148,13 +155,7 @@ function TaskList({ type }: { type: string }): ReactNode {
     { type, state, stage, prefix, ...search, cursor: pager.cursor },
     isSearch ? 30_000 : 2_000,
   );
-  // A search continues until it has a match. Pages without one are left out of the trail.
-  const skipTo = isSearch && live.data?.tasks.length === 0 ? live.data.cursor : null;
-  useEffect(() => {
-    if (skipTo === null) return undefined;
-    const timer = window.setTimeout(() => pager.skipTo(skipTo), SEARCH_PAUSE_MS);
-    return () => window.clearTimeout(timer);
-  }, [skipTo, pager]);
+  useContinuedSearch(isSearch ? live.data : undefined, pager);
   const total = summary && Object.values(summary.counts).reduce((sum, count) => sum + count);
   const tabs = [{ label: "All", state: undefined }, ...STATES].map((tab) => ({
     label: tab.label,

@@ -1,6 +1,6 @@
 /** Lists the queues, task types, topics or saga types in a store by skipping from one name's key prefix to the next. */
 
-import { textOf } from "../../shared/wire/byte-string.ts";
+import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { prefixEnd, rangeRequest } from "./requests.ts";
@@ -10,11 +10,12 @@ export async function* listNames(
   store: Store,
   kind: string,
   options?: CallOptions,
+  after?: string,
 ): AsyncGenerator<string, void, undefined> {
   using ctx = new OperationContext(store.clock, options);
   const prefix = `${kind}/`;
   const rangeEnd = prefixEnd(prefix);
-  for (let from = prefix; ; ) {
+  for (let from = after === undefined ? prefix : prefixEnd(`${prefix}${byteStringOfText(after)}//`); ; ) {
     const request = rangeRequest(from, { rangeEnd, limit: 1, keysOnly: true, maxCount: 0 });
     const key = (await ctx.race(store.range(request, ctx.callOptions()))).kvs[0]?.key;
     if (key === undefined) return;

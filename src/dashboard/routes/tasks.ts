@@ -1,13 +1,16 @@
 /** Defines the routes that list task types and tasks, pause and resume types, and submit or change tasks. */
+import { listNames } from "../../client/kv/list-names.ts";
 import { STATE_OF } from "../../client/work/tasks/state/stage.ts";
 import type { TaskPage, TaskPageEntry, TaskReference, TaskStage, TaskStages, TaskState } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { HttpError } from "../http.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
 import { previewLine, truncate } from "./payload.ts";
 import { parseValue, TASK } from "./task-steps.ts";
 import {
   MAX_COUNT,
+  mapBatched,
   NAME_FILTER,
   type NameFilter,
   PAGE_SIZE,
@@ -33,7 +36,9 @@ export interface TaskRow extends Omit<TaskPageEntry, "input"> {
 }
 
 interface TaskFilter {
-  readonly type: string;
+  readonly type?: string;
+  /** A whole ID to find in all types. It can be combined only with `cursor`. */
+  readonly id?: string;
   readonly state?: TaskState;
   readonly stage?: TaskStage;
   readonly prefix?: string;
@@ -57,6 +62,8 @@ const NOT_DUE: readonly TaskStage[] = ["delayed", "backingOff", "suspended"];
 const MAX_EXAMINED = 1_000;
 /** Keys and times have no index, so each request of such a search examines this many tasks. */
 const SEARCH_SIZE = 250;
+/** How many types each request of a search for an ID examines. */
+const SEARCH_TYPES = 100;
 
 export function taskRow({ input, reason, stage, key, ...task }: TaskPageEntry): TaskRow {
   return {
@@ -95,9 +102,23 @@ export const getTaskType: Query<{ type: string }, TaskTypeRow> = query(
   ({ type }, context) => typeRow(type, context, MAX_EXAMINED),
 );
 
+/** The cursor is the last type that was examined. */
+async function findInTypes(id: string, after: string | undefined, { q, call }: Context): Promise<TaskRows> {
+  const types: string[] = [];
+  for await (const name of listNames(q.store, "task", call, after)) if (types.push(name) > SEARCH_TYPES) break;
+  const found = await mapBatched(types.slice(0, SEARCH_TYPES), async (type) => {
+    // An ID sorts before all others that start with it.
+    const { tasks } = await q.tasks.type(type).page({ ...call, prefix: id, limit: 1, details: true });
+    return tasks.filter((task) => task.id === id).map(taskRow);
+  });
+  const cursor = types.length > SEARCH_TYPES ? (types.at(-2) ?? null) : null;
+  return { tasks: found.flat(), cursor, sortedBy: "id", reached: undefined };
+}
+
 export const listTasks: Query<TaskFilter, TaskRows> = query(
   {
-    type: required(is.text),
+    type: is.text,
+    id: is.nonEmptyText,
     state: is.text,
     stage: is.text,
     prefix: is.text,
@@ -106,7 +127,15 @@ export const listTasks: Query<TaskFilter, TaskRows> = query(
     from: is.number(0),
     before: is.number(0),
   },
-  async ({ type, key, from, before, ...filter }, { q, call }) => {
+  async (input, context) => {
+    const { q, call } = context;
+    const { type, id, key, from, before, ...filter } = input;
+    if (id !== undefined && Object.keys(input).every((name) => name === "id" || name === "cursor")) {
+      return await findInTypes(id, filter.cursor, context);
+    }
+    if (type === undefined || id !== undefined) {
+      throw new HttpError(400, "INVALID_ARGUMENT", "listTasks: pass either type with any filters, or id without them");
+    }
     const limit = (key ?? from ?? before) === undefined ? PAGE_SIZE : SEARCH_SIZE;
     const page = await q.tasks.type(type).page({ ...filter, ...call, limit, order: "newest", details: true });
     const matches = ({ key: own, submittedAt = Number.NaN }: TaskPageEntry): boolean =>

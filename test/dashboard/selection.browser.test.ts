@@ -1,0 +1,92 @@
+import assert from "node:assert/strict";
+import { after, before, describe, it } from "node:test";
+import type { Browser, Page } from "playwright-core";
+import { missing } from "../support/programs.ts";
+import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
+import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
+import { failTasks, rejectMessages } from "./work-data.ts";
+
+describe("the dashboard's ID search and selected rows", { skip: missing(CHROMIUM) }, () => {
+  let d: DashboardUnderTest;
+  let browser: Browser;
+  let page: Page;
+  let problems: string[];
+  before(async () => {
+    d = await startDashboard();
+    browser = await launchBrowser();
+    ({ page, problems } = await openPage(browser, `${d.url}#/tasks`));
+  });
+  after(async () => {
+    await browser?.close();
+    await d.close();
+    assert.deepEqual(problems, []);
+  });
+
+  const see = (text: string) => page.getByText(text).first().waitFor();
+  const select = (name: string) => page.getByLabel(`Select ${name}`, { exact: true }).check();
+  const states = async (type: string) => (await d.q.tasks.type(type).page()).tasks.map(({ state }) => state);
+  async function act(name: string, whileConfirming?: () => Promise<unknown>) {
+    await page.getByRole("button", { name }).click();
+    await whileConfirming?.();
+    await page.getByRole("dialog").getByRole("button", { name }).click();
+  }
+
+  it("finds a whole ID, 100 types at a time, and acts on the selected type only", async () => {
+    const id = "<b>é/1";
+    await Promise.all(Array.from({ length: 100 }, (_, n) => d.q.tasks.type(`aé${n}`).submit(1, { id: `${id}0` })));
+    for (const type of ["b", "b/c"])
+      await d.q.tasks.type(type).submitAll([id, `${id} `].map((id) => ({ id, input: 1 })));
+    const first = await d.call("listTasks", { id });
+    assert.deepEqual([first.tasks, first.cursor], [[], "aé99"]);
+    for (const input of [{}, { id: "" }, { id, key: "k" }])
+      await assert.rejects(d.call("listTasks", input), { status: 400 });
+
+    await page.getByLabel("Find a task by ID").fill(id);
+    await page.keyboard.press("Enter");
+    await select(`b/c ${id}`);
+    await act("Cancel selected");
+    await see("0 selected");
+    assert.partialDeepStrictEqual((await d.call("listTasks", { id, cursor: "aé99" })).tasks, [
+      { type: "b", id, state: "waiting" },
+      { type: "b/c", id, state: "cancelled" },
+    ]);
+    await page.goto(`${d.url}#/tasks?id=none`);
+    await see('No task has the ID "none"');
+  });
+
+  it("continues after a row fails, and names that row", async () => {
+    await failTasks(d.q, "charge", ["1", "2", "3", "4"], "declined");
+    await d.q.tasks.type("charge").submit(1, { id: "5" });
+    await page.goto(`${d.url}#/tasks?type=charge`);
+    for (const id of ["1", "2", "3", "5"]) await select(id);
+    await act("Retry selected", async () => {
+      await see("Run 3 tasks again? It does not apply to 1 of the 4 selected rows.");
+      await d.q.tasks.type("charge").handle("2").remove();
+    });
+    await see("Retried 2 tasks. 1 of 3 did not succeed");
+    assert.match(await page.locator(".selection-report li").innerText(), /^2: ./);
+    assert.deepEqual(await states("charge"), ["waiting", "waiting", "failed", "waiting"]);
+  });
+
+  it("stops when the server is unreachable, and keeps the dead letters selected", async () => {
+    const queue = d.q.queue("mail");
+    for (const n of [1, 2]) await queue.send(String(n));
+    await rejectMessages(queue.consumer(), 2, "bounced");
+    await page.goto(`${d.url}#/queues?name=mail`);
+    await see("bounced");
+    await select("this page");
+    await page.route("**/settleDeadLetters", (route) => route.abort(), { times: 1 });
+    await act("Drop selected");
+    await see("Not attempted.");
+    await act("Replay selected", () => see("Deliver 2 dead letters again?"));
+    await see("No dead letters");
+  });
+
+  it("offers no selection if it is read-only", async () => {
+    await d.q.tasks.type("viewed").submit(1, { id: "kept" });
+    await using readOnly = await startDashboard({ endpoints: d.endpoints, readOnly: true });
+    await page.goto(`${readOnly.url}#/tasks?id=kept`);
+    await page.getByRole("link", { name: "kept" }).waitFor();
+    assert.equal(await page.getByRole("checkbox").or(page.getByText("selected")).count(), 0);
+  });
+});
