@@ -94,6 +94,7 @@ async function compile(entries, plugins, output) {
 function chunked(format, dir) {
   let useCases;
   let usedByBackends;
+  let usedByLibrary;
   const name = (id, graph) => {
     // Keep CommonJS entries out of shared chunks, because such an entry would export all internals of its chunk.
     if (format === "cjs" && graph.getModuleInfo(id).isEntry) return null;
@@ -107,6 +108,9 @@ function chunked(format, dir) {
     // Backends load the client's chunks anyway, but must not load the whole CLI or server for a shared helper.
     usedByBackends ??= imported(BACKEND_ENTRIES, graph);
     if (usedByBackends.has(id) && !labels.includes("client")) labels.push("backends");
+    // A user's bundler follows the dynamic imports of the CLI's chunk, and fails on the commands' file URLs.
+    usedByLibrary ??= imported(libraryEntries, graph);
+    if (labels.join() === "cli" && usedByLibrary.has(id)) labels.push("backends");
     return labels.join("-");
   };
   return {
