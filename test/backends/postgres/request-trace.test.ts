@@ -53,7 +53,7 @@ describe("the trace of a request on PostgreSQL", { skip: missing(POSTGRES) }, ()
       const request = () => inRequest(() => write().then(traceId));
       const seen = new Set();
       const query = Reflect.get(pg.Client.prototype, "query");
-      let second;
+      let second: Promise<unknown> | undefined;
       const { mock } = t.mock.method(pg.Client.prototype, "query", function (this: pg.Client, ...args) {
         seen.add(traceId());
         if (traceId() !== undefined) second ??= context.with(ROOT_CONTEXT, request);
