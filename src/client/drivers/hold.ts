@@ -1,6 +1,7 @@
 import type { CallOptions } from "../connection/store.ts";
 import { dispose, HoldState } from "../coordination/hold-state.ts";
 import type { HeldLock } from "../coordination/interfaces.ts";
+import { reportLostLock } from "../session/loss-report.ts";
 import { countLostSessions } from "../telemetry/meter.ts";
 import type { Granted } from "./acquisition.ts";
 import { holdChannels } from "./diagnostics.ts";
@@ -34,6 +35,16 @@ export class BackendHold implements HeldLock {
       drop,
       report(event, state): void {
         countLostSessions(runtime.backend.capabilities.backend, event === "lost" ? 1 : 0);
+        // A holder that has blocked the event loop may release before anything has noticed the loss.
+        if (event === "lost" || (event === "released" && runtime.clock.now() >= lease.heldUntil)) {
+          const why = event === "lost" ? state.reason?.message : undefined;
+          reportLostLock(
+            runtime.clock,
+            description,
+            why ?? "its lease expired before its release",
+            lease.stall ?? null,
+          );
+        }
         const channel = holdChannels[event];
         if (!channel.hasSubscribers) return;
         channel.publish({

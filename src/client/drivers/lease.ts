@@ -3,7 +3,7 @@ import { matchAcrossCopies, type QuorateError } from "../../errors.ts";
 import type { ProgressMonitor } from "../connection/progress-monitor.ts";
 import { type EndSignal, OperationContext } from "../context/operation-context.ts";
 import { Lifetime } from "../session/lifetime.ts";
-import { Renewal, type Validity } from "../session/renewal.ts";
+import { Renewal, type Stall, type Validity } from "../session/renewal.ts";
 import { leaseClosed, leaseLost } from "./errors.ts";
 
 export interface LeaseTerms {
@@ -77,6 +77,11 @@ export class Lease implements EndSignal {
   /** The error of the last renewal, or null if it succeeded. */
   get lastError(): Error | null {
     return this.#renewal.lastError;
+  }
+
+  /** @internal */
+  get stall(): Stall | null {
+    return this.#renewal.stall;
   }
 
   /** Returns whether the lease is alive. Reads the clock, because no timer fires in a paused process. */

@@ -2,6 +2,7 @@
  * Logs the loss of a session. Whatever ends with the session adds itself to the report at that moment, so nothing is
  * tracked while the session is alive.
  */
+import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
@@ -39,6 +40,16 @@ export function addToLossReport(session: LostSession, kind: "tasks" | "messages"
   else found.omitted += 1;
 }
 
+function describeStall({ minMs, maxMs }: Stall): string {
+  return `the event loop was blocked, or the process paused, for ${minMs} to ${maxMs} ms`;
+}
+
+/** For the backends on which each lock has its own lease or claim. */
+export function reportLostLock(clock: Clock, lock: string, why: string, stall: Stall | null): void {
+  const message = `${lock} is no longer held: ${why}${stall === null ? "" : `; ${describeStall(stall)}`}`;
+  logOf(clock).write("warn", { code: CODE, blockedMs: stall?.minMs ?? 0, locks: [lock] }, message);
+}
+
 /** Call it after the session's listeners. */
 export function reportLoss(session: LostSession, why: string, err: QuorateError, stall: Stall | null): void {
   const { ttlMs, store } = session;
@@ -46,9 +57,8 @@ export function reportLoss(session: LostSession, why: string, err: QuorateError,
   const found = interruptedIn(session);
   const work = [...found.tasks, ...found.messages];
   const parts = [`session ${id} (TTL ${ttlMs} ms) was lost: ${why}`];
-  if (stall !== null) {
-    parts.push(`the event loop was blocked, or the process paused, for ${stall.minMs} to ${stall.maxMs} ms`);
-  } else if (err.cause !== undefined) parts.push(`last error: ${messageOf(err.cause)}`);
+  if (stall !== null) parts.push(describeStall(stall));
+  else if (err.cause !== undefined) parts.push(`last error: ${messageOf(err.cause)}`);
   if (work.length > 0) parts.push(`interrupted: ${work.join(", ")}`);
   if (found.locks.length > 0) parts.push(`no longer held: ${found.locks.join(", ")}`);
   if (found.omitted > 0) parts.push(`${found.omitted} more not listed`);

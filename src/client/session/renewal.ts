@@ -124,6 +124,8 @@ export class Renewal {
     this.#expectWakeUp(startedAt + timeoutMs);
     try {
       const renewed = await this.#lease.renew(timeoutMs);
+      // Nothing further is scheduled, for example because a driver renews the lease itself.
+      if (renewed === null) [this.#dueAt, this.#stall] = [Number.POSITIVE_INFINITY, null];
       if (renewed === null || !this.#lease.check()) return;
       this.lastError = null;
       this.#onRenewed(renewed);
