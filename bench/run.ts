@@ -14,6 +14,7 @@ const programs = [
   "postgres",
   "steps",
   "metrics",
+  "isolated",
   "redis",
   "zookeeper",
   "files",

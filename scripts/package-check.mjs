@@ -155,6 +155,7 @@ for (const [version, path] of [
     assert.equal(app.run(path, ["security.mjs"]), "done"));
   test(`Node ${version}: races, locks and detached branches work in a workflow`, () =>
     assert.equal(app.run(path, ["workflows.mjs"]), "done"));
+  test(`Node ${version}: handlers run in child processes`, () => assert.equal(app.run(path, ["isolated.mjs"]), "done"));
   test(`Node ${version}: the CLI works`, () => checkCli(app, path));
 }
 

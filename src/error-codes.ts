@@ -156,4 +156,5 @@ export type ErrorCode =
   | "TASK_FINISHED"
   | "RESULT_NOT_STORED"
   | "WORKFLOW_DIFFERS"
+  | "PROCESS_DIED"
   | (string & {});

@@ -12,6 +12,7 @@ export const MODULES = {
   nestjs: { layer: 10, usesEntryPoints: true },
   dashboard: { layer: 9, usesEntryPoints: true },
   monitoring: { layer: 9 },
+  isolated: { layer: 9 },
   "simulator/cluster": { layer: 9 },
   "client/backends": { layer: 9 },
   "client/api": { layer: 8 },

@@ -3,7 +3,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { join, sep } from "node:path";
 import { buildApp } from "../../src/dashboard/build-app.ts";
-import { cliFileUrls, inlineDashboard, inlineWorker, usesBuiltVersion } from "./file-locations.mjs";
+import { cliFileUrls, inlineChild, inlineDashboard, inlineWorker, usesBuiltVersion } from "./file-locations.mjs";
 import { lazyBuiltins, lazyDescriptors } from "./lazy-loading.mjs";
 import { libraryEntries, manifest, requireTool, root } from "./project.mjs";
 
@@ -52,13 +52,20 @@ const NODE_CHECK = `if (globalThis.process?.versions?.node && !(Promise.withReso
  * @returns {Promise<string[]>} paths of all modules that were bundled
  */
 export async function bundle(dist) {
-  const worker = await compile(["server/member/thread/worker"], [], {
+  const serverPlugins = () => [lazyDescriptors(), usesBuiltVersion()];
+  const worker = await compile(["server/member/thread/worker"], serverPlugins(), {
     format: "cjs",
     codeSplitting: false,
     comments: false,
   });
+  const child = await compile(["isolated/child/main"], [], { format: "iife", codeSplitting: false, comments: false });
   const app = await buildApp();
-  const plugins = () => [inlineWorker(worker[0].code), inlineDashboard(app.assets)];
+  const plugins = () => [
+    ...serverPlugins(),
+    inlineWorker(worker[0].code),
+    inlineChild(child[0].code),
+    inlineDashboard(app.assets),
+  ];
   const esm = await compile([...libraryEntries, ...CLI_ENTRIES], [...plugins(), cliFileUrls()], chunked("esm", dist));
   await compile(libraryEntries, plugins(), chunked("cjs", join(dist, "cjs")));
   const modules = [...worker, ...esm].flatMap((chunk) => chunk.moduleIds).filter((id) => !id.startsWith("\0"));
@@ -73,7 +80,7 @@ async function compile(entries, plugins, output) {
     platform: "neutral",
     resolve: { mainFields: ["main"] },
     external: EXTERNAL,
-    plugins: [lazyBuiltins(), lazyDescriptors(), usesBuiltVersion(), ...plugins],
+    plugins: [lazyBuiltins(), ...plugins],
     preserveEntrySignatures: "allow-extension",
     checks: { pluginTimings: false },
     transform: { target: "node22.12", define: { BUILT_VERSION: JSON.stringify(manifest.version) } },

@@ -16,6 +16,12 @@ export function inlineWorker(script) {
   return replaceModule("inline-worker", "server/member/thread/worker-script.ts", "WORKER_SCRIPT", code);
 }
 
+/** Embeds the script that the child processes of quorate/isolated run. */
+export function inlineChild(script) {
+  const code = `export const CHILD_SCRIPT = ${JSON.stringify(script)};`;
+  return replaceModule("inline-child", "isolated/child-script.ts", "CHILD_SCRIPT", code);
+}
+
 /** Replaces the module that builds the dashboard's browser application with a module that embeds the built assets. */
 export function inlineDashboard(assets) {
   const code = `export async function loadAssets() { return ${JSON.stringify(assets)}; }`;

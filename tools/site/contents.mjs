@@ -35,6 +35,7 @@ export const CONTENTS = [
             "managing-tasks",
             "workers",
             "batches",
+            "isolated",
             "schedules",
           ),
           ["Codecs", "docs/guide/codecs.md"],

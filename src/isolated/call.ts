@@ -1,0 +1,124 @@
+/** One call of an isolated handler, in the worker: what the child receives, its requests, and its abort. */
+import { AsyncResource } from "node:async_hooks";
+import { clearTimeout, setTimeout } from "node:timers";
+import { AbortWatch } from "./abort-watch.ts";
+import { type Kind, MEMBERS } from "./contexts.ts";
+import { MAX_TIMER_MS } from "./options.ts";
+import { type Packed, pack, unpack } from "./packed-errors.ts";
+import type { Outcome, Request, Run } from "./protocol.ts";
+import { portable } from "./values.ts";
+
+export interface Context {
+  readonly signal: AbortSignal;
+  readonly [member: string]: unknown;
+}
+
+/** Bounds the repetitions of a call whose input ends every child before the handler starts. */
+const MAX_DISPATCHES = 4;
+/** The share of a task's time limit that it may spend without a child. */
+const MAX_WAIT_SHARE = 0.25;
+
+export class Call {
+  readonly request: Run;
+  /** Set by the pool while the call waits, and then by its child. */
+  onAbort: (reason: unknown) => void = () => undefined;
+  readonly #context: Context;
+  readonly #outcome = Promise.withResolvers<unknown>();
+  /** Without it, requests would run in the async context of the call that started the child. */
+  readonly #scope = new AsyncResource("QuorateIsolatedCall");
+  readonly #watch: AbortWatch;
+  #aborted: { readonly reason: unknown } | null = null;
+  #waitTimer: NodeJS.Timeout | undefined;
+  #dispatches = 0;
+
+  /** @throws if the context is already aborted, or the input cannot be sent */
+  constructor(kind: Kind, input: unknown, context: Context) {
+    const fields = Object.fromEntries(MEMBERS[kind].fields.map((name) => [name, context[name]]));
+    this.request = {
+      type: "run",
+      input: portable(input, "input", "refuse"),
+      fields: portable(fields, kind, "refuse") as Run["fields"],
+      state: kind === "task" ? stateOf(context) : { value: null },
+    };
+    this.#context = context;
+    this.#watch = new AbortWatch(kind, context, (reason) => this.#abort(reason));
+  }
+
+  get result(): Promise<unknown> {
+    return this.#outcome.promise;
+  }
+
+  get mayRepeat(): boolean {
+    return this.#dispatches < MAX_DISPATCHES;
+  }
+
+  /** Calls `onTooLong` if the wait for a child could make the attempt time out. */
+  limitWait(onTooLong: () => void): void {
+    const ms = this.#watch.timeoutMs * MAX_WAIT_SHARE;
+    if (ms <= MAX_TIMER_MS) this.#waitTimer = setTimeout(onTooLong, ms);
+  }
+
+  onDispatched(): void {
+    this.#dispatches++;
+    clearTimeout(this.#waitTimer);
+  }
+
+  checkAborted(): void {
+    this.#watch.check();
+  }
+
+  /** The handler cannot catch the error of a method that has no response, so that error ends the call. */
+  notify(request: Request): void {
+    try {
+      this.#invoke(request);
+    } catch (error) {
+      this.#abort(error);
+    }
+  }
+
+  async respond(request: Request): Promise<unknown> {
+    return await this.#invoke(request);
+  }
+
+  resolve(value: unknown): void {
+    this.#end();
+    this.#outcome.resolve(value);
+  }
+
+  reject(error: unknown): void {
+    this.#end();
+    this.#outcome.reject(this.#aborted === null ? error : this.#aborted.reason);
+  }
+
+  #invoke({ method, args }: Request): unknown {
+    const context = this.#context;
+    // Reading the signal makes the attempt abortable, as it would without a child.
+    if (method === "signal") return context.signal;
+    if (method === "extend" && !("extend" in context)) return undefined;
+    const owner = method.startsWith("guard.") ? (context["guard"] as Context) : context;
+    const values = method === "log" ? (args as readonly Packed[]).map(unpack) : args;
+    const run = owner[method.replace("guard.", "")] as (...values: unknown[]) => unknown;
+    return this.#scope.runInAsyncScope(run, owner, ...values);
+  }
+
+  #abort(reason: unknown): void {
+    if (this.#aborted !== null) return;
+    this.#aborted = { reason };
+    this.#end();
+    this.onAbort(reason);
+  }
+
+  #end(): void {
+    clearTimeout(this.#waitTimer);
+    this.#watch.stop();
+  }
+}
+
+/** An unreadable checkpoint fails only a handler that reads it. */
+function stateOf(context: Context): Outcome {
+  try {
+    return { value: portable(context["state"], "task.state", "refuse") };
+  } catch (error) {
+    return { thrown: pack(error) };
+  }
+}

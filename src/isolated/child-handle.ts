@@ -1,0 +1,189 @@
+/**
+ * The worker's side of one child process.
+ *
+ *     loading ──▶ idle ◀──▶ busy
+ *        └─────────┴─────────┴──▶ stopping
+ */
+import type { ChildProcess } from "node:child_process";
+import type { Socket } from "node:net";
+import { clearTimeout, setTimeout } from "node:timers";
+import { GrpcStatus, QuorateError } from "../errors.ts";
+import type { Call } from "./call.ts";
+import { launch } from "./launch.ts";
+import type { Settings } from "./options.ts";
+import { pack, unpack } from "./packed-errors.ts";
+import { killGroup, killTree } from "./process-tree.ts";
+import { type Outcome, type Request, type ToChild, type ToParent, WATCHDOG_FD } from "./protocol.ts";
+
+const IDLE_MS = 60_000;
+
+export interface ChildEvents {
+  onLoaded(): void;
+  onNotLoaded(cause: unknown): void;
+  onIdle(): void;
+  /** @param unstarted a call that the child never began, which another child can run */
+  onGone(child: ChildHandle, unstarted: Call | null): void;
+  onIdleDeath(error: Error): void;
+}
+
+export class ChildHandle {
+  state: "loading" | "idle" | "busy" | "stopping" = "loading";
+  readonly #settings: Settings;
+  readonly #events: ChildEvents;
+  readonly #process: ChildProcess;
+  readonly #pipe: Socket | undefined;
+  readonly #gone = Promise.withResolvers<void>();
+  #timer: NodeJS.Timeout | undefined;
+  #call: Call | null = null;
+  #hasStarted = false;
+  #callsLeft: number;
+  #cause = "";
+
+  constructor(settings: Settings, events: ChildEvents) {
+    this.#settings = settings;
+    this.#events = events;
+    this.#callsLeft = settings.maxTasks;
+    const child = launch(settings);
+    this.#process = child;
+    child.on("message", (message: ToParent | null) => this.#onMessage(message));
+    child.on("error", (error) => {
+      this.#cause ||= `could not start: ${error.message}`;
+    });
+    child.on("exit", () => child.pid !== undefined && killGroup(child.pid));
+    // Unlike "exit", this follows the child's last message.
+    child.on("close", () => this.#onClose());
+    // A process without free file descriptors gets no pipes.
+    this.#pipe = child.stdio?.[WATCHDOG_FD] as Socket | undefined;
+    this.#pipe?.setEncoding("utf8").on("error", () => undefined);
+    this.#pipe?.on("data", (text: string) => {
+      this.#cause ||= text;
+    });
+    this.#after(settings.loadTimeoutMs, () =>
+      this.#failLoading(new Error(`loading took longer than loadTimeoutMs (${settings.loadTimeoutMs})`)),
+    );
+  }
+
+  run(call: Call): void {
+    try {
+      this.#send(call.request);
+    } catch (error) {
+      call.reject(error);
+      return;
+    }
+    this.#enter("busy");
+    [this.#call, this.#hasStarted] = [call, false];
+    this.#callsLeft--;
+    call.onDispatched();
+    // An aborted child is never reused, because its handler may have left work or processes behind.
+    call.onAbort = (reason) => this.#stop({ type: "abort", reason: pack(reason) });
+  }
+
+  checkAborted(): void {
+    this.#call?.checkAborted();
+  }
+
+  /** Stops the child once it has no call. Resolves when it has ended. */
+  retire(): Promise<void> {
+    this.#callsLeft = 0;
+    if (this.state === "idle" || this.state === "loading") this.#stop();
+    return this.#gone.promise;
+  }
+
+  #onMessage(message: ToParent | null): void {
+    // A preloaded module may send messages of its own, which are ignored.
+    if (message?.type === "started") this.#hasStarted = true;
+    else if (message?.type === "request") this.#onRequest(message);
+    else if (message?.type === "ended") this.#onEnded(message.outcome, message.isNearLimit);
+    else if (message?.type === "notLoaded") this.#failLoading(unpack(message.error));
+    else if (message?.type === "loaded" && this.state === "loading") {
+      this.#events.onLoaded();
+      this.#becomeIdle();
+    }
+  }
+
+  #onRequest(request: Request): void {
+    const { id } = request;
+    if (id === undefined) this.#call?.notify(request);
+    else {
+      void this.#call
+        ?.respond(request)
+        .then((value) => this.#send({ type: "response", id, outcome: { value } }))
+        .catch((error: unknown) => this.#send({ type: "response", id, outcome: { thrown: pack(error) } }));
+    }
+  }
+
+  #onEnded(outcome: Outcome, isNearLimit: boolean): void {
+    this.checkAborted();
+    if (this.state === "stopping") {
+      this.#send({ type: "stop" });
+      return;
+    }
+    if ("value" in outcome) this.#call?.resolve(outcome.value);
+    else this.#call?.reject(unpack(outcome.thrown));
+    this.#call = null;
+    if (isNearLimit || this.#callsLeft <= 0) this.#stop();
+    else this.#becomeIdle();
+  }
+
+  #becomeIdle(): void {
+    this.#enter("idle");
+    this.#after(IDLE_MS, () => this.#stop());
+    this.#events.onIdle();
+  }
+
+  #failLoading(cause: unknown): void {
+    if (this.state !== "loading") return;
+    this.#stop();
+    this.#events.onNotLoaded(cause);
+  }
+
+  #stop(message: ToChild = { type: "stop" }): void {
+    this.#enter("stopping");
+    this.#send(message);
+    this.#after(this.#settings.killAfterMs, () => {
+      const { pid, exitCode, signalCode } = this.#process;
+      if (pid !== undefined && exitCode === null && signalCode === null) killTree(pid);
+    });
+  }
+
+  #onClose(): void {
+    const [state, call] = [this.state, this.#call];
+    this.#enter("stopping");
+    const message = `the child process for ${this.#settings.url} ${this.#cause || this.#describeExit()}`;
+    const error = new QuorateError("PROCESS_DIED", GrpcStatus.aborted, message);
+    const isRepeatable = state === "busy" && !this.#hasStarted && call?.mayRepeat === true;
+    if (state === "loading") this.#events.onNotLoaded(error);
+    else if (state === "idle" || isRepeatable) this.#events.onIdleDeath(error);
+    else call?.reject(error);
+    this.#events.onGone(this, isRepeatable ? call : null);
+    this.#gone.resolve();
+  }
+
+  #describeExit(): string {
+    const { exitCode, signalCode } = this.#process;
+    if (signalCode === null) return `exited with code ${exitCode}: return or throw instead of calling process.exit()`;
+    if (signalCode === "SIGKILL") return "was killed with SIGKILL, by another process or the system's OOM killer";
+    if (signalCode !== "SIGABRT" && signalCode !== "SIGTRAP") return `ended with ${signalCode}`;
+    const limit = `maxHeapMb is ${this.#settings.maxHeapMb ?? "not set"}`;
+    return `ended with ${signalCode}, as Node does when its heap is out of memory (${limit}): see the worker's standard error`;
+  }
+
+  /** An idle child does not keep the worker's process alive. */
+  #enter(state: ChildHandle["state"]): void {
+    this.state = state;
+    clearTimeout(this.#timer);
+    for (const handle of [this.#process, this.#process.channel, this.#pipe?.destroyed === false ? this.#pipe : null]) {
+      if (state === "idle") handle?.unref();
+      else handle?.ref();
+    }
+  }
+
+  #after(ms: number, action: () => void): void {
+    this.#timer = setTimeout(action, ms).unref();
+  }
+
+  /** A failed write means that the child has ended, which `#onClose` reports. */
+  #send(message: ToChild): void {
+    if (this.#process.connected) this.#process.send(message, () => undefined);
+  }
+}

@@ -1,0 +1,138 @@
+/**
+ * The children of one isolated handler. There are at most as many as there have been calls at once. That includes children
+ * that are stopping, because a worker starts its next task without waiting for an aborted one.
+ */
+import { reasonOf } from "../client/context/error-message.ts";
+import { SnoozeError } from "../client/context/snooze.ts";
+import { GrpcStatus, QuorateError } from "../errors.ts";
+import { warn, warnOnce } from "../shared/arguments/warning.ts";
+import type { Call } from "./call.ts";
+import { type ChildEvents, ChildHandle } from "./child-handle.ts";
+import { DEFAULT_MAX_PROCESSES, type Settings } from "./options.ts";
+
+const WARNING = "QUORATE_ISOLATED";
+const MIN_BACKOFF_MS = 1_000;
+const MAX_BACKOFF_MS = 30_000;
+const NO_CHILD_SNOOZE_MS = 250;
+
+export class Pool implements ChildEvents {
+  readonly #settings: Settings;
+  readonly #children = new Set<ChildHandle>();
+  readonly #waiting = new Set<Call>();
+  #capacity = 1;
+  #ready: PromiseWithResolvers<void> | null = null;
+  /** Zero unless the last load has failed. */
+  #backoffMs = 0;
+  #nextLoadAt = 0;
+
+  constructor(settings: Settings) {
+    this.#settings = settings;
+  }
+
+  run(call: Call): void {
+    const { url, maxProcesses } = this.#settings;
+    for (const child of this.#children) child.checkAborted();
+    this.#waiting.add(call);
+    call.onAbort = (reason) => this.#reject(call, reason);
+    const calls = this.#waiting.size + this.#count("busy");
+    this.#capacity = Math.min(maxProcesses, Math.max(this.#capacity, calls));
+    if (calls > maxProcesses && maxProcesses === DEFAULT_MAX_PROCESSES) {
+      warnOnce(
+        `isolated: calls of ${url} wait, because maxProcesses is ${maxProcesses}: raise it, or lower concurrency`,
+        WARNING,
+      );
+    }
+    this.#dispatch();
+    if (!this.#waiting.has(call)) return;
+    call.limitWait(() => {
+      const problem = `a task was snoozed after waiting a quarter of its time limit for a child process of ${url}`;
+      warnOnce(`isolated: ${problem}: if that happens often, raise runMs or heartbeatMs`, WARNING);
+      this.#reject(call, new SnoozeError(NO_CHILD_SNOOZE_MS));
+    });
+  }
+
+  async ready(): Promise<void> {
+    if (this.#count("idle") + this.#count("busy") > 0) return;
+    this.#ready ??= Promise.withResolvers();
+    const { promise } = this.#ready;
+    this.#nextLoadAt = 0;
+    this.#dispatch();
+    await promise;
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled([this.#ready?.promise, ...Array.from(this.#waiting, ({ result }) => result)]);
+    await Promise.all(Array.from(this.#children, (child) => child.retire()));
+  }
+
+  onLoaded(): void {
+    [this.#backoffMs, this.#nextLoadAt] = [0, 0];
+    this.#ready?.resolve();
+    this.#ready = null;
+  }
+
+  onNotLoaded(cause: unknown): void {
+    const problem = `isolated: ${this.#settings.url} cannot be loaded (${reasonOf(cause)})`;
+    // Children that load together fail together.
+    if (performance.now() >= this.#nextLoadAt) {
+      this.#backoffMs = Math.min(MAX_BACKOFF_MS, Math.max(MIN_BACKOFF_MS, 2 * this.#backoffMs));
+      this.#nextLoadAt = performance.now() + this.#backoffMs;
+      if (this.#ready === null || this.#waiting.size > 0) {
+        warn(
+          `${problem}, so its work is snoozed for ${this.#backoffMs} ms without using attempts: fix the module`,
+          WARNING,
+        );
+      }
+    }
+    this.#ready?.reject(
+      new QuorateError("CONFIG", GrpcStatus.invalidArgument, `${problem}: fix the module`, { cause }),
+    );
+    this.#ready = null;
+    this.#dispatch();
+  }
+
+  onIdle(): void {
+    this.#dispatch();
+  }
+
+  onIdleDeath({ message }: Error): void {
+    warn(`isolated: between two calls, ${message}`, WARNING);
+  }
+
+  onGone(child: ChildHandle, unstarted: Call | null): void {
+    this.#children.delete(child);
+    if (unstarted === null) this.#dispatch();
+    else this.run(unstarted);
+  }
+
+  #dispatch(): void {
+    for (const call of this.#waiting) {
+      const child = [...this.#children].find(({ state }) => state === "idle");
+      if (child === undefined) break;
+      call.checkAborted();
+      if (this.#waiting.delete(call)) child.run(call);
+    }
+    if (performance.now() < this.#nextLoadAt) {
+      for (const call of this.#waiting) this.#reject(call, new SnoozeError(this.#backoffMs));
+      return;
+    }
+    const needed = Math.max(this.#waiting.size, this.#ready === null ? 0 : 1);
+    const loads = this.#backoffMs === 0 ? needed : Math.min(needed, 1);
+    try {
+      while (this.#children.size < this.#capacity && this.#count("loading") < loads) {
+        this.#children.add(new ChildHandle(this.#settings, this));
+      }
+    } catch (error) {
+      this.onNotLoaded(error);
+    }
+  }
+
+  #reject(call: Call, error: unknown): void {
+    this.#waiting.delete(call);
+    call.reject(error);
+  }
+
+  #count(state: ChildHandle["state"]): number {
+    return [...this.#children].filter((child) => child.state === state).length;
+  }
+}
