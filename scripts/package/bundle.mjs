@@ -41,8 +41,8 @@ const PROTOBUF_JSON = ["from-json", "to-json"].map((name) =>
 );
 
 /**
- * Code that rejects an old Node. It runs first in each entry file and client chunk. It tests for features instead of
- * the version number, because other runtimes report old Node versions.
+ * Code that rejects an old Node. It runs first in each entry file, client chunk and chunk of a built-in module. It
+ * tests for features instead of the version number, because other runtimes report old Node versions.
  */
 const NODE_CHECK = `if (globalThis.process?.versions?.node && !(Promise.withResolvers && process.getBuiltinModule))
 	throw new Error(\`quorate: Node \${process.versions.node} is too old: install Node ${manifest.engines.node.slice(2)} or newer\`);`;
@@ -125,7 +125,7 @@ function chunked(format, dir) {
     dir,
     chunkFileNames: "chunks/[name].js",
     codeSplitting: { includeDependenciesRecursively: false, groups: [{ name, debugName: "use cases" }] },
-    intro: (chunk) => (chunk.isEntry || chunk.name.includes("client") ? NODE_CHECK : ""),
+    intro: (chunk) => (chunk.isEntry || /client|builtin/.test(chunk.name) ? NODE_CHECK : ""),
   };
 }
 
