@@ -4,7 +4,7 @@ import { clearTimeout, setTimeout } from "node:timers";
 import { AbortWatch } from "./abort-watch.ts";
 import { type Kind, MEMBERS } from "./contexts.ts";
 import { MAX_TIMER_MS } from "./options.ts";
-import { type Packed, pack, unpack } from "./packed-errors.ts";
+import { pack } from "./packed-errors.ts";
 import type { Outcome, Request, Run } from "./protocol.ts";
 import { portable } from "./values.ts";
 
@@ -96,9 +96,8 @@ export class Call {
     if (method === "signal") return context.signal;
     if (method === "extend" && !("extend" in context)) return undefined;
     const owner = method.startsWith("guard.") ? (context["guard"] as Context) : context;
-    const values = method === "log" ? (args as readonly Packed[]).map(unpack) : args;
     const run = owner[method.replace("guard.", "")] as (...values: unknown[]) => unknown;
-    return this.#scope.runInAsyncScope(run, owner, ...values);
+    return this.#scope.runInAsyncScope(run, owner, ...args);
   }
 
   #abort(reason: unknown): void {

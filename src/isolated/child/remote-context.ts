@@ -1,7 +1,8 @@
 /** The context of one call in a child. Its methods become requests to the worker. */
-import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
+import { logTextOf } from "../../client/work/tasks/worker/log-text.ts";
+import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { type Kind, MEMBERS } from "../contexts.ts";
-import { type Packed, pack, unpack } from "../packed-errors.ts";
+import { unpack } from "../packed-errors.ts";
 import type { Outcome, Request, Run } from "../protocol.ts";
 import { portable, refusal } from "../values.ts";
 
@@ -73,7 +74,7 @@ export class RemoteContext {
 
   #notify(method: string, values: readonly unknown[]): void {
     if (this.#hasEnded) return;
-    const args = method === "log" ? values.map(logged) : method === "effect" ? argumentsOf(method, values) : [];
+    const args = method === "log" ? values.map(logTextOf) : method === "effect" ? argumentsOf(method, values) : [];
     this.#send({ type: "request", method, args });
   }
 
@@ -110,16 +111,4 @@ function argumentsOf(method: string, args: readonly unknown[]): unknown[] {
 function valueIn(outcome: Outcome): unknown {
   if ("thrown" in outcome) throw unpack(outcome.thrown);
   return outcome.value;
-}
-
-/** Never throws, because a log line must not fail its task. */
-function logged(value: unknown): Packed {
-  if (isError(value) || typeof value !== "object") return pack(value);
-  const replace = (_: string, each: unknown): unknown =>
-    typeof each === "bigint" || isError(each) ? String(each) : each;
-  try {
-    return { value: JSON.stringify(value, replace) };
-  } catch {
-    return pack(value);
-  }
 }
