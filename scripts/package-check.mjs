@@ -68,11 +68,13 @@ const nodeOf = (role) => app.path(`node_modules/node-${role}/bin/node`);
 test("the tarball holds the package's files and licences, and no tests", () => {
   const paths = files.map(({ path }) => path);
   const belongs = (path) =>
-    /^(bin|dist|proto)\/|^[^/]+\.(md|json)$|^LICENSE$/.test(path) && !/\.test\.|\/testing\//.test(path);
+    /^(bin|deploy\/monitoring|dist|proto)\/|^[^/]+\.(md|json)$|^LICENSE$/.test(path) &&
+    !/\.test\.|\/testing\//.test(path);
   assert.deepEqual(
     paths.filter((path) => !belongs(path)),
     [],
   );
+  for (const rules of ["alerts", "alerts-overdue"]) assert.ok(paths.includes(`deploy/monitoring/${rules}.yaml`));
   assert.ok(paths.includes("dist/THIRD-PARTY-LICENSES.txt"));
   const notices = readFileSync(app.path("node_modules/quorate/dist/THIRD-PARTY-LICENSES.txt"), "utf8");
   for (const name of ["react", "react-dom", "chart.js"]) assert.ok(notices.includes(`==== ${name} `), name);

@@ -1,5 +1,6 @@
 # Prometheus alert rules for Quorate's workers. docs/monitoring.md explains them. Adjust the thresholds to your workload.
 # Every process reports the whole backlog of a type, so gauges are aggregated with max, and counters with sum.
+# Load alerts-overdue.yaml too.
 groups:
   - name: quorate-workers
     rules:

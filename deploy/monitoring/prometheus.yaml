@@ -2,7 +2,7 @@
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
-rule_files: [alerts.yaml]
+rule_files: ["alerts*.yaml"]
 scrape_configs:
   - job_name: quorate-worker
     static_configs:

@@ -1,9 +1,7 @@
 /** Renders the client's metrics in Prometheus' text format, without an OpenTelemetry SDK. */
 import type { Store } from "../client/connection/store.ts";
-import { readCounters } from "../client/telemetry/counters.ts";
 import { type Attributes, OBSERVED } from "../client/telemetry/instruments.ts";
-import type { TimingSink } from "../client/telemetry/meter.ts";
-import { readDepths } from "../client/telemetry/queue-depth.ts";
+import { collect, type TimingSink } from "../client/telemetry/meter.ts";
 import { logOf } from "../shared/arguments/warning.ts";
 import { type Histogram, type Labels, Metrics } from "../shared/metrics/metrics.ts";
 
@@ -19,10 +17,9 @@ export const timingSink: TimingSink = ({ name, description, buckets }, attribute
 };
 
 export async function exposition(store: Store): Promise<string> {
-  const depths = await readDepths([store], (message) =>
+  const samples = await collect([store], (message) =>
     logOf(store.clock).warnOnce(message, "QUORATE_METRICS", message.split(": ")[0]),
   );
-  const samples = [...depths, ...readCounters()];
   const page = new Metrics();
   for (const [name, { type, unit, description }] of Object.entries(OBSERVED)) {
     const suffix = `${unit === "s" ? "_seconds" : ""}${type === "counter" ? "_total" : ""}`;

@@ -2,9 +2,10 @@
 import type { Meter, MeterProvider } from "@opentelemetry/api";
 import type { Destination } from "./attributes.ts";
 import { addLostSessions, readCounters } from "./counters.ts";
-import { type Attributes, OBSERVED, type Timing } from "./instruments.ts";
+import { type Attributes, OBSERVED, type Sample, type Timing } from "./instruments.ts";
 import { type Client, type Countable, readDepths, rememberQueue } from "./queue-depth.ts";
 import { guarded, registry, SCOPE } from "./registry.ts";
+import { readSchedules } from "./schedule-metrics.ts";
 
 /** Returns the function that adds a duration in seconds to one series. */
 export type TimingSink = (timing: Timing, attributes: Attributes) => (seconds: number) => void;
@@ -65,6 +66,12 @@ export function countLostSessions(backend: string, count: number): void {
   connection();
 }
 
+/** Reads all gauges and counters. */
+export async function collect(clients: readonly Client[], warn: (message: string) => void): Promise<Sample[]> {
+  const gauges = await Promise.all([readDepths(clients, warn), readSchedules(clients, warn)]);
+  return [...gauges.flat(), ...readCounters()];
+}
+
 function forgetClosed(clients: Set<Client>): Set<Client> {
   for (const client of clients) {
     if ("state" in client ? client.state.is === "closed" : client.isClosing) clients.delete(client);
@@ -90,8 +97,8 @@ function connect(meter: Meter): Connection {
   );
   meter.addBatchObservableCallback(
     async (result) => {
-      const depths = await readDepths([...forgetClosed(clients)], (text) => registry().diag?.warn(`quorate: ${text}`));
-      for (const [name, attributes, value] of [...depths, ...readCounters()]) {
+      const samples = await collect([...forgetClosed(clients)], (text) => registry().diag?.warn(`quorate: ${text}`));
+      for (const [name, attributes, value] of samples) {
         const observable = observables.get(name);
         if (observable !== undefined) result.observe(observable, value, attributes);
       }

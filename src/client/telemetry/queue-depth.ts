@@ -11,7 +11,10 @@ export interface Backlog {
   /** Counts by state. */
   readonly length: object;
   readonly ready: number;
+  /** The tasks that a worker would run or move, if the type has no worker. */
+  readonly unserved: number;
   readonly oldestReadyMs: number;
+  readonly oldestRunningMs: number;
   readonly isPaused: boolean;
 }
 
@@ -23,7 +26,7 @@ export type Countable =
 type ByName = Map<string, { readonly destination: Destination; readonly source: Countable }>;
 
 /** Limits the time to read a queue's length, so that an outage does not delay the application's other metrics. */
-const TIMEOUT_MS = 5_000;
+export const TIMEOUT_MS = 5_000;
 
 /** Task types have their own limit, so that many short-lived queues cannot displace them. */
 const used = new WeakMap<Client, Record<"tasks" | "queues", ByName>>();
@@ -68,12 +71,16 @@ async function read(destination: Destination, source: Countable): Promise<Sample
       count,
     ]);
   if ("length" in source) return depths(await source.length({ timeoutMs: TIMEOUT_MS }));
-  const { length, ready, oldestReadyMs, isPaused } = await source.backlog({ timeoutMs: TIMEOUT_MS });
+  const { length, ready, unserved, oldestReadyMs, oldestRunningMs, isPaused } = await source.backlog({
+    timeoutMs: TIMEOUT_MS,
+  });
   const type = { "quorate.task.type": destination.name };
   return [
     ...depths(length),
     ["quorate.task.ready", type, ready],
     ["quorate.task.oldest_ready.age", type, oldestReadyMs / 1_000],
+    ["quorate.task.oldest_running.age", type, oldestRunningMs / 1_000],
+    ["quorate.task.unserved", type, unserved],
     ["quorate.task.paused", type, Number(isPaused)],
   ];
 }

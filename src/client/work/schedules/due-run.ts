@@ -29,6 +29,13 @@ export function dueRun(stored: StoredSchedule, now: number): DueRun {
   return { at: onTime ?? (stored.missed === "skip" ? null : first), next, madeUp: 0 };
 }
 
+/** Whether a plan passes over a run that was due. */
+export function dropsRun(stored: StoredSchedule, { at, next }: DueRun, now: number): boolean {
+  if (at === null || at !== stored.next) return true;
+  // Runs are at least a second apart, so a punctual scheduler need not evaluate the pattern again.
+  return now - at >= MIN_GRACE_MS && nextTime(stored, at) !== next;
+}
+
 /** Returns the latest due run from `first` on, unless it is too late. All earlier ones are missed. */
 function runOnTime(stored: StoredSchedule, first: number, next: number | null, now: number): number | null {
   // Less than half the interval has passed if the run is closer to now than the next one is.

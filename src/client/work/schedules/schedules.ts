@@ -32,14 +32,16 @@ import { comparison, deleteRequest, prefixRange, putOp, rangeRequest } from "../
 import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { SessionSource } from "../../session/session.ts";
+import { rememberSchedules } from "../../telemetry/schedule-metrics.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { isPermanentError } from "../tasks/state/errors.ts";
 import { checkSize, encodeJson } from "../tasks/state/record.ts";
 import type { TaskType } from "../tasks/tasks.ts";
 import { nextTime } from "./calendar.ts";
 import { checkSchedule } from "./check-schedule.ts";
-import { dueRun, MAX_GRACE_MS } from "./due-run.ts";
+import { dropsRun, dueRun, MAX_GRACE_MS } from "./due-run.ts";
 import { FirstRuns } from "./first-runs.ts";
+import { readLateness } from "./lateness.ts";
 import { unfinishedRun } from "./overlap.ts";
 import {
   listedInput,
@@ -66,7 +68,7 @@ import {
 export type { Missed, Overlap, Schedule, ScheduleOptions } from "./stored-schedule.ts";
 
 /** The fields that a scheduler changes. */
-type Progress = Pick<StoredSchedule, "next" | "madeUp" | "unfinishedFrom">;
+type Progress = Pick<StoredSchedule, "next" | "madeUp" | "unfinishedFrom" | "droppedAt">;
 
 /** A schedule in the scheduler's in-memory cache. */
 interface CachedSchedule {
@@ -106,6 +108,7 @@ export class Schedules {
     this.#orderedIds = new OrderedIds(sessions.store);
     this.#firstRuns = new FirstRuns(sessions.store);
     this.#stalledRuns = new StalledRuns(sessions.store.clock);
+    rememberSchedules(sessions.store, (call) => readLateness(sessions.store, call));
   }
 
   /**
@@ -180,7 +183,7 @@ export class Schedules {
     return kvs.flatMap((kv) => {
       const stored = tryDecodeSchedule(kv);
       if (stored === null) return [];
-      const { madeUp: _, unfinishedFrom: __, ...schedule } = stored;
+      const { madeUp: _, unfinishedFrom: __, droppedAt: ___, ...schedule } = stored;
       return [{ ...schedule, ...listedInput(() => this.#taskType(stored.task), stored.input), name: nameOf(kv.key) }];
     });
   }
@@ -336,13 +339,16 @@ export class Schedules {
   async #plan(name: string, stored: StoredSchedule): Promise<{ at: number | null; changes: Progress }> {
     const { store } = this.#sessions;
     const now = store.clock.wallClock();
-    const { at, ...changes } = dueRun(stored, now);
+    const run = dueRun(stored, now);
+    const droppedAt = dropsRun(stored, run, now) ? { ...stored.droppedAt, late: now } : stored.droppedAt;
+    const { at, ...changes } = { ...run, droppedAt };
     if (at === null || stored.overlap !== "skip") return { at, changes };
     const unfinished = await unfinishedRun(store, name, stored);
     if (unfinished === null) return { at, changes: { ...changes, unfinishedFrom: { task: stored.task, at } } };
     void this.#stalledRuns.skipped(name, stored, unfinished, this.#taskType(unfinished.position.task));
     // All due runs overlap the unfinished one, including those that `missed: "all"` would catch up.
-    return { at: null, changes: { next: nextTime(stored, now), madeUp: 0, unfinishedFrom: unfinished.position } };
+    const skipped = { next: nextTime(stored, now), madeUp: 0, droppedAt: { ...droppedAt, overlap: now } };
+    return { at: null, changes: { ...skipped, unfinishedFrom: unfinished.position } };
   }
 
   /** Resets the next due time to the first run after now, to correct a write by a client whose clock was ahead. */

@@ -42,6 +42,8 @@ export type StoredSchedule = ScheduleOptions & {
   /** The number of consecutive missed runs that have been caught up. */
   readonly madeUp?: number;
   readonly unfinishedFrom?: RunPosition | undefined;
+  /** When the `missed` and the `overlap` policy last dropped a run, in Unix milliseconds. */
+  readonly droppedAt?: { readonly late?: number; readonly overlap?: number } | undefined;
 };
 
 /** A due time in the runs of one task type. The schedule's earlier runs are known to be finished; see `overlap.ts`. */
@@ -72,7 +74,7 @@ export function replacement(
     return { ...options, missed, next: first, madeUp: 0, unfinishedFrom };
   // Cap the stored due time by the local clock, because a client whose clock was ahead may have written it.
   const next = Math.min(before.next, first ?? Number.POSITIVE_INFINITY);
-  return { ...options, missed, next, madeUp: before.madeUp ?? 0, unfinishedFrom };
+  return { ...options, missed, next, madeUp: before.madeUp ?? 0, unfinishedFrom, droppedAt: before.droppedAt };
 }
 
 /** Returns the position from which the schedule's runs may be unfinished. */

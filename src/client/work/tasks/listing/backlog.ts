@@ -1,16 +1,82 @@
-/** Reads what the metrics report about a type. It examines no task that is finished or not due. */
+/** Reads what the metrics report about a type. It examines none of its tasks that are finished or not due. */
 import type { CallOptions } from "../../../connection/store.ts";
-import { rangeRequest } from "../../../kv/requests.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
+import { getPrefixOp, readNamed } from "../../../kv/multi-read.ts";
+import { getOp, prefixRange } from "../../../kv/requests.ts";
 import type { Backlog } from "../../../telemetry/queue-depth.ts";
+import { decodeBlocked, startTimeAmong } from "../state/format.ts";
+import type { TaskRecord, TaskReference } from "../state/record.ts";
+import { readRecords } from "../store/dependencies.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { countStages } from "./counts.ts";
+import { MAX_CLAIMS } from "./oldest-ready.ts";
+import { scanRange } from "./record-scan.ts";
+
+/** The most dependencies that one collection examines for a type. */
+const MAX_DEPENDENCIES = 1_000;
+const BLOCKED_PER_READ = 32;
 
 export async function readBacklog(typeContext: TaskTypeContext, options: CallOptions): Promise<Backlog> {
-  const [{ counts, unexamined, oldestReadyMs }, paused] = await Promise.all([
+  const { store, layout } = typeContext;
+  using ctx = new OperationContext(store.clock, options);
+  const reads = {
+    paused: getOp(layout.paused, { countOnly: true }),
+    workers: getPrefixOp(layout.consumers, { countOnly: true }),
+  };
+  const [{ counts, unexamined, oldestReadyMs }, { paused, workers }, oldestRunningMs] = await Promise.all([
     countStages(typeContext, { ...options, maxExamined: 0, skipsFinished: true }),
-    typeContext.store.range(rangeRequest(typeContext.layout.paused, { countOnly: true }), options),
+    readNamed(store, reads, ctx),
+    longestRunMs(typeContext, ctx),
   ]);
   const { ready, running, blockedByKey, blockedByDependencies } = counts;
   const length = { blocked: blockedByKey + blockedByDependencies, waiting: ready + unexamined, running };
-  return { length, ready, oldestReadyMs: oldestReadyMs ?? 0, isPaused: paused.count > 0 };
+  const unserved =
+    workers.count > 0 ? 0 : ready + blockedByKey + (await countUnblocked(typeContext, blockedByDependencies, ctx));
+  return { length, ready, unserved, oldestReadyMs: oldestReadyMs ?? 0, oldestRunningMs, isPaused: paused.count > 0 };
+}
+
+async function longestRunMs({ store, keys }: TaskTypeContext, ctx: OperationContext): Promise<number> {
+  const bounded = { limit: MAX_CLAIMS, maxCount: 0 };
+  const reads = {
+    starts: getPrefixOp(keys.startTimes, bounded),
+    claims: getPrefixOp(keys.claims, { ...bounded, keysOnly: true }),
+  };
+  const { starts, claims } = await readNamed(store, reads, ctx);
+  // A start time can outlast its claim.
+  const fences = new Set(claims.kvs.map(({ createRevision }) => createRevision));
+  const now = store.clock.wallClock();
+  return starts.kvs.reduce((longest, kv) => Math.max(longest, now - (startTimeAmong(kv, fences) ?? now)), 0);
+}
+
+/** Returns how many of the `blocked` tasks are not known to wait for a dependency. In doubt, a missing worker is reported. */
+async function countUnblocked(
+  { store, keys }: TaskTypeContext,
+  blocked: number,
+  ctx: OperationContext,
+): Promise<number> {
+  if (blocked === 0) return 0;
+  let [left, budget] = [blocked, MAX_DEPENDENCIES];
+  const nameOf = ({ type, id }: TaskReference): string => JSON.stringify([type, id]);
+  const pages = scanRange(store, prefixRange(keys.allBlocked), { maxPage: BLOCKED_PER_READ }, () => ctx.callOptions());
+  try {
+    for await (const { kvs } of pages) {
+      const tasks = kvs.map(({ key, value }) => decodeBlocked(key, value));
+      const edges = tasks.flatMap(({ after }) => after).slice(0, budget);
+      const distinct = new Map(edges.map((each) => [nameOf(each), each]));
+      const records = await readRecords(store, [...distinct.values()], ctx);
+      const stateOf = new Map<string, TaskRecord["state"] | "missing">(
+        [...distinct.keys()].map((name, at) => [name, records[at]?.state ?? "missing"]),
+      );
+      for (const { after, join } of tasks) {
+        const states = after.flatMap((each) => stateOf.get(nameOf(each)) ?? []);
+        const hasFailed = join === "all" && states.some((state) => state !== "open" && state !== "done");
+        if (states.includes("open") && !hasFailed) left -= 1;
+      }
+      budget -= edges.length;
+      if (budget <= 0) break;
+    }
+  } catch {
+    // This client may not be allowed to read the other types. That must not hide the gauges of this one.
+  }
+  return Math.max(0, left);
 }

@@ -3,7 +3,6 @@
 import type { Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import type { RequestOp } from "../../../../shared/wire/kv.ts";
-import { SortOrder, SortTarget } from "../../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../../../connection/store.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import type { KeyRange } from "../../../kv/list-and-watch.ts";
@@ -14,8 +13,7 @@ import { batchesOf } from "../../bulk.ts";
 import { messageIdOf } from "../../queue/layout.ts";
 import { decodeRecord } from "../state/format.ts";
 import { STATE_OF, stageOf, type TaskStage, type TaskState } from "../state/stage.ts";
-import { type ChildOutcome, decodeItem, type Message, PATHS } from "../state/step-format.ts";
-import { endsWait } from "../store/current-waits.ts";
+import { arrivalTime, type StoredNotice, wakingNotice } from "../store/current-waits.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { oldestReadyTime } from "./oldest-ready.ts";
@@ -40,7 +38,10 @@ export interface TaskStages {
   readonly counts: Readonly<Record<TaskStage, number>>;
   /** The tasks that are delayed, backing off or suspended but in none of those counts, because of `maxExamined`. */
   readonly unexamined: number;
-  /** How long the oldest ready task has waited since it entered the queue or became due, or null if none is ready. */
+  /**
+   * How long the oldest ready task has waited since it entered the queue, became due or was interrupted, or null if none
+   * is ready. The time of a worker's crash is not stored, so its task counts from when this client first saw it waiting.
+   */
   readonly oldestReadyMs: number | null;
 }
 
@@ -118,12 +119,14 @@ export async function countStages(
   const ranges = await countRanges(typeContext, now, ctx.callOptions(), maxCount, skipsFinished);
   const { ready, notDue, blockedByKey, blockedByDependencies, running, done, failed, cancelled } = ranges.counts;
   const [woken, oldestReadyAt] = await Promise.all([
-    notDue === 0 ? new Map<string, number>() : wokenTasks(typeContext, ctx),
+    notDue === 0 ? new Map<string, StoredNotice>() : wokenTasks(typeContext, ctx),
     ready === 0 ? null : oldestReadyTime(typeContext, now, ctx),
   ]);
   const left = Math.max(0, notDue - woken.size);
   const examined = await examine(typeContext, now, Math.min(left, maxExamined), woken, ctx);
-  const readyAt = Math.min(oldestReadyAt ?? Number.POSITIVE_INFINITY, ...woken.values());
+  const [first] = [...woken].sort(([, a], [, b]) => a.createRevision - b.createRevision);
+  const wokenAt = first === undefined ? Number.POSITIVE_INFINITY : await arrivalTime(typeContext, ...first, ctx);
+  const readyAt = Math.min(oldestReadyAt ?? Number.POSITIVE_INFINITY, wokenAt);
   return {
     counts: {
       ready: ready + woken.size,
@@ -141,43 +144,29 @@ export async function countStages(
   };
 }
 
-/** Returns the suspended tasks that only a worker has yet to resume, with the time at which something arrived for them. */
-async function wokenTasks(typeContext: TaskTypeContext, ctx: OperationContext): Promise<ReadonlyMap<string, number>> {
+/** Returns the suspended tasks that only a worker has yet to resume, with the notices that have woken them. */
+async function wokenTasks(
+  typeContext: TaskTypeContext,
+  ctx: OperationContext,
+): Promise<ReadonlyMap<string, StoredNotice>> {
   const { store, keys } = typeContext;
   const { notices } = await readNamed(
     store,
     { notices: getPrefixOp(keys.allNotices, { keysOnly: true, limit: MAX_NOTICES, maxCount: 0 }) },
     ctx,
   );
-  const byTask = Map.groupBy(
-    notices.kvs.toSorted((a, b) => a.createRevision - b.createRevision),
-    ({ key }) => textOfPart(key.slice(keys.allNotices.length).split("/")[0] ?? ""),
+  const byTask = Map.groupBy(notices.kvs, ({ key }) =>
+    textOfPart(key.slice(keys.allNotices.length).split("/")[0] ?? ""),
   );
-  const woken = new Map<string, number>();
+  const woken = new Map<string, StoredNotice>();
   for (const ids of batchesOf([...byTask.keys()], TASKS_PER_CHANGE)) {
     for (const { id, record, stage } of await readTasks(typeContext, ids, false, ctx)) {
-      if (
-        record.state !== "open" ||
-        stage !== "suspended" ||
-        !endsWait(keys, id, record.waits ?? [], byTask.get(id) ?? [])
-      )
-        continue;
-      woken.set(id, woken.size === 0 ? await arrivalTime(typeContext, id, ctx) : Number.POSITIVE_INFINITY);
+      if (record.state !== "open" || stage !== "suspended") continue;
+      const notice = wakingNotice(keys, id, record.waits ?? [], byTask.get(id) ?? []);
+      if (notice !== undefined) woken.set(id, notice);
     }
   }
   return woken;
-}
-
-/** Returns when the newest message or outcome of a child reached a task's inbox. */
-async function arrivalTime({ store, keys }: TaskTypeContext, id: string, ctx: OperationContext): Promise<number> {
-  const newest = { sortOrder: SortOrder.descend, sortTarget: SortTarget.create, limit: 1 };
-  const reads = [PATHS.allMessages, PATHS.outcomes].map((path) => getPrefixOp(keys.steps(id) + path, newest));
-  const items = [...(await readKeys(store, reads, ctx)).values()].map(({ key, value }) =>
-    decodeItem<Message | ChildOutcome>(key, value),
-  );
-  return items.length === 0
-    ? store.clock.wallClock()
-    : Math.max(...items.map((item) => ("at" in item ? item.at : item.sentAt)));
 }
 
 /** Finds the stages of the first `count` tasks that are not due, other than the `woken` ones. */

@@ -1,9 +1,12 @@
 /** Finds since when the oldest ready task of a type has been ready, from the first unclaimed message of each priority. */
 
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
+import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../../kv/multi-read.ts";
 import { getOp, prefixEnd } from "../../../kv/requests.ts";
+import { batchesOf } from "../../bulk.ts";
+import { attemptCountOf, wasHandedBack } from "../../queue/attempt-count.ts";
 import { decodeLenient } from "../../queue/envelope.ts";
 import { LOWEST_PRIORITY, messageIdOf } from "../../queue/layout.ts";
 import { fieldsOf } from "../state/format.ts";
@@ -13,7 +16,13 @@ import type { TaskTypeContext } from "../store/type-context.ts";
 import { delayRanges, taskOfMessage } from "./sources.ts";
 
 /** With more claims than this, a running task may be taken for a ready one. */
-const MAX_CLAIMS = 10_000;
+export const MAX_CLAIMS = 10_000;
+/** How many interrupted tasks are passed over to find one that has waited behind them. */
+const MAX_INTERRUPTED = 500;
+const COUNTS_PER_READ = 100;
+
+/** By task type: the attempt that a client has last found without its worker, and when it first did. */
+const crashes = new WeakMap<Store, Map<string, { readonly revision: number; readonly seenAt: number }>>();
 
 /** Returns a time in Unix milliseconds, or null if no task is ready. */
 export async function oldestReadyTime(
@@ -30,16 +39,20 @@ export async function oldestReadyTime(
   const { due, claims } = await readNamed(store, reads, ctx);
   // Both kinds of delayed message have a prefix of the same length.
   const times = due.flatMap(({ kvs }) => kvs.map(({ key }) => layout.dueOf(key)));
-  const heads = await firstUnclaimed(typeContext, claims.kvs, ctx);
-  const [oldest] = heads.sort((a, b) => a.createRevision - b.createRevision);
-  if (oldest !== undefined) times.push(await readyTimeOf(typeContext, oldest.key, ctx));
+  const [oldest] = await firstUnclaimed(typeContext, claims.kvs, 1, ctx);
+  const head = oldest && (await readyTimeOf(typeContext, oldest.key, ctx));
+  if (head !== undefined) times.push(head.at);
+  // A task keeps its position in the queue while it runs, so those behind it may have waited longer.
+  const behind = head?.hasRun === true ? await firstNotRun(typeContext, claims.kvs, ctx) : undefined;
+  if (behind !== undefined) times.push((await readyTimeOf(typeContext, behind.key, ctx)).at);
   return times.length === 0 ? null : Math.min(...times);
 }
 
-/** Takes one request for each priority that is in use, at most. */
+/** Returns up to `depth` messages of each partition and priority, oldest first. Takes one request per priority in use. */
 async function firstUnclaimed(
   { store, layout }: TaskTypeContext,
   claims: readonly KeyValue[],
+  depth: number,
   ctx: OperationContext,
 ): Promise<KeyValue[]> {
   const claimed = new Set(claims.map(({ key }) => messageIdOf(key)));
@@ -47,7 +60,7 @@ async function firstUnclaimed(
   let ranges = partitions.map((partition) => ({
     prefix: layout.ready(partition),
     priority: 0,
-    limit: 1 + claims.filter(({ key }) => key.startsWith(layout.claims(partition))).length,
+    limit: depth + claims.filter(({ key }) => key.startsWith(layout.claims(partition))).length,
   }));
   const heads: KeyValue[] = [];
   while (ranges.length > 0) {
@@ -56,25 +69,69 @@ async function firstUnclaimed(
     );
     const { lists } = await readNamed(store, { lists: reads }, ctx);
     ranges = ranges.flatMap((range, at) => {
-      const head = lists[at]?.kvs.find(({ key }) => !claimed.has(messageIdOf(key)));
+      const found = lists[at]?.kvs.filter(({ key }) => !claimed.has(messageIdOf(key))).slice(0, depth) ?? [];
+      const head = found.at(-1);
       if (head === undefined) return [];
-      heads.push(head);
+      heads.push(...found);
       const priority = Number(head.key[range.prefix.length]) + 1;
       return priority <= LOWEST_PRIORITY ? [{ ...range, priority }] : [];
     });
   }
-  return heads;
+  return heads.sort((a, b) => a.createRevision - b.createRevision);
 }
 
-async function readyTimeOf(typeContext: TaskTypeContext, key: ByteString, ctx: OperationContext): Promise<number> {
-  const { store, type } = typeContext;
-  const message = (await readKeys(store, [key], ctx)).get(key);
+async function firstNotRun(
+  typeContext: TaskTypeContext,
+  claims: readonly KeyValue[],
+  ctx: OperationContext,
+): Promise<KeyValue | undefined> {
+  const countKey = ({ key }: KeyValue): ByteString => typeContext.layout.attempts(messageIdOf(key));
+  const messages = await firstUnclaimed(typeContext, claims, MAX_INTERRUPTED, ctx);
+  for (const batch of batchesOf(messages.slice(0, MAX_INTERRUPTED), COUNTS_PER_READ)) {
+    const counts = await readKeys(typeContext.store, batch.map(countKey), ctx);
+    const found = batch.find((message) => message.version === 1 && !isCounted(counts.get(countKey(message))));
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+/** Whether the last run of a message has used an attempt, by failing or with its worker's crash. */
+function isCounted(count: KeyValue | undefined): count is KeyValue {
+  return count !== undefined && attemptCountOf(count) > 0 && !wasHandedBack(count);
+}
+
+async function readyTimeOf(
+  typeContext: TaskTypeContext,
+  key: ByteString,
+  ctx: OperationContext,
+): Promise<{ at: number; hasRun: boolean }> {
+  const { store, type, layout } = typeContext;
+  const countKey = layout.attempts(messageIdOf(key));
+  const found = await readKeys(store, [key, countKey], ctx);
+  const [message, count] = [found.get(key), found.get(countKey)];
   const task = message && (await taskOfMessage(typeContext, message, () => ctx.callOptions()));
   // It has finished since it was listed, so the queue is moving.
-  if (message === undefined || task === null || task === undefined) return store.clock.wallClock();
+  if (message === undefined || task === null || task === undefined)
+    return { at: store.clock.wallClock(), hasRun: false };
   const [record] = await readRecords(store, [{ type, id: task.id }], ctx);
   const { readyAt } = fieldsOf(decodeLenient(key, message.value, 0).envelope);
-  return record?.state === "open"
-    ? Math.max(readyAt, dueAtOf(record) ?? 0, record.errors?.at(-1)?.failedAt ?? 0)
-    : readyAt;
+  if (record?.state !== "open") return { at: readyAt, hasRun: false };
+  const failure = record.errors?.at(-1);
+  const at = Math.max(readyAt, dueAtOf(record) ?? 0, failure?.failedAt ?? 0);
+  // A holder that gives a task up rewrites its message.
+  const isRewritten = message.version > 1;
+  if (!isCounted(count)) return { at, hasRun: isRewritten };
+  const hasEndTime =
+    failure?.attempt === attemptCountOf(count) || (isRewritten && message.modRevision >= count.modRevision);
+  if (!hasEndTime) return { at: crashSeenAt(typeContext, count), hasRun: true };
+  return { at, hasRun: isRewritten || at > readyAt };
+}
+
+/** The expiry of a lease leaves no time in the store. */
+function crashSeenAt({ store, type }: TaskTypeContext, { modRevision: revision }: KeyValue): number {
+  const known = crashes.get(store)?.get(type);
+  if (known?.revision === revision) return known.seenAt;
+  const seenAt = store.clock.wallClock();
+  crashes.set(store, new Map(crashes.get(store)).set(type, { revision, seenAt }));
+  return seenAt;
 }

@@ -96,14 +96,14 @@ export type TaskEvent =
   | { readonly type: "progress"; readonly value: ByteString }
   /** Precedes its first step. */
   | { readonly type: "beginSteps" }
-  /** Its holder gives it up, and it stays in the queue. */
-  | { readonly type: "release"; readonly isCounted: boolean }
+  /** Its holder gives it up, and it stays in the queue. If its handler has run, its wait begins again. */
+  | { readonly type: "release"; readonly isCounted: boolean; readonly hasRun?: boolean }
   | { readonly type: "retry"; readonly delayMs: number }
   | ({ readonly type: "snooze"; readonly delayMs: number } & Yielding)
   | Continuing
   | Suspending
   /** Something has arrived that it waits for. */
-  | { readonly type: "resume" }
+  | { readonly type: "resume"; readonly arrivedAt?: number }
   | Rescheduling
   | { readonly type: "requestCancellation" }
   /** It is cancelled, and needs a worker for its cleanup steps. */

@@ -153,8 +153,13 @@ export function encodeStartTime(fence: bigint, at: number): ByteString {
 
 /** Returns when the attempt of this claim started, in Unix milliseconds, if that was stored. */
 export function decodeStartTime(kv: KeyValue | undefined, claim: KeyValue): number | undefined {
-  const [fence, at] = (kv?.value ?? "").split(" ").map(Number);
-  return fence === claim.createRevision ? at : undefined;
+  return startTimeAmong(kv, new Set([claim.createRevision]));
+}
+
+/** Like `decodeStartTime`, for the fencing tokens of several claims. */
+export function startTimeAmong(kv: KeyValue | undefined, fences: ReadonlySet<number>): number | undefined {
+  const [fence = 0, at] = (kv?.value ?? "").split(" ").map(Number);
+  return fences.has(fence) ? at : undefined;
 }
 
 /** What the envelope of a task's message says. */
@@ -163,15 +168,28 @@ export interface MessageFields {
   readonly priority: number;
   /** When the task entered the queue, in Unix milliseconds, unless a delay has ended since. */
   readonly readyAt: number;
+  /** How long it was ready before a worker moved it to its key's backlog. Its admission backdates `readyAt` by this. */
+  readonly waitedMs: number;
   /** Whether it has left the queue by a snooze or a suspension since its last admission. */
   readonly hasYielded: boolean;
   readonly isRated: boolean;
 }
 
-type TaskEnvelope = Envelope & { readonly r?: number | undefined; readonly s?: 1 | undefined };
+type TaskEnvelope = Envelope & {
+  readonly r?: number | undefined;
+  readonly w?: number | undefined;
+  readonly s?: 1 | undefined;
+};
 
-export function fieldsOf({ l, p, at, r = at, s, h }: TaskEnvelope): MessageFields {
-  return { partition: l, priority: p, readyAt: r, hasYielded: s === 1, isRated: h?.[RATE_HEADER] !== undefined };
+export function fieldsOf({ l, p, at, r = at, w = 0, s, h }: TaskEnvelope): MessageFields {
+  return {
+    partition: l,
+    priority: p,
+    readyAt: r,
+    waitedMs: w,
+    hasYielded: s === 1,
+    isRated: h?.[RATE_HEADER] !== undefined,
+  };
 }
 
 export function isJob(value: unknown): value is Job {
@@ -198,14 +216,16 @@ export function isRecordOf(value: ByteString, messageId: ByteString): boolean {
 /** Returns a stored message with changed fields, or unchanged if it cannot be read. */
 export function withFields(
   { key, value }: Pick<KeyValue, "key" | "value">,
-  fields: Partial<MessageFields>,
+  changes: Partial<MessageFields> | ((old: MessageFields) => Partial<MessageFields>),
 ): ByteString {
   const stored = decodeLenient(key, value, 0);
   if (stored.decodeError !== null) return value;
   const old: TaskEnvelope = stored.envelope;
+  const fields = typeof changes === "function" ? changes(fieldsOf(old)) : changes;
   const { partition: l = old.l, priority: p = old.p, readyAt: r = old.r, hasYielded = old.s === 1, isRated } = fields;
   const { [RATE_HEADER]: _, ...headers } = old.h ?? {};
   const h = isRated === undefined ? {} : { h: isRated ? { ...headers, [RATE_HEADER]: "" } : headers };
-  const envelope: TaskEnvelope = { ...old, l, p, ...h, r, s: hasYielded ? 1 : undefined };
+  const w = fields.waitedMs === 0 ? undefined : (fields.waitedMs ?? old.w);
+  const envelope: TaskEnvelope = { ...old, l, p, ...h, r, w, s: hasYielded ? 1 : undefined };
   return encodeStored({ envelope, payload: stored.payload });
 }

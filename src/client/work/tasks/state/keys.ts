@@ -67,7 +67,10 @@ export class TaskKeys {
   }
   /** When the running attempt started. It is attached to the holder's lease, and written only for a long attempt. */
   startTime(id: string): ByteString {
-    return `${this.#prefix}started/${encodeId(id)}`;
+    return `${this.startTimes}${encodeId(id)}`;
+  }
+  get startTimes(): ByteString {
+    return `${this.#prefix}started/`;
   }
   /** A key on a lease that exists until the task's queue timeout expires. */
   queueTimeout(id: string): ByteString {
@@ -128,7 +131,10 @@ export class TaskKeys {
   }
   /** The dependencies of a task that is still blocked. */
   blocked(id: string): ByteString {
-    return `${this.signals}j/${encodeId(id)}`;
+    return `${this.allBlocked}${encodeId(id)}`;
+  }
+  get allBlocked(): ByteString {
+    return `${this.signals}j/`;
   }
   get allNotices(): ByteString {
     return `${this.signals}w/`;

@@ -40,6 +40,8 @@ import { encodeJson, MAX_LISTED_WAITS, needsInbox, type OpenRecord, type TaskLoc
 import { claimKeyOf, type KeySpace, type Position, type Task } from "./stage.ts";
 
 const UNCLAIMED = ["dependencies", "delay", "limits", "queue"] as const;
+/** A shorter wait is not carried through a key's backlog, so that a punctual worker moves the message unchanged. */
+const MIN_KEYED_WAIT_MS = 100;
 
 /** The positions in which each event can happen. */
 export const FROM: Readonly<Record<TaskEvent["type"], readonly Position[]>> = {
@@ -189,7 +191,7 @@ class OpenTask {
       }
       case "promote":
         if (key === undefined || !this.#message.key.startsWith(keys.allDelayedKeyed)) return null;
-        return this.#move(limitsTarget(space, record, key), {});
+        return this.#move(limitsTarget(space, record, key), this.#readySince(space.layout.dueOf(this.#message.key)));
       case "admit": {
         const putSlot = event.takesSlot ? this.#slotKeys.map((each) => putOp(each, encodeSlot(record))) : [];
         const fields = { hasYielded: false, ...(event.isRated && { isRated: true }) };
@@ -225,9 +227,9 @@ class OpenTask {
         return { success: [deleteOp(this.#message.key), putOp(messageKey, value), this.#put(next)] };
       }
       case "release": {
-        // After an unknown outcome the message may have moved, so only the claim and the count change.
         const { wakeKeys } = queueTarget(space, record);
-        return { success: [], wakeKeys, attempt: event.isCounted ? "counted" : "uncounted" };
+        const success = event.hasRun === true ? this.#endRun() : [];
+        return { success, wakeKeys, attempt: event.isCounted ? "counted" : "uncounted" };
       }
       case "retry": {
         const next = event.delayMs === 0 ? record : { ...record, dueMs: now + event.delayMs };
@@ -255,7 +257,9 @@ class OpenTask {
         const { waits: _, dueMs: __, ...next } = record;
         if (record.waits === undefined && event.type === "resume") return null;
         const target = slot === undefined ? nextTarget(space, next, now) : queueTarget(space, next);
-        return this.#move(target, {}, this.#put(next), deletePrefixOp(keys.notices(id)));
+        const arrivedAt = event.type === "resume" ? event.arrivedAt : undefined;
+        const fields = this.#readySince(Math.min(arrivedAt ?? now, record.dueMs ?? now));
+        return this.#move(target, fields, this.#put(next), deletePrefixOp(keys.notices(id)));
       }
       case "reschedule":
         return this.#reschedule(event);
@@ -272,6 +276,20 @@ class OpenTask {
     return this.#record.key === undefined ? {} : { hasYielded: true };
   }
 
+  #readySince(at: number): Partial<MessageFields> {
+    const waitedMs = Math.round(this.#now - at);
+    return waitedMs >= (this.#record.key === undefined ? 0 : MIN_KEYED_WAIT_MS) ? { waitedMs } : {};
+  }
+
+  /** Records that a run was interrupted now. After an unknown outcome the message may have moved, and is then left alone. */
+  #endRun(): RequestOp[] {
+    const { id, holder } = this.#task;
+    const { key } = this.#message;
+    const failure = [putOp(key, this.#value(key, { readyAt: this.#now }))];
+    const startTime = holder?.mayHave.startTime === true ? [deleteOp(this.#space.keys.startTime(id))] : [];
+    return [{ type: "txn", request: { compare: [isAbsent(key)], success: [], failure } }, ...startTime];
+  }
+
   #yieldTarget({ keepsSlot = false }: Yielding, dueMs: number): Target {
     return delayTarget(this.#space, keepsSlot ? { ...this.#record, key: undefined } : this.#record, dueMs);
   }
@@ -283,7 +301,13 @@ class OpenTask {
   #value(messageKey: ByteString, fields: Partial<MessageFields>): ByteString {
     const { readyMessages } = this.#space.keys;
     const entersQueue = messageKey.startsWith(readyMessages) && !this.#message.key.startsWith(readyMessages);
-    if (entersQueue) fields = { ...fields, readyAt: this.#now };
+    if (entersQueue) {
+      return withFields(this.#message, ({ waitedMs }) => ({
+        ...fields,
+        readyAt: this.#now - (fields.waitedMs ?? waitedMs),
+        waitedMs: 0,
+      }));
+    }
     return Object.keys(fields).length === 0 ? this.#message.value : withFields(this.#message, fields);
   }
 

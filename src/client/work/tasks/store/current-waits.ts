@@ -2,10 +2,14 @@
 
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import type { ReadOptions } from "../../../connection/store.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { getPrefixOp, readKeys } from "../../../kv/multi-read.ts";
+import { textOfPart } from "../../../kv/names.ts";
 import { prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import { dueAtOf, MAX_LISTED_WAITS, type OpenRecord, type TaskWait } from "../state/record.ts";
 import type { TaskStage } from "../state/stage.ts";
+import { type ChildOutcome, decodeItem, type Message, PATHS } from "../state/step-format.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 interface CurrentWaits {
@@ -24,15 +28,43 @@ export function awaitedNotices(keys: TaskKeys, id: string, waits: readonly TaskW
   return waits.length === 0 ? notices : [...notices, keys.resumeNotice(id)];
 }
 
-/** Whether one of these notices resumes a suspended task. Any does if its record may not list all its waits. */
-export function endsWait(
+export type StoredNotice = Pick<KeyValue, "key" | "createRevision">;
+
+/** Returns the earliest notice that resumes a suspended task. Any does if its record may not list all its waits. */
+export function wakingNotice(
   keys: TaskKeys,
   id: string,
   waits: readonly TaskWait[],
-  notices: readonly KeyValue[],
-): boolean {
+  notices: Iterable<StoredNotice>,
+): StoredNotice | undefined {
   const awaited = awaitedNotices(keys, id, waits);
-  return notices.some(({ key }) => waits.length === MAX_LISTED_WAITS || awaited.includes(key));
+  return [...notices]
+    .filter(({ key }) => waits.length === MAX_LISTED_WAITS || awaited.includes(key))
+    .sort((a, b) => a.createRevision - b.createRevision)[0];
+}
+
+/** Returns when the message or outcome that created a notice arrived, or the present time if that is unknown. */
+export async function arrivalTime(
+  { store, keys }: TaskTypeContext,
+  id: string,
+  { key, createRevision }: StoredNotice,
+  ctx: OperationContext,
+): Promise<number> {
+  const [kind, name] = key.startsWith(keys.notices(id)) ? key.slice(keys.notices(id).length).split("/") : [];
+  if (name === undefined) return store.clock.wallClock();
+  const first = { minCreateRevision: createRevision, limit: 1, maxCount: 0 };
+  const read =
+    kind === "m"
+      ? getPrefixOp(`${keys.steps(id)}${PATHS.allMessages}${name}/`, first)
+      : keys.steps(id) + PATHS.outcome(textOfPart(name));
+  const [kv] = (await readKeys(store, [read], ctx)).values();
+  try {
+    const item = kv && decodeItem<Message | ChildOutcome>(kv.key, kv.value);
+    if (item !== undefined) return "at" in item ? item.at : item.sentAt;
+  } catch {
+    // The task must still be resumed, so that its holder reports the damaged item.
+  }
+  return store.clock.wallClock();
 }
 
 /** Adds what a suspended task waits for, or finds that it is ready. */
@@ -47,7 +79,7 @@ export async function currentStage(
   const prefix = keys.notices(id);
   const range = { rangeEnd: prefixEnd(prefix), keysOnly: true, limit: MAX_NOTICES, maxCount: 0 };
   const { kvs } = await store.range(rangeRequest(prefix, range), options);
-  return endsWait(keys, id, waits, kvs) ? { stage: "ready" } : { stage, waitingFor: waits };
+  return wakingNotice(keys, id, waits, kvs) !== undefined ? { stage: "ready" } : { stage, waitingFor: waits };
 }
 
 /** Like `dueAtOf`, but a task whose wait has ended is no longer due at the timeout in its record. */

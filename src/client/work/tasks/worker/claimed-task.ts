@@ -413,7 +413,7 @@ export class ClaimedTask {
 
   /** Ends the claim, and leaves the task where it is. A `reason` aborts a running handler. */
   async handBack(isCounted = false, reason?: QuorateError): Promise<void> {
-    await this.delivery.releaseWith(this.#changeOf({ type: "release", isCounted }), reason);
+    await this.delivery.releaseWith(this.#changeOf({ type: "release", isCounted, hasRun: this.hasRun }), reason);
   }
 
   /** Leaves the task to another attempt. Does nothing if it is already being settled, and never rejects. */

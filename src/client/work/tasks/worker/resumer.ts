@@ -21,7 +21,7 @@ import { MAX_LISTED_WAITS, type OpenRecord } from "../state/record.ts";
 import { absentTask, type StoredTask } from "../state/stage.ts";
 import { discardOps, lateMessagesOp } from "../state/step-archive.ts";
 import { CheckLoop } from "../store/check-loop.ts";
-import { awaitedNotices } from "../store/current-waits.ts";
+import { arrivalTime, awaitedNotices, type StoredNotice, wakingNotice } from "../store/current-waits.ts";
 import { changeOf, commit, readTasks } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { readLateMessages, warnUnreceived } from "../store/unreceived.ts";
@@ -35,7 +35,7 @@ const MAX_CANCELLATION_GRACE_MS = 60_000;
 const RETRY_GRACE_MS = 60_000;
 const RECHECK_MS = 30_000;
 
-interface Notice {
+interface Notice extends StoredNotice {
   readonly modRevision: number;
   /** How long it was last left to another client. */
   graceMs: number;
@@ -57,7 +57,7 @@ export class Resumer {
     this.#loop = new CheckLoop(typeContext, "resume suspended tasks", (id, ctx) => this.#check(id, ctx));
   }
 
-  onNotice(id: string, { key, modRevision }: KeyValue, exists: boolean): void {
+  onNotice(id: string, { key, createRevision, modRevision }: KeyValue, exists: boolean): void {
     const { keys } = this.#typeContext;
     const notices = this.#notices.get(id) ?? new Map<ByteString, Notice>();
     const isRetry = key === keys.restoring(id);
@@ -70,7 +70,7 @@ export class Resumer {
       return;
     }
     const graceMs = isRetry ? RETRY_GRACE_MS : key === keys.cancellation(id) ? CANCELLATION_GRACE_MS : 0;
-    const notice: Notice = { modRevision, graceMs, timer: null };
+    const notice: Notice = { key, createRevision, modRevision, graceMs, timer: null };
     this.#notices.set(id, notices.set(key, notice));
     this.#schedule(id, notice);
   }
@@ -131,9 +131,16 @@ export class Resumer {
       return false;
     } else {
       const dismissal = this.#dismissal(task, task.record);
-      change = dismissal === null ? changeOf(typeContext, task, { type: "resume" }) : only(dismissal);
+      change = dismissal === null ? await this.#resumption(task, task.record, ctx) : only(dismissal);
     }
     return change !== null && !(await commit(typeContext, [change], ctx));
+  }
+
+  async #resumption(task: StoredTask, { waits = [] }: OpenRecord, ctx: OperationContext): Promise<Change | null> {
+    const typeContext = this.#typeContext;
+    const notice = wakingNotice(typeContext.keys, task.id, waits, this.#notices.get(task.id)?.values() ?? []);
+    const arrival = notice && { arrivedAt: await arrivalTime(typeContext, task.id, notice, ctx) };
+    return changeOf(typeContext, task, { type: "resume", ...arrival });
   }
 
   async #reportLate(task: StoredTask | undefined, ctx: OperationContext): Promise<RequestOp[]> {

@@ -1,0 +1,35 @@
+# Prometheus alert rules for tasks and schedules that are overdue. Load them beside alerts.yaml, and adjust the thresholds.
+groups:
+  - name: quorate-overdue
+    rules:
+      - alert: QuorateTaskRunningLong
+        expr: max by (namespace, quorate_task_type) (quorate_task_oldest_running_age_seconds) > 1800
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A handler of {{ $labels.quorate_task_type }} has run for {{ $value | humanizeDuration }}. Find it in the dashboard, and limit it with runMs."
+      - alert: QuorateTasksUnserved
+        expr: |
+          max by (namespace, quorate_task_type) (quorate_task_unserved) > 0
+          unless on (namespace, quorate_task_type) quorate_task_paused == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.quorate_task_type }} has no worker, and {{ $value }} tasks need one. Start a worker."
+      - alert: QuorateScheduleOverdue
+        expr: max by (namespace, quorate_schedule_name) (quorate_schedule_overdue_seconds) > 60
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The schedule {{ $labels.quorate_schedule_name }} was due {{ $value | humanizeDuration }} ago. Run `quorate worker --schedules`, or read the scheduler's warnings."
+      - alert: QuorateScheduleMissed
+        expr: min by (namespace, quorate_schedule_name, quorate_schedule_reason) (quorate_schedule_last_missed_age_seconds) < 900
+        labels: { severity: warning }
+        annotations:
+          summary: "The schedule {{ $labels.quorate_schedule_name }} dropped a run ({{ $labels.quorate_schedule_reason }}). Check the scheduler and the previous run."
+      - alert: QuorateSchedulesUnreadable
+        expr: quorate_schedule_unreadable > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot read all schedules. Its QUORATE_METRICS warning has the cause."
