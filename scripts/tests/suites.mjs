@@ -63,7 +63,7 @@ export const RULES = [
     "integration",
     "test/{e2e/users,embedded/exhaustion,embedded/failure,embedded/release,embedded/restart,embedded/shared,sagas/processes}.test.ts",
   ],
-  ["integration", "test/isolated/{failures,hosts}.test.ts"],
+  ["integration", "test/isolated/*.test.ts"],
   ["integration", "test/dashboard/commands.test.ts"],
   ["integration", "test/examples/{order,programs,workers}.test.ts"],
   ["integration", "test/e2e/{bootstrap-id,cli-recipes,etcd-variables}.test.ts"],
