@@ -85,7 +85,9 @@ function messageIdOf(histories: ReadonlyMap<string, TaskHistory>, { type, id }: 
 function checkResumption({ runs }: WorkHistory, stored: readonly Checkpoint[]): Violation | null {
   for (const run of runs) {
     const earlier = runs.filter(({ type, id, index }) => type === run.type && id === run.id && index < run.index);
+    // A client whose clock was frozen can start a run after it has lost its claim. The writes of that run are fenced.
     const known = earlier
+      .filter(({ fence }) => fence <= run.fence)
       .flatMap((other) => other.checkpoints)
       .filter(
         ({ outcome, returned }) => outcome === "acknowledged" && returned !== null && returned.order < run.began.order,
