@@ -2,22 +2,29 @@
  * The method decorators. They record declarations by prototype and method name, not on the function, so that another
  * decorator can replace the function before or after them.
  */
+import { batchOption } from "../client/work/batches/declared.ts";
 import { CONSUMER } from "../client/work/queue/consumer-options.ts";
 import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
 import { checkSchedule } from "../client/work/schedules/check-schedule.ts";
 import { TASK } from "../client/work/tasks/store/options.ts";
 import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
-import type { ProcessorOptions, ScheduleOptions, TaskWorkerOptions, When } from "../index.ts";
+import type { BatchOptions, ProcessorOptions, ScheduleOptions, TaskWorkerOptions, When } from "../index.ts";
 import { checkOptions, invalidArgument, MISPLACED } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
 import type { QueueRegistration, TaskRegistration } from "./options.ts";
 
 /** Options of the worker and, unless `registerTask` lists the type, of the task type. */
-export interface ProcessTaskOptions extends TaskWorkerOptions, Omit<TaskRegistration, "name"> {}
+export interface ProcessTaskOptions extends TaskWorkerOptions, Omit<TaskRegistration, "name"> {
+  /** Makes the method a batch handler, with these options of `workBatch()`. */
+  readonly batch?: BatchOptions;
+}
 
 /** Options of the processor and, unless `registerQueue` lists the queue, of the queue. */
-export interface ProcessQueueOptions extends ProcessorOptions, Omit<QueueRegistration, "name"> {}
+export interface ProcessQueueOptions extends ProcessorOptions, Omit<QueueRegistration, "name"> {
+  /** Makes the method a batch handler, with these options of `processBatch()`. */
+  readonly batch?: BatchOptions;
+}
 
 /** The options of `q.schedules.put()`. The decorated method determines the task type. */
 export type ScheduledOptions = When & Omit<ScheduleOptions, keyof When | "task">;
@@ -35,7 +42,7 @@ const declared = new WeakMap<object, Map<string | symbol, readonly Declaration[]
  */
 export function ProcessTask(name: string, options?: ProcessTaskOptions): MethodDecorator {
   is.nameOf("task")(name, "@ProcessTask", "name");
-  options = checkOptions("@ProcessTask", options, { ...TASK, ...WORKER, [MISPLACED]: {} });
+  options = checkOptions("@ProcessTask", options, { ...TASK, ...WORKER, batch: batchOption, [MISPLACED]: {} });
   return declaring("@ProcessTask", { kind: "task", name, options });
 }
 
@@ -45,7 +52,7 @@ export function ProcessTask(name: string, options?: ProcessTaskOptions): MethodD
  */
 export function ProcessQueue(name: string, options?: ProcessQueueOptions): MethodDecorator {
   is.nameOf("queue")(name, "@ProcessQueue", "name");
-  const spec = { ...QUEUE, codec: is.codec, ...CONSUMER, ...PROCESSING, [MISPLACED]: {} };
+  const spec = { ...QUEUE, codec: is.codec, ...CONSUMER, ...PROCESSING, batch: batchOption, [MISPLACED]: {} };
   return declaring("@ProcessQueue", { kind: "queue", name, options: checkOptions("@ProcessQueue", options, spec) });
 }
 

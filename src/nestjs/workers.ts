@@ -4,6 +4,8 @@ import type { ModulesContainer } from "@nestjs/core";
 import { endedPromise } from "../client/context/background.ts";
 import { reasonOf } from "../client/context/error-message.ts";
 import { hasCode, OperationContext } from "../client/context/operation-context.ts";
+import type { ShutdownPolicy } from "../client/work/attempts/life-cycle.ts";
+import { declaredBatch } from "../client/work/batches/declared.ts";
 import { CONSUMER } from "../client/work/queue/consumer-options.ts";
 import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
@@ -25,6 +27,15 @@ type Worker = Pick<TaskWorker, "drain" | "ended"> & { abortHandlers?(reason: Quo
 
 /** How long aborted tasks and messages get to return to their queue before the client closes. */
 const REQUEUE_TIMEOUT_MS = 2_000;
+
+/** What a drain timeout does, by `onShutdown` or else by the kind of handler. */
+const AFTER_TIMEOUT = {
+  requeue: "their work will run again",
+  finish: "they continue until the client closes; then a last attempt fails, and any other runs again",
+  task: "their work will run again, except that a last attempt that has used no signal, checkpoint or step continues, and fails when the client closes",
+  queue:
+    "their work will run again unless it finishes first, except that a last attempt continues, and fails when the client closes",
+} as const;
 
 export class Workers {
   readonly #q: Quorate;
@@ -75,13 +86,20 @@ export class Workers {
 
   /** Creates the handler's task type or queue, and returns the function that starts its worker. */
   #prepare(handler: Handler): () => Worker {
+    const batch = declaredBatch(handler.label, handler.options);
+    const callWithBatch = handler.call as (...args: unknown[]) => Promise<void>;
     if (handler.kind === "task") {
-      const type = this.#q.tasks.type(handler.name, this.#sharedOptions(handler, TASK));
+      // In a decorator, `onShutdown` is the worker's option, so a registered type allows it too.
+      const { onShutdown: _, ...typeSpec } = TASK;
+      const type = this.#q.tasks.type(handler.name, this.#sharedOptions(handler, typeSpec));
       this.#types.set(handler.name, type);
+      if (batch !== null) return () => type.workBatch(callWithBatch, batch);
       return () => type.work(handler.call, pick<TaskWorkerOptions>(handler.options, WORKER));
     }
     const queue = this.#q.queue(handler.name, this.#sharedOptions(handler, { ...QUEUE, codec: is.codec }));
-    return () => queue.process(handler.call, pick<ProcessorOptions>(handler.options, { ...CONSUMER, ...PROCESSING }));
+    const options = pick<ProcessorOptions>(handler.options, { ...CONSUMER, ...PROCESSING });
+    if (batch !== null) return () => queue.processBatch(callWithBatch, { ...options, ...batch });
+    return () => queue.process(handler.call, options);
   }
 
   /** Returns the options of the handler's task type or queue: the registered ones, or else the decorator's. */
@@ -109,11 +127,16 @@ export class Workers {
         this.#log(
           "warn",
           handler,
-          `The handlers of ${subject} exceeded drainTimeoutMs (${drainTimeoutMs}): their work will run again`,
+          `The handlers of ${subject} exceeded drainTimeoutMs (${drainTimeoutMs}): ${this.#effectOfTimeout(handler)}`,
         );
         await this.#waitBriefly(worker.ended);
       } else if (!hasCode(error, "CLOSED")) this.#log("error", handler, `Cannot drain ${subject}: ${reasonOf(error)}`);
     }
+  }
+
+  #effectOfTimeout({ kind, name, options }: Handler): string {
+    const registered: { readonly onShutdown?: ShutdownPolicy } | null = registeredOptions(this.#modules, kind, name);
+    return AFTER_TIMEOUT[options.batch?.onShutdown ?? options.onShutdown ?? registered?.onShutdown ?? kind];
   }
 
   #log(level: Level, { label }: Handler, message: string): void {
