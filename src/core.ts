@@ -15,7 +15,13 @@
  */
 
 export { Quorate, type QuorateOptions } from "./client/api/quorate.ts";
-export type { AnyTaskHandler, TaskHandlers, TaskWork, WorkerModule } from "./client/api/worker-module.ts";
+export type {
+  AnyTaskHandler,
+  TaskHandlers,
+  TaskWork,
+  WorkerModule,
+  WorkerProcessOptions,
+} from "./client/api/worker-module.ts";
 export type { Channel, ChannelCall, Dialler, OutboundStream, StreamEvents } from "./client/connection/channel.ts";
 export { CallFailure } from "./client/connection/channel.ts";
 export type {

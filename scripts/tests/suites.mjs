@@ -45,7 +45,7 @@ export const RULES = [
   // Tests that need more than `npm ci` provides, such as etcd, a database, a proxy, Chromium, openssl, script(1), root,
   // tools/ or git history.
   ["integration", "{backends,conformance,etcd,frameworks,interop,operations,release,store,transactions}"],
-  ["integration", "test/e2e/cli-{backup,completion,input,output,permissions,secure}.test.ts"],
+  ["integration", "test/e2e/cli-{backup,completion,input,long-running,output,permissions,secure}.test.ts"],
   ["integration", "test/e2e/{encrypted-cluster,oversize-writes,restore}.test.ts"],
   ["integration", "test/dashboard/*.browser.test.ts"],
   ["integration", "test/{dashboard,examples}/frameworks.test.ts"],

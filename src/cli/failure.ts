@@ -67,6 +67,11 @@ export function exitCodeOf(error: unknown): number {
     : ExitCode.failed;
 }
 
+/** Returns the line that reports an error that a command threw. */
+export function errorLine(error: unknown): string {
+  return `${exitCodeOf(error) === ExitCode.usage ? "quorate" : "Error"}: ${oneLine(error)}`;
+}
+
 /** Human-readable explanations of system error codes. */
 const systemReasons: Readonly<Record<string, string>> = {
   EADDRINUSE: "address already in use: stop the process that is using it, or choose another address",

@@ -25,7 +25,21 @@ if (args.includes("serve")) await (await import("./serve/launch.ts")).prepareSer
 const { run } = await import("./program.ts");
 const { processTerminal } = await import("./terminal.ts");
 const { hasRunUserCode } = await import("./user-module.ts");
+const { StandardStreams } = await import("./standard-streams.ts");
+const streams = new StandardStreams();
+
+// If the event loop empties while the command is waiting, Node would exit silently with 0.
+const reportUnfinished = (): void => {
+  streams.write("stderr", "Error: the command cannot finish, because it awaits a promise that nothing will settle\n");
+  process.exitCode = 1;
+};
+const onEmptyLoop = (): void => void process.once("exit", reportUnfinished);
+process.once("beforeExit", onEmptyLoop);
 // Avoid process.exit(), because output to a pipe may still be buffered.
-process.exitCode = await run(args, processTerminal());
-// Connections or handlers that user code has left open must not keep the process alive.
-if (hasRunUserCode()) process.stdout.write("", () => process.stderr.write("", () => process.exit()));
+process.exitCode = await run(args, processTerminal(streams));
+process.off("beforeExit", onEmptyLoop).off("exit", reportUnfinished);
+// Neither a service's blocked output nor connections that user code has left open may keep the process alive.
+if (streams.isService || hasRunUserCode()) {
+  await streams.flush();
+  process.exit();
+}

@@ -5,7 +5,7 @@ import { QUORATE_VERSION } from "../server/member/version.ts";
 import { checkArgumentEncoding, warnOnReplacedOptions } from "./argument-checks.ts";
 import { addClientOptions } from "./client-settings.ts";
 import { subcommands } from "./command-table.ts";
-import { ExitCode, ExitWith, exitCodeOf, oneLine } from "./failure.ts";
+import { ExitCode, ExitWith, errorLine, exitCodeOf } from "./failure.ts";
 import type { Terminal } from "./terminal.ts";
 
 /**
@@ -67,9 +67,8 @@ export async function run(args: readonly string[], terminal: Terminal): Promise<
       if (error.message !== "") terminal.err(`${error.message}\n`);
       return error.code;
     }
-    const code = exitCodeOf(error);
-    terminal.err(code === ExitCode.usage ? `quorate: ${oneLine(error)}\n` : `Error: ${oneLine(error)}\n`);
-    return code;
+    terminal.err(`${errorLine(error)}\n`);
+    return exitCodeOf(error);
   }
 }
 

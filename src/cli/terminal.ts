@@ -1,9 +1,9 @@
 import { isUtf8 } from "node:buffer";
 import { once } from "node:events";
-import { fstatSync, writeFileSync } from "node:fs";
 import { styleText } from "node:util";
 import { escapeControls } from "../shared/arguments/control-characters.ts";
 import { hexEscaped } from "./format/plain.ts";
+import { StandardStreams } from "./standard-streams.ts";
 import { processStdin, type StdinControl } from "./stdin.ts";
 
 /** A command's environment and standard streams. Tests substitute their own implementation. */
@@ -14,8 +14,18 @@ export interface Terminal {
   readonly stdinControl?: StdinControl;
   /** Writes results: unchanged to a pipe or file, with control characters escaped to a terminal. */
   out(text: string | Uint8Array, colour?: "green" | "cyan" | "yellow"): void;
-  /** Resolves when standard output can accept more data. */
-  drained?(): Promise<void>;
+  /** Resolves when standard output can accept more data, or at once if at most `allowedBytes` are buffered. */
+  drained?(allowedBytes?: number): Promise<void>;
+  /**
+   * Resolves when the operating system has accepted the latest `out`, and rejects if the write failed. From the first
+   * call on, a failed write no longer ends the process.
+   */
+  written?(): Promise<void>;
+  /**
+   * Declares that further output is only a log: if it is closed, full or blocked, the command continues and can exit.
+   * @param report receives such problems; by default they are warnings
+   */
+  becomeService?(report?: (problem: string) => void): void;
   /** Writes notes and errors, always with control characters escaped. */
   err(text: string): void;
   /** Erases the current line of standard error, if that is a terminal. */
@@ -26,25 +36,11 @@ export interface Terminal {
   readonly isErrTTY?: boolean;
 }
 
-/**
- * Returns a `Terminal` on the process's own streams. If the reader of standard output closes the pipe (`quorate get … |
- * head`), the process exits silently. If the reader of standard error does, the command continues and reports its
- * result through the exit code.
- */
-export function processTerminal(): Terminal {
-  process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-    if (error.code === "EPIPE") process.exit();
-    throw error;
-  });
-  process.stderr.on("error", (error: NodeJS.ErrnoException) => {
-    if (error.code !== "EPIPE") throw error;
-  });
-  // Output to a file is written directly, because `process.stdout` ignores short writes to a file, and would silently
-  // truncate output that fills the disk.
-  const isFile = fstatSync(process.stdout.fd).isFile();
+/** Returns a `Terminal` on the process's own streams. */
+export function processTerminal(streams: StandardStreams = new StandardStreams()): Terminal {
   const isTTY = process.stdout.isTTY === true && process.env["NO_COLOR"] === undefined;
   const isErrTTY = process.stderr.isTTY === true && process.env["TERM"] !== "dumb";
-  return {
+  const terminal: Terminal = {
     env: process.env,
     // Accessed lazily, because a child command may need exclusive use of standard input.
     get stdin() {
@@ -52,21 +48,24 @@ export function processTerminal(): Terminal {
     },
     stdinControl: processStdin,
     out: (text, colour) => {
-      if (isFile) writeFileSync(process.stdout.fd, text);
-      else if (isTTY && colour !== undefined)
-        process.stdout.write(styleText(colour, displayable(text), { validateStream: false }));
-      else process.stdout.write(process.stdout.isTTY === true ? displayable(text) : text);
+      if (isTTY && colour !== undefined)
+        streams.write("stdout", styleText(colour, displayable(text), { validateStream: false }));
+      else streams.write("stdout", process.stdout.isTTY === true ? displayable(text) : text);
     },
-    drained: async () => {
-      if (process.stdout.writableNeedDrain) await once(process.stdout, "drain");
+    drained: async (allowedBytes = 0) => {
+      if (process.stdout.writableNeedDrain && process.stdout.writableLength > allowedBytes)
+        await once(process.stdout, "drain");
     },
-    err: (text) => void process.stderr.write(displayable(text)),
+    written: () => streams.written(),
+    becomeService: (report = (problem) => warn(terminal, problem)) => streams.becomeService(report),
+    err: (text) => streams.write("stderr", displayable(text)),
     clearErrLine: () => {
-      if (isErrTTY) process.stderr.write("\r\u001b[2K");
+      if (isErrTTY) streams.write("stderr", "\r\u001b[2K");
     },
     isTTY,
     isErrTTY,
   };
+  return terminal;
 }
 
 /** Prints a warning about input that the command ignores or alters. The command continues. */

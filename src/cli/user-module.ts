@@ -1,7 +1,10 @@
 /** Loads a JavaScript or TypeScript file that the user names on the command line. */
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
+import { isError } from "../errors.ts";
 import { oneLine, usageError } from "./failure.ts";
+
+type Exports = Readonly<Record<string, unknown>>;
 
 let imported = false;
 
@@ -11,23 +14,32 @@ export function hasRunUserCode(): boolean {
 }
 
 /**
- * Imports `file` and returns its default export.
+ * Imports `file` and returns its exports, which include `default`.
  * @param expected what the file should export, for the error message
  * @throws QuorateError `USAGE` if the file cannot be run or has no default export
  */
-export async function defaultExportOf(file: string, expected: string): Promise<unknown> {
-  let module: { readonly default?: unknown };
+export async function exportsOf(file: string, expected: string): Promise<Exports> {
+  const url = pathToFileURL(resolve(file)).href;
+  let module: Exports;
   imported = true;
   try {
-    module = (await import(pathToFileURL(resolve(file)).href)) as typeof module;
+    module = (await import(url)) as Exports;
   } catch (error) {
-    const { code } = error as { readonly code?: string };
+    const { code } = Object(error) as { readonly code?: string };
     const hint =
       code === "ERR_UNKNOWN_FILE_EXTENSION"
         ? ": TypeScript requires Node 22.18 or later; upgrade, or compile it to JavaScript"
         : "";
-    throw usageError(`${file} cannot be loaded${hint} (${oneLine(error)})`);
+    const isSyntax = isError(error) && error.name === "SyntaxError";
+    const location = isSyntax ? await (await import("./syntax-location.ts")).syntaxLocation(error, url) : null;
+    throw usageError(
+      `${file} cannot be loaded${hint} (${oneLine(error)})${location === null ? "" : ` at ${location}`}`,
+    );
   }
-  if (module.default === undefined) throw usageError(`${file} has no default export: export ${expected}`);
-  return module.default;
+  // Compilers mark an ES module that they convert to CommonJS. Node ignores the mark, and nests its exports in `default`.
+  const inner = Object(module["default"]) as Exports;
+  if (inner["__esModule"] === true && inner["default"] !== undefined)
+    return { ...module, ...inner, default: inner["default"] };
+  if (module["default"] === undefined) throw usageError(`${file} has no default export: export ${expected}`);
+  return module;
 }

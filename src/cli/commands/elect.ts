@@ -1,6 +1,7 @@
 /** Implements `quorate elect`, which joins, observes or lists a leader election. */
 import type { Command } from "commander";
 import type { ElectedLeader } from "../../client/coordination/interfaces.ts";
+import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { rejectOnBackends } from "../backends/settings.ts";
 import { withFeature } from "../backends/with-feature.ts";
@@ -45,7 +46,7 @@ export function addElect(program: Command, terminal: Terminal): void {
   addClientOptions(command).action(async (name: string, argv: readonly string[], options: ElectOptions) => {
     validateOptions(argv, options);
     rejectOnBackends(command, terminal, ["list", "number", "highest"]);
-    if (options.observe === true) return await observe(terminal, command, name, options);
+    if (options.observe === true) return await stayAlive(observe(terminal, command, name, options));
     if (options.list === true) return await list(terminal, command, name);
     const { number, value = options.label } = options;
     if (number === undefined) {

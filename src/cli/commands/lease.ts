@@ -154,6 +154,7 @@ function addKeepAlive(lease: Command, terminal: Terminal): void {
     "quorate lease keep-alive 694d8a1c0b2e5f01 --once",
   ]);
   addClientOptions(command).action(async (id: bigint, options: { readonly once?: boolean }) => {
+    if (options.once !== true) terminal.becomeService?.();
     await withClient(terminal, command, (context) => keepAlive(context, id, options.once === true));
   });
 }

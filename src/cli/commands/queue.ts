@@ -5,7 +5,6 @@
  * messages in message groups).
  */
 
-import { setImmediate as nextIteration } from "node:timers/promises";
 import type { Command } from "commander";
 import type { QueueMessage, SentMessage } from "../../client/work/interfaces.ts";
 import type { Delivery } from "../../client/work/queue/delivery.ts";
@@ -23,6 +22,7 @@ import { readMessage, readMessageLines } from "../input.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
+import { untilAborted } from "../until-aborted.ts";
 import { setHelp } from "./help.ts";
 import { addPartitions, countOutput, outputOf, withQueue } from "./queue-access.ts";
 import { addDeadLetters } from "./queue-dead-letters.ts";
@@ -173,6 +173,9 @@ interface ReceiveFlags {
   readonly follow?: boolean;
 }
 
+/** How long after a signal the reader may take to accept the messages that were already received. */
+const READER_GRACE_MS = 2_000;
+
 function addReceive(queue: Command, terminal: Terminal): void {
   const command = queue
     .command("receive")
@@ -191,17 +194,19 @@ function addReceive(queue: Command, terminal: Terminal): void {
     if (follow) warnIgnored(terminal, command, ["--max"], "with --follow");
     using interrupt = new Interrupt();
     const { signal } = interrupt;
+    const giveUp = new AbortController();
+    signal.addEventListener("abort", () => setTimeout(() => giveUp.abort(), READER_GRACE_MS).unref());
     await withQueue(terminal, command, name, async (messageQueue, { print }) => {
       const consumer = messageQueue.consumer({ prefetch: follow ? RECEIVE_BATCH : Math.min(max, RECEIVE_BATCH) });
       const call = { signal, ...(timeout === undefined ? {} : { timeoutMs: timeout }) };
+      let messages: readonly (ByteMessage & Partial<Pick<Delivery<Uint8Array>, "snooze">>)[] = [];
       const receiveAll = async (): Promise<void> => {
         for (let remaining = follow ? Number.POSITIVE_INFINITY : max; remaining > 0; ) {
-          const messages = await consumer.receive({ max: Math.min(remaining, RECEIVE_BATCH), ...call });
+          messages = await consumer.receive({ max: Math.min(remaining, RECEIVE_BATCH), ...call });
           for (const message of messages) {
             print(messageOutput(message));
-            // Yield to the event loop, so that if the output pipe is closed, the process exits before it acknowledges
-            // the message. The message is then redelivered.
-            await nextIteration();
+            // A message that is only in this process's buffer would be lost with it.
+            await untilAborted(terminal.written?.(), giveUp.signal);
             await message.ack();
           }
           remaining -= messages.length;
@@ -210,9 +215,13 @@ function addReceive(queue: Command, terminal: Terminal): void {
       try {
         await stayAlive(receiveAll());
       } catch (error) {
-        if (!signal.aborted) throw error;
+        // Blocked output must not prevent the requested exit.
+        if (signal.aborted) terminal.becomeService?.();
+        else if ((error as NodeJS.ErrnoException).code !== "EPIPE") throw error;
       } finally {
         await consumer.close();
+        // Messages that were not printed keep their attempt. If this fails, closing the client releases them.
+        await Promise.allSettled(messages.filter(({ held }) => held).map(async (message) => await message.snooze?.(0)));
       }
     });
   });

@@ -3,6 +3,7 @@
  *
  *     command starts ─▶ registered ─▶ SIGTERM ─▶ draining ─(--linger)─▶ SIGTERM to the command ─▶ exited ─▶ released
  */
+import { addAbortListener } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
@@ -94,6 +95,7 @@ export function addServicesRegister(services: Command, terminal: Terminal): void
     if (argv.length > 0 && process.platform === "win32") {
       throw usageError("running a command is not supported on Windows, which has no POSIX process groups");
     }
+    terminal.becomeService?.();
     using interrupt = new Interrupt();
     const code = await withQuorate(terminal, command, { ttlMs: options.ttl, signal: interrupt.signal }, (context) =>
       run(context, name, argv, options, interrupt),
@@ -177,7 +179,7 @@ async function registerWithRetry(
 
 /**
  * Waits for the command to exit, and returns its exit code. On a signal, drains the instance for `lingerMs` and then
- * forwards the signal. Without a command, returns 0 after draining.
+ * forwards the signal. Without a command, returns 0 after draining, or 69 if the registration ends first.
  */
 async function waitForExit(
   registration: Registration,
@@ -188,7 +190,9 @@ async function waitForExit(
   const { promise: interrupted, resolve } = Promise.withResolvers<void>();
   if (interrupt.signal.aborted) resolve();
   interrupt.signal.addEventListener("abort", () => resolve(), { once: true });
-  const ended = group?.ended ?? new Promise<number>(() => undefined);
+  const lost = Promise.withResolvers<number>();
+  using _listener = addAbortListener(registration.signal, () => lost.resolve(ExitCode.unavailable));
+  const ended = group?.ended ?? lost.promise;
   const code = await Promise.race([ended, interrupted]);
   if (typeof code === "number") return code;
   // Limit the drain's duration and ignore its errors, so that the command is stopped even if the cluster is

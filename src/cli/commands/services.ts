@@ -86,6 +86,8 @@ function addWatch(services: Command, terminal: Terminal): void {
         }
       };
       await stayAlive(printAll());
+      // Blocked output must not prevent the requested exit.
+      terminal.becomeService?.();
     });
   });
 }

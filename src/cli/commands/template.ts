@@ -51,6 +51,7 @@ export function addTemplate(program: Command, terminal: Terminal): void {
     const { compileOutputs, parsePairs } = await import("../template/arguments.ts");
     const { Renderer } = await import("../template/renderer.ts");
     const outputs = compileOutputs(parsePairs(args));
+    terminal.becomeService?.();
     using interrupt = new Interrupt();
     const { signal } = interrupt;
     await withFeature("services")(terminal, command, { signal }, async ({ q: client, print }) => {

@@ -14,7 +14,7 @@ import { openQuorate } from "../client-options.ts";
 import { type Connection, storeOptions } from "../client-settings.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import { type Terminal, warn } from "../terminal.ts";
-import { defaultExportOf } from "../user-module.ts";
+import { exportsOf } from "../user-module.ts";
 
 const EXPECTED = 'an array of participants, such as [postgres("orders", url), mariadb("stock", url)]';
 
@@ -73,7 +73,7 @@ async function storeAt(connection: Connection): Promise<Store> {
  * majority.
  */
 async function loadParticipants(file: string, terminal: Terminal): Promise<Map<string, Participant<object>>> {
-  const entries = await defaultExportOf(file, EXPECTED);
+  const entries = await (await exportsOf(file, EXPECTED))["default"];
   if (!Array.isArray(entries) || entries.length === 0) throw usageError(`${file} must export ${EXPECTED}`);
   const results = await Promise.allSettled(
     entries.map(async (entry: unknown): Promise<unknown> => (typeof entry === "function" ? await entry() : entry)),

@@ -1,5 +1,6 @@
 /** The `watch` subcommand. */
 import type { Command } from "commander";
+import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { watchJson } from "../format/json.ts";
@@ -18,6 +19,9 @@ interface WatchOptions {
   readonly prevKv?: boolean;
   readonly progressNotify?: boolean;
 }
+
+/** Generous, because a watch that waits for its reader can fall behind a compaction. */
+const MAX_BUFFERED_BYTES = 64 * 1024 * 1024;
 
 export function addWatch(program: Command, terminal: Terminal): void {
   const command = program
@@ -43,7 +47,7 @@ export function addWatch(program: Command, terminal: Terminal): void {
       without: [],
       progress: options.progressNotify === true,
     };
-    await withQuorate(terminal, command, {}, async ({ q, hex, print }) => {
+    const watching = withQuorate(terminal, command, {}, async ({ q, hex, print }) => {
       const display = { ...plainDefaults, hex };
       const watch = q.store.watch(request);
       void followOutages(q, (why) => {
@@ -60,7 +64,9 @@ export function addWatch(program: Command, terminal: Terminal): void {
             isProgress ? table(["PROGRESS"], [[String(batch.revision)]]) : eventTable(batch.events, display),
           json: () => watchJson(batch),
         });
+        await terminal.drained?.(MAX_BUFFERED_BYTES);
       }
     });
+    await stayAlive(watching);
   });
 }

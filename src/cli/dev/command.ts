@@ -97,6 +97,7 @@ async function runDev(settings: DevOptions, terminal: Terminal): Promise<void> {
       return () => clearTimeout(timer);
     },
   });
+  terminal.becomeService?.();
   const signals = new ShutdownSignals(["SIGINT", "SIGTERM", "SIGHUP"]);
   const stopRequested = new Promise<null>((resolve) => signals.onFirst(() => resolve(null)));
   terminal.out(banner(plans, settings, displayCommand(script)));
@@ -107,7 +108,6 @@ async function runDev(settings: DevOptions, terminal: Terminal): Promise<void> {
   await Promise.all([dashboard?.close(), supervisor.stop()]);
   if (configError !== null) throw usageError(configError);
   terminal.out("Stopped.\n");
-  process.exit(0);
 }
 
 /** Starts the dashboard. A failure only causes a warning, because the cluster is useful without the dashboard. */

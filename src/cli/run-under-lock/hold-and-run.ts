@@ -53,6 +53,7 @@ export async function holdAndRun<Q, H extends HeldLock>(
   if (argv.length > 0 && process.platform === "win32") {
     throw usageError("running a command is not supported on Windows, which has no POSIX process groups");
   }
+  terminal.becomeService?.();
   using interrupt = new Interrupt();
   const startedAt = performance.now();
   try {

@@ -40,6 +40,7 @@ export function addUi(program: Command, terminal: Terminal): void {
     const connection = connectionOf(command, terminal);
     const endpoints = connection.endpoints.map(({ text }) => text);
     await using client = endpoints.length > 0 ? undefined : await openQuorate(connection);
+    terminal.becomeService?.();
     using interrupt = new Interrupt();
     const interrupted = once(interrupt.signal, "abort");
     const server = await listen(host, port === undefined ? [DASHBOARD_PORT, 0] : [port], {

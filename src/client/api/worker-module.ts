@@ -12,6 +12,8 @@
  * ```
  */
 
+import type { Logger } from "../../environment.ts";
+import type { BatchOptions } from "../work/batches/options.ts";
 import type { TaskContext } from "../work/tasks/steps/attempt-context.ts";
 import type { StandardSchema } from "../work/tasks/store/schema.ts";
 import type { TaskOptions } from "../work/tasks/tasks.ts";
@@ -30,6 +32,18 @@ export interface TaskWork extends TaskOptions, TaskWorkerOptions {
   readonly handler: AnyTaskHandler;
   /** Validates each input before the handler runs. */
   readonly schema?: StandardSchema;
+  /** Makes `handler` a batch handler, with these options of `workBatch()`. */
+  readonly batch?: BatchOptions;
+}
+
+/** The optional export `quorateWorker` of a worker module, which configures the process. */
+export interface WorkerProcessOptions {
+  /** Receives the messages of the command and its client, unless `--log-format` is given. */
+  readonly logger?: Logger;
+  /** Runs after the drain, when the client has closed. It also runs after a fatal error or an interrupted start. */
+  readonly shutdown?: () => unknown;
+  /** How long `shutdown` may take, in ms; default 10,000. */
+  readonly shutdownTimeoutMs?: number;
 }
 
 /** Task handlers, keyed by the name of the task type. */
