@@ -30,7 +30,7 @@ const CASES = [
   ["finish", "close", ["start 1", "failed", "aborted"]],
   ["requeue", "drain", ["start 1", "again 1", "aborted"]],
   ["requeue", "close", ["start 1", "again 1", "aborted"]],
-];
+] as const;
 
 for (const [kind, [add, start]] of Object.entries(KINDS)) {
   for (const [onShutdown, stop, expected] of CASES) {

@@ -48,7 +48,7 @@ test("an empty task stays within its budgets of promises and allocated bytes", a
   await using q = await start({ dataDir, sessionTtlMs: 3_600_000 });
   // On a busy machine the handlers would look slow, and the worker would claim smaller batches.
   const { clock } = q.store;
-  const [{ now, after }, startedAt] = [clock, clock.now()];
+  const [now, after, startedAt] = [clock.now.bind(clock), clock.after.bind(clock), clock.now()];
   clock.now = () => startedAt + (now() - startedAt) / 1_000;
   clock.after = (ms, ...rest) => after(ms < 50 ? ms : 1_000 * ms, ...rest);
 

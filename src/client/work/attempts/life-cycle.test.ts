@@ -52,7 +52,7 @@ const SHUTDOWNS = [
   ["finish", ["task", "queue", "topic"], "---- ---- ---- ---- rrff"],
   ["finish", ["broker"], "---- ---- ---- ---- aaff"],
   ["requeue", VALUES.source, "---- rrrr rrrr rrrr rrrr"],
-];
+] as const;
 
 const textOf = (next) => (next === null ? "-" : `${next.phase} ${next.action ?? ""}`.trim());
 
