@@ -34,7 +34,11 @@ export function pack(thrown: unknown, ancestors: readonly unknown[] = []): Packe
     if (ancestors.length === MAX_DEPTH || ancestors.includes(thrown)) return { value: `[${String(thrown)}]` };
     const inner = (value: unknown): Packed => pack(value, [...ancestors, thrown]);
     const own = Object.keys(thrown);
-    const names = new Set([...["name", "message", "stack", "code", "cause"].filter((name) => name in thrown), ...own]);
+    const names = new Set([
+      ...["name", "message", "stack", "code", "cause"].filter((name) => name in thrown),
+      ...Object.getOwnPropertyNames(thrown),
+    ]);
+    if (thrown instanceof AggregateError) names.delete("errors");
     return {
       className: [...CLASSES].find(([, type]) => thrown instanceof type)?.[0],
       properties: [...names].map((name) => [name, inner(read(thrown, name)), own.includes(name)]),

@@ -16,6 +16,8 @@ type Handler = (...args: unknown[]) => unknown;
 
 /** A child that keeps this share of a memory limit is replaced, so that a slow leak does not fail a later call. */
 const NEAR_LIMIT = 0.75;
+/** Reading the memory use costs more than a trivial call, so calls must have run this long since the last reading. */
+const CHECK_AFTER_MS = 1;
 
 export async function serve(setup: Setup): Promise<void> {
   const write = process.send?.bind(process);
@@ -25,11 +27,16 @@ export async function serve(setup: Setup): Promise<void> {
   prepareProcess(setup);
   let handler: Handler;
   let current: RemoteContext | undefined;
+  let uncheckedMs = 0;
 
   const run = async ({ input }: Run, remote: RemoteContext): Promise<void> => {
+    const startedAt = performance.now();
     const outcome = await outcomeOf(handler, setup, input, remote.context);
     await remote.end();
-    send({ type: "ended", outcome, isNearLimit: isNearLimit(setup) });
+    uncheckedMs += performance.now() - startedAt;
+    const isDue = uncheckedMs >= CHECK_AFTER_MS;
+    if (isDue) uncheckedMs = 0;
+    send({ type: "ended", outcome, isNearLimit: isDue && isNearLimit(setup) });
   };
   process.on("message", (message: ToChild) => {
     if (message.type === "stop") process.exit(0);
