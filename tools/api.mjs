@@ -41,6 +41,11 @@ const INTERNAL_TYPES = [
   "StubResult",
   "HandlerParameter",
   "MockedHandler",
+  "MessageBatchParameter",
+  "MockedMessageBatchHandler",
+  "TaskBatchParameter",
+  "MockedTaskBatchHandler",
+  "ExtraContexts",
 ];
 
 const application = await Application.bootstrap({

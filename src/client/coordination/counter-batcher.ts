@@ -7,7 +7,8 @@
  */
 
 import type { Clock } from "../../environment.ts";
-import { currentTrace, type InTrace } from "../../shared/tracing/context.ts";
+import { currentTrace } from "../../shared/tracing/context.ts";
+import type { InTrace } from "../../shared/tracing/in-trace.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../context/caller.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import type { CounterLayout } from "./counter-options.ts";

@@ -23,7 +23,8 @@
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { currentTrace, type InTrace, outsideTrace } from "../../shared/tracing/context.ts";
+import { currentTrace, outsideTrace } from "../../shared/tracing/context.ts";
+import type { InTrace } from "../../shared/tracing/in-trace.ts";
 import {
   type ByteString,
   type Compare,

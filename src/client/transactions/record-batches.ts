@@ -1,7 +1,8 @@
 /** Group commit for three-phase records: compare-and-set calls made while a write is in flight share the next write. */
 
 import type { Clock } from "../../environment.ts";
-import { currentTrace, type InTrace } from "../../shared/tracing/context.ts";
+import { currentTrace } from "../../shared/tracing/context.ts";
+import type { InTrace } from "../../shared/tracing/in-trace.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import type { TransactionName } from "./participant.ts";

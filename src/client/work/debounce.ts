@@ -16,7 +16,8 @@ import {
 } from "../../shared/arguments/check.ts";
 import { period } from "../../shared/arguments/times.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
-import { currentTrace, type InTrace } from "../../shared/tracing/context.ts";
+import { currentTrace } from "../../shared/tracing/context.ts";
+import type { InTrace } from "../../shared/tracing/in-trace.ts";
 import type { ByteString, Compare, KeyValue, RequestOp } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { Store } from "../connection/store.ts";

@@ -12,6 +12,7 @@ import type {
   TextMapPropagator,
   TracerProvider,
 } from "@opentelemetry/api";
+import type { InTrace } from "./in-trace.ts";
 
 export interface Registry {
   readonly trace?: TracerProvider;
@@ -50,9 +51,6 @@ export function runIn<T>(context: Context, run: () => T): T {
 export function outsideTrace<T>(run: () => T): T {
   return runIn(EMPTY_CONTEXT, run);
 }
-
-/** Runs a function in the trace in which `currentTrace` was called. */
-export type InTrace = <T>(run: () => T) => T;
 
 /** Captures the caller's trace, for a request that a shared loop or a timer sends for that caller. */
 export function currentTrace(): InTrace {

@@ -4,7 +4,8 @@
  * in flight per counter, which combines all updates that were waiting.
  */
 import { randomUUID } from "node:crypto";
-import { currentTrace, type InTrace } from "../../../shared/tracing/context.ts";
+import { currentTrace } from "../../../shared/tracing/context.ts";
+import type { InTrace } from "../../../shared/tracing/in-trace.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { parseCounterValue } from "../../coordination/counter.ts";
 import { outcomeUnknown } from "../../coordination/errors.ts";

@@ -4,7 +4,8 @@
  */
 import { randomUUID } from "node:crypto";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { currentTrace, type InTrace } from "../../../shared/tracing/context.ts";
+import { currentTrace } from "../../../shared/tracing/context.ts";
+import type { InTrace } from "../../../shared/tracing/in-trace.ts";
 import { isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import { mismatch, outcomeUnknown } from "../../coordination/errors.ts";
 import type { CounterDriver } from "../../drivers/driver.ts";

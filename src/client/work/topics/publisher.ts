@@ -13,7 +13,8 @@
 
 import { MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { currentTrace, type InTrace } from "../../../shared/tracing/context.ts";
+import { currentTrace } from "../../../shared/tracing/context.ts";
+import type { InTrace } from "../../../shared/tracing/in-trace.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../../context/caller.ts";

@@ -6,11 +6,13 @@
  *
  * This file must not depend on the other participants or on the coordinator.
  */
+
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
+import { poolOptions } from "../../../drivers/postgres/configure.ts";
 import type { DriverClass } from "../../../drivers/postgres/pg-client.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
@@ -403,7 +405,6 @@ class PostgresDatabase
 
 async function createPool(options: PostgresOptions): Promise<OwnPool> {
   const { Pool, Client } = await loadPeer<PostgresDriver>("pg", "pass an existing pool");
-  const { poolOptions } = await import("../../../drivers/postgres/configure.ts");
   const pool = new Pool(poolOptions(Client, options));
   // An idle connection emits an error if the server goes away. The pool replaces it.
   pool.on("error", () => undefined);
