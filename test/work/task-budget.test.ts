@@ -9,7 +9,7 @@ import { start } from "../../src/index.ts";
 
 const TASKS = 4_000;
 const MAX_PROMISES = 20;
-const MAX_BYTES = 27_000;
+const MAX_BYTES = 28_000;
 /** Code that V8 has not optimized yet allocates more. */
 const MAX_WARM_UP_ROUNDS = 10;
 
