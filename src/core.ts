@@ -286,6 +286,8 @@ export type { RescheduleOptions } from "./client/work/tasks/changes/reschedule.t
 export type { StepSelector } from "./client/work/tasks/changes/restore.ts";
 export type { TaskRetryOptions } from "./client/work/tasks/changes/retry.ts";
 export { TaskHandle } from "./client/work/tasks/handle.ts";
+export type { KeyOverride } from "./client/work/tasks/limits/overrides.ts";
+export type { KeyLimitChanges } from "./client/work/tasks/limits/set-limits.ts";
 export type { TaskStages, TaskStagesOptions } from "./client/work/tasks/listing/counts.ts";
 export type { TaskListOptions, TaskSummary } from "./client/work/tasks/listing/list.ts";
 export type {

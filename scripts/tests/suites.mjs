@@ -6,6 +6,7 @@ export const SUITES = { quick: "npm test", integration: "npm run test:integratio
 
 /** Self-contained tests of up to 20 CPU seconds. `npm test` has no time for them, but `--changed` and every CI run do. */
 export const BESIDE_QUICK = [
+  "test/work/key-overrides.test.ts",
   "src/{client/placement/placement,simulator/testkit/steps}.test.ts",
   "src/server/{consensus/failover,persistence/crash,replica/replica,state-machine/watch-hub}.test.ts",
   "src/server/member/access/{passwords,revocation,tokens}.test.ts",

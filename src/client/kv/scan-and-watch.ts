@@ -17,6 +17,8 @@ export interface RangeReader {
   onReset(): void;
   /** Called with a put for each key of a scan, and then with each change. */
   onEvent(event: Pick<WatchEvent, "type" | "kv">): void;
+  /** Called after the last page of each scan. */
+  onScanned?(): void;
 }
 
 /**
@@ -37,6 +39,7 @@ export async function scanAndWatch(
       const generation = clusterGeneration(store);
       const revision = await scan(store, range, reader, ctx);
       if (generation !== clusterGeneration(store)) continue;
+      reader.onScanned?.();
       const request = { ...range, startRevision: revision + 1, prevKv: false, without: [], progress: false };
       for await (const { events } of store.watch(request, { signal })) {
         backoff.reset();

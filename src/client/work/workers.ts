@@ -16,7 +16,7 @@ import { listNames } from "../kv/list-names.ts";
 import { getPrefixOp, readNamed } from "../kv/multi-read.ts";
 import { namePrefix } from "../kv/names.ts";
 import { prefixEnd, rangeRequest } from "../kv/requests.ts";
-import { Layout } from "./queue/layout.ts";
+import { FORMAT_VERSION, Layout } from "./queue/layout.ts";
 
 /** A running worker of a task type, or a consumer of a queue. */
 export interface WorkerInfo {
@@ -49,7 +49,10 @@ export interface WorkerListOptions extends CallOptions {
 
 const LIST: Spec<WorkerListOptions> = { ...is.CALL, kind: is.oneOf("task", "queue") };
 
-type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "startedAt">>;
+type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "startedAt">> & {
+  /** The newest format that the consumer can read. Absent before version 0.4. */
+  readonly format?: number;
+};
 
 /** Each queue takes two reads, and etcd allows 128 operations in a transaction. */
 const QUEUES_PER_READ = 50;
@@ -58,7 +61,14 @@ const CLAIMS_PER_READ = 5_000;
 /** Returns the value of a consumer's key in the registry. */
 export function encodeRegistration(store: Store, concurrency: number): ByteString {
   const startedAt = Math.floor(store.clock.wallClock());
-  return byteStringOfText(JSON.stringify({ ...processIdentity(store), concurrency, startedAt } satisfies Registration));
+  return byteStringOfText(
+    JSON.stringify({
+      ...processIdentity(store),
+      concurrency,
+      startedAt,
+      format: FORMAT_VERSION,
+    } satisfies Registration),
+  );
 }
 
 /** Returns the workers of all task types and queues. */
@@ -138,10 +148,15 @@ export async function holderOf(
 }
 
 /** Keeps the fields that have the expected type, so that one damaged key does not hide the other workers. */
-function decodeRegistration(kv: KeyValue | undefined): Registration {
+export function decodeRegistration(kv: KeyValue | undefined): Registration {
   try {
-    const { host, pid, concurrency, startedAt } = JSON.parse(textOf(kv?.value ?? "{}")) as Record<string, unknown>;
-    const numbers = Object.entries({ pid, concurrency, startedAt }).filter(([, value]) => typeof value === "number");
+    const { host, pid, concurrency, startedAt, format } = JSON.parse(textOf(kv?.value ?? "{}")) as Record<
+      string,
+      unknown
+    >;
+    const numbers = Object.entries({ pid, concurrency, startedAt, format }).filter(
+      ([, value]) => typeof value === "number",
+    );
     return { ...Object.fromEntries(numbers), ...(typeof host === "string" && { host }) };
   } catch {
     return {};

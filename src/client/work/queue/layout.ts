@@ -4,6 +4,9 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import { decodeKeyTime, encodeKeyTime, hex, ORDERED_ID_LENGTH } from "../../kv/ordered-ids.ts";
 import { murmur3 } from "../../placement/murmur3.ts";
 
+/** The newest format of a queue or task type that this client can use. */
+export const FORMAT_VERSION = 1;
+
 export const LOWEST_PRIORITY = 9;
 
 /**

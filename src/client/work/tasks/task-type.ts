@@ -27,6 +27,9 @@ import {
 } from "./bulk-changes.ts";
 import { TaskHandle } from "./handle.ts";
 import type { HandlerParameter, MockedHandler, WorkflowHandler } from "./handler-parameter.ts";
+import { OverrideView } from "./limits/override-view.ts";
+import type { KeyOverride } from "./limits/overrides.ts";
+import { type KeyLimitChanges, readLimits, setLimits } from "./limits/set-limits.ts";
 import { readBacklog } from "./listing/backlog.ts";
 import type { TaskStages } from "./listing/counts.ts";
 import { countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
@@ -263,6 +266,7 @@ export class TaskType<In, Out, Parsed = In> {
         metrics: taskMetrics(this.name),
         limits: { runMs, startMs, heartbeatMs },
         perKey,
+        overrides: new OverrideView(this.#typeContext, perKey),
         attempts,
         sharedStarts,
         onShutdown: options.onShutdown ?? this.#options.onShutdown ?? "default",
@@ -293,6 +297,19 @@ export class TaskType<In, Out, Parsed = In> {
   /** Returns whether any client has paused this type. */
   async isPaused(options?: CallOptions): Promise<boolean> {
     return await this.#queue.isPaused(checkOptions("tasks.isPaused", options, is.READ));
+  }
+
+  /**
+   * Changes one key's concurrency or rate, or pauses the key until a time, for all workers. An omitted field stays as it
+   * is, and null restores the type's `perKey`. Returns the key's override. Idempotent. Unknown fields are rejected.
+   */
+  setLimits(key: string, limits: KeyLimitChanges, options?: CallOptions): Promise<KeyOverride> {
+    return setLimits(this.#typeContext, key, limits, options);
+  }
+
+  /** Returns what `setLimits` has stored for a key, without a pause that has ended. */
+  limits(key: string, options?: CallOptions): Promise<KeyOverride> {
+    return readLimits(this.#typeContext, key, options);
   }
 
   /** Returns the workers of this type, in all processes. A worker that is draining is not included. */

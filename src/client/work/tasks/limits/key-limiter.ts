@@ -44,9 +44,9 @@ import { fittingPrefix } from "../state/record.ts";
 import { taskAt } from "../state/stage.ts";
 import { requestOf } from "../state/transitions.ts";
 import { CheckLoop } from "../store/check-loop.ts";
-import type { KeyLimits } from "../store/options.ts";
 import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import type { LimitsSnapshot, OverrideView } from "./override-view.ts";
 import { commitCounted, countOf, isReservedIn, type RateWindow } from "./rate-window.ts";
 
 const ADMIT_BATCH_SIZE = 12;
@@ -65,7 +65,7 @@ interface LocatedSlot extends MessageLocation {
 }
 
 /** The state of one limit key, read at a single revision. */
-interface KeyState {
+interface KeyState extends LimitsSnapshot {
   readonly limitKey: ByteString;
   readonly revision: number;
   /** Modification revision of the backlog marker, or 0 if there is none. */
@@ -77,16 +77,16 @@ interface KeyState {
 
 export class KeyLimiter {
   readonly #typeContext: TaskTypeContext;
-  readonly #limits: KeyLimits;
+  readonly #overrides: OverrideView;
   readonly #loop: CheckLoop;
   /** The keys that have a backlog marker. The value is true while this worker is admitting batch after batch. */
   readonly #backlogs = new Map<ByteString, boolean>();
   /** The lowest priority of any slot so far. A task with this priority or a lower one has nothing to preempt. */
   #lowestPriority = 0;
 
-  constructor(typeContext: TaskTypeContext, limits: KeyLimits) {
+  constructor(typeContext: TaskTypeContext, overrides: OverrideView) {
     this.#typeContext = typeContext;
-    this.#limits = limits;
+    this.#overrides = overrides;
     this.#loop = new CheckLoop(typeContext, "admit tasks that have a key", (key, ctx) => this.#check(key, ctx));
   }
 
@@ -97,7 +97,7 @@ export class KeyLimiter {
     this.#loop.notify(limitKey);
   }
 
-  /** Called when a key's slot or rate window is deleted. */
+  /** Called when a key's slot or rate window is deleted, or its limits change. */
   onFreed(limitKey: ByteString): void {
     if (this.#backlogs.has(limitKey)) this.#loop.notify(limitKey);
   }
@@ -132,6 +132,7 @@ export class KeyLimiter {
       if (state.markerRevision > 0) await ctx.race(store.txn(this.#deleteMarkerTxn(state), ctx.callOptions()));
       return false;
     }
+    if (state.limits.pausedUntil !== undefined) return false;
     const { priority, hasYielded } = fieldsOf(decodeLenient(next.key, next.value, 0).envelope);
     if (state.free <= 0) return await this.#preempt(state, priority, ctx);
     const isFairTurn =
@@ -151,7 +152,8 @@ export class KeyLimiter {
   async #read(limitKey: ByteString, ctx: OperationContext): Promise<KeyState> {
     const { store, keys } = this.#typeContext;
     const [backlog, slotPrefix, windowKey] = [keys.keyed(limitKey), keys.slots(limitKey), keys.window(limitKey)];
-    const { rate, concurrency = rate === undefined ? Number.POSITIVE_INFINITY : MAX_SLOTS_READ } = this.#limits;
+    const snapshot = this.#overrides.snapshot(limitKey);
+    const { rate, concurrency = rate === undefined ? Number.POSITIVE_INFINITY : MAX_SLOTS_READ } = snapshot.limits;
     const reads = {
       marker: getOp(keys.backlogMarker(limitKey)),
       waiting: getPrefixOp(backlog, { limit: ADMIT_BATCH_SIZE, maxCount: 0 }),
@@ -163,7 +165,15 @@ export class KeyLimiter {
     const carriedOver = slots.kvs.flatMap(locate).filter(({ kv }) => !isReservedIn(window, kv)).length;
     const freeInWindow = rate === undefined ? Number.POSITIVE_INFINITY : rate.limit - countOf(window) - carriedOver;
     const free = Math.min(concurrency - slots.count, freeInWindow);
-    return { limitKey, revision, markerRevision: marker.kvs[0]?.modRevision ?? 0, waiting: waiting.kvs, free, window };
+    return {
+      ...snapshot,
+      limitKey,
+      revision,
+      markerRevision: marker.kvs[0]?.modRevision ?? 0,
+      waiting: waiting.kvs,
+      free,
+      window,
+    };
   }
 
   /** Returns the messages with the priority of `first` that entered the backlog earliest. */
@@ -190,13 +200,13 @@ export class KeyLimiter {
   }
 
   async #admit(
-    { limitKey, revision, window }: KeyState,
+    { limitKey, revision, window, limits, unchanged }: KeyState,
     chosen: readonly KeyValue[],
     extraOps: readonly RequestOp[],
     ctx: OperationContext,
   ): Promise<boolean> {
     const { store, keys } = this.#typeContext;
-    const { concurrency, rate } = this.#limits;
+    const { concurrency, rate } = limits;
     const event = {
       type: "admit",
       takesSlot: (concurrency ?? rate) !== undefined,
@@ -215,7 +225,11 @@ export class KeyLimiter {
     });
     const slots = keys.slots(limitKey);
     const noNewSlot = event.takesSlot ? [comparison(slots, { modRevision: revision + 1 }, "<", prefixEnd(slots))] : [];
-    const request = requestOf(...admissions, { compare: noNewSlot, success: extraOps, wakeKeys: [] });
+    const request = requestOf(...admissions, {
+      compare: [...noNewSlot, ...unchanged],
+      success: extraOps,
+      wakeKeys: [],
+    });
     return await commitCounted(store, { rate, window, change: chosen.length }, request, ctx);
   }
 
@@ -223,7 +237,7 @@ export class KeyLimiter {
    * Returns one admitted but unclaimed task to the backlog if its priority is lower than `priority`. Otherwise it would
    * hold back the more urgent task for as long as it waits in the queue itself. Returns false if there is no such task.
    */
-  async #preempt({ limitKey, window }: KeyState, priority: number, ctx: OperationContext): Promise<boolean> {
+  async #preempt({ limitKey, window, limits }: KeyState, priority: number, ctx: OperationContext): Promise<boolean> {
     const { store, keys, layout } = this.#typeContext;
     if (priority >= this.#lowestPriority) return false;
     const prefix = keys.slots(limitKey);
@@ -255,7 +269,7 @@ export class KeyLimiter {
     const location = locationOf({ partition, priority: slot.priority, messageId }, textOfPart(limitKey));
     const task = taskAt(textOfPart(slot.kv.key.slice(prefix.length)), "queue", location, { message, slot: slot.kv });
     const change = changeOf(this.#typeContext, task, { type: "preempt" });
-    const refund = { rate: this.#limits.rate, window, change: isReservedIn(window, slot.kv) ? -1 : 0 };
+    const refund = { rate: limits.rate, window, change: isReservedIn(window, slot.kv) ? -1 : 0 };
     if (change !== null) await commitCounted(store, refund, requestOf(change), ctx);
     return true;
   }

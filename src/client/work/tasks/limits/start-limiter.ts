@@ -6,6 +6,8 @@
  *     otherwise, if the window has capacity ────────▶ count it, and start
  *     otherwise ────────────────────────────────────▶ return it to its key's backlog, without using an attempt
  *
+ * A task also returns to the backlog if its key has been paused, or its concurrency lowered, since its admission.
+ *
  * A worker's concurrent starts for one key share a transaction, so they do not contend for the counter.
  */
 
@@ -27,6 +29,8 @@ import { CheckLoop } from "../store/check-loop.ts";
 import type { KeyLimits } from "../store/options.ts";
 import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import type { OverrideView } from "./override-view.ts";
+import { decodeOverride, isOverrideUnchanged, withOverride } from "./overrides.ts";
 import { commitCounted, countOf, isReservedIn, type RateWindow } from "./rate-window.ts";
 
 const BATCH_SIZE = 48;
@@ -39,21 +43,35 @@ interface StartRequest extends Pick<PromiseWithResolvers<boolean>, "resolve" | "
 export class StartLimiter {
   readonly #typeContext: TaskTypeContext;
   readonly #limits: KeyLimits;
+  readonly #overrides: OverrideView;
   readonly #loop: CheckLoop;
   readonly #isDraining: () => boolean;
   /** Undecided requests, by limit key. */
   readonly #requests = new Map<ByteString, Set<StartRequest>>();
 
-  constructor(typeContext: TaskTypeContext, limits: KeyLimits, isDraining: () => boolean) {
+  constructor(typeContext: TaskTypeContext, limits: KeyLimits, overrides: OverrideView, isDraining: () => boolean) {
     this.#isDraining = isDraining;
     this.#typeContext = typeContext;
     this.#limits = limits;
+    this.#overrides = overrides;
     this.#loop = new CheckLoop(typeContext, "start rate-limited tasks", (key, ctx) => this.#check(key, ctx));
   }
 
   /** Whether the task needs `acquire` before each start. */
-  applies({ key }: Job): boolean {
-    return key !== undefined && this.#limits.rate !== undefined;
+  applies(delivery: Delivery<Job>): boolean {
+    const { key } = delivery.value;
+    if (key === undefined) return false;
+    const { rate, pausedUntil } = this.#overrides.limitsOf(key);
+    if ((rate ?? pausedUntil) !== undefined || !this.#overrides.isComplete) return true;
+    return !this.#overrides.isEmpty && this.#mayExceed(delivery, this.#overrides.fieldsOf(encodeLimitKey(key)));
+  }
+
+  /** Whether the task may have been admitted under a higher concurrency than that of its key's override. */
+  #mayExceed({ hasRunBefore, stored }: Delivery<Job>, override: readonly KeyValue[]): boolean {
+    if (decodeOverride(override).concurrency === undefined) return false;
+    // A task that holds its slot until it finishes must go on, or the number of slots would never fall.
+    if (hasRunBefore) return this.#limits.holdWhileWaiting !== true;
+    return override.some(({ modRevision }) => modRevision > stored.createRevision);
   }
 
   /** Returns true if the handler may start now. Otherwise the caller must return the task to its key's backlog. */
@@ -106,15 +124,17 @@ export class StartLimiter {
     ctx: OperationContext,
   ): Promise<ReadonlySet<StartRequest> | null> {
     const { store, keys } = this.#typeContext;
-    const { concurrency, rate } = this.#limits;
     const windowKey = keys.window(limitKey);
     const backlog = keys.keyed(limitKey);
     const reads = {
       slots: batch.map(({ task }) => getOp(keys.slot(limitKey, task.id))),
       waiting: getPrefixOp(backlog, { limit: 1, maxCount: 0 }),
       counter: getOp(windowKey),
+      override: getPrefixOp(keys.override(limitKey)),
+      taken: getPrefixOp(keys.slots(limitKey), { countOnly: true }),
     };
-    const { slots, waiting, counter } = await readNamed(store, reads, ctx);
+    const { slots, waiting, counter, override, taken } = await readNamed(store, reads, ctx);
+    const { concurrency, rate, pausedUntil } = withOverride(this.#limits, override.kvs);
     const window = { key: windowKey, kv: counter.kvs[0] };
     const [next] = waiting.kvs;
     let nextPriority = next === undefined ? LOWEST_PRIORITY : decodeLenient(next.key, next.value, 0).envelope.p;
@@ -124,7 +144,22 @@ export class StartLimiter {
     for (const [at, request] of batch.entries()) {
       const slot = slots[at]?.kvs[0];
       const isReserved = hasReservation(request.delivery, slot, window);
-      const isFull = countOf(window) + change >= (rate?.limit ?? 0);
+      const lacksSlot = slot === undefined || taken.count > (concurrency ?? 0);
+      if (pausedUntil !== undefined || (lacksSlot && this.#mayExceed(request.delivery, override.kvs))) {
+        // Its next admission is counted, so its reservation is refunded, once.
+        const used = isReserved
+          ? changeOf(this.#typeContext, { ...request.task, slot }, { type: "useSlot", keepsSlot: true })
+          : null;
+        if (used === null) continue;
+        changes.push(used);
+        change -= 1;
+        continue;
+      }
+      if (rate === undefined) {
+        granted.add(request);
+        continue;
+      }
+      const isFull = countOf(window) + change >= rate.limit;
       if (isFull && !isReserved) {
         // This task is about to join the backlog, ahead of the rest of the batch.
         nextPriority = Math.min(nextPriority, request.delivery.priority);
@@ -144,7 +179,8 @@ export class StartLimiter {
       );
       if (used !== null) changes.push(used);
     }
-    if (granted.size === 0 && change === 0) return granted;
+    if (rate === undefined || (granted.size === 0 && change === 0)) return granted;
+    changes.push({ compare: isOverrideUnchanged(keys.override(limitKey), override.kvs), success: [], wakeKeys: [] });
     return (await commitCounted(store, { rate, window, change }, requestOf(...changes), ctx)) ? granted : null;
   }
 }

@@ -14,6 +14,8 @@ export type Signal =
   | { readonly type: "notice"; readonly id: string }
   /** A task with a limit key was delayed. */
   | { readonly type: "delay" }
+  /** A field of a limit key's override. */
+  | { readonly type: "override"; readonly part: ByteString }
   /** State of a per-key limit: the backlog marker (n), a concurrency slot (l) or the rate window (f). */
   | { readonly type: "key"; readonly kind: "n" | "l" | "f"; readonly part: ByteString };
 
@@ -177,6 +179,13 @@ export class TaskKeys {
   window(limitKey: ByteString): ByteString {
     return `${this.signals}f/${limitKey}`;
   }
+  /** Prefix of the limits that were set for a key at run time; see `overrides.ts`. */
+  override(limitKey: ByteString): ByteString {
+    return `${this.overrides}${limitKey}/`;
+  }
+  get overrides(): ByteString {
+    return `${this.signals}o/`;
+  }
 
   /** Parses a key under `signals`. Returns null if this version does not recognize it. */
   parseSignal(key: ByteString): Signal | null {
@@ -190,6 +199,8 @@ export class TaskKeys {
         return { type: "notice", id: decodeURIComponent(name) };
       case "d":
         return { type: "delay" };
+      case "o":
+        return { type: "override", part: name };
       case "n":
       case "l":
       case "f":

@@ -194,7 +194,7 @@ export class ClaimedTask {
   }
 
   get keepsSlot(): boolean {
-    const { concurrency, holdWhileWaiting = false } = this.#parts.perKey;
+    const { concurrency, holdWhileWaiting = false } = this.#parts.overrides.limitsOf(this.delivery.value.key);
     return holdWhileWaiting && concurrency !== undefined;
   }
 
@@ -258,8 +258,9 @@ export class ClaimedTask {
   }
 
   stepParts(): StepRunnerParts {
-    const { typeContext, errorClasses, perKey } = this.#parts;
-    const heldKey = this.keepsSlot && perKey.concurrency === 1 ? this.delivery.value.key : undefined;
+    const { typeContext, errorClasses, overrides } = this.#parts;
+    const { key } = this.delivery.value;
+    const heldKey = this.keepsSlot && overrides.limitsOf(key).concurrency === 1 ? key : undefined;
     return {
       typeContext,
       heldKey,

@@ -2,6 +2,7 @@ import { prefixRange } from "../../../kv/requests.ts";
 import { type RangeReader, scanAndWatch } from "../../../kv/scan-and-watch.ts";
 import type { KeyLimiter } from "../limits/key-limiter.ts";
 import type { KeyedPromoter } from "../limits/keyed-promoter.ts";
+import type { OverrideView } from "../limits/override-view.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { DependencyResolver } from "./dependency-resolver.ts";
 import type { Resumer } from "./resumer.ts";
@@ -10,6 +11,7 @@ import type { Resumer } from "./resumer.ts";
 export interface SignalHandlers {
   readonly resolver: DependencyResolver;
   readonly limiter: KeyLimiter;
+  readonly overrides: OverrideView;
   readonly promoter: KeyedPromoter;
   readonly resumer: Resumer;
   /** Called when a message or the outcome of a child has arrived for a task. */
@@ -27,13 +29,14 @@ export interface SignalHandlers {
  */
 export async function watchControlKeys(
   { store, keys }: TaskTypeContext,
-  { resolver, limiter, promoter, resumer, onCancellation, onNotice }: SignalHandlers,
+  { resolver, limiter, overrides, promoter, resumer, onCancellation, onNotice }: SignalHandlers,
   signal: AbortSignal,
 ): Promise<void> {
   const cancelled = new Set<string>();
   const onReset = (): void => {
     resolver.reset();
     limiter.reset();
+    overrides.reset();
     resumer.reset();
     for (const id of cancelled) onCancellation(id, null);
     cancelled.clear();
@@ -58,6 +61,10 @@ export async function watchControlKeys(
       case "delay":
         promoter.notify();
         break;
+      case "override":
+        overrides.onField(control.part, kv, type === "put");
+        limiter.onFreed(control.part);
+        break;
       case "key":
         if (control.kind === "n") limiter.onMarker(control.part, type === "put");
         else if (type !== "put") limiter.onFreed(control.part);
@@ -66,5 +73,8 @@ export async function watchControlKeys(
       default:
     }
   };
-  await scanAndWatch(store, prefixRange(keys.signals), { onReset, onEvent }, signal);
+  const onScanned = (): void => {
+    overrides.isComplete = true;
+  };
+  await scanAndWatch(store, prefixRange(keys.signals), { onReset, onEvent, onScanned }, signal);
 }

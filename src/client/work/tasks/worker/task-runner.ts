@@ -64,7 +64,7 @@ export class TaskRunner {
     this.asyncScope = new ScopeUser(parts.typeContext.store.clock);
     this.#settler = settler;
     this.#prefetch = prefetch;
-    this.#starts = new StartLimiter(parts.typeContext, parts.perKey, () => parts.consumer.closing);
+    this.#starts = new StartLimiter(parts.typeContext, parts.perKey, parts.overrides, () => parts.consumer.closing);
   }
 
   /** The running attempts, by task ID. */
@@ -253,10 +253,10 @@ export class TaskRunner {
     const isShared = this.#parts.sharedStarts && task.maxAttempts === 1;
     const start = (): Promise<void> | undefined =>
       isClosing() || task.hasRun ? undefined : delivery.start(isShared, isClosing);
-    if (this.#parts.perKey.rate === undefined) return start();
+    if (this.#parts.perKey.rate === undefined && !this.#starts.applies(delivery)) return start();
     const startWithinRate = async (): Promise<boolean> => {
       if (isClosing()) return true;
-      if (this.#starts.applies(delivery.value) && !(await this.#starts.acquire(delivery, task.task))) {
+      if (this.#starts.applies(delivery) && !(await this.#starts.acquire(delivery, task.task))) {
         const keepsSlot = task.keepsSlot && delivery.hasRunBefore;
         await task.release(keepsSlot ? { type: "snooze", delayMs: RATE_RECHECK_MS } : { type: "defer" });
         return false;

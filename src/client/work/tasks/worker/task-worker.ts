@@ -224,24 +224,25 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   }
 
   async #watchControlKeys(): Promise<void> {
-    const { typeContext, perKey, consumer } = this.#parts;
+    const { typeContext, overrides, consumer } = this.#parts;
     const dependencyFailed = (id: string, reason: string): void => {
       const error = taskFailed(id, reason);
       this.#parts.metrics.outcomes.failed += 1;
       this.#events.emit("failed", { type: typeContext.type, id, attempt: 0, reason, error, willRetry: false });
     };
     const resolver = new DependencyResolver(typeContext, (id) => consumer.rankFor(id), dependencyFailed);
-    const limiter = new KeyLimiter(typeContext, perKey);
+    const limiter = new KeyLimiter(typeContext, overrides);
     const promoter = new KeyedPromoter(typeContext);
     const onCancellation = (id: string, request: string | null): void => this.#runner.onCancellation(id, request);
     const onNotice = (id: string): void => this.#runner.onNotice(id);
-    const handlers = { resolver, limiter, promoter, resumer: this.#resumer, onCancellation, onNotice };
+    const handlers = { resolver, limiter, overrides, promoter, resumer: this.#resumer, onCancellation, onNotice };
     try {
       const { signal } = this.#stop;
-      await Promise.all([watchControlKeys(typeContext, handlers, signal), reportOldWorkers(typeContext, signal)]);
+      await Promise.all([watchControlKeys(typeContext, handlers, signal), reportOldWorkers(this.#parts, signal)]);
     } finally {
       resolver.close();
       limiter.close();
+      overrides.close();
       promoter.close();
       this.#resumer.close();
     }

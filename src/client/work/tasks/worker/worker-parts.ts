@@ -5,6 +5,7 @@ import type { TaskMetrics } from "../../../telemetry/task-metrics.ts";
 import type { Policy } from "../../attempts/life-cycle.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { Consumer } from "../../queue/consumer.ts";
+import type { OverrideView } from "../limits/override-view.ts";
 import type { Job } from "../state/record.ts";
 import type { KeyLimits } from "../store/options.ts";
 import type { StandardSchema } from "../store/schema.ts";
@@ -25,6 +26,7 @@ export interface TaskWorkerParts {
   readonly metrics: TaskMetrics;
   readonly limits: AttemptLimits;
   readonly perKey: KeyLimits;
+  readonly overrides: OverrideView;
   readonly attempts: number;
   readonly sharedStarts: boolean;
   readonly onShutdown: Policy["onShutdown"];

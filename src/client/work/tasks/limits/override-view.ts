@@ -1,0 +1,110 @@
+/**
+ * A worker's copy of its type's overrides, kept current by the watch of the control keys. It may be stale, so admission
+ * compares it with the store. It also ends pauses, by deleting them: workers whose clocks differ would otherwise pass a
+ * task back and forth between the queue and the backlog.
+ */
+
+import type { Scheduled } from "../../../../environment.ts";
+import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { malformed } from "../../../kv/errors.ts";
+import { deleteOp } from "../../../kv/requests.ts";
+import { encodeLimitKey } from "../state/keys.ts";
+import { CheckLoop } from "../store/check-loop.ts";
+import type { KeyLimits } from "../store/options.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import { decodeOverride, type EffectiveLimits, isOverrideUnchanged, isReadable, withOverride } from "./overrides.ts";
+
+/** Timers follow the monotonic clock, so this bounds the effect of a change to the wall clock. */
+const MAX_TIMER_MS = 60_000;
+
+/** A key's limits, and the comparisons for a write that relies on them. */
+export interface LimitsSnapshot {
+  readonly limits: EffectiveLimits;
+  readonly unchanged: readonly Compare[];
+}
+
+export class OverrideView {
+  /** False while the control keys are being listed, when any key may have an override. */
+  isComplete = false;
+  /** Called when the type gets its first override. */
+  onFirst: (() => void) | undefined;
+  readonly #typeContext: TaskTypeContext;
+  readonly #defaults: KeyLimits;
+  readonly #loop: CheckLoop;
+  readonly #stored = new Map<ByteString, readonly KeyValue[]>();
+  readonly #timers = new Map<ByteString, Scheduled>();
+
+  constructor(typeContext: TaskTypeContext, defaults: KeyLimits) {
+    this.#typeContext = typeContext;
+    this.#defaults = defaults;
+    this.#loop = new CheckLoop(typeContext, "apply the limits of a key", (key, ctx) => this.#endPause(key, ctx));
+  }
+
+  get isEmpty(): boolean {
+    return this.#stored.size === 0;
+  }
+
+  fieldsOf(limitKey: ByteString): readonly KeyValue[] {
+    return this.#stored.get(limitKey) ?? [];
+  }
+
+  /** Returns the limits of a task that was submitted with `key`. */
+  limitsOf(key: string | undefined): EffectiveLimits {
+    if (key === undefined || this.isEmpty) return this.#defaults;
+    return withOverride(this.#defaults, this.fieldsOf(encodeLimitKey(key)));
+  }
+
+  snapshot(limitKey: ByteString): LimitsSnapshot {
+    const kvs = this.fieldsOf(limitKey);
+    const unchanged = isOverrideUnchanged(this.#typeContext.keys.override(limitKey), kvs);
+    return { limits: withOverride(this.#defaults, kvs), unchanged };
+  }
+
+  /** Called when a field of an override is written or deleted. */
+  onField(limitKey: ByteString, kv: KeyValue, exists: boolean): void {
+    const { isEmpty } = this;
+    const kvs = [...this.fieldsOf(limitKey).filter(({ key }) => key !== kv.key), ...(exists ? [kv] : [])];
+    if (kvs.length === 0) this.#stored.delete(limitKey);
+    else this.#stored.set(limitKey, kvs);
+    if (exists && !isReadable(kv)) this.#loop.warn(malformed(kv.key), "it is ignored until setLimits() replaces it");
+    if (exists && isEmpty) this.onFirst?.();
+    this.#loop.notify(limitKey);
+  }
+
+  /** Forgets the overrides, before they are read again. */
+  reset(): void {
+    this.isComplete = false;
+    this.#stored.clear();
+    this.#cancelTimers();
+  }
+
+  close(): void {
+    this.#loop.close();
+    this.#cancelTimers();
+  }
+
+  #cancelTimers(): void {
+    for (const timer of this.#timers.values()) timer.cancel();
+    this.#timers.clear();
+  }
+
+  async #endPause(limitKey: ByteString, ctx: OperationContext): Promise<boolean> {
+    const { store, keys } = this.#typeContext;
+    this.#timers.get(limitKey)?.cancel();
+    this.#timers.delete(limitKey);
+    const { pausedUntil } = decodeOverride(this.fieldsOf(limitKey));
+    if (pausedUntil === undefined) return false;
+    const leftMs = pausedUntil - store.clock.wallClock();
+    if (leftMs > 0) {
+      const timer = store.clock.after(Math.min(Math.ceil(leftMs), MAX_TIMER_MS), () => this.#loop.notify(limitKey));
+      timer.deferrable?.({ unchangedMs: 0, withinMs: leftMs });
+      this.#timers.set(limitKey, timer);
+      return false;
+    }
+    // If the override has changed, its event causes another check.
+    const success = [deleteOp(`${keys.override(limitKey)}pausedUntil`)];
+    await ctx.race(store.txn({ compare: this.snapshot(limitKey).unchanged, success, failure: [] }, ctx.callOptions()));
+    return false;
+  }
+}
