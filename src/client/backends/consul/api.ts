@@ -23,6 +23,8 @@ const BLOCKING_WAIT_MS = 10_000;
  * tokens until it has loaded its ACLs.
  */
 const TOKEN_GRACE_MS = 30_000;
+/** Shorter than `BLOCKING_WAIT_MS`, so that an idle watch checks for a leader after each response. */
+const LEADER_CHECK_MS = 5_000;
 const RETRY_MS = 100;
 // These limit the number of connections. By default an agent accepts 200 connections from one IP address, and each
 // blocking query occupies one.
@@ -88,6 +90,7 @@ export class ConsulApi {
   #agent: string;
   #overdueRenewals = 0;
   #lastSuccessAt = 0;
+  #leaderCheck: { readonly agent: string; readonly at: number; readonly done: Promise<unknown> } | undefined;
   /**
    * Until this time, a rejected token is treated as an outage. It is 0 before the token is first accepted, Infinity
    * after a successful request, and `TOKEN_GRACE_MS` after the first rejection that follows.
@@ -211,7 +214,10 @@ export class ConsulApi {
       this.#tokenTrustedUntil = Infinity;
       this.#lastSuccessAt = nodeClock.now();
       // A server that is cut off keeps serving stale reads.
-      if (query.has("stale") && response.headers["x-consul-knownleader"] === "false") this.#leave(agent);
+      if (query.has("stale") && response.headers["x-consul-knownleader"] === "false") {
+        if (query.has("index") && path.startsWith("health/service/")) await this.#checkLeader(agent, path);
+        else this.#leave(agent);
+      }
       return decoded;
     } catch (cause) {
       const silentMs = nodeClock.now() - Math.max(dueAt, this.#lastSuccessAt);
@@ -228,6 +234,20 @@ export class ConsulApi {
       if (isTransient(error) || isAgentsRefusal(error)) this.#leave(agent);
       throw error;
     }
+  }
+
+  /**
+   * Consul's streaming backend serves the blocking queries of a service's health, and never reports a leader. A read
+   * without an index goes to a server, and makes `#send` leave the agent if that server is unreachable or has no leader.
+   */
+  async #checkLeader(agent: string, path: string): Promise<void> {
+    if (agent !== this.#agent || this.#settings.agents.length === 1) return;
+    const at = nodeClock.now();
+    if (this.#leaderCheck?.agent !== agent || at - this.#leaderCheck.at >= LEADER_CHECK_MS) {
+      const read = this.request("GET", path, { agent, query: { stale: "" }, background: true });
+      this.#leaderCheck = { agent, at, done: read.catch(() => undefined) };
+    }
+    await this.#leaderCheck.done;
   }
 
   #leave(agent: string): void {
