@@ -111,6 +111,7 @@ export type {
   InstanceState,
 } from "./client/discovery/registry/instance.ts";
 export { type RegisterOptions, Registration } from "./client/discovery/registry/registration.ts";
+export type { RetryBudgetOptions } from "./client/discovery/registry/retry-budget.ts";
 export { Services } from "./client/discovery/registry/services.ts";
 export { Files } from "./client/files/files.ts";
 export type * from "./client/files/storage.ts";

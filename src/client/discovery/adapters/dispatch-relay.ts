@@ -9,7 +9,7 @@
  * supported: `onConnect`, `onHeaders`, … and, since undici 7, `onRequestStart`, `onResponseStart`, …
  */
 
-import { isFailureStatus, StatusError } from "../registry/call-policy.ts";
+import { isErrorStatus, StatusError } from "../registry/call-policy.ts";
 
 /** An undici dispatch handler. The callbacks that it implements vary with the undici version and API. */
 export type Handler = Readonly<Record<string, unknown>>;
@@ -74,7 +74,7 @@ export class DispatchRelay {
    * Makes one attempt. Resolves when the response starts to arrive; later events go straight to the handler.
    * @param send dispatches the request with the given handler
    * @param signal aborts the attempt
-   * @param isRetried whether a response with a failure status is discarded. The attempt rejects in either case.
+   * @param isRetried whether a response with an error status is discarded. The attempt rejects in either case.
    */
   attempt(
     send: (handler: Handler) => void,
@@ -98,7 +98,7 @@ export class DispatchRelay {
       // An informational response, such as 103, precedes the final one.
       if (status >= 200 || name.endsWith("Upgrade")) {
         signal.removeEventListener("abort", onAbort);
-        const failure = isFailureStatus(status) ? new StatusError({ status }) : null;
+        const failure = isErrorStatus(status) ? new StatusError({ status }) : null;
         if (failure !== null && isRetried(failure)) return abandon(failure);
         this.#hasResponse = true;
         if (failure === null) resolve();

@@ -12,6 +12,7 @@ import { DEFAULT_ATTEMPTS, mayRetry } from "../registry/call-policy.ts";
 import { CALLER, type CallerOptions } from "../registry/caller.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import { headerName, registry } from "../registry/option-rules.ts";
+import { claimRetry } from "../registry/retry-budget.ts";
 import { Callers } from "./callers.ts";
 import { DispatchRelay } from "./dispatch-relay.ts";
 import { headerOf, isIdempotent, urlAt } from "./http-request.ts";
@@ -118,14 +119,16 @@ export function serviceInterceptor(
     let buffered: Promise<Uint8Array> | null = null;
     try {
       await callers.of(service).call(
-        async (instance, { number, signal }) => {
+        async (instance, attempt) => {
+          const { number, signal } = attempt;
           if (idempotent && isShortStream) buffered ??= readBody(body as AsyncIterable<Uint8Array | string>);
           const sent = {
             ...request,
             origin: urlAt(instance, origin).origin,
             ...(buffered === null ? {} : { body: await buffered }),
           };
-          const isRetried = (error: unknown): boolean => number < attempts && mayRetry(error, idempotent);
+          const isRetried = (error: unknown): boolean =>
+            number < attempts && mayRetry(error, idempotent) && claimRetry(attempt);
           return await relay.attempt(
             (handler) => void dispatch(sent, handler as unknown as Handler),
             signal,

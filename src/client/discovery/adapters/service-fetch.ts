@@ -9,7 +9,7 @@
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
-import { isFailureStatus, PossiblyDelivered, StatusError } from "../registry/call-policy.ts";
+import { isErrorStatus, PossiblyDelivered, StatusError } from "../registry/call-policy.ts";
 import { type Attempt, CALLER, type CallerOptions } from "../registry/caller.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import type { Instance } from "../registry/instance.ts";
@@ -81,7 +81,7 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
       const signals = signal === null ? attemptSignal : AbortSignal.any([attemptSignal, signal]);
       const sent = { ...requestInit, signal: signals };
       const response = await (idempotent || isStream ? send(target, sent) : sendOnce(send, instance, target, sent));
-      if (!isFailureStatus(response.status)) return response;
+      if (!isErrorStatus(response.status)) return response;
       lastResponse = response;
       throw new StatusError(response);
     };

@@ -7,6 +7,7 @@
  *     attempt timed out                         yes                           if idempotent
  *     other 5xx, call timed out                 yes                           no
  *     cancelled by the application              as unanswered                 no
+ *     4xx                                       as declined                   no
  *     any other response                        no                            no
  *
  * grpc-js performs the retries of a gRPC channel, where a method's `retryPolicy` declares it idempotent.
@@ -29,11 +30,12 @@ const GRPC_FAILURES = new Set([2, 4, 12, 13, 14, 15]);
 export interface Outcome {
   readonly ok: boolean;
   readonly cancelled?: boolean;
+  readonly declined?: boolean;
 }
 
 export const CANCELLED: Outcome = { ok: true, cancelled: true };
 
-/** Fails an attempt whose HTTP response has a failure status. */
+/** Fails an attempt whose HTTP response has an error status. */
 export class StatusError<Response extends { readonly status: number } = { readonly status: number }> extends Error {
   readonly response: Response;
 
@@ -50,17 +52,22 @@ export function serviceBalancer(options: BalancerOptions, seed: number): Balance
   return balancer({ outliers: { adaptive: true }, proportional: true, seed, ...pick(options, BALANCER) });
 }
 
-export function isFailureStatus(status: number): boolean {
-  return status >= 500;
+export function isErrorStatus(status: number): boolean {
+  return status >= 400;
 }
 
 export function mayRetry(error: unknown, idempotent: boolean): boolean {
   if (error instanceof StatusError) return idempotent && RETRYABLE_STATUSES.has((error as StatusError).response.status);
-  return idempotent || (!(error instanceof PossiblyDelivered) && wasNotDelivered(error));
+  return idempotent || isUndelivered(error);
+}
+
+export function isUndelivered(error: unknown): boolean {
+  return !(error instanceof PossiblyDelivered) && wasNotDelivered(error);
 }
 
 export function outcomeOfError(error: unknown, isFailure: (error: unknown) => boolean = () => true): Outcome {
-  return { ok: !isFailure(error instanceof PossiblyDelivered ? error.cause : error) };
+  if (error instanceof StatusError && (error as StatusError).response.status < 500) return { ok: true, declined: true };
+  return { ok: !isFailure(error instanceof PossiblyDelivered ? error.cause : error), declined: true };
 }
 
 /** A signal from `AbortSignal.timeout()` is a deadline that the instance missed. */
@@ -70,5 +77,5 @@ export function outcomeOfAbort(reason: unknown, isFailure?: (error: unknown) => 
 }
 
 export function outcomeOfGrpcStatus(code: number): Outcome {
-  return code === GrpcStatus.cancelled ? CANCELLED : { ok: !GRPC_FAILURES.has(code) };
+  return code === GrpcStatus.cancelled ? CANCELLED : { ok: !GRPC_FAILURES.has(code), declined: code !== GrpcStatus.ok };
 }

@@ -7,7 +7,7 @@
  * are used.
  */
 
-import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
+import { addedLater, checkOptions, nested, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { Backoff } from "../../connection/backoff.ts";
@@ -21,11 +21,19 @@ import {
 import { BALANCER, type BalancerOptions } from "../../placement/balance/balancer.ts";
 import type { Balancer, PickResult } from "../../placement/balance/policy.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
-import { DEFAULT_ATTEMPTS, mayRetry, outcomeOfAbort, outcomeOfError, serviceBalancer } from "./call-policy.ts";
+import {
+  DEFAULT_ATTEMPTS,
+  isUndelivered,
+  mayRetry,
+  outcomeOfAbort,
+  outcomeOfError,
+  serviceBalancer,
+} from "./call-policy.ts";
 import { closed, noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
 import { Notifier } from "./notifier.ts";
 import { callerFilter } from "./option-rules.ts";
+import { claimRetry, RETRY_BUDGET, RetryBudget, type RetryBudgetOptions } from "./retry-budget.ts";
 
 /** Load balancing and retry options for a `Caller`. */
 export interface CallerOptions extends BalancerOptions {
@@ -33,6 +41,8 @@ export interface CallerOptions extends BalancerOptions {
   readonly filter?: Pick<InstanceFilter, "tags" | "zone">;
   /** Maximum attempts per call. Default 3. */
   readonly attempts?: number;
+  /** Limits the retries of calls that may have reached an instance. `{}` allows about 20% of the calls. Default: no limit. */
+  readonly retryBudget?: RetryBudgetOptions;
   /** Timeout for calls without their own, covering all attempts and the wait for an instance. Default 10,000 ms. */
   readonly timeoutMs?: number;
   /** Abandons an attempt of an idempotent call after this long and retries, unless it is the last. Default: no limit. */
@@ -53,6 +63,7 @@ export const CALLER: Spec<CallerOptions> = {
   ...BALANCER,
   filter: callerFilter,
   attempts: is.integer(1),
+  retryBudget: addedLater(nested(RETRY_BUDGET)),
   timeoutMs: is.timeout,
   attemptTimeoutMs: is.positiveLimit,
   ignoreCase: is.boolean,
@@ -95,6 +106,7 @@ export class Caller implements AsyncDisposable {
   readonly #store: Pick<Store, "clock" | "random">;
   readonly #options: CallerOptions;
   readonly #balancer: Balancer<Instance>;
+  readonly #retryBudget: RetryBudget | null;
   readonly #notifier = new Notifier();
   readonly #abortController = new AbortController();
   readonly #watching: Promise<void>;
@@ -116,6 +128,7 @@ export class Caller implements AsyncDisposable {
     this.#store = store;
     this.#options = options;
     this.#balancer = serviceBalancer(options, store.random.uint32());
+    this.#retryBudget = options.retryBudget ? new RetryBudget(options.retryBudget, store.clock) : null;
     this.#watching = outsideTrace(() => this.#watchInstances(watch(this.#abortController.signal)));
   }
 
@@ -163,10 +176,13 @@ export class Caller implements AsyncDisposable {
       const { id } = picked.instance;
       const timeoutMs = Math.min(attemptTimeoutMs, picked.probeTimeoutMs ?? attemptTimeoutMs);
       const isLimited = idempotent && number < attempts && timeoutMs < ctx.remainingMs;
+      let attempt: Attempt | undefined;
       try {
         using limited = isLimited ? new OperationContext(clock, { timeoutMs }, ctx) : null;
-        const attempt = limited ?? ctx;
-        const result = await attempt.race(make(picked.instance, { number, signal: attempt.signal }));
+        const scope = limited ?? ctx;
+        attempt = { number, signal: scope.signal };
+        this.#retryBudget?.record(attempt);
+        const result = await scope.race(make(picked.instance, attempt));
         picked.ended({ now: clock.now(), ok: true });
         return result;
       } catch (error) {
@@ -176,6 +192,7 @@ export class Caller implements AsyncDisposable {
           : outcomeOfError(error, isFailure);
         picked.ended({ now: clock.now(), ...outcome });
         if (ctx.isDone || number >= attempts || !mayRetry(error, idempotent)) throw error;
+        if (attempt !== undefined && !isUndelivered(error) && !claimRetry(attempt)) throw error;
       }
       // Once every instance has been tried, back off and start over.
       tried.add(id);

@@ -14,6 +14,8 @@ import {
 /** An instance hangs if it is silent for this multiple of the pool's mean latency, and at least `MIN_SILENCE_MS`. */
 const SILENCE_FACTOR = 10;
 const MIN_SILENCE_MS = 250;
+/** Stands in for the mean latency until a call has been served. */
+const ASSUMED_MEAN_MS = 100;
 const MIN_PROBE_TIMEOUT_MS = 1_000;
 /** The part of a failure that one success makes up for. */
 const SUCCESS_CREDIT = 0.1;
@@ -40,6 +42,7 @@ interface State {
   /** The number of calls sent since the last success or `recordResponse`, and the time of the first. */
   unanswered: number;
   silentSince: number;
+  pickedAt: number;
   ejection: Ejection | null;
 }
 
@@ -54,7 +57,11 @@ export class AdaptiveOutliers<Slot> implements OutlierDetector<Slot> {
   }
 
   isEjected(slot: Slot, now: number): boolean {
-    const ejection = this.#states.get(slot)?.ejection ?? null;
+    const state = this.#states.get(slot);
+    return state !== undefined && this.#isAvoided(state, now);
+  }
+
+  #isAvoided({ ejection }: State, now: number): boolean {
     if (ejection === null) return false;
     const { baseMs, maxMs } = this.#limits;
     // This applies under light traffic, and if a probe never ends.
@@ -66,9 +73,22 @@ export class AdaptiveOutliers<Slot> implements OutlierDetector<Slot> {
     return this.#stateOf(slot).ejection !== null;
   }
 
+  /** A zone, a hash key or a large weight can send every call to silent instances, so that no other one responds. */
+  peersToCompare(slot: Slot, slots: readonly Slot[], now: number, total: number): readonly Slot[] {
+    const overdue = now - this.#silenceMs();
+    const isSilent = (one: Slot): boolean => this.#isSilent(this.#stateOf(one), overdue);
+    if (!isSilent(slot) || this.awaitsProbe(slot)) return [];
+    if (this.#ejected().filter((state) => this.#isAvoided(state, now)).length >= this.#maxEjected(total)) return [];
+    const peers = slots.filter((one) => (this.awaitsProbe(one) ? !this.isEjected(one, now) : !isSilent(one)));
+    if (peers.some((one) => this.#stateOf(one).pickedAt >= overdue)) return [];
+    const fewest = peers.reduce((least, one) => Math.min(least, this.#stateOf(one).unanswered), Infinity);
+    return peers.filter((one) => this.#stateOf(one).unanswered === fewest);
+  }
+
   recordPick(slot: Slot, now: number): number | undefined {
     this.#picks++;
     const state = this.#stateOf(slot);
+    state.pickedAt = now;
     if (state.unanswered++ === 0) state.silentSince = now;
     const { ejection } = state;
     if (ejection === null) return undefined;
@@ -103,7 +123,7 @@ export class AdaptiveOutliers<Slot> implements OutlierDetector<Slot> {
   remove(slot: Slot): void {
     this.#states.delete(slot);
     // A smaller pool allows fewer ejections.
-    const allowed = Math.floor(this.#limits.mostPart * this.#states.size);
+    const allowed = this.#maxEjected(this.#states.size);
     for (const state of this.#ejected().slice(allowed)) state.ejection = null;
   }
 
@@ -118,22 +138,42 @@ export class AdaptiveOutliers<Slot> implements OutlierDetector<Slot> {
     if (Math.max(state.consecutiveFailures, state.excessFailures) >= failures) this.#eject(state, now, total, false);
   }
 
-  #recordSuccess(state: State, { now, tookMs }: EndedCall, total: number): void {
+  #recordSuccess(state: State, { now, tookMs, declined }: EndedCall, total: number): void {
     state.ejection = null;
     state.consecutiveFailures = 0;
     state.unanswered = 0;
     state.excessFailures = Math.max(0, state.excessFailures - SUCCESS_CREDIT);
-    this.#meanMs = 0.9 * (this.#meanMs ?? tookMs) + 0.1 * tookMs;
+    // Quick refusals must not make the instances that do the work look silent.
+    const sampleMs = declined ? Math.max(tookMs, this.#meanMs ?? ASSUMED_MEAN_MS) : tookMs;
+    this.#meanMs = 0.9 * (this.#meanMs ?? sampleMs) + 0.1 * sampleMs;
     // Silence is measured up to the start of this call, so a pause of this process ejects no instance.
-    const overdue = now - tookMs - Math.max(MIN_SILENCE_MS, SILENCE_FACTOR * this.#meanMs);
+    const overdue = now - tookMs - this.#silenceMs();
     for (const other of this.#states.values()) {
-      const hangs = other.unanswered >= this.#limits.failures && other.silentSince < overdue;
-      if (hangs && other.ejection === null) this.#eject(other, now, total, true);
+      if (this.#isSilent(other, overdue) && other.ejection === null) this.#eject(other, now, total, true);
     }
   }
 
+  #silenceMs(): number {
+    return Math.max(MIN_SILENCE_MS, SILENCE_FACTOR * (this.#meanMs ?? ASSUMED_MEAN_MS));
+  }
+
+  #isSilent(state: State, since: number): boolean {
+    return state.unanswered >= this.#limits.failures && state.silentSince < since;
+  }
+
+  #maxEjected(total: number): number {
+    return Math.floor(this.#limits.mostPart * total);
+  }
+
   #eject(state: State, now: number, total: number, isForSilence: boolean): void {
-    if (this.#ejected().length >= Math.floor(this.#limits.mostPart * total)) return;
+    const ejected = this.#ejected();
+    if (ejected.length >= this.#maxEjected(total)) {
+      // An instance in another zone, or one that owns no key in use, gets no probe. It must not use up the limit.
+      const unprobed = ejected.find((other) => !this.#isAvoided(other, now));
+      if (unprobed === undefined) return;
+      unprobed.ejection = null;
+      unprobed.unanswered = 0;
+    }
     state.ejection = { isForSilence, at: now, picks: this.#picks, probes: 0, isProbing: false };
   }
 
@@ -144,7 +184,14 @@ export class AdaptiveOutliers<Slot> implements OutlierDetector<Slot> {
   #stateOf(slot: Slot): State {
     let state = this.#states.get(slot);
     if (state === undefined) {
-      state = { consecutiveFailures: 0, excessFailures: 0, unanswered: 0, silentSince: 0, ejection: null };
+      state = {
+        consecutiveFailures: 0,
+        excessFailures: 0,
+        unanswered: 0,
+        silentSince: 0,
+        pickedAt: -Infinity,
+        ejection: null,
+      };
       this.#states.set(slot, state);
     }
     return state;

@@ -52,6 +52,7 @@ export const BALANCER: Spec<BalancerOptions> = {
   shuffle: addedLater(is.boolean),
   zone: validZone,
   outliers: outlierOptions,
+  panicThreshold: addedLater(is.number(0, 1)),
   slowStart: nested(SLOW_START),
 };
 

@@ -61,6 +61,7 @@ export interface EndedCall {
   readonly tookMs: number;
   readonly ok: boolean;
   readonly cancelled: boolean;
+  readonly declined: boolean;
   readonly isProbe: boolean;
 }
 
@@ -68,6 +69,8 @@ export interface OutlierDetector<Slot> {
   isEjected(slot: Slot, now: number): boolean;
   /** Whether the next call to this instance would be a probe. */
   awaitsProbe?(slot: Slot): boolean;
+  /** If only another instance's response can show that `slot` hangs, returns those of `slots` that can take the call. */
+  peersToCompare?(slot: Slot, slots: readonly Slot[], now: number, total: number): readonly Slot[];
   /** Returns the timeout of the call if it is a probe. */
   recordPick?(slot: Slot, now: number): number | undefined;
   /** Called when a call that has not ended gets a response. */

@@ -23,9 +23,15 @@ export interface PickResult<T extends PlacementNode> {
   responded?(): void;
   /**
    * Reports the outcome. You must call this when the call finishes; repeated reports are ignored. Adaptive outlier
-   * detection counts a `cancelled` call as unanswered, whatever `ok` is.
+   * detection counts a `cancelled` call as unanswered, whatever `ok` is. Set `declined` if the instance did not do the
+   * work, as with status 404 or 429, so that its quick responses do not attract calls.
    */
-  ended(outcome: { readonly now: number; readonly ok: boolean; readonly cancelled?: boolean }): void;
+  ended(outcome: {
+    readonly now: number;
+    readonly ok: boolean;
+    readonly cancelled?: boolean;
+    readonly declined?: boolean;
+  }): void;
 }
 
 /** Older name of `PickRequest`. */
@@ -65,6 +71,8 @@ export function totalWeight(slots: readonly Slot<PlacementNode>[]): number {
 export interface Policy<T extends PlacementNode> {
   /** Whether the policy chooses by the request's key. */
   readonly usesKeys?: boolean;
+  /** Whether an instance gets the same calls however quickly it responds. */
+  readonly ignoresLoad?: boolean;
   /** Called when an ejected instance has responded again. */
   onRecovered?(slot: Slot<T>, now: number): void;
   /** @param available the instances to choose from, sorted by `sortKey` and never empty */

@@ -2,7 +2,8 @@ import { checkOptions, required, type Spec } from "../../../shared/arguments/che
 import * as is from "../../../shared/arguments/rules.ts";
 import { checkNodes, type PlacementNode, weightOf } from "../placement.ts";
 import { AdaptiveOutliers } from "./adaptive-outliers.ts";
-import { type OutlierDetector, type OutlierOptions, Outliers } from "./outliers.ts";
+import { Declines } from "./declines.ts";
+import { type OutlierDetector, type OutlierOptions, Outliers, outlierLimits } from "./outliers.ts";
 import type { Balancer, PickRequest, PickResult, Policy, Slot } from "./policy.ts";
 import { SlowStart, type SlowStartOptions } from "./slow-start.ts";
 
@@ -18,6 +19,11 @@ export interface PoolOptions {
   readonly zone?: string;
   /** Ejects instances after consecutive failures. Default: disabled. */
   readonly outliers?: OutlierOptions;
+  /**
+   * While less than this fraction of the instances is healthy, ejections and `zone` are ignored, so that the load is
+   * spread over all. An instance is unhealthy if it is ejected or its last `outliers.failures` calls failed. Default 0.
+   */
+  readonly panicThreshold?: number;
   /** Ramps up traffic to new instances gradually. Default: disabled. */
   readonly slowStart?: SlowStartOptions;
 }
@@ -36,6 +42,10 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
   readonly #outliers: OutlierDetector<Slot<T>> | null;
   readonly #slowStart: SlowStart<Slot<T>> | null;
   readonly #sortKeyOf: (id: string) => string;
+  readonly #declines = new Declines<Slot<T>>();
+  readonly #panicThreshold: number;
+  readonly #maxFailures: number;
+  readonly #consecutiveFailures = new WeakMap<Slot<T>, number>();
   /** Sorted by `sortKey`. */
   #slots: Slot<T>[] = [];
 
@@ -43,6 +53,8 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     this.#sortKeyOf = sortKeyOf;
     this.#policy = policy;
     this.#zone = options.zone;
+    this.#panicThreshold = options.panicThreshold ?? 0;
+    this.#maxFailures = outlierLimits(options.outliers ?? {}).failures;
     const Detector = options.outliers?.adaptive === true ? AdaptiveOutliers : Outliers;
     this.#outliers = options.outliers === undefined ? null : new Detector<Slot<T>>(options.outliers);
     this.#slowStart = options.slowStart === undefined ? null : new SlowStart(options.slowStart);
@@ -83,14 +95,8 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     const { now, isExcluded } = request;
     const all = isExcluded === undefined ? this.#slots : this.#slots.filter(({ instance }) => !isExcluded(instance));
     if (all.length === 0) return null;
-    const available = this.#updateWeights(this.#selectAvailable(all, now), now);
-    // A policy may avoid an instance that has failed, so the pool sends the probes. A keyed call probes only its owner.
-    const isKeyed = this.#policy.usesKeys === true && request.key !== undefined;
     const outliers = this.#outliers;
-    const probed = isKeyed
-      ? undefined
-      : available.find((slot) => outliers?.awaitsProbe?.(slot) && !outliers.isEjected(slot, now));
-    const slot = probed ?? this.#policy.choose(available, request);
+    const slot = this.#isInPanic(now) ? this.#choose(all, request) : this.#route(all, request);
     const probeTimeoutMs = outliers?.recordPick?.(slot, now);
     const isProbe = probeTimeoutMs !== undefined;
     slot.calls++;
@@ -101,7 +107,7 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
       responded: () => {
         if (!hasEnded && this.#slots.includes(slot)) outliers?.recordResponse?.(slot, isProbe);
       },
-      ended: ({ now: end, ok, cancelled }) => {
+      ended: ({ now: end, ok, cancelled, declined }) => {
         end = time(end, "picked.ended", "now");
         ok = is.boolean(ok ?? false, "picked.ended", "ok");
         if (hasEnded) return;
@@ -109,12 +115,51 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
         slot.calls--;
         // Keep no statistics for an instance that was removed during the call.
         if (!this.#slots.includes(slot)) return;
-        const call = { now: end, tookMs: Math.max(0, end - now), ok, cancelled: cancelled === true, isProbe };
+        const call = {
+          now: end,
+          tookMs: Math.max(0, end - now),
+          ok,
+          cancelled: cancelled === true,
+          declined: declined === true,
+          isProbe,
+        };
+        if (!call.cancelled) {
+          this.#declines.record(slot, call.declined);
+          this.#consecutiveFailures.set(slot, ok ? 0 : (this.#consecutiveFailures.get(slot) ?? 0) + 1);
+        }
         if (isProbe && ok && !call.cancelled) this.#policy.onRecovered?.(slot, end);
         this.#policy.onCallEnded?.(slot, call);
         outliers?.recordOutcome(slot, call, this.#slots.length);
       },
     };
+  }
+
+  /** Failing instances count too, because `mostPart` limits the number of ejected ones. */
+  #isInPanic(now: number): boolean {
+    if (this.#panicThreshold === 0) return false;
+    const healthy = this.#slots.filter(
+      (slot) => (this.#consecutiveFailures.get(slot) ?? 0) < this.#maxFailures && !this.#outliers?.isEjected(slot, now),
+    );
+    return healthy.length / this.#slots.length < this.#panicThreshold;
+  }
+
+  #route(all: readonly Slot<T>[], request: PickRequest<T>): Slot<T> {
+    const { now } = request;
+    const slot = this.#choose(this.#selectAvailable(all, now), request);
+    const peers = this.#outliers?.peersToCompare?.(slot, all, now, this.#slots.length) ?? [];
+    return peers.length === 0 ? slot : this.#choose(this.#selectAvailable(peers, now), request);
+  }
+
+  #choose(slots: readonly Slot<T>[], request: PickRequest<T>): Slot<T> {
+    const { now, key } = request;
+    const [policy, outliers] = [this.#policy, this.#outliers];
+    this.#updateWeights(slots, now);
+    // A policy may avoid an instance that has failed, so the pool sends the probes. A keyed call probes only its owner.
+    if (policy.usesKeys === true && key !== undefined) return policy.choose(slots, request);
+    const probed = slots.find((slot) => outliers?.awaitsProbe?.(slot) && !outliers.isEjected(slot, now));
+    if (probed !== undefined) return probed;
+    if (policy.ignoresLoad === true) return policy.choose(slots, request);
+    return this.#declines.choose(slots, (allowed) => policy.choose(allowed, request));
   }
 
   /**
@@ -132,8 +177,7 @@ export class Pool<T extends PlacementNode> implements Balancer<T> {
     return available.length > 0 ? available : all;
   }
 
-  #updateWeights(slots: readonly Slot<T>[], now: number): readonly Slot<T>[] {
+  #updateWeights(slots: readonly Slot<T>[], now: number): void {
     for (const slot of slots) slot.weight = weightOf(slot.instance) * (this.#slowStart?.weightFactor(slot, now) ?? 1);
-    return slots;
   }
 }

@@ -8,6 +8,7 @@ export function roundRobin<T extends PlacementNode>(): Policy<T> {
   const credit = new WeakMap<Slot<T>, number>();
   const partOf = (slot: Slot<T>): number => slot.weight / weightOf(slot.instance);
   return {
+    ignoresLoad: true,
     choose(available) {
       // Fractions are relative to the largest, so that one cycle always finds an instance.
       const largest = available.reduce((most, slot) => Math.max(most, partOf(slot)), 0);

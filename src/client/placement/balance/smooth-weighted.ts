@@ -9,6 +9,7 @@ import type { Policy, Slot } from "./policy.ts";
 export function smoothWeighted<T extends PlacementNode>(): Policy<T> {
   const credit = new Map<Slot<T>, number>();
   return {
+    ignoresLoad: true,
     choose(available) {
       let total = 0;
       let best = available[0] as Slot<T>;
