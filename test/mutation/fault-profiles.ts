@@ -69,6 +69,7 @@ export type ProfileName =
   | "paused workflows"
   | "task features"
   | "batches"
+  | "fairness"
   | "cancelled workflows"
   | "sagas";
 
@@ -439,6 +440,7 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   "busy transfers": busyTransactionProfile("transfers"),
   "busy sagas": busyTransactionProfile("sagas"),
   "three-phase": { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, threePhase: true }) },
+  fairness: { shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, fairness: true }) },
   steps: stepsProfile([]),
   ...(Object.fromEntries(SCENARIOS.map((name) => [`scenario ${name}`, stepsProfile([name])])) as Record<
     `scenario ${ScenarioName}`,

@@ -28,6 +28,7 @@ interface Settings {
   readonly transactions?: boolean;
   readonly threePhase?: boolean;
   readonly steps?: boolean;
+  readonly fairness?: boolean;
 }
 
 const MAX_SEEDS = 10_000_000;
@@ -74,6 +75,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     .option("--members <number>", "initial cluster size (default: chosen by the seed)", wholeNumber(1, 9))
     .option("--recipes", "run the coordination workload: locks, elections, counters and similar")
     .option("--work", "run the queue, task and schedule workload")
+    .option("--fairness", "run the workload of tasks whose keys share workers fairly")
     .option("--steps", "run the durable step workload: sleeps, messages, child tasks and retries")
     .option("--transactions", "run the distributed transaction and saga workload")
     .option("--three-phase", "run the three-phase commit workload, with partitions between participants")
@@ -111,7 +113,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       };
       list(faultKinds);
       terminal.out(
-        "\nApplication faults (with --recipes, --work, --steps, --transactions or --three-phase; not valid in --faults):\n",
+        "\nApplication faults (with --fairness, --recipes, --work, --steps, --transactions or --three-phase; not valid in --faults):\n",
       );
       list(clientFaultKinds);
       return;
@@ -119,10 +121,17 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     if (settings.keep !== undefined && (settings.seed === undefined || (settings.seeds ?? 1) > 1)) {
       throw usageError("--keep applies to a single seed: use --seed without --seeds");
     }
-    const workloadFlags = [settings.recipes, settings.work, settings.steps, settings.transactions, settings.threePhase];
+    const workloadFlags = [
+      settings.recipes,
+      settings.work,
+      settings.steps,
+      settings.transactions,
+      settings.threePhase,
+      settings.fairness,
+    ];
     if (workloadFlags.filter((flag) => flag === true).length > 1) {
       throw usageError(
-        "--recipes, --work, --steps, --transactions and --three-phase are mutually exclusive: use only one",
+        "--fairness, --recipes, --work, --steps, --transactions and --three-phase are mutually exclusive: use only one",
       );
     }
     const { engines } = await import("../../server/consensus/engines.ts");
@@ -151,6 +160,7 @@ function toRun(settings: Settings): Run {
     steps,
     transactions,
     threePhase,
+    fairness,
   } = settings;
   const count = settings.seeds ?? (settings.seed === undefined ? 100 : 1);
   return {
@@ -165,6 +175,7 @@ function toRun(settings: Settings): Run {
       ...(keep === undefined ? {} : { keep }),
       ...(recipes === undefined ? {} : { recipes }),
       ...(work === undefined ? {} : { work }),
+      ...(fairness === undefined ? {} : { fairness }),
       ...(steps === undefined ? {} : { steps }),
       ...(transactions === undefined ? {} : { transactions }),
       ...(threePhase === undefined ? {} : { threePhase }),

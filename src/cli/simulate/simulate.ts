@@ -155,12 +155,14 @@ export function commandFor({
   steps,
   transactions,
   threePhase,
+  fairness,
 }: SeedOptions): string {
   const args = ["quorate simulate", `--seed ${seed}`];
   if (recipes === true) args.push("--recipes");
   if (work === true) args.push("--work");
   if (steps === true) args.push("--steps");
   if (transactions === true) args.push("--transactions");
+  if (fairness === true) args.push("--fairness");
   if (threePhase === true) args.push("--three-phase");
   if (engine !== undefined) args.push(`--engine ${engine}`);
   if (phase2Quorum !== undefined) args.push(`--phase2-quorum ${phase2Quorum}`);

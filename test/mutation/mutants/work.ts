@@ -228,6 +228,22 @@ export const work: readonly Mutant[] = [
     ],
   },
   {
+    name: "served-key-stays-first",
+    module: "work",
+    description:
+      "A key keeps its position in the round when its task is claimed, so new keys wait for its whole backlog.",
+    source: "client/work/queue/tickets.ts",
+    engine: "any",
+    profile: "fairness",
+    patches: [
+      {
+        file: "src/client/work/queue/tickets.ts",
+        text: "round.delete(limitKey);",
+        replacement: "if (remaining.size === 0) round.delete(limitKey);",
+      },
+    ],
+  },
+  {
     name: "schedule-moved-before-it-fires",
     module: "work",
     description:

@@ -38,6 +38,7 @@ import { Partitions } from "./partitions.ts";
 import { PauseState } from "./pause.ts";
 import { PrefetchWindow } from "./prefetch-window.ts";
 import { Rotation } from "./rotation.ts";
+import type { Tickets } from "./tickets.ts";
 
 export type { ConsumerOptions, ReceiveOptions };
 
@@ -150,6 +151,11 @@ export class Consumer<T> implements AsyncDisposable {
   /** @internal Lets this client's sends claim messages for the consumer (`eager-start.ts`). Call it before receiving. */
   allowEagerStarts(): void {
     this.#fetcher.isEager = true;
+  }
+
+  /** @internal See `tickets.ts`. Call it before receiving. */
+  useTickets(tickets: Tickets): void {
+    this.#fetcher.useTickets(tickets);
   }
 
   /** @internal Replaces how running attempts end when the client closes. `interrupt` must get them settled. */

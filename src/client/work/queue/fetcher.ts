@@ -28,6 +28,7 @@ import type { PrefetchWindow } from "./prefetch-window.ts";
 import { promote } from "./promotion.ts";
 import type { Rotation } from "./rotation.ts";
 import { Scanner } from "./scanner.ts";
+import type { Tickets } from "./tickets.ts";
 
 export interface FetcherOptions {
   readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "description" | "lastAttempt" | "concurrency">;
@@ -50,6 +51,7 @@ export class Fetcher {
   readonly #options: FetcherOptions;
   readonly #clock: Clock;
   readonly #polling: Polling;
+  #tickets: Tickets | undefined;
   /** Wakes the fetch loop. Null unless the loop is sleeping. */
   #wakeUp: (() => void) | null = null;
   /** While the loop sleeps because it found nothing: when the next delayed message is due, or Infinity. Otherwise null. */
@@ -66,6 +68,15 @@ export class Fetcher {
     this.#options = options;
     this.#clock = store.clock;
     this.#polling = new Polling(store, options.partitions, options.pollMs);
+  }
+
+  /** Claims messages in the order of their tickets. Call it before `run`. */
+  useTickets(tickets: Tickets): void {
+    this.#tickets = tickets;
+    tickets.onAdded = (): void => {
+      this.#notifications += 1;
+      this.wake();
+    };
   }
 
   /** Makes a sleeping loop check again whether it can claim. */
@@ -90,7 +101,16 @@ export class Fetcher {
     const { store } = queue.sessions;
     const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
     const batcher = sharedBatcher(store, session, layout.writers);
-    const scanner = new Scanner({ batcher, layout, partitions, consumerId, pause, starts, rotation });
+    const scanner = new Scanner({
+      batcher,
+      layout,
+      partitions,
+      consumerId,
+      pause,
+      starts,
+      rotation,
+      tickets: this.#tickets,
+    });
     using ctx = new OperationContext(this.#clock, { signal: buffer.signal }, session);
     const accept = (message: ClaimedMessage): void => {
       const dispatched = dispatcher.dispatch([message]);

@@ -5,6 +5,7 @@
  * 2. `listing.ts` chooses among them, and `claimer.ts` claims and reads the chosen messages.
  *
  * A message that arrives while the consumer is idle is named in its wake-up, and is claimed without the first step.
+ * So is a message that has a ticket (`tickets.ts`).
  */
 
 import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
@@ -12,7 +13,7 @@ import type { Store } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { getPrefixOp, type Reads, type Results, readNamed, resultsOf } from "../../kv/multi-read.ts";
 import { decodeKeyTime } from "../../kv/ordered-ids.ts";
-import { getOp, prefixEnd, putOp } from "../../kv/requests.ts";
+import { comparison, deleteOp, getOp, prefixEnd, putOp } from "../../kv/requests.ts";
 import { MAX_WEIGHT } from "../../placement/placement.ts";
 import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import type { Starts } from "../starts.ts";
@@ -25,6 +26,7 @@ import type { PauseState } from "./pause.ts";
 import { promoteAll } from "./promotion.ts";
 import type { Rotation, Sweep } from "./rotation.ts";
 import { type Backlog, WorkStealing } from "./stealing.ts";
+import type { Ticket, Tickets } from "./tickets.ts";
 import { UrgentMessages } from "./urgent-messages.ts";
 
 export interface ScanResult {
@@ -52,6 +54,7 @@ export interface ScannerOptions {
   readonly pause: PauseState;
   readonly starts: Starts;
   readonly rotation: Rotation;
+  readonly tickets?: Tickets | undefined;
 }
 
 /** How many extra keys to list per partition, because other consumers may claim some of the messages. */
@@ -66,6 +69,10 @@ const MIN_KEYS = 64;
  * How long a listing is reused, in ms. It goes stale as other consumers claim messages and higher-priority ones arrive.
  */
 const LISTING_TTL_MS = 100;
+/** A scan reads past every message that has a ticket. Scans are spaced so that this costs each claim at most this many keys. */
+const TICKETS_READ_PER_CLAIM = 4;
+/** This many tickets do not delay a scan. */
+const FEW_TICKETS = 128;
 
 export class Scanner {
   readonly #store: Store;
@@ -78,6 +85,9 @@ export class Scanner {
   readonly #stealing: WorkStealing;
   readonly #urgent: UrgentMessages;
   readonly #rotation: Rotation;
+  readonly #tickets: Tickets | undefined;
+  /** Whether the scanned messages get the larger half of the next claim that they share with tickets. */
+  #favoursScanned = false;
   /**
    * The number of claims in each partition when it was last read. A scan lists that many extra keys, to get past the
    * claimed messages.
@@ -95,7 +105,7 @@ export class Scanner {
    */
   readonly #groupCursors = new Map<number, ByteString>();
 
-  constructor({ batcher, layout, partitions, consumerId, pause, starts, rotation }: ScannerOptions) {
+  constructor({ batcher, layout, partitions, consumerId, pause, starts, rotation, tickets }: ScannerOptions) {
     this.#store = batcher.session.store;
     this.#batcher = batcher;
     this.#layout = layout;
@@ -103,6 +113,7 @@ export class Scanner {
     this.#consumerId = consumerId;
     this.#pause = pause;
     this.#rotation = rotation;
+    this.#tickets = tickets;
     this.#claimer = new Claimer(batcher, layout, consumerId, starts);
     this.#urgent = new UrgentMessages(layout);
     this.#stealing = new WorkStealing(this.#store.random);
@@ -124,6 +135,11 @@ export class Scanner {
 
   /** Claims up to `want` messages and message groups. */
   async claim(want: number, ctx: OperationContext): Promise<ScanResult> {
+    const tickets = this.#tickets;
+    for (let hasLost = false; tickets !== undefined && tickets.size > 0 && !this.#pause.isPaused; hasLost = true) {
+      const claimed = await this.#claimFairly(tickets, want, hasLost, ctx);
+      if (claimed.length > 0) return { claimed, nextDue: this.#nextDue };
+    }
     let scan = this.#reusableScan(want) ?? this.#announced() ?? (await this.#scan(want, ctx));
     if (this.#hasDueMessages && (await this.#promoteFirst(ctx))) scan = await this.#scan(want, ctx);
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
@@ -137,6 +153,63 @@ export class Scanner {
     // Most claims were lost to another consumer that is working through the same messages, so discard the listing.
     if (lost > claimed.length) this.#latest = null;
     return { claimed, nextDue: this.#nextDue };
+  }
+
+  /**
+   * Claims messages by their tickets. Those without one, such as tasks without a key or of a crashed worker, get half of the
+   * claims of their priority.
+   * @param hasLost whether another consumer was faster; each then tries different tickets
+   */
+  async #claimFairly(
+    tickets: Tickets,
+    want: number,
+    hasLost: boolean,
+    ctx: OperationContext,
+  ): Promise<readonly Claimed[]> {
+    const scanned = await this.#chooseScanned(tickets, want, ctx);
+    if (this.#pause.isPaused) return [];
+    const skip = hasLost ? want * this.#partitions.rankFor(tickets.next(1, 0)[0]?.order ?? "") : 0;
+    const isOutranked = scanned.some((each) => each.type === "message" && Number(each.order[0]) < tickets.priority);
+    const next = isOutranked ? [] : tickets.next(want - scanned.length, skip);
+    const claiming = this.#claimer.claim([...next, ...scanned]);
+    const deleting = Promise.all(next.map((ticket) => this.#deleteTicket(tickets, ticket)));
+    await Promise.allSettled([claiming, deleting]);
+    const claimed = await claiming;
+    // An error must not leak claims. The ticket stays, so its deletion is tried again.
+    if (claimed.length === 0) await deleting;
+    this.#claimedSinceScan += claimed.length;
+    if (scanned.length > 2 * claimed.length) this.#latest = null;
+    return claimed;
+  }
+
+  /** Chooses the messages without a ticket for `#claimFairly`. */
+  async #chooseScanned(tickets: Tickets, want: number, ctx: OperationContext): Promise<readonly Candidate[]> {
+    const read = async <const Shape extends Reads>(reads: Shape): Promise<Results<Shape>> =>
+      (await this.#read(reads, ctx)).results;
+    const hasNoTicket = (each: Candidate): boolean => each.type !== "message" || !tickets.covers(each);
+    if (this.#hasDueMessages) await this.#promoteFirst(ctx);
+    const mayScan = this.#claimedSinceScan * TICKETS_READ_PER_CLAIM >= tickets.size - FEW_TICKETS;
+    const scan = mayScan ? (this.#reusableScan(want) ?? (await this.#scan(want, ctx))) : this.#latest;
+    const dirty = this.#partitions.dirtyExcept([]);
+    const counts = await read(this.#urgent.countOps(dirty));
+    const listed = scan === null || scan.listing.size === 0 ? LOWEST_PRIORITY : scan.listing.priorityWithin(1);
+    const best = listed < tickets.priority ? listed : tickets.priority;
+    const urgent = (await this.#urgent.list(dirty, counts, best, read)).filter(hasNoTicket);
+    if (urgent.length > 0) return urgent.sort((a, b) => (a.order < b.order ? -1 : 1)).slice(0, want);
+    if (scan === null) return [];
+    this.#favoursScanned = !this.#favoursScanned;
+    const half = Math.floor((want + Number(this.#favoursScanned)) / 2);
+    const { listing } = scan;
+    const count =
+      listing.countUpTo(tickets.priority - 1, want) || Math.min(half, listing.countUpTo(tickets.priority, want));
+    return this.#take(scan, count).filter(hasNoTicket);
+  }
+
+  async #deleteTicket(tickets: Tickets, ticket: Ticket): Promise<void> {
+    const { ticketKey, kv } = ticket;
+    const compare = [comparison(ticketKey, { modRevision: kv.createRevision })];
+    await this.#batcher.add({ request: { compare, success: [deleteOp(ticketKey)], failure: [] } });
+    if (tickets.covers(ticket)) tickets.delete(ticketKey);
   }
 
   #take(scan: Scan, want: number): readonly Candidate[] {
@@ -311,7 +384,11 @@ export class Scanner {
       markers: page(layout.groupMarkers(partition), this.#groupCursors.get(partition), MAX_GROUPS),
       ready: layout.withHidden(partition).map((each) => {
         const [prefix, cursor] = [layout.ready(each), sweep?.cursors.get(each)];
-        return page(`${prefix}${sweep?.priority ?? ""}`, cursor && `${prefix}${cursor}`, limit);
+        return page(
+          `${prefix}${sweep?.priority ?? ""}`,
+          cursor && `${prefix}${cursor}`,
+          limit + (this.#tickets?.countIn(each) ?? 0),
+        );
       }),
     };
   }
@@ -333,7 +410,10 @@ export class Scanner {
       this.#claimCounts.set(partition, keys.claims.kvs.length);
       needsDeeperScan ||=
         (found.cutoff !== null && found.messages.length < wantEach) || (keys.markers.more && found.groups.length === 0);
-      return found;
+      const tickets = this.#tickets;
+      return tickets === undefined
+        ? found
+        : { ...found, messages: found.messages.filter((each) => !tickets.covers(each)) };
     });
     // If other consumers hold most of what was listed, list more keys in the next scan.
     this.#extraKeys = needsDeeperScan ? Math.min(MAX_KEYS, 2 * this.#extraKeys) : EXTRA_KEYS;

@@ -23,6 +23,15 @@ export function withWork(plan: Plan): Plan {
   return withClientProcesses(plan, plan.seed % 4 === 2 ? withEagerStarts(recipes) : recipes);
 }
 
+/** Adds client processes that share a task type with `perKey.fair`. Its handlers take longer than an admission. */
+export function withFairness(plan: Plan): Plan {
+  const random = new SeededRandom(plan.seed ^ 0x66616972);
+  const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: ["tenants"], maxClients: 3 });
+  const work = { ...drawWork(random), capacity: pick(random, [1, 2]), batches: false };
+  const cluster = { ...plan.cluster, watchPaceMsPerWatcher: null };
+  return withClientProcesses({ ...plan, cluster }, { ...programs, thinkMs: 300, holdMs: 300, work });
+}
+
 /** Adjusts a plan so that eager starts occur. They need a worker that has nothing else to claim. */
 export function withEagerStarts(plan: RecipePlan): RecipePlan {
   const { recipes, thinkMs, holdMs, work } = plan;

@@ -9,6 +9,7 @@ import { recoverSubmissions } from "../work/feature-operations.ts";
 import { consume, useMessageGroups, useQueue } from "../work/queue-operations.ts";
 import { runSchedules, useSchedules, workOnTicks } from "../work/schedule-operations.ts";
 import { useTasks, workOnTasks } from "../work/task-operations.ts";
+import { useTenants, workOnTenants } from "../work/tenant-operations.ts";
 import type { BackgroundJob, Operation } from "./client-context.ts";
 import {
   useAtomicValue,
@@ -47,6 +48,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
   queue: useQueue,
   lines: useMessageGroups,
   tasks: useTasks,
+  tenants: useTenants,
   schedules: useSchedules,
   transfers: useTransfers,
   sagas: useSagas,
@@ -62,6 +64,7 @@ export const backgroundJobs: { readonly [name in OperationName]?: readonly Backg
   tasks: [workOnTasks, runSchedules, recoverSubmissions],
   schedules: [runSchedules, workOnTicks],
   transfers: [registerParticipants],
+  tenants: [workOnTenants],
   sagas: [resumeSagas],
   scenarios: [workOnScenarios],
   workflows: [...TASK_TYPES.map(workOnWorkflows), runSchedules, recoverSubmissions],

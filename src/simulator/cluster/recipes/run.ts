@@ -6,6 +6,7 @@
 import { recipeCheckers } from "../checkers/recipes/index.ts";
 import { checkSteps } from "../checkers/steps/index.ts";
 import { transactionCheckers } from "../checkers/transactions/index.ts";
+import { checkFairWait } from "../checkers/work/fair-wait.ts";
 import { countFeatures, featureCheckers, workCheckers } from "../checkers/work/index.ts";
 import { describeStall } from "../describe-stall.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
@@ -88,6 +89,10 @@ export class RecipeRun {
     }
     for (const checker of workCheckers) {
       const violation = checker.check(work, reference);
+      if (violation !== null) return world.violated(violation.property, violation.message);
+    }
+    if (plan.work !== null && plan.recipes.includes("tenants")) {
+      const violation = checkFairWait(reference, plan.programs * plan.work.capacity, world.observer.coverage);
       if (violation !== null) return world.violated(violation.property, violation.message);
     }
     countOutcomes(world, this.workload);

@@ -45,7 +45,7 @@ const EXPECTED: ReadonlySet<string> = new Set([
 const WAIT_QUEUE_PREFIXES = ["lock/", "rw/", "election/"];
 const NESTED_WAIT_QUEUE_KEY = /^(semaphore\/[^/]+\/\/line|double-barrier\/[^/]+\/\/in)\//;
 /** The keys of messages, their claims and their metadata. None may remain after all work is done. */
-const PENDING_WORK_KEY = /^(queue|task)\/[^/]+\/\/[mkdcsahpz]\//;
+const PENDING_WORK_KEY = /^(queue|task)\/[^/]+\/\/([mkdcsahpz]|g\/ticket)\//;
 /** The steps, mailboxes, notices, cancellation requests, slots and waiting messages of unfinished workflows. */
 const WORKFLOW_KEY = /^task\/(flow|child|scenario-\w+)\/\/(steps|g\/[wzl]|[lv])\//;
 /** The keys of task records. The value shows whether the task has ended. */

@@ -19,6 +19,9 @@ export const EFFECT_PREFIX = "effect/";
 export const COMMITTED_PREFIX = "committed/";
 /** The name of the schedule with `overlap: "skip"`. */
 export const NO_OVERLAP = "single";
+/** The task type with `perKey.fair`, and the prefix of the keys whose wait is checked. */
+export const FAIR_TYPE = "fair";
+export const MEASURED_KEY_PREFIX = "measured";
 /** The window of debounced submissions. */
 export const DEBOUNCE_MS = 200;
 

@@ -15,6 +15,8 @@
  * The backlog is in submission order, so tasks that keep snoozing would always return to its front. While one is there,
  * half of the admissions go to the tasks that have been in the backlog longest.
  *
+ * With `fair`, each admitted task gets a ticket, and a key is admitted only when it runs low on them (`queue/tickets.ts`).
+ *
  * Concurrent limiters cannot admit too many tasks, because the transaction checks that no slot was written and that the
  * window count has not changed since the read.
  */
@@ -39,6 +41,7 @@ import { readValues } from "../../bulk.ts";
 import { decodeLenient } from "../../queue/envelope.ts";
 import { messageIdOf } from "../../queue/layout.ts";
 import type { MessageLocation } from "../../queue/new-message.ts";
+import type { Tickets } from "../../queue/tickets.ts";
 import { decodeSlot, fieldsOf, locationOf, taskIdOf } from "../state/format.ts";
 import { fittingPrefix } from "../state/record.ts";
 import { taskAt } from "../state/stage.ts";
@@ -83,6 +86,7 @@ export class KeyLimiter {
   readonly #backlogs = new Map<ByteString, boolean>();
   /** The lowest priority of any slot so far. A task with this priority or a lower one has nothing to preempt. */
   #lowestPriority = 0;
+  #tickets: Tickets | undefined;
 
   constructor(typeContext: TaskTypeContext, overrides: OverrideView) {
     this.#typeContext = typeContext;
@@ -90,10 +94,24 @@ export class KeyLimiter {
     this.#loop = new CheckLoop(typeContext, "admit tasks that have a key", (key, ctx) => this.#check(key, ctx));
   }
 
+  /** Issues tickets, and keeps `tickets` up to date. */
+  useTickets(tickets: Tickets): void {
+    this.#tickets = tickets;
+    tickets.onLow = (limitKey): void => this.onFreed(limitKey);
+  }
+
+  /** Called when a ticket is written or deleted. */
+  onTicket(limitKey: ByteString, kv: KeyValue, exists: boolean): void {
+    const location = exists ? decodeSlot(kv) : null;
+    if (location === null) this.#tickets?.delete(kv.key);
+    else this.#tickets?.add(kv.key, limitKey, location, kv.modRevision);
+  }
+
   /** Called when a key's backlog marker is written or deleted. */
   onMarker(limitKey: ByteString, exists: boolean): void {
     if (!exists) return void this.#backlogs.delete(limitKey);
-    if (!this.#backlogs.has(limitKey)) this.#backlogs.set(limitKey, false);
+    // With tickets, a new key skips the jitter, during which fast handlers would run many tasks of other keys.
+    if (!this.#backlogs.has(limitKey)) this.#backlogs.set(limitKey, this.#tickets !== undefined);
     this.#loop.notify(limitKey);
   }
 
@@ -114,6 +132,7 @@ export class KeyLimiter {
   /** Forgets the markers, before they are read again. */
   reset(): void {
     this.#backlogs.clear();
+    this.#tickets?.clear();
   }
 
   close(): void {
@@ -135,18 +154,25 @@ export class KeyLimiter {
     if (state.limits.pausedUntil !== undefined) return false;
     const { priority, hasYielded } = fieldsOf(decodeLenient(next.key, next.value, 0).envelope);
     if (state.free <= 0) return await this.#preempt(state, priority, ctx);
+    const free = Math.min(state.free, this.#ticketsWanted(state, priority));
+    if (free === 0) return false;
     const isFairTurn =
-      hasYielded &&
-      state.waiting.length >= Math.min(state.free + 1, ADMIT_BATCH_SIZE) &&
-      store.random.uint32() % 2 === 0;
+      hasYielded && state.waiting.length >= Math.min(free + 1, ADMIT_BATCH_SIZE) && store.random.uint32() % 2 === 0;
     const chosen = fittingPrefix(
-      isFairTurn ? await this.#longestWaiting(state, next, ctx) : state.waiting.slice(0, state.free),
+      isFairTurn ? await this.#longestWaiting({ ...state, free }, next, ctx) : state.waiting.slice(0, free),
     );
     const isLast = chosen.length === state.waiting.length && chosen.length < ADMIT_BATCH_SIZE;
     const deleteMarker: RequestOp[] = isLast ? [{ type: "txn", request: this.#deleteMarkerTxn(state) }] : [];
     if (!(await this.#admit(state, chosen, deleteMarker, ctx))) return true;
     if (chosen.length === ADMIT_BATCH_SIZE && this.#backlogs.has(limitKey)) this.#backlogs.set(limitKey, true);
     return !isLast;
+  }
+
+  /** Tickets are counted by priority, so only the first tasks of the backlog that have `priority` can get one. */
+  #ticketsWanted({ limitKey, waiting }: KeyState, priority: number): number {
+    if (this.#tickets === undefined) return Number.POSITIVE_INFINITY;
+    const end = waiting.findIndex(({ key, value }) => decodeLenient(key, value, 0).envelope.p !== priority);
+    return Math.min(this.#tickets.wanted(limitKey, priority), end < 0 ? ADMIT_BATCH_SIZE : end);
   }
 
   async #read(limitKey: ByteString, ctx: OperationContext): Promise<KeyState> {
@@ -209,6 +235,7 @@ export class KeyLimiter {
     const { concurrency, rate } = limits;
     const event = {
       type: "admit",
+      getsTicket: this.#tickets !== undefined,
       takesSlot: (concurrency ?? rate) !== undefined,
       isRated: rate !== undefined,
     } as const;

@@ -82,7 +82,7 @@ export type TaskEvent =
   | { readonly type: "unblock" }
   /** The delay of a task with a limit key has ended. The queue itself promotes the other tasks. */
   | { readonly type: "promote" }
-  | { readonly type: "admit"; readonly takesSlot: boolean; readonly isRated: boolean }
+  | { readonly type: "admit"; readonly takesSlot: boolean; readonly isRated: boolean; readonly getsTicket?: boolean }
   /** A more urgent task needs its slot. */
   | { readonly type: "preempt" }
   /** Its reservation in the rate window is used or given up. */
@@ -98,7 +98,8 @@ export type TaskEvent =
   | { readonly type: "beginSteps" }
   /** Its holder gives it up, and it stays in the queue. If its handler has run, its wait begins again. */
   | { readonly type: "release"; readonly isCounted: boolean; readonly hasRun?: boolean }
-  | { readonly type: "retry"; readonly delayMs: number }
+  /** With `needsAdmission`, it gives up its slot and returns through its key's backlog. */
+  | { readonly type: "retry"; readonly delayMs: number; readonly needsAdmission?: boolean }
   | ({ readonly type: "snooze"; readonly delayMs: number } & Yielding)
   | Continuing
   | Suspending

@@ -12,6 +12,8 @@ export type Signal =
   | { readonly type: "blocked"; readonly id: string }
   /** Something has arrived for the task; see `../worker/resumer.ts`. */
   | { readonly type: "notice"; readonly id: string }
+  /** A task of a fair type was admitted, and no worker has tried to claim it. */
+  | { readonly type: "ticket"; readonly limitKey: ByteString }
   /** A task with a limit key was delayed. */
   | { readonly type: "delay" }
   /** A field of a limit key's override. */
@@ -166,6 +168,10 @@ export class TaskKeys {
   get delayMarker(): ByteString {
     return `${this.signals}d`;
   }
+  /** See `../../queue/tickets.ts`. Its value is like that of a slot. */
+  ticket(limitKey: ByteString, messageId: ByteString): ByteString {
+    return `${this.signals}ticket/${limitKey}/${messageId}`;
+  }
   /** The slot of an admitted task; see `key-limiter.ts`. */
   slot(limitKey: ByteString, id: string): ByteString {
     return `${this.slots(limitKey)}${encodeId(id)}`;
@@ -197,6 +203,8 @@ export class TaskKeys {
         return { type: "blocked", id: decodeURIComponent(name) };
       case "w":
         return { type: "notice", id: decodeURIComponent(name) };
+      case "ticket":
+        return { type: "ticket", limitKey: name };
       case "d":
         return { type: "delay" };
       case "o":

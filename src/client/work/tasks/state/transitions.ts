@@ -195,7 +195,10 @@ class OpenTask {
       case "admit": {
         const putSlot = event.takesSlot ? this.#slotKeys.map((each) => putOp(each, encodeSlot(record))) : [];
         const fields = { hasYielded: false, ...(event.isRated && { isRated: true }) };
-        return this.#move(queueTarget(space, record), fields, ...putSlot);
+        const tickets =
+          event.getsTicket === true && key !== undefined ? [keys.ticket(encodeLimitKey(key), record.messageId)] : [];
+        const putTicket = tickets.map((each) => putOp(each, encodeSlot(record)));
+        return this.#move(queueTarget(space, record), fields, ...putSlot, ...putTicket);
       }
       case "preempt": {
         if (key === undefined || slot === undefined) return null;
@@ -233,6 +236,10 @@ class OpenTask {
       }
       case "retry": {
         const next = event.delayMs === 0 ? record : { ...record, dueMs: now + event.delayMs };
+        if (event.needsAdmission === true) {
+          const others = [this.#put(next), ...this.#slotKeys.map((each) => deleteOp(each))];
+          return this.#release(this.#move(nextTarget(space, next, now), this.#yielded, ...others), "counted");
+        }
         const target = nextTarget(space, { ...next, key: undefined }, now);
         return this.#release(this.#move(target, {}, this.#put(next)), "counted");
       }
@@ -318,7 +325,7 @@ class OpenTask {
     return { success: value === this.#message.value ? others : [putOp(key, value), ...others], wakeKeys };
   }
 
-  /** Ends the holder's claim. A retry, whose attempt is counted, always keeps the task's slot. */
+  /** Ends the holder's claim. A retry, whose attempt is counted, leaves the task's slot alone. */
   #release(writes: Writes, attempt: NonNullable<Change["attempt"]>, { keepsSlot = false }: Yielding = {}): Writes {
     const { id, holder } = this.#task;
     const obsolete = [

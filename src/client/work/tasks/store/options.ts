@@ -46,6 +46,11 @@ export interface KeyLimits {
    * or continues; default false. It must then not wait for a task that needs the same slot.
    */
   readonly holdWhileWaiting?: boolean;
+  /**
+   * Serves the keys round-robin within a priority, so that one key's backlog does not delay the others; default false.
+   * A lone key still uses all workers. Workers then do not prefetch, and ignore the `affinity` of tasks with a key.
+   */
+  readonly fair?: boolean;
 }
 
 /** A class whose instances a step may throw. */
@@ -53,6 +58,7 @@ export type ErrorClass = abstract new (...parameters: never[]) => object;
 
 const KEY_LIMITS: Spec<KeyLimits> = {
   holdWhileWaiting: addedLater(is.boolean),
+  fair: addedLater(is.boolean),
   concurrency: is.integer(1),
   rate: nested<NonNullable<KeyLimits["rate"]>>({ limit: required(is.integer(1)), windowMs: required(period) }),
 };

@@ -58,6 +58,9 @@ export async function watchControlKeys(
         if (type === "put") resolver.onBlocked(control.id, kv);
         else resolver.onUnblocked(control.id);
         break;
+      case "ticket":
+        limiter.onTicket(control.limitKey, kv, type === "put");
+        break;
       case "delay":
         promoter.notify();
         break;

@@ -20,7 +20,7 @@ export async function reportOldWorkers(
   const loop = new CheckLoop(typeContext, "check the versions of the other workers", async (_, ctx) => {
     const registry = await readNamed(store, registryReads(layout), ctx);
     if (!overrides.isEmpty) warnIfIgnored(typeContext, registry, "setLimits()");
-    if ("fair" in perKey && perKey.fair === true) warnIfIgnored(typeContext, registry, "perKey.fair");
+    if (perKey.fair === true) warnIfIgnored(typeContext, registry, "perKey.fair");
     const { consumers, registrations } = registry;
     const registered = new Set(registrations.kvs.map(({ lease }) => lease));
     const old = consumers.kvs.find(({ lease }) => !registered.has(lease));

@@ -174,13 +174,16 @@ export class TaskSettler {
   }
 
   async #retryLater(task: ClaimedTask, error: unknown, isImmediate: boolean): Promise<void> {
-    const { typeContext, retry } = this.#parts;
+    const { typeContext, retry, perKey, overrides } = this.#parts;
     const { store, type } = typeContext;
     const { attempt } = task.delivery;
     const { id } = task.delivery.value;
     const reason = reasonOf(error);
     const delayMs = isImmediate ? 0 : handlerRetryDelayMs(retry, task.attemptsUsed, error, store);
-    await task.release({ type: "retry", delayMs }, reason);
+    // Without a concurrency limit, nothing else would bound the retries that one key has in the queue.
+    const needsAdmission =
+      perKey.fair === true && overrides.limitsOf(task.delivery.value.key).concurrency === undefined;
+    await task.release({ type: "retry", delayMs, needsAdmission }, reason);
     this.#events.emit("failed", { type, id, attempt, reason, error, willRetry: true });
     await this.applyCancellation(id);
   }

@@ -17,6 +17,7 @@ import { runBatches } from "../../batches/run-batches.ts";
 import { prefetchCount, shutdownPolicy } from "../../option-rules.ts";
 import { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
+import { Tickets } from "../../queue/tickets.ts";
 import { Settlements } from "../../settlements.ts";
 import { monitorDrain } from "../../wait-causes.ts";
 import { KeyLimiter } from "../limits/key-limiter.ts";
@@ -104,7 +105,9 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     );
     this.#settler = new TaskSettler(parts, this.#events);
     this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
-    this.#runner = new TaskRunner(parts, this.#settler, typeof handler === "function" ? prefetch : null, this.#resumer);
+    // A new key's task would wait behind all prefetched ones.
+    const prefetches = typeof handler === "function" && parts.perKey.fair !== true;
+    this.#runner = new TaskRunner(parts, this.#settler, prefetches ? prefetch : null, this.#resumer);
     if ((parts.sharedStarts || parts.attempts === 1) && typeof handler === "function") parts.consumer.claimInBulk();
     parts.consumer.onClientClose((event, reason) => this.#runner.interrupt(event, reason));
     parts.consumer.onUnreadable((delivery, reason) => this.#settler.failUnreadable(delivery, reason));
@@ -224,7 +227,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   }
 
   async #watchControlKeys(): Promise<void> {
-    const { typeContext, overrides, consumer } = this.#parts;
+    const { typeContext, perKey, overrides, consumer } = this.#parts;
     const dependencyFailed = (id: string, reason: string): void => {
       const error = taskFailed(id, reason);
       this.#parts.metrics.outcomes.failed += 1;
@@ -232,6 +235,11 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     };
     const resolver = new DependencyResolver(typeContext, (id) => consumer.rankFor(id), dependencyFailed);
     const limiter = new KeyLimiter(typeContext, overrides);
+    if (perKey.fair === true) {
+      const tickets = new Tickets(typeContext.layout);
+      limiter.useTickets(tickets);
+      consumer.useTickets(tickets);
+    }
     const promoter = new KeyedPromoter(typeContext);
     const onCancellation = (id: string, request: string | null): void => this.#runner.onCancellation(id, request);
     const onNotice = (id: string): void => this.#runner.onNotice(id);
