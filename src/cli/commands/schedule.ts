@@ -1,6 +1,6 @@
 /** Implements the `quorate schedule` subcommands: `list`, `add`, `remove` and `trigger`. */
 
-import { type Command, Option } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import { MAX_PART_LENGTH } from "../../client/kv/names.ts";
 import { DEFAULT_PRIORITY } from "../../client/work/queue/send-options.ts";
 import type { Missed, Overlap, Schedule, ScheduleOptions } from "../../client/work/schedules/schedules.ts";
@@ -44,6 +44,18 @@ interface AddFlags {
   readonly overlap?: Overlap;
   readonly limitKey?: string;
   readonly priority?: number;
+  readonly startAt?: number;
+  readonly endAt?: number;
+  readonly maxRuns?: number;
+}
+
+/** Requires an offset, so that the time does not depend on the machine's time zone. */
+function parseTime(text: string): number {
+  const [, day] = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
+  const ms = Date.parse(text);
+  // `Date` would read 30 February as a day in March.
+  if (day !== undefined && !Number.isNaN(ms) && new Date(day).toISOString().startsWith(day)) return ms;
+  throw new InvalidArgumentError("give a time with its offset, such as 2030-01-31T09:00Z or 2030-01-31T09:00+01:00");
 }
 
 function addAdd(schedule: Command, terminal: Terminal): void {
@@ -68,7 +80,14 @@ function addAdd(schedule: Command, terminal: Terminal): void {
       ),
     )
     .option("--limit-key <key>", "key for the task type's per-key limits")
-    .option("--priority <number>", "priority, from 0 (highest) to 9 (default: 5)", wholeNumber(0, 9));
+    .option("--priority <number>", "priority, from 0 (highest) to 9 (default: 5)", wholeNumber(0, 9))
+    .option("--start-at <time>", "earliest due time, such as 2030-01-31T09:00Z", parseTime)
+    .option("--end-at <time>", "latest due time", parseTime)
+    .option(
+      "--max-runs <number>",
+      "most tasks to submit; replacing the schedule keeps the count",
+      wholeNumber(1, Number.MAX_SAFE_INTEGER),
+    );
   setHelp(command, "Create or replace a schedule, and print its next run time.", [
     "quorate schedule add report --cron '0 9 * * 1-5' --time-zone Europe/Berlin --task report",
     "quorate schedule add sweep --every 10m --task sweep --missed skip --overlap skip",
@@ -93,6 +112,7 @@ function addAdd(schedule: Command, terminal: Terminal): void {
       ...(overlap === undefined ? {} : { overlap }),
       ...(key === undefined ? {} : { key }),
       ...(priority === undefined ? {} : { priority }),
+      bounds: { startAt: flags.startAt, endAt: flags.endAt, maxRuns: flags.maxRuns },
     };
     await withQuorate(terminal, command, {}, async ({ q, print }) => {
       const next = formatNextRun(await q.schedules.put(name, options));
@@ -141,6 +161,16 @@ function hasTaskOptions(schedule: Schedule): boolean {
   return schedule.overlap === "skip" || Object.keys(submitOptionsOf(schedule)).length > 0;
 }
 
+function describeBounds({ bounds }: Schedule): string {
+  if (typeof bounds?.runs !== "number") return "";
+  const { startAt, endAt, maxRuns, runs } = bounds;
+  return [
+    startAt === undefined ? "" : ` from ${new Date(startAt).toJSON()}`,
+    endAt === undefined ? "" : ` until ${new Date(endAt).toJSON()}`,
+    maxRuns === undefined ? "" : ` (${runs} of ${maxRuns} runs)`,
+  ].join("");
+}
+
 function rowOf(schedule: Schedule): string[] {
   const { name, task, next, missed = "once", input, overlap, ...when } = schedule;
   const { key = "", priority = DEFAULT_PRIORITY } = submitOptionsOf(schedule);
@@ -148,7 +178,7 @@ function rowOf(schedule: Schedule): string[] {
     when.cron === undefined ? `every ${formatDuration(when.everyMs)}` : `${when.cron} ${when.timeZone ?? "UTC"}`;
   return [
     escapeText(name),
-    escapeText(text),
+    escapeText(text + describeBounds(schedule)),
     escapeText(task),
     formatNextRun(next),
     missed,

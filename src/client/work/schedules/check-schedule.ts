@@ -1,11 +1,12 @@
 /** Validates the options of `schedules.put`. */
-import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
+import { addedLater, checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { describe, isPlainObject } from "../../../shared/arguments/describe.ts";
 import { intendedOption } from "../../../shared/arguments/near-miss.ts";
 import { storedPart, storedResult } from "../../../shared/arguments/partial-result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { MAX_PART_LENGTH } from "../../kv/names.ts";
+import { BOUNDS, checkBounds, isBounds } from "./bounds.ts";
 import { nextTime } from "./calendar.ts";
 import { isPriority, isTaskKey } from "./stored-schedule.ts";
 
@@ -23,6 +24,7 @@ const SCHEDULE: Spec<Record<string, unknown>> = {
   overlap: is.anything,
   key: is.anything,
   priority: is.anything,
+  bounds: addedLater(is.anything),
   // Accept `name` and `next`, so that a schedule returned by `list()` can be passed to `put` again.
   name: is.anything,
   next: is.anything,
@@ -30,11 +32,14 @@ const SCHEDULE: Spec<Record<string, unknown>> = {
 
 const OPTIONS = ["cron", "timeZone", "everyMs", "task", "input", "missed", "overlap", "key", "priority"];
 
+const BOUND_NAMES = /^(?:(?:start|end)(?:At|Date)|limit|maxRuns)$/;
+
 /** Options whose names earlier releases stored as the caller's own fields. An invalid value therefore only warns. */
 const LATER_OPTIONS = {
   overlap: { isValid: (value: unknown) => value === "allow" || value === "skip", expected: '"allow" or "skip"' },
   key: { isValid: isTaskKey, expected: `a well-formed string of 1 to ${MAX_PART_LENGTH} characters` },
   priority: { isValid: isPriority, expected: "a whole number from 0 (highest) to 9" },
+  bounds: { isValid: isBounds, expected: "an object with startAt, endAt or maxRuns" },
 };
 
 /**
@@ -54,7 +59,8 @@ export function checkSchedule<T extends object>(given: T): T {
   for (const [key] of extra) {
     const meant = intendedOption(key, OPTIONS);
     const advice = meant === undefined ? `the options are ${OPTIONS.join(", ")}` : `did you mean ${meant}?`;
-    warnOnce(`${CALL}: unknown option ${describe(key)} is stored but has no effect; ${advice}`);
+    const hint = BOUND_NAMES.test(key) ? "; to limit the runs, use bounds: { startAt, endAt, maxRuns }" : "";
+    warnOnce(`${CALL}: unknown option ${describe(key)} is stored but has no effect; ${advice}${hint}`);
   }
   for (const [key, { isValid, expected }] of Object.entries(LATER_OPTIONS)) {
     const value: unknown = Reflect.get(options, key);
@@ -64,7 +70,9 @@ export function checkSchedule<T extends object>(given: T): T {
     Reflect.deleteProperty(options, key);
   }
   const stored = storedPart(storedResult(Object.fromEntries(extra), `${CALL}: an unknown option`));
-  return { ...(stored as object), ...options } as T;
+  const bounds: unknown = Reflect.get(options, "bounds");
+  const bounded = isBounds(bounds) && { bounds: undefined, [BOUNDS]: checkBounds(bounds) };
+  return { ...(stored as object), ...options, ...bounded } as T;
 }
 
 /**

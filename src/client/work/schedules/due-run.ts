@@ -1,4 +1,5 @@
 /** Decides which run of a due schedule is submitted, according to its `missed` policy. */
+import { allowedFrom, nextRun } from "./bounds.ts";
 import { nextTime } from "./calendar.ts";
 import type { StoredSchedule } from "./stored-schedule.ts";
 
@@ -21,19 +22,19 @@ export function dueRun(stored: StoredSchedule, now: number): DueRun {
   if (stored.missed === "all") {
     // Runs of the last minute are not counted, so that only a long outage reaches the limit.
     const madeUp = now - first > MAX_GRACE_MS ? (stored.madeUp ?? 0) + 1 : 0;
-    return { at: first, next: nextTime(stored, madeUp >= MAX_CATCH_UP_RUNS ? now : first), madeUp };
+    return { at: first, next: nextRun(stored, madeUp >= MAX_CATCH_UP_RUNS ? now : first), madeUp };
   }
   const next = nextTime(stored, now);
   const onTime = runOnTime(stored, first, next, now);
   // With "once", a run that is on time also makes up for the missed ones.
-  return { at: onTime ?? (stored.missed === "skip" ? null : first), next, madeUp: 0 };
+  return { at: onTime ?? (stored.missed === "skip" ? null : first), next: allowedFrom(stored, next), madeUp: 0 };
 }
 
 /** Whether a plan passes over a run that was due. */
 export function dropsRun(stored: StoredSchedule, { at, next }: DueRun, now: number): boolean {
   if (at === null || at !== stored.next) return true;
   // Runs are at least a second apart, so a punctual scheduler need not evaluate the pattern again.
-  return now - at >= MIN_GRACE_MS && nextTime(stored, at) !== next;
+  return now - at >= MIN_GRACE_MS && nextRun(stored, at) !== next;
 }
 
 /** Returns the latest due run from `first` on, unless it is too late. All earlier ones are missed. */
@@ -42,7 +43,7 @@ function runOnTime(stored: StoredSchedule, first: number, next: number | null, n
   const graceMs = Math.min(MAX_GRACE_MS, Math.max(MIN_GRACE_MS, (next ?? Number.POSITIVE_INFINITY) - now));
   let latest: number | null = null;
   // Starting at the grace period keeps the cost independent of the length of the outage.
-  let at = now - first <= graceMs ? first : nextTime(stored, now - graceMs);
-  for (; at !== null && at <= now; at = nextTime(stored, at)) latest = at;
+  let at = now - first <= graceMs ? first : nextRun(stored, now - graceMs);
+  for (; at !== null && at <= now; at = nextRun(stored, at)) latest = at;
   return latest;
 }

@@ -35,8 +35,9 @@ import type { SessionSource } from "../../session/session.ts";
 import { rememberSchedules } from "../../telemetry/schedule-metrics.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { isPermanentError } from "../tasks/state/errors.ts";
-import { checkSize, encodeJson } from "../tasks/state/record.ts";
+import { checkSize } from "../tasks/state/record.ts";
 import type { TaskType } from "../tasks/tasks.ts";
+import { BOUNDS, countRun, nextRun } from "./bounds.ts";
 import { nextTime } from "./calendar.ts";
 import { checkSchedule } from "./check-schedule.ts";
 import { dropsRun, dueRun, MAX_GRACE_MS } from "./due-run.ts";
@@ -53,6 +54,7 @@ import {
 import { StalledRuns } from "./stalled-runs.ts";
 import {
   decodeSchedule,
+  encodeSchedule,
   keyOf,
   nameOf,
   PREFIX,
@@ -153,7 +155,7 @@ export class Schedules {
       const existing = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs[0];
       const stored = replacement(existing === undefined ? null : tryDecodeSchedule(existing), options, first);
       // The size limit is below the store's, because firing the schedule writes more data in the same transaction.
-      const value = encodeJson(stored);
+      const value = encodeSchedule(stored);
       checkSize(value.length, "a schedule");
       const put = putOp(key, value);
       const compare = [comparison(key, { modRevision: existing?.modRevision ?? 0 })];
@@ -183,8 +185,15 @@ export class Schedules {
     return kvs.flatMap((kv) => {
       const stored = tryDecodeSchedule(kv);
       if (stored === null) return [];
-      const { madeUp: _, unfinishedFrom: __, droppedAt: ___, ...schedule } = stored;
-      return [{ ...schedule, ...listedInput(() => this.#taskType(stored.task), stored.input), name: nameOf(kv.key) }];
+      const { madeUp: _, unfinishedFrom: __, droppedAt: ___, [BOUNDS]: bounds, ...schedule } = stored;
+      return [
+        {
+          ...schedule,
+          ...(bounds && { bounds }),
+          ...listedInput(() => this.#taskType(stored.task), stored.input),
+          name: nameOf(kv.key),
+        },
+      ];
     });
   }
 
@@ -211,7 +220,7 @@ export class Schedules {
       const unfinishedFrom = before.task === task ? before : { task, at: 0 };
       const handle = await this.#taskType(task).submitWith(input, options, {
         compare: [comparison(kv.key, { modRevision: kv.modRevision })],
-        success: [putOp(kv.key, encodeJson({ ...stored, unfinishedFrom } satisfies StoredSchedule))],
+        success: [putOp(kv.key, encodeSchedule({ ...stored, unfinishedFrom }))],
       });
       if (!handle.duplicate) return handle;
     }
@@ -275,7 +284,7 @@ export class Schedules {
     try {
       const stored = decodeSchedule(kv);
       // Throws if this process does not know the time zone, which may be newer than its runtime.
-      nextTime(stored, clock.wallClock());
+      nextRun(stored, clock.wallClock());
       this.#taskType(stored.task);
       cache.set(key, { kv, stored, checkedAt: clock.now() });
     } catch (error) {
@@ -312,9 +321,10 @@ export class Schedules {
     cache.delete(kv.key);
     try {
       const { at, changes } = await this.#plan(name, stored);
-      const putSchedule = putOp(kv.key, encodeJson({ ...stored, ...changes } satisfies StoredSchedule));
+      const advanced = { ...stored, ...changes };
       if (at !== null) {
         const options = { ...submitOptionsOf(stored), id: `${name}@${at}` };
+        const putSchedule = putOp(kv.key, encodeSchedule(countRun(advanced)));
         const extraOps = { compare: [isUnchanged], success: [putSchedule] };
         const taskType = this.#taskType(stored.task);
         const { duplicate } = await outsideTrace(() => taskType.submitWith(stored.input ?? null, options, extraOps));
@@ -322,7 +332,7 @@ export class Schedules {
       }
       // Advance the schedule without submitting a task: the run is skipped, or was submitted before the schedule was
       // replaced. If another scheduler has already advanced it, this writes nothing.
-      await store.txn({ compare: [isUnchanged], success: [putSchedule], failure: [] });
+      await store.txn({ compare: [isUnchanged], success: [putOp(kv.key, encodeSchedule(advanced))], failure: [] });
     } catch (error) {
       // If the store refused this particular write, it would refuse a retry too. Ignore the schedule until it is
       // replaced, so that it does not block the others.
@@ -347,16 +357,13 @@ export class Schedules {
     if (unfinished === null) return { at, changes: { ...changes, unfinishedFrom: { task: stored.task, at } } };
     void this.#stalledRuns.skipped(name, stored, unfinished, this.#taskType(unfinished.position.task));
     // All due runs overlap the unfinished one, including those that `missed: "all"` would catch up.
-    const skipped = { next: nextTime(stored, now), madeUp: 0, droppedAt: { ...droppedAt, overlap: now } };
+    const skipped = { next: nextRun(stored, now), madeUp: 0, droppedAt: { ...droppedAt, overlap: now } };
     return { at: null, changes: { ...skipped, unfinishedFrom: unfinished.position } };
   }
 
   /** Resets the next due time to the first run after now, to correct a write by a client whose clock was ahead. */
   async #resetNextRun(kv: KeyValue, stored: StoredSchedule, wall: number): Promise<void> {
-    const putSchedule = putOp(
-      kv.key,
-      encodeJson({ ...stored, next: nextTime(stored, wall), madeUp: 0 } satisfies StoredSchedule),
-    );
+    const putSchedule = putOp(kv.key, encodeSchedule({ ...stored, next: nextRun(stored, wall), madeUp: 0 }));
     const isUnchanged = comparison(kv.key, { modRevision: kv.modRevision });
     await this.#sessions.store.txn({ compare: [isUnchanged], success: [putSchedule], failure: [] });
   }
@@ -378,9 +385,11 @@ async function inBatches<T>(
 
 /** Whether the stored next due time is more than `MAX_GRACE_MS` later than the first run after `wall`. */
 function isTooFarAhead(stored: StoredSchedule, wall: number): boolean {
-  if (stored.next === null) return false;
-  const expected = nextTime(stored, wall);
-  return expected !== null && stored.next - expected > MAX_GRACE_MS;
+  // A clock that is ahead can also end a schedule early.
+  const next = stored.next ?? stored[BOUNDS]?.endAt;
+  if (next === undefined) return false;
+  const expected = nextRun(stored, wall);
+  return expected !== null && next - expected > MAX_GRACE_MS;
 }
 
 function msToNext(cache: ReadonlyMap<ByteString, CachedSchedule>, now: number): number {

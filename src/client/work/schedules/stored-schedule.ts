@@ -5,7 +5,9 @@ import { hasCode } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { keyPart, textOfPart } from "../../kv/names.ts";
+import { encodeJson } from "../tasks/state/record.ts";
 import { SUBMIT, type SubmitOptions } from "../tasks/store/options.ts";
+import { allowedFrom, BOUNDS, type Bounded, type ScheduleBounds, type StoredBounds } from "./bounds.ts";
 import type { When } from "./calendar.ts";
 
 /** Policy for runs missed while no scheduler ran: skip them, submit one task, or submit one each (up to 1000). */
@@ -31,6 +33,8 @@ export type ScheduleOptions = When & {
   readonly key?: string;
   /** Priority of the tasks, from 0 (highest) to 9; default 5. */
   readonly priority?: number;
+  /** A start, an end and a run limit; default: none. Clients before 0.4 ignore a schedule that has them. */
+  readonly bounds?: ScheduleBounds;
 };
 
 /** A stored schedule. `next` is its next run in Unix milliseconds, or null if there is none. */
@@ -38,6 +42,7 @@ export type Schedule = ScheduleOptions & { readonly name: string; readonly next:
 
 /** A schedule's stored JSON. Older schedulers copy the fields that they do not know when they advance it. */
 export type StoredSchedule = ScheduleOptions & {
+  readonly [BOUNDS]?: StoredBounds | undefined;
   readonly next: number | null;
   /** The number of consecutive missed runs that have been caught up. */
   readonly madeUp?: number;
@@ -62,12 +67,18 @@ export function nameOf(key: ByteString): string {
   return textOfPart(key.slice(PREFIX.length));
 }
 
-/** Returns the stored form of a definition that replaces `before`. `first` is its first run after now. */
+/** Returns the stored form of a definition that replaces `before`. `first` is its first occurrence after now. */
 export function replacement(
   before: StoredSchedule | null,
-  options: ScheduleOptions,
+  options: ScheduleOptions & Bounded,
   first: number | null,
 ): StoredSchedule {
+  const bounds = options[BOUNDS] && { ...options[BOUNDS], runs: before?.[BOUNDS]?.runs ?? 0 };
+  const stored = { ...withProgress(before, options, first), [BOUNDS]: bounds };
+  return { ...stored, next: allowedFrom(stored, stored.next) };
+}
+
+function withProgress(before: StoredSchedule | null, options: ScheduleOptions, first: number | null): StoredSchedule {
   const { missed = "once" } = options;
   const unfinishedFrom = before !== null && options.overlap === "skip" ? positionOf(before) : undefined;
   if (before === null || before.next === null || describeTiming(before) !== describeTiming(options))
@@ -109,6 +120,19 @@ function describeTiming(when: When): string {
   return when.cron === undefined ? `every ${when.everyMs}` : `${when.cron} in ${when.timeZone ?? "UTC"}`;
 }
 
+/** Earlier releases would run a schedule outside its bounds. They skip this form, because it has no `task`. */
+interface BoundedFormat {
+  readonly format: 2;
+  readonly task?: undefined;
+  readonly bounds: StoredBounds;
+  readonly schedule: StoredSchedule;
+}
+
+export function encodeSchedule(schedule: StoredSchedule): ByteString {
+  const bounds = schedule[BOUNDS];
+  return encodeJson(bounds === undefined ? schedule : ({ format: 2, bounds, schedule } satisfies BoundedFormat));
+}
+
 /** Returns null if the record is malformed. */
 export function tryDecodeSchedule(kv: KeyValue): StoredSchedule | null {
   try {
@@ -121,7 +145,10 @@ export function tryDecodeSchedule(kv: KeyValue): StoredSchedule | null {
 
 /** @throws QuorateError `MALFORMED` */
 export function decodeSchedule(kv: KeyValue): StoredSchedule {
-  const stored = decodeJson(kv.key, kv.value) as StoredSchedule | null;
+  const json = decodeJson(kv.key, kv.value) as StoredSchedule | BoundedFormat | null;
+  const isBounded =
+    json !== null && json.task === undefined && json.format === 2 && typeof json.bounds?.runs === "number";
+  const stored = isBounded ? { ...json.schedule, [BOUNDS]: json.bounds } : json;
   if (typeof stored?.task !== "string") throw malformed(`the schedule at ${kv.key}`);
   return stored;
 }

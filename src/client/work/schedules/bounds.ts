@@ -1,0 +1,84 @@
+/** A schedule's start, end and run limit. */
+import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import { nextTime, type When } from "./calendar.ts";
+
+/** Limits a schedule's occurrences. Times are dates or Unix milliseconds; `list()` returns milliseconds. */
+export interface ScheduleBounds {
+  /** The earliest due time. It does not shift the occurrences. */
+  readonly startAt?: Date | number | undefined;
+  /** The latest due time. `missed` decides whether an earlier occurrence is still submitted after it. */
+  readonly endAt?: Date | number | undefined;
+  /** The most tasks to submit. Dropped occurrences and triggered tasks do not count. */
+  readonly maxRuns?: number | undefined;
+  /** The number of tasks submitted since the schedule has had bounds. `list()` sets it, and `put()` ignores it. */
+  readonly runs?: number;
+}
+
+export interface StoredBounds extends ScheduleBounds {
+  readonly startAt?: number | undefined;
+  readonly endAt?: number | undefined;
+  readonly runs: number;
+}
+
+/** A symbol, because a schedule of an earlier release can hold the application's data under any name. */
+export const BOUNDS: unique symbol = Symbol("bounds");
+
+export type Bounded = When & { readonly [BOUNDS]?: StoredBounds | undefined };
+
+const CALL = "schedules.put";
+const FIELDS = ["startAt", "endAt", "maxRuns"];
+/** 1973 and 3000. A time outside them is in another unit, or is a duration. */
+const MIN_TIME_MS = 1e11;
+const MAX_TIME_MS = 32_503_680_000_000;
+
+/** False for what earlier releases stored as the application's own field `bounds`. */
+export function isBounds(value: unknown): value is ScheduleBounds {
+  return typeof value === "object" && value !== null && FIELDS.some((field) => field in value);
+}
+
+/**
+ * Returns undefined if no bound is set.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
+export function checkBounds(given: ScheduleBounds): StoredBounds | undefined {
+  const unknown = Object.keys(given).find((field) => field !== "runs" && !FIELDS.includes(field));
+  if (unknown !== undefined) throw invalidArgument(`${CALL}: bounds.${unknown} is unknown; use ${FIELDS.join(", ")}`);
+  const [startAt, endAt] = [checkTime(given.startAt, "startAt"), checkTime(given.endAt, "endAt")];
+  if (startAt !== undefined && endAt !== undefined && endAt < startAt) {
+    const [start, end] = [startAt, endAt].map((ms) => new Date(ms).toISOString());
+    throw invalidArgument(`${CALL}: the end ${end} is before the start ${start}; give a later end`);
+  }
+  const maxRuns =
+    given.maxRuns === undefined ? undefined : Number(is.integer(1)(given.maxRuns, CALL, "bounds.maxRuns"));
+  return (startAt ?? endAt ?? maxRuns) === undefined ? undefined : { startAt, endAt, maxRuns, runs: 0 };
+}
+
+function checkTime(value: unknown, name: string): number | undefined {
+  if (value === undefined) return undefined;
+  const ms = Object.prototype.toString.call(value) === "[object Date]" ? Number(value) : value;
+  if (typeof ms === "number" && ms >= MIN_TIME_MS && ms < MAX_TIME_MS) return Math.floor(ms);
+  throw badValue(value, CALL, `bounds.${name}`, "give a Date or Unix milliseconds, in the years 1974 to 2999");
+}
+
+/** Returns the first run after `afterMs` that the bounds allow, or null. */
+export function nextRun(schedule: Bounded, afterMs: number): number | null {
+  return allowedFrom(schedule, nextTime(schedule, afterMs));
+}
+
+/** Returns the first run that the bounds allow, from the occurrence `at` on, or null. */
+export function allowedFrom(schedule: Bounded, at: number | null): number | null {
+  const bounds = schedule[BOUNDS];
+  if (bounds === undefined || at === null) return at;
+  const { startAt = at, endAt = Number.POSITIVE_INFINITY, maxRuns = Number.POSITIVE_INFINITY, runs } = bounds;
+  const first = at < startAt ? nextTime(schedule, startAt - 1) : at;
+  return first === null || first > endAt || runs >= maxRuns ? null : first;
+}
+
+/** Counts a submitted task, and ends the schedule if that was its last. */
+export function countRun<T extends Bounded & { readonly next: number | null }>(schedule: T): T {
+  const bounds = schedule[BOUNDS];
+  if (bounds === undefined) return schedule;
+  const counted = { ...schedule, [BOUNDS]: { ...bounds, runs: bounds.runs + 1 } };
+  return { ...counted, next: allowedFrom(counted, schedule.next) };
+}
