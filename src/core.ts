@@ -270,6 +270,7 @@ export {
   type RelayTarget,
   relay,
 } from "./client/work/relay/relay.ts";
+export type { ScheduleBounds } from "./client/work/schedules/bounds.ts";
 export type { When } from "./client/work/schedules/calendar.ts";
 export type { TypedScheduleOptions } from "./client/work/schedules/schedule-input.ts";
 export {
@@ -324,6 +325,7 @@ export type {
 export type { TaskOutcome } from "./client/work/tasks/store/dependencies.ts";
 export type {
   ErrorClass,
+  KeepLatest,
   KeyLimits,
   SubmitOptions,
   TaskOptions,

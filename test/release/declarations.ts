@@ -110,13 +110,21 @@ function declarationOf(name: string): RegExp {
   );
 }
 
+/** A stub of a method that returns `this` must return an instance, and an instance has the current class. */
+function returnCurrentThis(source: string, name: string): string {
+  const body = new RegExp(`^export declare class ${name}\\b(<[^>]*>|)[^]*?^}`, "m");
+  return source.replace(body, (text, parameters: string) =>
+    text.replaceAll("): this;", `): this & ${name}${parameters.replace(/ (?:=|extends) [^,>]*/g, "")};`),
+  );
+}
+
 /** @param local a name for the export that is unique among the checks */
 function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTypes, local: string): string[] {
   const source = readFileSync(file, "utf8");
   const declaration = declarationOf(name);
   const declared = [...source.matchAll(declaration)];
   const redirect = `import { ${SUCCESSORS[name] ?? name} as ${name} } from "${specifier}";\nexport { ${name} };\n`;
-  writeFileSync(file, source.replace(declaration, `$1 Released${name}`) + redirect);
+  writeFileSync(file, returnCurrentThis(source, name).replace(declaration, `$1 Released${name}`) + redirect);
 
   const pairs: string[] = [];
   for (const [, , kind, parameters] of declared) {

@@ -26,11 +26,11 @@ export function addWorkers(program: Command, terminal: Terminal): void {
   addClientOptions(command).action((selection: Selection) =>
     withQuorate(terminal, command, {}, async ({ q, print }) => {
       const workers = await select(q, selection);
-      const rows = workers.map(({ kind, name, host, pid, running, concurrency, lastSeenAt }) => [
+      const rows = workers.map(({ kind, name, host, pid, running, concurrency, lastSeenAt, paused }) => [
         kind,
         escapeText(name),
         escapeText(host ?? "-"),
-        ...[pid ?? "-", running, concurrency].map(String),
+        ...[pid ?? "-", running, paused ? "paused" : concurrency].map(String),
         new Date(lastSeenAt).toJSON(),
       ]);
       print({

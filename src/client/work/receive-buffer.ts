@@ -156,9 +156,9 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
     return messages;
   }
 
-  /** For the only receiver: resolves when a message arrives, the buffer ends, or `ms` have passed. */
+  /** Resolves when a message arrives for this receiver, the buffer ends, or `ms` have passed, which wakes all. */
   async untilChanged(ms?: number): Promise<void> {
-    const timer = ms === undefined ? null : this.#clock.after(Math.ceil(ms), () => this.#wakeAll());
+    const timer = ms === undefined ? null : this.#clock.after(Math.ceil(ms), () => this.wakeAll());
     await new Promise<void>((resolve) => this.#addReceiver(resolve));
     timer?.cancel();
   }
@@ -208,13 +208,13 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
   /** Makes every receiver that finds no message throw `error`. Does not close the buffer. */
   fail(error: unknown): void {
     this.#failure = { error };
-    this.#wakeAll();
+    this.wakeAll();
   }
 
   /** Ends the stream. Buffered messages are no longer returned; the consumer must `remove` and release them. */
   close(): void {
     this.#closed.abort();
-    this.#wakeAll();
+    this.wakeAll();
   }
 
   /**
@@ -227,7 +227,7 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
     try {
       await cleanUp();
     } finally {
-      this.#wakeAll();
+      this.wakeAll();
     }
   }
 
@@ -271,7 +271,8 @@ export class ReceiveBuffer<Message extends { readonly held: boolean }> {
     this.#keepAliveTimer = null;
   }
 
-  #wakeAll(): void {
+  /** Makes all waiting receivers check again. */
+  wakeAll(): void {
     while (this.#receivers.length > 0) this.#wakeReceiver(0);
   }
 }

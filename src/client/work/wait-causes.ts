@@ -18,8 +18,16 @@ export async function unservedCause(
   problem: string,
   ctx: OperationContext,
 ): Promise<WaitCause | null> {
-  const reads = { paused: getOp(layout.paused), consumers: getPrefixOp(layout.consumers, { countOnly: true }) };
-  const { paused, consumers } = await readNamed(store, reads, ctx);
+  const reads = {
+    paused: getOp(layout.paused),
+    consumers: getPrefixOp(layout.consumers, { countOnly: true }),
+    registrations: getPrefixOp(layout.registrations, { countOnly: true }),
+  };
+  const { paused, consumers, registrations } = await readNamed(store, reads, ctx);
+  if (consumers.count === 0 && paused.count === 0 && registrations.count > 0) {
+    const message = `${problem}, but every worker of ${subject} is paused: call resume() on one`;
+    return { code: "QUORATE_PAUSED", subject, message };
+  }
   if (consumers.count === 0) return noWorker(subject, problem, paused.count > 0);
   if (paused.count === 0) return null;
   return { code: "QUORATE_PAUSED", subject, message: `${problem}, but ${subject} is paused: call resume() on it` };
@@ -31,11 +39,11 @@ export function noWorker(subject: string, problem: string, isPaused = false): Wa
   return { code: "QUORATE_NO_WORKER", subject, message: `${problem}, but ${subject} has no ${worker}${rest}` };
 }
 
-/** Monitors a `drain()` that comes from one of the handlers that it waits for. */
-export function monitorDrain(host: WaitHost, pool: HandlerPool): Disposable | null {
+/** Monitors a `drain()` or `pause()` that comes from one of the handlers that it waits for. */
+export function monitorDrain(host: WaitHost, pool: HandlerPool, call = "drain()"): Disposable | null {
   const handler = callerScopes().at(-1);
   if (handler?.pool !== pool) return null;
   const subject = pool.type === undefined ? "a processor" : `a worker of task type ${JSON.stringify(pool.type)}`;
-  const message = `drain() of ${subject} waits for the handler that called it; if the handler awaits drain(), neither ends: call it without await, or outside the handler`;
+  const message = `${call} of ${subject} waits for the handler that called it; if the handler awaits ${call}, neither ends: call it without await, or outside the handler`;
   return monitorWait(host, subject, () => (handler.isActive ? { code: "QUORATE_SELF_WAIT", subject, message } : null));
 }

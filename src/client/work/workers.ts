@@ -1,8 +1,8 @@
 /**
  * The worker registry: which processes consume a queue or a task type.
  *
- * A consumer writes `worker/<consumer>` once, together with `u/<consumer>` and on the same lease. The key is under the
- * queue's own prefix, so it needs no further permission. It is never refreshed: a reader derives the load from the
+ * A consumer writes `worker/<consumer>` together with `u/<consumer>` and on the same lease. The key is under the
+ * queue's own prefix, so it needs no further permission. Only a change of settings rewrites it: a reader derives the load from the
  * claims, and the time of the last contact from the lease. Consumers of earlier releases have only `u/`.
  */
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
@@ -39,6 +39,8 @@ export interface WorkerInfo {
    * its TTL.
    */
   readonly lastSeenAt: number;
+  /** Set between `worker.pause()` and `worker.resume()`. */
+  readonly paused?: true;
 }
 
 /** Options of `Quorate.workers`. */
@@ -49,7 +51,7 @@ export interface WorkerListOptions extends CallOptions {
 
 const LIST: Spec<WorkerListOptions> = { ...is.CALL, kind: is.oneOf("task", "queue") };
 
-type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "startedAt">> & {
+type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "startedAt" | "paused">> & {
   /** The newest format that the consumer can read. Absent before version 0.4. */
   readonly format?: number;
 };
@@ -59,7 +61,7 @@ const QUEUES_PER_READ = 50;
 const CLAIMS_PER_READ = 5_000;
 
 /** Returns the value of a consumer's key in the registry. */
-export function encodeRegistration(store: Store, concurrency: number): ByteString {
+export function encodeRegistration(store: Store, concurrency: number, changes?: Registration): ByteString {
   const startedAt = Math.floor(store.clock.wallClock());
   return byteStringOfText(
     JSON.stringify({
@@ -67,6 +69,7 @@ export function encodeRegistration(store: Store, concurrency: number): ByteStrin
       concurrency,
       startedAt,
       format: FORMAT_VERSION,
+      ...changes,
     } satisfies Registration),
   );
 }
@@ -108,9 +111,12 @@ export async function workersOf(
     }));
     const { registries } = await readNamed(store, { registries: reads }, ctx);
     const found = queues.map(async ({ name, layout }, at) => {
-      const consumers = registries[at]?.consumers.kvs ?? [];
-      if (consumers.length === 0) return [];
       const registrations = new Map(registries[at]?.registrations.kvs.map((kv) => [kv.key, kv]));
+      const pausedConsumers = [...registrations.values()]
+        .filter((kv) => decodeRegistration(kv).paused)
+        .map((kv) => ({ ...kv, key: layout.consumer(kv.key.slice(layout.registrations.length)) }));
+      const consumers = [...(registries[at]?.consumers.kvs ?? []), ...pausedConsumers];
+      if (consumers.length === 0) return [];
       const [held, seen] = await Promise.all([
         countClaims(store, layout, ctx),
         Promise.all(consumers.map(({ lease }) => lastSeen(lease))),
@@ -122,7 +128,20 @@ export async function workersOf(
         const registration = decodeRegistration(registrations.get(layout.registration(id)));
         const { host = null, pid = null, concurrency = Number(value) || 1, startedAt = null } = registration;
         const running = Math.min(held.get(id) ?? 0, concurrency);
-        return [{ kind, name, session: lease.toString(16), host, pid, concurrency, running, startedAt, lastSeenAt }];
+        return [
+          {
+            kind,
+            name,
+            session: lease.toString(16),
+            host,
+            pid,
+            concurrency,
+            running,
+            startedAt,
+            lastSeenAt,
+            ...(registration.paused && { paused: true }),
+          },
+        ];
       });
     });
     workers.push(...(await Promise.all(found)).flat());
@@ -150,14 +169,18 @@ export async function holderOf(
 /** Keeps the fields that have the expected type, so that one damaged key does not hide the other workers. */
 export function decodeRegistration(kv: KeyValue | undefined): Registration {
   try {
-    const { host, pid, concurrency, startedAt, format } = JSON.parse(textOf(kv?.value ?? "{}")) as Record<
+    const { host, pid, concurrency, startedAt, format, paused } = JSON.parse(textOf(kv?.value ?? "{}")) as Record<
       string,
       unknown
     >;
     const numbers = Object.entries({ pid, concurrency, startedAt, format }).filter(
       ([, value]) => typeof value === "number",
     );
-    return { ...Object.fromEntries(numbers), ...(typeof host === "string" && { host }) };
+    return {
+      ...Object.fromEntries(numbers),
+      ...(typeof host === "string" && { host }),
+      ...(paused === true && { paused }),
+    };
   } catch {
     return {};
   }

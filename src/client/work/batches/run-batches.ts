@@ -35,11 +35,21 @@ export async function runBatches<Item extends Batchable>(
   settings: BatchSettings,
   run: (batch: readonly Item[]) => Promise<readonly Item[]>,
 ): Promise<void> {
+  const loop = batchLoop(buffer, settings, run);
+  await Promise.all(Array.from({ length: settings.concurrency }, () => loop(() => false)));
+}
+
+/** Returns the loop that each concurrent handler runs. It ends when the buffer closes, or `retire` returns true between batches. */
+export function batchLoop<Item extends Batchable>(
+  buffer: ReceiveBuffer<Item>,
+  settings: BatchSettings,
+  run: (batch: readonly Item[]) => Promise<readonly Item[]>,
+): (retire: () => boolean) => Promise<void> {
   // One batch is formed at a time, so that free handlers do not divide the items among them.
   let forming: Promise<readonly Item[]> = Promise.resolve([]);
-  const loop = async (): Promise<void> => {
+  const loop = async (retire: () => boolean): Promise<void> => {
     for (;;) {
-      forming = forming.then(() => nextBatch(buffer, settings));
+      forming = forming.then(() => nextBatch(buffer, settings, retire));
       const whole = await forming;
       if (whole.length === 0) return;
       const parts = [whole];
@@ -57,16 +67,18 @@ export async function runBatches<Item extends Batchable>(
   };
   // Starts the consumer at once, so that a client that closes finds it.
   buffer.peek();
-  await Promise.all(Array.from({ length: settings.concurrency }, loop));
+  return loop;
 }
 
 /** Returns no items once the buffer is closed. */
 async function nextBatch<Item extends Batchable>(
   buffer: ReceiveBuffer<Item>,
   { size, maxWaitMs, sharedStarts, clock }: BatchSettings,
+  retire: () => boolean,
 ): Promise<readonly Item[]> {
   const runsAlone = (item: Item): boolean => (item.isLastAttempt ? item.attempt > 1 || !sharedStarts : item.isSuspect);
   for (;;) {
+    if (retire()) return [];
     const items = buffer.peek();
     const [first] = items;
     if (first === undefined) {

@@ -30,7 +30,7 @@ export interface AdaptivePrefetchOptions {
 
 export class AdaptivePrefetch {
   readonly #clock: Clock;
-  readonly #options: AdaptivePrefetchOptions;
+  #options: AdaptivePrefetchOptions;
   readonly #setPrefetch: (prefetch: number) => void;
   /** Moving average of the handlers' duration. The initial value is too high to cause extra prefetching. */
   #handlerMs = 2 * AHEAD_MS;
@@ -41,6 +41,10 @@ export class AdaptivePrefetch {
     this.#clock = clock;
     this.#options = options;
     this.#setPrefetch = setPrefetch;
+  }
+
+  configure(options: AdaptivePrefetchOptions): void {
+    this.#options = options;
   }
 
   /** Records the start of a handler. Call the returned function when the handler finishes. */

@@ -57,6 +57,7 @@ export class Consumer<T> implements AsyncDisposable {
   #afterStop: (() => Promise<void>) | undefined;
   /** Called when the last held message is settled, after the fetch loop has ended. */
   #onIdle: (() => void) | null = null;
+  #onParked: (() => void) | null = null;
   #onShutdown: Policy["onShutdown"] = "manual";
   #interrupt: ActiveConsumer["interrupt"] = (event, reason) => this.#interruptDeliveries(event, reason);
 
@@ -83,6 +84,7 @@ export class Consumer<T> implements AsyncDisposable {
       buffer.fail(error);
     };
     this.failures = new MessageFailures(clock, queue.description);
+    const onParked = (): void => this.#onParked?.();
     const onCapacity = (): void => {
       wakeFetcher();
       if (this.held === 0) this.#onIdle?.();
@@ -101,7 +103,18 @@ export class Consumer<T> implements AsyncDisposable {
       onFatalError,
     });
     const dispatcher = new Dispatcher({ queue, window, deliverer, pause, starts, rotation, signal: buffer.signal });
-    this.#fetcher = new Fetcher({ queue, buffer, window, dispatcher, partitions, pause, starts, rotation, pollMs });
+    this.#fetcher = new Fetcher({
+      queue,
+      buffer,
+      window,
+      dispatcher,
+      partitions,
+      pause,
+      starts,
+      rotation,
+      pollMs,
+      onParked,
+    });
     this.#queue = queue;
     this.#partitions = partitions;
     this.#buffer = buffer;
@@ -178,9 +191,27 @@ export class Consumer<T> implements AsyncDisposable {
     return interruptAll(this.#deliverer.unsettled(), interruption);
   }
 
-  /** @internal Returns a message as `unstarted` does, if one is prefetched, without waiting. */
-  poll(): Delivery<T> | undefined {
-    return this.#buffer.poll();
+  /** @internal Stops claiming, and releases the prefetched messages. Calls `onParked` whenever `isParked` may have become true. */
+  pauseClaims(onParked: () => void): void {
+    this.#onParked = onParked;
+    this.#fetcher.setPaused(true);
+  }
+
+  /** @internal */
+  resumeClaims(): void {
+    this.#fetcher.setPaused(false);
+  }
+
+  /** @internal Whether the consumer is registered as paused, and holds nothing. */
+  get isParked(): boolean {
+    return this.#fetcher.isParked && this.held === 0;
+  }
+
+  /** @internal Sets the prefetch count and the registered concurrency, and wakes the waiting receivers. */
+  setCapacity(capacity: number): void {
+    this.#window.resize(capacity);
+    this.#fetcher.setConcurrency(capacity);
+    this.#buffer.wakeAll();
   }
 
   /** @internal Sets the prefetch count, which processors adapt to their handlers' speed. Releases any surplus. */

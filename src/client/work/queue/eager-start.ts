@@ -31,6 +31,7 @@ export interface EagerConsumerOptions {
   readonly description: string;
   readonly consumerId: ByteString;
   readonly registeredAt: number;
+  readonly modifiedAt: number;
   readonly window: Pick<PrefetchWindow, "acquire" | "release">;
   readonly starts: Starts;
   /** Returns null unless the consumer has nothing to claim, and more than `reserved` free handlers. */
@@ -57,7 +58,7 @@ export class EagerConsumer {
 
   constructor(options: EagerConsumerOptions) {
     this.#options = options;
-    this.#revision = options.registeredAt;
+    this.#revision = options.modifiedAt;
     this.#all = eagerConsumersOf(options.batcher.session.store, options.layout).add(this);
   }
 

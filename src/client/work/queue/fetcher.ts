@@ -4,7 +4,7 @@
  *     ┌─▶ wait for capacity ─▶ scan and claim (`scanner.ts`) ─▶ dispatch ─▶ promote due messages (`promotion.ts`) ─┐
  *     └── if nothing was found: offer a direct handoff (`inbox.ts`), then sleep until a notification or poll ◀─────┘
  *
- * While the queue is paused, the loop releases the prefetched messages and claims nothing.
+ * While the queue or this consumer is paused, the loop releases the prefetched messages and claims nothing.
  */
 
 import type { Clock } from "../../../environment.ts";
@@ -26,6 +26,7 @@ import type { PauseState } from "./pause.ts";
 import { Polling } from "./polling.ts";
 import type { PrefetchWindow } from "./prefetch-window.ts";
 import { promote } from "./promotion.ts";
+import { RegistryEntry } from "./registry-entry.ts";
 import type { Rotation } from "./rotation.ts";
 import { Scanner } from "./scanner.ts";
 import type { Tickets } from "./tickets.ts";
@@ -43,6 +44,8 @@ export interface FetcherOptions {
   readonly starts: Starts;
   readonly rotation: Rotation;
   readonly pollMs: number;
+  /** Called when `isParked` becomes true. */
+  readonly onParked: () => void;
 }
 
 export class Fetcher {
@@ -62,11 +65,15 @@ export class Fetcher {
   #scanDispatched: Promise<unknown> | null = null;
   /** Resolves when all direct handoffs so far are dispatched. */
   #handoffsDispatched: Promise<void> | null = null;
+  #concurrency: number | undefined;
+  #isRegistryStale = false;
+  #isParked = false;
 
   constructor(options: FetcherOptions) {
     const { store } = options.queue.sessions;
     this.#options = options;
     this.#clock = store.clock;
+    this.#concurrency = options.queue.concurrency;
     this.#polling = new Polling(store, options.partitions, options.pollMs);
   }
 
@@ -77,6 +84,32 @@ export class Fetcher {
       this.#notifications += 1;
       this.wake();
     };
+  }
+
+  /** Whether the consumer is registered as paused, and has no claim in flight. */
+  get isParked(): boolean {
+    return this.#isParked;
+  }
+
+  setPaused(isPaused: boolean): void {
+    const { pause } = this.#options;
+    if (pause.isLocal === isPaused) return;
+    pause.isLocal = isPaused;
+    if (isPaused) void this.#releaseBuffered();
+    this.#onChanged();
+  }
+
+  setConcurrency(concurrency: number): void {
+    this.#concurrency = concurrency;
+    this.#onChanged();
+  }
+
+  #onChanged(): void {
+    this.#isRegistryStale = true;
+    this.#isParked = false;
+    this.#notifications += 1;
+    this.#options.pause.wake();
+    this.wake();
   }
 
   /** Makes a sleeping loop check again whether it can claim. */
@@ -117,19 +150,49 @@ export class Fetcher {
       this.#handoffsDispatched = Promise.all([this.#handoffsDispatched, dispatched]).then(() => undefined);
     };
     const inbox = new Inbox(batcher, layout, consumerId, accept);
-    const registeredAt = await scanner.register(window.capacity, queue.concurrency ?? window.capacity);
+    const startedAt = Math.floor(this.#clock.wallClock());
+    this.#isRegistryStale = pause.isLocal;
+    const registeredAt = await scanner.register(window.capacity, this.#concurrency ?? window.capacity);
+    const entry = new RegistryEntry({ batcher, layout, consumerId, registeredAt, startedAt });
     partitions.wakeAll(this.#clock.now());
     const idle = this.#idleForEagerStart.bind(this);
-    const eager =
-      this.isEager && queue.lastAttempt > 1
-        ? new EagerConsumer({ batcher, layout, description, consumerId, registeredAt, window, starts, idle, accept })
+    const startEager = (): EagerConsumer | null =>
+      this.isEager && queue.lastAttempt > 1 && entry.revisions !== null
+        ? new EagerConsumer({
+            batcher,
+            layout,
+            description,
+            consumerId,
+            ...entry.revisions,
+            window,
+            starts,
+            idle,
+            accept,
+          })
         : null;
+    let eager = startEager();
     try {
       while (!ctx.isDone) {
+        if (this.#isRegistryStale) {
+          await eager?.close();
+          await inbox.withdraw();
+          this.#isRegistryStale = false;
+          await entry.update(this.#concurrency ?? window.capacity, pause.isLocal);
+          eager = startEager();
+          partitions.wakeAll(this.#clock.now());
+          continue;
+        }
+        if (pause.isLocal) {
+          this.#isParked = true;
+          this.#options.onParked();
+          await this.#sleep(ctx);
+          continue;
+        }
         if (pause.isPaused) {
           await this.releasePrefetched();
-          await pause.untilResumed(this.#polling.intervalMs, ctx);
+          await pause.untilResumed(this.#polling.intervalMs, ctx, () => this.#isRegistryStale);
           partitions.wakeAll(this.#clock.now());
+          if (this.#isRegistryStale) continue;
         }
         const count = window.claimable();
         if (count === 0) {
@@ -159,8 +222,7 @@ export class Fetcher {
     } finally {
       if (eager !== null) await eager.close();
       await inbox.withdraw();
-      const registered = [layout.consumer(consumerId), layout.registration(consumerId)];
-      await Promise.all(registered.map((key) => batcher.discard(key, registeredAt)));
+      await entry.remove();
     }
   }
 
@@ -168,9 +230,13 @@ export class Fetcher {
   async releasePrefetched(): Promise<void> {
     await this.#scanDispatched;
     await this.#handoffsDispatched;
+    await this.#releaseBuffered();
+  }
+
+  #releaseBuffered(): Promise<unknown> {
     const prefetched = this.#options.buffer.remove().filter(({ held }) => held);
     for (const { messageId } of prefetched) this.#options.rotation.recordReleased(messageId);
-    await Promise.all(prefetched.map((delivery) => delivery.unused().catch(() => undefined)));
+    return Promise.all(prefetched.map((delivery) => delivery.unused().catch(() => undefined)));
   }
 
   #idleForEagerStart(reserved: number): IdlePartitions | null {

@@ -9,6 +9,8 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 
 export class PauseState {
+  /** Whether this consumer alone is paused. */
+  isLocal = false;
   readonly #store: Store;
   readonly #key: ByteString;
   #isPaused = false;
@@ -20,7 +22,7 @@ export class PauseState {
   }
 
   get isPaused(): boolean {
-    return this.#isPaused;
+    return this.#isPaused || this.isLocal;
   }
 
   /** Records what a read or watch of the pause key showed. */
@@ -29,10 +31,17 @@ export class PauseState {
     if (!isPaused) this.#onResume?.();
   }
 
-  async untilResumed(pollMs: number, ctx: OperationContext): Promise<void> {
+  /** Makes `untilResumed` check again. */
+  wake(): void {
+    this.#onResume?.();
+  }
+
+  /** Waits for the queue to be resumed, whatever `isLocal` is. */
+  async untilResumed(pollMs: number, ctx: OperationContext, isInterrupted: () => boolean): Promise<void> {
     while (this.#isPaused) {
       const { count } = await ctx.race(this.#store.range(rangeRequest(this.#key), ctx.callOptions()));
       if (count === 0 || !this.#isPaused) return this.observe(false);
+      if (isInterrupted()) return;
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#onResume = resolve;
       const timer = this.#store.clock.after(pollMs, resolve);

@@ -273,6 +273,7 @@ export class TaskType<In, Out, Parsed = In> {
         hasUntracedState: untracedStateCheck(this.#typeContext),
         retry,
         deadlineMs,
+        keepLatest: this.#options.keepLatest,
         schema,
         errorClasses: new ErrorClasses(errors),
         storeInput: (input, call) => this.storeInput(input as In, call),
@@ -318,7 +319,7 @@ export class TaskType<In, Out, Parsed = In> {
     return await workersOf(store, "task", [this.name], checkOptions("tasks.workers", options, is.CALL));
   }
 
-  /** Counts the workers of this type, in one request. */
+  /** Counts the workers of this type that are not paused, in one request. */
   async workerCount(options?: CallOptions): Promise<number> {
     return await this.#queue.workerCount(checkOptions("tasks.workerCount", options, is.CALL));
   }

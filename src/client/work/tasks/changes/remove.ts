@@ -44,7 +44,11 @@ export async function removal(
 }
 
 /** Whether a task can never run again. */
-async function hasEnded({ store }: TaskTypeContext, task: TaskReference, ctx: OperationContext): Promise<boolean> {
+export async function hasEnded(
+  { store }: TaskTypeContext,
+  task: TaskReference,
+  ctx: OperationContext,
+): Promise<boolean> {
   const [record = null] = await readRecords(store, [task], ctx);
   return record?.state !== "open" && record?.state !== "failed";
 }

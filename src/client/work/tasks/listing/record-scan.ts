@@ -89,7 +89,7 @@ export async function* scanRange(
   }
 }
 
-function recordPrefix(state: TaskRecord["state"]): ByteString {
+export function recordPrefix(state: TaskRecord["state"]): ByteString {
   return `{"state":"${state}"`;
 }
 

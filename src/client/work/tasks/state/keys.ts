@@ -82,7 +82,10 @@ export class TaskKeys {
   }
   /** The dependencies of a task that has been released. */
   after(id: string): ByteString {
-    return `${this.#prefix}e/${encodeId(id)}`;
+    return `${this.allAfter}${encodeId(id)}`;
+  }
+  get allAfter(): ByteString {
+    return `${this.#prefix}e/`;
   }
   /** The message of a task that is waiting for its dependencies. */
   blockedMessage(id: string): ByteString {

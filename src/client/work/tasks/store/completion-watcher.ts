@@ -24,6 +24,7 @@ import { decodeRecord } from "../state/format.ts";
 import { TaskKeys } from "../state/keys.ts";
 import type { FinishedRecord } from "../state/record.ts";
 import { LocalRuns } from "./local-runs.ts";
+import { awaitedAt } from "./outcome.ts";
 
 /** Receives the outcome of one task. It stays registered until it is removed. */
 export interface Waiter {
@@ -173,6 +174,7 @@ export class CompletionWatcher {
     try {
       const record = kv === undefined ? null : decodeRecord(key, kv.value);
       if (record?.state === "open") return;
+      if (record?.state === "done" && record.apart === true) awaitedAt.set(record, revision);
       for (const waiter of waiters) {
         // A task can be retried, or removed and resubmitted, so an event from before the wait must not end it.
         if (waiter.readAt === null) this.#unread.add(waiter);

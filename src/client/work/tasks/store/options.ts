@@ -63,6 +63,15 @@ const KEY_LIMITS: Spec<KeyLimits> = {
   rate: nested<NonNullable<KeyLimits["rate"]>>({ limit: required(is.integer(1)), windowMs: required(period) }),
 };
 
+/** How many finished tasks to keep in each state, from 0 to 100,000; default: no limit. */
+export interface KeepLatest {
+  readonly done?: number;
+  readonly failed?: number;
+  readonly cancelled?: number;
+}
+
+const keptCount = is.integer(0, 100_000);
+
 /** Retry, timeout and retention settings of a task type. */
 export interface TaskOptions {
   /** Maximum number of attempts, including those in which the worker crashed; default 5. */
@@ -91,6 +100,11 @@ export interface TaskOptions {
   readonly perKey?: KeyLimits;
   /** How long the outcome of a finished task is retained, in ms; default one day. */
   readonly keepMs?: number;
+  /**
+   * Makes workers delete all but the latest finished tasks before `keepMs` ends, which frees their IDs. A task stays for
+   * at least a minute, while an unfinished task depends on it, and while its parent is unfinished or failed.
+   */
+  readonly keepLatest?: KeepLatest;
   /** Queue length at which `submit` waits or fails with `QUEUE_FULL`; default: no limit. */
   readonly maxLength?: number;
   /**
@@ -131,6 +145,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   heartbeatMs: is.positiveLimit,
   perKey: nested(KEY_LIMITS),
   keepMs: period,
+  keepLatest: addedLater(nested<KeepLatest>({ done: keptCount, failed: keptCount, cancelled: keptCount })),
   maxLength: is.countLimit,
   codec: addedLater(ignoringFalsy(is.codec)),
   [MISPLACED]: { concurrency: "set it in start() or work(), or use perKey.concurrency" },

@@ -27,7 +27,23 @@ export async function readResult(
   options?: CallOptions,
 ): Promise<StoredResult> {
   if (record.apart !== true) return { result: record.result };
-  const read: ReadRange = async (request) => (await store.range(request, options)).kvs;
+  const readAt = (revision: number): Promise<StoredResult> =>
+    readSeparate(async (request) => (await store.range({ ...request, revision }, options)).kvs, keys, id);
+  try {
+    return await readAt(0);
+  } catch (error) {
+    const revision = awaitedAt.get(record);
+    if (revision === undefined || !hasCode(error, "TASK_UNKNOWN")) throw error;
+    return await readAt(revision).catch((cause: unknown) => {
+      throw hasCode(cause, "COMPACTED", "FUTURE_REVISION") ? error : cause;
+    });
+  }
+}
+
+/** The revision at which a waiter saw a record. The result can be read there even if the task was deleted since. */
+export const awaitedAt: WeakMap<FinishedRecord, number> = new WeakMap();
+
+async function readSeparate(read: ReadRange, keys: TaskKeys, id: string): Promise<StoredResult> {
   const [kv] = await read(rangeRequest(keys.result(id)));
   if (kv === undefined) throw taskUnknown(id);
   const whole = (): Promise<ByteString> =>

@@ -7,13 +7,17 @@
 import { QuorateError } from "../../../../errors.ts";
 import { addedLater, checkOptions, olderNameOf, type Spec } from "../../../../shared/arguments/check.ts";
 import * as type from "../../../../shared/arguments/rules.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { endedPromise } from "../../../context/background.ts";
+import { reasonOf } from "../../../context/error-message.ts";
 import type { HandlerPool } from "../../../context/guesses/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
+import { allowAssignment } from "../../added-members.ts";
 import type { ShutdownPolicy } from "../../attempts/life-cycle.ts";
-import { runBatches } from "../../batches/run-batches.ts";
+import { type BatchSettings, batchSettings } from "../../batches/options.ts";
+import { batchLoop } from "../../batches/run-batches.ts";
 import { prefetchCount, shutdownPolicy } from "../../option-rules.ts";
 import { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
@@ -29,6 +33,7 @@ import type { Handler } from "./attempt.ts";
 import { ClaimedTask } from "./claimed-task.ts";
 import { watchControlKeys } from "./control-watch.ts";
 import { DependencyResolver } from "./dependency-resolver.ts";
+import { HandlerLoops } from "./handler-loops.ts";
 import { reportOldWorkers } from "./old-workers.ts";
 import { Resumer } from "./resumer.ts";
 import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
@@ -87,7 +92,19 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   readonly #settler: TaskSettler;
   readonly #runner: TaskRunner;
   readonly #resumer: Resumer;
-  readonly #pool: HandlerPool;
+  readonly #pool: HandlerPool & { concurrency: number };
+  readonly #loops: HandlerLoops;
+  readonly #prefetch: AdaptivePrefetch;
+  readonly #batchSettings: BatchSettings | null;
+  /** The number of loops that have a task or a batch. */
+  #busy = 0;
+  #hasStopped = false;
+  /** Null unless the worker is paused. Resolved when it is idle, or resumes. */
+  #pause: PromiseWithResolvers<void> | null = null;
+
+  static {
+    allowAssignment(this.prototype, ["concurrency"]);
+  }
 
   /** @internal Use `TaskType.work()` or `TaskDefinition.start()`. */
   constructor(parts: TaskWorkerParts, handler: Handler | TaskBatching, { concurrency = 1 }: TaskWorkerOptions) {
@@ -103,6 +120,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       { concurrency, minPrefetch: concurrency },
       setPrefetch,
     );
+    this.#prefetch = prefetch;
+    this.#batchSettings = typeof handler === "function" ? null : handler.settings;
     this.#settler = new TaskSettler(parts, this.#events);
     this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
     // A new key's task would wait behind all prefetched ones.
@@ -114,16 +133,22 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const watching = outsideTrace(() => this.#watchControlKeys());
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
-    const runs =
+    const batchSettlements = new Settlements(parts.consumer);
+    this.#loops = new HandlerLoops(
       typeof handler === "function"
-        ? Array.from({ length: concurrency }, () => outsideTrace(() => this.#run(handler)))
-        : [outsideTrace(() => this.#runBatches(handler))];
+        ? (retire) => this.#run(handler, retire)
+        : this.#batchLoop(handler, batchSettlements),
+      concurrency,
+    );
+    const running = this.#loops.ended.then(() => batchSettlements.finish());
     parts.consumer.onStopped(() => {
       this.#runner.asyncScope.close();
-      return activity.close(Promise.allSettled(runs));
+      this.#hasStopped = true;
+      this.#checkPause();
+      return activity.close(Promise.allSettled([running, this.#loops.settled]));
     });
     const work = async (): Promise<void> => {
-      await Promise.all(runs);
+      await running;
       this.#stop.abort();
       this.#runner.close();
       await watching;
@@ -139,6 +164,61 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   /** Number of attempts on this worker, by outcome. */
   get counts(): Readonly<Record<"done" | "failed" | "cancelled" | "retried", number>> {
     return this.#settler.counts;
+  }
+
+  /** The maximum number of concurrent tasks or batches. Change it with `setConcurrency()`. */
+  get concurrency(): number {
+    return this.#pool.concurrency;
+  }
+
+  /**
+   * Changes the maximum number of concurrent tasks or batches. Running ones continue, even above a lower maximum.
+   * @throws QuorateError `INVALID_ARGUMENT`
+   */
+  setConcurrency(concurrency: number): void {
+    concurrency = Number(prefetchCount(concurrency, "worker.setConcurrency", "concurrency"));
+    const { consumer, attempts } = this.#parts;
+    const batch = this.#batchSettings;
+    const capacity =
+      batch === null ? concurrency : batchSettings({ ...batch, concurrency }, { ...batch, attempts }).capacity;
+    if (consumer.closing || concurrency === this.#pool.concurrency) return;
+    this.#pool.concurrency = concurrency;
+    this.#prefetch.configure({ concurrency, minPrefetch: concurrency });
+    consumer.setCapacity(capacity);
+    this.#loops.resize(concurrency);
+  }
+
+  /**
+   * Stops this worker from taking tasks, at once, and releases those that it has prefetched. Resolves when its running
+   * tasks have finished, or it is resumed. A handler of this worker must therefore not await it.
+   * @throws QuorateError `TIMEOUT`, `ABORTED`; the worker stays paused, and its handlers continue
+   */
+  async pause(options?: CallOptions): Promise<void> {
+    options = checkOptions("worker.pause", options, type.CALL);
+    const { consumer, typeContext } = this.#parts;
+    this.#pause ??= Promise.withResolvers();
+    consumer.pauseClaims(() => this.#checkPause());
+    this.#checkPause();
+    using ctx = new OperationContext(typeContext.store.clock, options);
+    using _monitor = monitorDrain(typeContext.store, this.#pool, "pause()");
+    await ctx.race(this.#pause.promise);
+  }
+
+  /** Lets this worker take tasks again after `pause()`. It does not resume a paused task type. */
+  resume(): void {
+    this.#pause?.resolve();
+    this.#pause = null;
+    this.#parts.consumer.resumeClaims();
+  }
+
+  /** Whether `pause()` is in effect on this worker. */
+  isPaused(): boolean {
+    return this.#pause !== null;
+  }
+
+  #checkPause(): void {
+    if (this.#pause === null || this.#busy > 0) return;
+    if (this.#hasStopped || this.#parts.consumer.isParked) this.#pause.resolve();
   }
 
   /** Adds a listener for outcomes that this worker commits. Listeners are not awaited; their errors become warnings. */
@@ -182,38 +262,51 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     return this.drain();
   }
 
-  async #run(handler: Handler): Promise<void> {
+  async #run(handler: Handler, retire: () => boolean): Promise<void> {
     const { consumer } = this.#parts;
     const settlements = new Settlements(consumer);
-    for await (const first of consumer.unstarted()) {
-      for (let next: Delivery<Job> | undefined = first; next !== undefined; next = consumer.poll()) {
-        const task = this.#taskOf(next, settlements);
-        if (task === null) continue;
-        const scope = { pool: this.#pool, taskId: next.value.id, isActive: true };
-        task.callerScope = scope;
-        // The next handler does not wait for the commit, so outcomes are batched. The prefetch count limits how many
-        // are uncommitted.
-        await new Promise<void>((onHandled) => {
-          settlements.add(this.#runner.process(task, handler, onHandled));
-        });
-        scope.isActive = false;
+    const buffer = consumer.unstarted();
+    while (!retire()) {
+      const next = buffer.poll();
+      if (next === undefined) {
+        buffer.throwIfFailed();
+        if (buffer.isClosed) break;
+        await buffer.untilChanged();
+        continue;
       }
+      const task = this.#taskOf(next, settlements);
+      if (task === null) continue;
+      const scope = { pool: this.#pool, taskId: next.value.id, isActive: true };
+      task.callerScope = scope;
+      this.#busy += 1;
+      // The next handler does not wait for the commit, so outcomes are batched. The prefetch count limits how many
+      // are uncommitted.
+      await new Promise<void>((onHandled) => {
+        settlements.add(this.#runner.process(task, handler, onHandled));
+      });
+      scope.isActive = false;
+      this.#busy -= 1;
+      this.#checkPause();
     }
     await settlements.finish();
   }
 
-  async #runBatches(batching: TaskBatching): Promise<void> {
+  #batchLoop(batching: TaskBatching, settlements: Settlements): (retire: () => boolean) => Promise<void> {
     const { consumer } = this.#parts;
-    const settlements = new Settlements(consumer);
     const parts = { ...batching, settlements, runner: this.#runner, pool: this.#pool };
     const split = new WeakMap<Delivery<Job>, ClaimedTask>();
-    await runBatches(consumer.unstarted(), batching.settings, async (deliveries) => {
+    return batchLoop(consumer.unstarted(), batching.settings, async (deliveries) => {
       const tasks = deliveries.flatMap((each) => split.get(each) ?? this.#taskOf(each, settlements) ?? []);
-      const again = tasks.length === 0 ? [] : await new TaskBatch(parts).run(tasks);
-      for (const task of again) split.set(task.delivery, task);
-      return again.map(({ delivery }) => delivery);
+      this.#busy += 1;
+      try {
+        const again = tasks.length === 0 ? [] : await new TaskBatch(parts).run(tasks);
+        for (const task of again) split.set(task.delivery, task);
+        return again.map(({ delivery }) => delivery);
+      } finally {
+        this.#busy -= 1;
+        this.#checkPause();
+      }
     });
-    await settlements.finish();
   }
 
   /** Stops the worker, and returns null, if the message is not a task. */
@@ -223,6 +316,21 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     } catch (error) {
       settlements.add(Promise.reject(error));
       return null;
+    }
+  }
+
+  async #startTrimming(): Promise<void> {
+    const { typeContext, keepLatest, consumer } = this.#parts;
+    if (keepLatest === undefined) return;
+    try {
+      const { startTrimming } = await import("./trimmer.ts");
+      startTrimming(typeContext, keepLatest, () => consumer.rankFor("keepLatest"), consumer.unstarted().signal);
+    } catch (error) {
+      const problem = `task ${JSON.stringify(typeContext.type)}: its worker cannot apply keepLatest: ${reasonOf(error)}`;
+      logOf(typeContext.store.clock).warnOnce(
+        `${problem}; fix the cause and restart the worker`,
+        "QUORATE_WORKER_STALLED",
+      );
     }
   }
 
@@ -246,6 +354,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const handlers = { resolver, limiter, overrides, promoter, resumer: this.#resumer, onCancellation, onNotice };
     try {
       const { signal } = this.#stop;
+      void this.#startTrimming();
       await Promise.all([watchControlKeys(typeContext, handlers, signal), reportOldWorkers(this.#parts, signal)]);
     } finally {
       resolver.close();

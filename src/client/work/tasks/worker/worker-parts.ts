@@ -7,7 +7,7 @@ import type { HandlerRetry } from "../../handler-retry.ts";
 import type { Consumer } from "../../queue/consumer.ts";
 import type { OverrideView } from "../limits/override-view.ts";
 import type { Job } from "../state/record.ts";
-import type { KeyLimits } from "../store/options.ts";
+import type { KeepLatest, KeyLimits } from "../store/options.ts";
 import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
@@ -33,6 +33,7 @@ export interface TaskWorkerParts {
   /** See `untracedStateCheck`. */
   readonly hasUntracedState: () => Promise<boolean>;
   readonly retry: HandlerRetry;
+  readonly keepLatest: KeepLatest | undefined;
   readonly deadlineMs: number;
   readonly errorClasses: ErrorClasses;
   readonly schema: StandardSchema | undefined;

@@ -1,0 +1,53 @@
+/**
+ * Updates and removes a consumer's two keys in the worker registry (`../workers.ts`). A paused consumer has no `u/` key,
+ * so the other consumers, of any release, take over its partitions.
+ */
+import type { ByteString } from "../../../shared/wire/kv.ts";
+import { deleteOp, putOp } from "../../kv/requests.ts";
+import { MAX_WEIGHT } from "../../placement/placement.ts";
+import type { TxnBatcher } from "../../session/txn-batcher.ts";
+import { encodeRegistration } from "../workers.ts";
+import type { Layout } from "./layout.ts";
+
+export interface RegistryEntryOptions {
+  readonly batcher: TxnBatcher;
+  readonly layout: Layout;
+  readonly consumerId: ByteString;
+  /** The revision that created both keys. */
+  readonly registeredAt: number;
+  /** In Unix milliseconds. */
+  readonly startedAt: number;
+}
+
+export class RegistryEntry {
+  readonly #options: RegistryEntryOptions;
+  /** The create and modification revisions of the `u/` key, or null while it is absent. */
+  revisions: { readonly registeredAt: number; readonly modifiedAt: number } | null;
+
+  constructor(options: RegistryEntryOptions) {
+    this.#options = options;
+    this.revisions = { registeredAt: options.registeredAt, modifiedAt: options.registeredAt };
+  }
+
+  async update(concurrency: number, paused: boolean): Promise<void> {
+    const { batcher, layout, consumerId, startedAt } = this.#options;
+    const { store, id } = batcher.session;
+    const key = layout.consumer(consumerId);
+    const registration = encodeRegistration(store, concurrency, { startedAt, ...(paused && { paused }) });
+    const success = [
+      paused ? deleteOp(key) : putOp(key, `${Math.min(concurrency, MAX_WEIGHT)}`, id),
+      putOp(layout.registration(consumerId), registration, id),
+    ];
+    const { revision } = await batcher.add({ request: { compare: [], success, failure: [] } });
+    this.revisions = paused ? null : { registeredAt: this.revisions?.registeredAt ?? revision, modifiedAt: revision };
+  }
+
+  /** Never rejects. */
+  remove(): Promise<unknown> {
+    const { batcher, layout, consumerId, registeredAt } = this.#options;
+    return Promise.all([
+      batcher.discard(layout.consumer(consumerId), this.revisions?.registeredAt ?? registeredAt),
+      batcher.discard(layout.registration(consumerId), registeredAt),
+    ]);
+  }
+}
