@@ -46,8 +46,7 @@ export function checkBounds(given: ScheduleBounds): StoredBounds | undefined {
   if (unknown !== undefined) throw invalidArgument(`${CALL}: bounds.${unknown} is unknown; use ${FIELDS.join(", ")}`);
   const [startAt, endAt] = [checkTime(given.startAt, "startAt"), checkTime(given.endAt, "endAt")];
   if (startAt !== undefined && endAt !== undefined && endAt < startAt) {
-    const [start, end] = [startAt, endAt].map((ms) => new Date(ms).toISOString());
-    throw invalidArgument(`${CALL}: the end ${end} is before the start ${start}; give a later end`);
+    throw invalidArgument(`${CALL}: bounds.endAt is ${endAt}, before startAt ${startAt}; give a later end`);
   }
   const maxRuns =
     given.maxRuns === undefined ? undefined : Number(is.integer(1)(given.maxRuns, CALL, "bounds.maxRuns"));
