@@ -13,6 +13,7 @@ import { Backoff } from "../connection/backoff.ts";
 import type { ReadOptions } from "../connection/store.ts";
 import { isRetryable, OperationContext } from "../context/operation-context.ts";
 import { rangeAt, rangeRequest } from "../kv/requests.ts";
+import { Turns } from "../kv/turns.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { CounterBatcher } from "./counter-batcher.ts";
 import { CounterKeys, type CounterState, valueAt } from "./counter-layout.ts";
@@ -25,6 +26,8 @@ import { ATTEMPTS_BEFORE_BACKOFF, attemptOnce, conflictBackoff } from "./exactly
  * for the round trip of a distant client.
  */
 const FOLD_WAIT_MS = 500;
+
+const sets = new Turns();
 
 export type CounterUpdate = { readonly add: bigint } | { readonly set: bigint };
 
@@ -62,7 +65,12 @@ export class CounterWriter {
    * @param layout the layout to leave the counter in; undefined keeps its layout
    */
   update(update: CounterUpdate, ctx: OperationContext, layout: CounterLayout | undefined): Promise<bigint> {
-    return "add" in update ? this.#batcher.add(update.add, ctx, layout) : this.#apply(update, ctx, layout);
+    return "add" in update ? this.#batcher.add(update.add, ctx, layout) : this.#set(update, ctx, layout);
+  }
+
+  async #set(update: CounterUpdate, ctx: OperationContext, layout: CounterLayout | undefined): Promise<bigint> {
+    using _turn = await sets.take(this.#source, this.#prefix, ctx);
+    return await this.#apply(update, ctx, layout);
   }
 
   async #apply(update: CounterUpdate, ctx: OperationContext, wanted: CounterLayout | undefined): Promise<bigint> {

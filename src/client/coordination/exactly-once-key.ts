@@ -10,6 +10,8 @@
  *       ▲           │ no: another writer committed first
  *       └───────────┘
  *
+ * A client's concurrent updates take turns, whichever handle they use, and each starts from the previous one's result.
+ *
  * Guarantees: `update` applies its callback's result exactly once, and only to the value from which it was computed. It
  * rejects with `OUTCOME_UNKNOWN` only if the caller times out or aborts before the response arrives, or if the outcome
  * cannot be read from the store before the session ends. Any other error means that nothing was written.
@@ -22,6 +24,7 @@ import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import { comparison, getOp, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { Turns } from "../kv/turns.ts";
 import { clusterContext } from "../session/cluster-context.ts";
 import type { Refused, Settled } from "../session/exactly-once-writer.ts";
 import type { Session, SessionSource } from "../session/session.ts";
@@ -47,6 +50,17 @@ export const ATTEMPTS_BEFORE_BACKOFF = 3;
  */
 const MIN_BACKOFF_MS = 5;
 const MAX_BACKOFF_MS = 50;
+/** After this many consecutive turns, the next one reads the key. Other clients can commit in that gap. */
+const WRITES_BETWEEN_READS = 4;
+
+/** The result of the previous turn, and the number of consecutive turns that have written. */
+interface LastWrite {
+  readonly version: Version;
+  readonly generation: number;
+  readonly count: number;
+}
+
+const turns = new Turns<LastWrite>();
 
 export class ExactlyOnceKey {
   readonly key: ByteString;
@@ -83,9 +97,20 @@ export class ExactlyOnceKey {
 
   /** Like `update`, as one step of a longer operation. */
   async updateInContext<T>(compute: (value: ByteString | null) => Update<T>, ctx: OperationContext): Promise<T> {
-    const backoff = conflictBackoff(this.#source.store.random);
-    const cached = this.#validCached;
+    const source = this.#source;
+    const backoff = conflictBackoff(source.store.random);
+    let cached = this.#validCached;
     let version = cached ?? (await this.#readInContext(ctx));
+    let generation = clusterGeneration(source.store);
+    // Waiting calls end with their session, instead of each waiting through an outage in turn.
+    let session = turns.isTaken(source, this.key) ? await source.current(ctx.callOptions()) : undefined;
+    using turn = await turns.take(source, this.key, ctx);
+    const last = turn.shared.note;
+    if (last !== undefined) ({ version, generation } = last);
+    if (last !== undefined || session !== undefined) cached = version;
+    const isReadDue = last?.count === WRITES_BETWEEN_READS;
+    if (isReadDue) turn.shared.note = { ...last, count: 0 };
+    if (isReadDue || generation !== clusterGeneration(source.store)) version = await this.#readInContext(ctx);
     for (let attempt = 1; ; attempt++) {
       let updated: Update<T>;
       try {
@@ -97,9 +122,12 @@ export class ExactlyOnceKey {
         continue;
       }
       const { value, result } = updated;
-      const settled = await this.#swap(version.revision, value, ctx);
+      const settled = await this.#swap(version.revision, value, ctx, session);
+      session = undefined;
       if (settled.applied) {
-        this.#cache({ value, revision: settled.revision });
+        version = { value, revision: settled.revision };
+        this.#cache(version);
+        turn.shared.note = { version, generation: this.#cachedGeneration, count: (turn.shared.note?.count ?? 0) + 1 };
         return result;
       }
       if (attempt < ATTEMPTS_BEFORE_BACKOFF) {
@@ -133,10 +161,10 @@ export class ExactlyOnceKey {
     return ctx.race(this.read(ctx.callOptions()));
   }
 
-  async #swap(revision: number, value: ByteString, ctx: OperationContext): Promise<Settled> {
+  async #swap(revision: number, value: ByteString, ctx: OperationContext, first?: Session): Promise<Settled> {
     const generation = clusterGeneration(this.#source.store);
-    for (;;) {
-      const session = await this.#source.current(ctx.callOptions());
+    for (let session = first; ; session = undefined) {
+      session ??= await this.#source.current(ctx.callOptions());
       // Opening a session may reveal a restored cluster. The comparison must then fail, so that the value is read again.
       const modRevision = generation === clusterGeneration(this.#source.store) ? revision : Number.MAX_SAFE_INTEGER;
       const request = {

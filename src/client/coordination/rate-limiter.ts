@@ -6,13 +6,13 @@
  *     rate/<name>//window.<ms>         a further window of another length (`rate-limit-conflict.ts`), with its own
  *                                      lease and `-settings` key. Releases 0.1 and 0.2 do not read it.
  *
- *     no window ──(first call grants a lease)──▶ 1 ──▶ 2 ──▶ … ──▶ limit: full ──(the lease expires)──▶ no window
+ *     no window ──(first call grants a lease)──▶ 1 ──▶ 2 ──▶ … ──▶ limit: full ──(the lease ends)──▶ no window
  *
- * Guarantees: at most `limit` calls are admitted per window, and a window lasts at least `windowMs`. Only the store
- * measures time, so the clients' clocks do not matter.
+ * Guarantees: at most `limit` calls are admitted per window, and a window lasts at least `windowMs`. A client revokes
+ * the lease of a short window when it has seen it open for that long (`kv/window-lease.ts`). Wall clocks do not matter.
  *
- * Not guaranteed: a window may last longer, because the store grants leases in whole seconds, may raise short TTLs, and
- * restarts leases after a leader change. It may be shorter if its first caller is disconnected just after creating it.
+ * Not guaranteed: a window may last longer, because it is rounded up to whole seconds, and a lease that is left to expire
+ * has a minimum TTL. It may be shorter if its first caller is disconnected just after creating it.
  * The rate is not smooth: up to twice the limit may be admitted around a window boundary. A call whose response is lost
  * may still use a slot, so the limiter may admit too few calls, but never too many.
  *
@@ -25,10 +25,15 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
+import { BatchCaller, CALLER, WithdrawnError, type WriteOptions } from "../context/caller.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
-import { comparison, prefixRange, putOp, rangeRequest } from "../kv/requests.ts";
+import { comparison, getOp, prefixRange, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { retryTurn } from "../kv/turns.ts";
+import { endWindowAfter } from "../kv/window-lease.ts";
+import { SharedState } from "../session/shared-state.ts";
 import { parseCounterValue } from "./counter.ts";
+import { type Admission, type Denial, RateLimitCallers } from "./rate-limit-callers.ts";
 import {
   longestWaitMs,
   MAX_WINDOWS,
@@ -37,7 +42,6 @@ import {
   shortestWindowMs,
   warnOtherSettings,
 } from "./rate-limit-conflict.ts";
-import { WaitQueue } from "./wait-queue.ts";
 
 /** Options for `RateLimiter`. */
 export interface RateLimiterOptions {
@@ -61,14 +65,23 @@ interface OpenWindow {
   readonly settings: Settings | null;
 }
 
-/** The window that must end before a call can be admitted, and the revision at which it was read. */
-interface Denial {
-  readonly key: ByteString;
+/** The limiter's keys at one revision. */
+interface Snapshot {
+  readonly kvs: readonly KeyValue[];
   readonly revision: number;
 }
 
+/** Capacity for `free` calls, which count in each of `windows`, and open a window under `newKey` unless that is null. */
+interface Capacity {
+  readonly free: number;
+  readonly windows: readonly OpenWindow[];
+  readonly newKey: ByteString | null;
+}
+
+const sharedCallers = new SharedState<RateLimitCallers>();
+
 /**
- * A fixed-window rate limiter, shared by all clients and timed by the store. It is not fair and allows bursts. Use it
+ * A fixed-window rate limiter, shared by all clients. It is not fair and allows bursts. Use it
  * for expensive operations rather than for every request.
  *
  * Limiters with one name count each other's calls, and warn if their settings differ. With another `limit`, each applies
@@ -97,46 +110,75 @@ export class RateLimiter {
   async tryAcquire(options?: CallOptions): Promise<boolean> {
     options = checkOptions("rateLimiter.tryAcquire", options, is.CALL);
     using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), label: this.#description });
-    return (await this.#tryOnce(ctx)) === null;
+    return (await this.#callers(ctx).take(ctx)) === null;
   }
 
   /** Waits for a slot. Waiters are not served in order. */
   async acquire(options?: CallOptions): Promise<void> {
     options = checkOptions("rateLimiter.acquire", options, is.CALL);
     using ctx = new OperationContext(this.#store.clock, { ...tryOnceIfZeroTimeout(options), label: this.#description });
-    const waitQueue = new WaitQueue(this.#store, this.#key, this.#description);
+    const callers = this.#callers(ctx);
     for (;;) {
-      const denial = await this.#tryOnce(ctx);
+      const denial = await callers.take(ctx);
       if (denial === null) return;
-      await waitQueue.waitForDeletion(denial.key, denial.revision, ctx);
+      await callers.waitForEnd(denial, ctx);
     }
   }
 
-  /** Takes a slot in every open window. Returns null if the call is admitted. */
-  async #tryOnce(ctx: OperationContext): Promise<Denial | null> {
-    const backoff = new Backoff(this.#store.random);
-    for (;;) {
+  /** Calls without a timeout have their own batches, because the store's default timeout applies to their requests. */
+  #callers({ remainingMs }: OperationContext): RateLimitCallers {
+    return sharedCallers.get(
+      this.#store,
+      `${this.limit} ${this.#ttlSeconds} ${Number.isFinite(remainingMs)} ${this.#key}`,
+      () => new RateLimitCallers(this.#store, this.#description, (calls, ctx) => this.#admit(calls, ctx)),
+    );
+  }
+
+  /** Counts as many of the calls as fit in every open window and returns null, or denies them all. */
+  async #admit(calls: readonly Admission[], ctx: OperationContext): Promise<Denial | null> {
+    const store = this.#store;
+    const backoff = new Backoff(store.random);
+    for (let round = 0; ; round++) {
+      if (round > 0) await ctx.sleep(backoff.next());
+      // Limiters with different settings do not share batches, so the conflict may be within this client.
+      using _turn = round > 0 ? await retryTurn(store, this.#key, ctx) : null;
       const request = rangeRequest(this.#key, { rangeEnd: prefixRange(this.#key).rangeEnd });
-      const { kvs, header } = await ctx.race(this.#store.range(request, ctx.callOptions()));
-      const windows = this.#windowsIn(kvs);
-      let isServed = false;
-      for (const window of windows) {
-        const serves = await this.#serves(window, ctx);
-        const limit = serves ? this.limit : Math.max(this.limit, window.settings?.limit ?? 0);
-        if (window.count >= limit) return { key: window.kv.key, revision: header.revision };
-        isServed ||= serves;
+      const { kvs, header } = await ctx.race(store.range(request, ctx.callOptions()));
+      let snapshot: Snapshot = { kvs, revision: header.revision };
+      // The second attempt needs no read, so it can overtake a busy client that would otherwise always commit first.
+      for (let attempt = 0; attempt < 2; attempt++) {
+        const capacity = await this.#capacityIn(snapshot, ctx);
+        if (!("free" in capacity)) return capacity;
+        const outcome = await this.#tryCount(calls, capacity, ctx);
+        if (outcome === "counted") return null;
+        if (outcome === "expired") break;
+        snapshot = outcome;
       }
-      // Every call is counted under the main key, so that earlier releases see it and concurrent calls conflict.
-      const main = windows.find(({ kv }) => kv.key === this.#key);
-      let newKey: ByteString | null = null;
-      if (main === undefined) newKey = this.#key;
-      else if (!isServed) {
-        if (windows.length >= MAX_WINDOWS) return { key: this.#key, revision: header.revision };
-        newKey = `${this.#key}.${this.#settings.windowMs}`;
-      }
-      if (await this.#tryIncrement(windows, newKey, ctx)) return null;
-      await ctx.sleep(backoff.next());
     }
+  }
+
+  async #capacityIn({ kvs, revision }: Snapshot, ctx: OperationContext): Promise<Capacity | Denial> {
+    const windows = this.#windowsIn(kvs);
+    const deniedBy = ({ kv, settings }: OpenWindow): Denial => {
+      // The client that opened the window may have exited, or be of a release that lets it expire.
+      if (settings !== null) endWindowAfter(this.#store, kv.lease, settings.windowMs);
+      return { key: kv.key, createRevision: kv.createRevision, revision };
+    };
+    let free = this.limit;
+    let isServed = false;
+    for (const window of windows) {
+      const serves = await this.#serves(window, ctx);
+      const limit = serves ? this.limit : Math.max(this.limit, window.settings?.limit ?? 0);
+      if (window.count >= limit) return deniedBy(window);
+      free = Math.min(free, limit - Number(window.count));
+      isServed ||= serves;
+    }
+    // Every call is counted under the main key, so that earlier releases see it and concurrent calls conflict.
+    const main = windows.find(({ kv }) => kv.key === this.#key);
+    if (main === undefined) return { free, windows, newKey: this.#key };
+    if (isServed) return { free, windows, newKey: null };
+    if (windows.length >= MAX_WINDOWS) return deniedBy(main);
+    return { free, windows, newKey: `${this.#key}.${this.#settings.windowMs}` };
   }
 
   /** The settings in effect, with the window rounded up to whole seconds. */
@@ -165,48 +207,53 @@ export class RateLimiter {
     return ttlSeconds * 1_000 <= longestWaitMs(own);
   }
 
-  /**
-   * Counts the call in each of `windows`, and opens a window under `newKey` unless that is null. Returns false if
-   * another call changed or created one of them first, or if a lease has expired.
-   */
-  async #tryIncrement(
-    windows: readonly OpenWindow[],
-    newKey: ByteString | null,
+  /** Counts the first calls that fit. Returns the current keys if another call changed or created a window first. */
+  async #tryCount(
+    calls: readonly Admission[],
+    { free, windows, newKey }: Capacity,
     ctx: OperationContext,
-  ): Promise<boolean> {
+  ): Promise<"counted" | "expired" | Snapshot> {
     const store = this.#store;
+    const lease =
+      newKey === null ? null : (await ctx.race(store.grantLease(this.#ttlSeconds, 0n, ctx.callOptions()))).id;
+    const chosen = calls.filter(({ caller }) => !caller.isDone).slice(0, free);
     const compare = windows.map(({ kv }) => comparison(kv.key, { modRevision: kv.modRevision }));
-    const success = windows.map(({ kv, count }) => putOp(kv.key, `${count + 1n}`, kv.lease));
-    let lease: LeaseId | null = null;
-    if (newKey !== null) {
-      lease = (await ctx.race(store.grantLease(this.#ttlSeconds, 0n, ctx.callOptions()))).id;
+    const success = windows.map(({ kv, count }) => putOp(kv.key, `${count + BigInt(chosen.length)}`, kv.lease));
+    const failure = [getOp(this.#key, { rangeEnd: prefixRange(this.#key).rangeEnd })];
+    if (newKey !== null && lease !== null) {
       const settings = `${this.limit} ${this.#settings.windowMs}`;
       compare.push(comparison(newKey, { modRevision: 0 }));
-      success.push(putOp(newKey, "1", lease), putOp(newKey + SETTINGS_SUFFIX, settings, lease));
+      success.push(putOp(newKey, `${chosen.length}`, lease), putOp(newKey + SETTINGS_SUFFIX, settings, lease));
     }
-    let counted = false;
+    const mark = (state: Admission["state"]): void => {
+      for (const call of chosen) call.state = state;
+    };
     try {
+      if (chosen.length === 0) throw new WithdrawnError();
       // Pass the signal instead of racing the call, so that a request aborted after it was sent fails with
       // `OUTCOME_UNKNOWN`.
-      counted = (await store.txn({ compare, success, failure: [] }, ctx.callOptions())).succeeded;
-      if (counted && lease !== null) await this.#startWindow(lease, ctx);
-      return counted;
+      const options: WriteOptions = { ...ctx.callOptions(), [CALLER]: new BatchCaller(chosen) };
+      mark("sent");
+      const { succeeded, responses, header } = await store.txn({ compare, success, failure }, options);
+      mark(succeeded ? "counted" : "uncounted");
+      if (!succeeded) return { kvs: rangeAt(responses, 0).kvs, revision: header.revision };
+      if (lease !== null) await this.#startWindow(lease, ctx);
+      return "counted";
     } catch (error) {
-      counted = hasCode(error, "OUTCOME_UNKNOWN");
-      // A missing lease means that the window has expired.
-      if (hasCode(error, "LEASE_NOT_FOUND")) return false;
-      // `ABORTED` means that the request was never sent, so throw the operation's own timeout or abort error.
-      if (hasCode(error, "ABORTED")) ctx.throwIfDone();
+      if (!hasCode(error, "OUTCOME_UNKNOWN")) mark("uncounted");
+      if (hasCode(error, "LEASE_NOT_FOUND")) return "expired";
       throw error;
     } finally {
       // If a lease was granted for a window that was not created, revoke it. A failure is harmless, because the lease
       // expires anyway.
-      if (!counted && lease !== null) store.revokeLease(lease).catch(() => undefined);
+      const isUnused = chosen.every(({ state }) => state === "uncounted");
+      if (isUnused && lease !== null) store.revokeLease(lease).catch(() => undefined);
     }
   }
 
   /** Renews the lease, whose TTL has been running since the grant, so that the new window gets its full length. */
   async #startWindow(lease: LeaseId, ctx: OperationContext): Promise<void> {
+    endWindowAfter(this.#store, lease, this.#settings.windowMs);
     try {
       await this.#store.keepLeaseAlive(lease, ctx.callOptions());
     } catch {

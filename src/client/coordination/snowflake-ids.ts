@@ -25,6 +25,7 @@ import { OperationContext } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
+import { SharedState } from "../session/shared-state.ts";
 import { parseCounterValue } from "./counter.ts";
 import { exhausted } from "./errors.ts";
 import { Hold } from "./hold.ts";
@@ -127,8 +128,7 @@ export class SnowflakeIds {
    */
   async #claimWorker(session: Session, ctx: OperationContext): Promise<void> {
     const first = this.#source.store.random.uint32() % WORKERS;
-    for (let offset = 0; offset < WORKERS; offset++) {
-      const number = (first + offset) % WORKERS;
+    for (const number of candidates(session, this.#prefix, first)) {
       const key = `${this.#prefix}worker/${number}`;
       const request = { compare: [isAbsent(key)], success: [getOp(this.#untilKey(number))], failure: [] };
       const settled = await session.writes.take(request, { key, value: "" }, ctx);
@@ -186,4 +186,21 @@ export class SnowflakeIds {
   #untilKey(number: number): ByteString {
     return `${this.#prefix}until/${number}`;
   }
+}
+
+const triedNumbers = new SharedState<Set<number>>();
+
+/** Yields every worker number, from `first` on. Those that the session has tried are probably taken, and come last. */
+function* candidates(session: Session, prefix: ByteString, first: number): Generator<number, void, undefined> {
+  const tried = triedNumbers.get(session, prefix, () => new Set());
+  const skipped: number[] = [];
+  for (let offset = 0; offset < WORKERS; offset++) {
+    const number = (first + offset) % WORKERS;
+    if (tried.has(number)) skipped.push(number);
+    else {
+      tried.add(number);
+      yield number;
+    }
+  }
+  yield* skipped;
 }

@@ -14,6 +14,7 @@ import { plain } from "../kv/codec.ts";
 import type { Entry } from "../kv/entry.ts";
 import { entries } from "../kv/pages.ts";
 import { deleteOp, prefixRange } from "../kv/requests.ts";
+import { retryTurn } from "../kv/turns.ts";
 import type { SessionSource } from "../session/session.ts";
 import { Catalog } from "./catalog.ts";
 import { defaultStorageOf } from "./default-storage.ts";
@@ -157,7 +158,10 @@ export class Files {
     const catalog = this.#catalog;
     const { layout, store } = catalog;
     const session = await this.#sessions.current(ctx.callOptions());
-    for (const backoff = new Backoff(store.random); ; await ctx.sleep(backoff.next())) {
+    const backoff = new Backoff(store.random);
+    for (let isRetry = false; ; isRetry = true) {
+      if (isRetry) await ctx.sleep(backoff.next());
+      using _turn = isRetry ? await retryTurn(store, layout.file(to), ctx) : null;
       const { files, unchanged } = await catalog.snapshot([from, to], options, ctx);
       const [source, target] = files;
       if (!source) throw notFound(layout.describe(from));

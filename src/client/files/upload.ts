@@ -10,6 +10,7 @@ import type { Compare } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { comparison, putOp } from "../kv/requests.ts";
+import { retryTurn } from "../kv/turns.ts";
 import type { Session } from "../session/session.ts";
 import { ByteBuffer, blockCount, checksumOf, hexOf, inBlocks, MAX_FILE_BYTES, sha256 } from "./blocks.ts";
 import { borrowingStorages } from "./buffer-reuse.ts";
@@ -108,13 +109,15 @@ async function commit(upload: Upload, record: FileRecord, first: Snapshot): Prom
   const { layout, store } = catalog;
   const backoff = new Backoff(store.random);
   assertLocksHeld(options);
-  for (let snapshot = first; ; snapshot = await catalog.snapshot([path], options, ctx)) {
+  for (let attempt = 0; ; attempt++) {
+    if (attempt > 1) await ctx.sleep(backoff.next());
+    using _turn = attempt > 0 ? await retryTurn(store, layout.file(path), ctx) : null;
+    const snapshot = attempt > 0 ? await catalog.snapshot([path], options, ctx) : first;
     const compare = [...snapshot.unchanged, isUploading(catalog, record.object)];
     const revision = await catalog.commit(session, compare, catalog.publish(path, record, snapshot.files[0]), ctx);
     if (revision !== null) return { ...record, path, revision };
     const [state] = await catalog.states([record.object], ctx);
     if (state?.value !== UPLOADING) throw uploadExpired(layout.describe(path));
-    if (snapshot !== first) await ctx.sleep(backoff.next());
   }
 }
 

@@ -6,6 +6,8 @@
  *        ▲                                                               │ no
  *        └──────────────────────(retry with backoff)─────────────────────┘
  *
+ * After a conflict, a client's transactions that update the same key retry one at a time.
+ *
  * Guarantees: transactions are serializable, and linearizable with all other operations. A successful transaction's
  * reads and writes take effect at a single point in time. Even an attempt that is later retried sees a consistent
  * snapshot. A range read is validated as a whole, so adding a key to the range or deleting one from it is a conflict.
@@ -29,6 +31,7 @@ import { conflict } from "./errors.ts";
 import { isWithin, type Key, type Keys, keyIn, keysIn } from "./key-range.ts";
 import type { KeyRange } from "./list-and-watch.ts";
 import { comparison, deleteOp, putOp, rangeRequest } from "./requests.ts";
+import { TransactionTurns } from "./transaction-turns.ts";
 
 /** Options for `Kv.transaction`. */
 export interface TransactionOptions extends CallOptions {
@@ -107,6 +110,13 @@ export class Transaction<In, Out> {
   delete(key: Key): void {
     this.#throwIfFinished();
     this.#writes.set(keyIn(this.#scope.prefix, key), null);
+  }
+
+  /** @internal The keys, and the starts of the ranges, that were both read and written. */
+  get updatedKeys(): ByteString[] {
+    const written = [...this.#writes.keys()];
+    const ranges = this.#ranges.filter((range) => written.some((key) => isWithin(range, key)));
+    return [...written.filter((key) => this.#reads.has(key)), ...ranges.map(({ key }) => key)];
   }
 
   /** Commits the writes, or returns false on a conflict. `Kv.transaction` calls this for you. */
@@ -203,17 +213,18 @@ export async function runTransaction<In, Out, T>(
   const { clock, random } = scope.store;
   using ctx = new OperationContext(clock, options);
   const backoff = new Backoff(random, 2, 200);
+  using turns = new TransactionTurns(scope.store);
   for (let attempt = 1; attempt <= attempts; attempt++) {
     ctx.throwIfDone();
+    const tx = new Transaction(scope, ctx);
     try {
-      const tx = new Transaction(scope, ctx);
       const result = await work(tx);
       if (await tx.commit()) return result;
     } catch (error) {
       // Retry if the attempt's read revision has been compacted.
       if (!hasCode(error, "COMPACTED")) throw error;
     }
-    await ctx.sleep(backoff.next());
+    await turns.beforeRetry(attempt < attempts ? tx.updatedKeys : [], backoff.next(), ctx);
   }
   throw conflict(attempts);
 }

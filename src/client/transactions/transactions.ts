@@ -24,6 +24,7 @@ import { Backoff } from "../connection/backoff.ts";
 import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
+import { TransactionTurns, updatedKeysOf } from "../kv/transaction-turns.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import type { SessionSource } from "../session/session.ts";
 import { type Attempt, type Commit, twoPhaseAttempt } from "./coordinator/attempt.ts";
@@ -182,14 +183,16 @@ export class Transactions implements AsyncDisposable {
     const endsAt = clock.now() + timeoutMs;
     const backoff = new Backoff(random);
     this.#startRecovery();
+    using turns = new TransactionTurns(this.#store);
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#runAttempt(work, protocol, ctx, endsAt);
       } catch (error) {
         const isConflict = hasCode(error, "TRANSACTION_ABORTED") && hasCode((error as Error).cause, "CONFLICT");
         if (!isConflict || attempt === attempts || ctx.isDone) throw error;
+        const keys = updatedKeysOf.get((error as Error).cause as Error) ?? [];
         // If the deadline passes during the backoff, report the conflict instead of the timeout.
-        await ctx.sleep(backoff.next()).catch(() => Promise.reject(error));
+        await turns.beforeRetry(keys, backoff.next(), ctx).catch(() => Promise.reject(error));
       }
     }
   }

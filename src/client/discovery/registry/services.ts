@@ -26,6 +26,7 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { readKeys } from "../../kv/multi-read.ts";
 import { comparison, deleteOp, isAbsent, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
+import { retryTurn } from "../../kv/turns.ts";
 import type { RegistrySessions } from "../../session/session.ts";
 import type { Caller, CallerOptions } from "./caller.ts";
 import {
@@ -139,7 +140,8 @@ export class Services implements ServiceDiscovery {
     const overrideKey = serviceKey({ service, kind: "order", id });
     using ctx = new OperationContext(this.store.clock, options);
     const deletions = await this.#abandonedDrains(service, id, ctx);
-    for (;;) {
+    for (let isRetry = false; ; isRetry = true) {
+      using _turn = isRetry ? await retryTurn(this.store, overrideKey, ctx) : null;
       const found = await readKeys(this.store, [key, overrideKey], ctx);
       const instanceKv = found.get(key);
       if (instanceKv === undefined) throw noInstance(service, `it has no instance ${JSON.stringify(id)}`);

@@ -35,6 +35,7 @@ import {
   rangeRequest,
 } from "../../kv/requests.ts";
 import type { StagedWrite } from "../../kv/staging.ts";
+import { updatedKeysOf } from "../../kv/transaction-turns.ts";
 import { conflict, transactionEnded } from "../errors.ts";
 import type { Branch, PreparedVote, TransactionName } from "../participant.ts";
 import {
@@ -328,7 +329,12 @@ export class StoreBranch implements Branch<StoreBranch> {
       }
       if (result.succeeded) return;
       if (rangeLocks.explain(rangeAt(result.responses, 0).kvs, result.header.revision) !== "outdated") {
-        throw conflict(`another client changed or locked keys that the transaction uses in ${this.#participant}`);
+        const error = conflict(
+          `another client changed or locked keys that the transaction uses in ${this.#participant}`,
+        );
+        const updatedKeys = [...this.#writes.keys()].filter((key) => this.#reads.has(key));
+        updatedKeysOf.set(error, updatedKeys);
+        throw error;
       }
     }
   }

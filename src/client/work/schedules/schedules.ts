@@ -29,6 +29,7 @@ import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { identifier } from "../../kv/names.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { comparison, deleteRequest, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
+import { retryTurn } from "../../kv/turns.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { isRefusal } from "../../session/errors.ts";
 import type { SessionSource } from "../../session/session.ts";
@@ -151,7 +152,8 @@ export class Schedules {
     const { store } = this.#sessions;
     const first = nextTime(options, store.clock.wallClock());
     using ctx = clusterContext(store, call);
-    for (;;) {
+    for (let isRetry = false; ; isRetry = true) {
+      using _turn = isRetry ? await retryTurn(store, key, ctx) : null;
       const existing = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs[0];
       const stored = replacement(existing === undefined ? null : tryDecodeSchedule(existing), options, first);
       // The size limit is below the store's, because firing the schedule writes more data in the same transaction.

@@ -1,12 +1,13 @@
 /**
- * The rate window of a limit key: a counter on a lease, so the window follows the store's clock. It counts the starts
- * in the window, including those that admission has reserved.
+ * The rate window of a limit key: a counter on a lease, which the worker that opened it ends on time. It counts
+ * the starts in the window, including those that admission has reserved.
  */
 
 import type { ByteString, KeyValue, TxnRequest } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { comparison, putOp } from "../../../kv/requests.ts";
+import { endWindowAfter } from "../../../kv/window-lease.ts";
 import type { KeyLimits } from "../store/options.ts";
 
 export type Rate = NonNullable<KeyLimits["rate"]>;
@@ -53,6 +54,7 @@ export async function commitCounted(
     const { succeeded } = await ctx.race(store.txn({ compare, success, failure: [] }, ctx.callOptions()));
     // Revoke the unused lease. Errors are ignored, because it expires anyway.
     if (!succeeded && opensWindow) store.revokeLease(lease).catch(() => undefined);
+    if (succeeded && opensWindow) endWindowAfter(store, lease, Math.ceil(rate.windowMs / 1_000) * 1_000);
     return succeeded;
   } catch (error) {
     if (hasCode(error, "LEASE_NOT_FOUND")) return false;

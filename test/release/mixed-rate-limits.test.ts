@@ -1,0 +1,89 @@
+/** Rate limits on a real member, which grants no lease shorter than 2 s. Runs on the simulated clock. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { testCluster } from "../../src/simulator/testkit/index.ts";
+import { checkOut, importEntryPoint, missingHistory, V0_3 } from "./releases.ts";
+
+const RATE = { limit: 5, windowMs: 1_000 };
+const CALLS = 55;
+const [RELEASE] = V0_3;
+const MIXED = { skip: missingHistory(RELEASE) };
+
+async function connectReleased(cluster) {
+  const { Quorate } = await importEntryPoint(checkOut(RELEASE, ["src", "package.json"]), "./core");
+  return new Quorate((await cluster.connect()).store);
+}
+
+/** Checks the times at which saturated clients were admitted. */
+function assertRate(times, minimum) {
+  assert.equal(times.length, CALLS);
+  const perSecond = (1_000 * (CALLS - RATE.limit)) / (times.at(-RATE.limit) - times[0]);
+  assert.ok(perSecond >= minimum && perSecond <= RATE.limit, `${perSecond} per second`);
+  for (const [at, time] of times.slice(2 * RATE.limit).entries()) assert.ok(time - times[at] >= RATE.windowMs);
+}
+
+for (const isMixed of [false, true]) {
+  const beside = isMixed ? ", beside a client of 0.3" : "";
+
+  test(`a rate limiter comes close to its rate and never exceeds it${beside}`, isMixed ? MIXED : {}, async () => {
+    await using cluster = await testCluster({ members: 1, clock: "manual" });
+    const q = await cluster.connect();
+    const other = await (isMixed ? connectReleased(cluster) : cluster.connect());
+    const times = [];
+    const acquireAll = async (client) => {
+      while (times.length < CALLS) {
+        await client.rateLimiter("a", RATE).acquire();
+        times.push(q.store.clock.now());
+      }
+    };
+    await cluster.play(Promise.all([other, other, q, q].map(acquireAll)));
+    assertRate(times.slice(0, CALLS), 4.5);
+  });
+
+  test(`perKey.rate is never exceeded${beside || ", and nearly reached"}`, isMixed ? MIXED : {}, async () => {
+    await using cluster = await testCluster({ members: 1, clock: "manual" });
+    const q = await cluster.connect();
+    const other = await (isMixed ? connectReleased(cluster) : cluster.connect());
+    const times = [];
+    const types = [q, other].map(({ tasks }) =>
+      tasks.define("job", () => times.push(q.store.clock.now()), { perKey: { rate: RATE } }),
+    );
+    const tasks = await cluster.play(
+      Promise.all(Array.from({ length: CALLS }, () => types[0].submit(1, { key: "k" }))),
+    );
+    const workers = types.map((type) => type.start({ concurrency: 5 }));
+    await cluster.play(Promise.all(tasks.map((task) => task.result())));
+    await cluster.play(Promise.all(workers.map((worker) => worker.drain())));
+    // A window that a worker of 0.3 opens does not record its length, so it is left to expire.
+    assertRate(times, isMixed ? 2 : 4.5);
+  });
+}
+
+test("a denied caller with a shorter window does not end another limiter's window early", async () => {
+  await using cluster = await testCluster({ members: 1, clock: "manual" });
+  const [first, second] = [await cluster.connect(), await cluster.connect()];
+  const startedAt = second.store.clock.now();
+  await cluster.play(first.rateLimiter("a", { limit: 1, windowMs: 5_000 }).acquire());
+  await cluster.play(second.rateLimiter("a", { limit: 1, windowMs: 1_000 }).acquire());
+  assert.ok(second.store.clock.now() - startedAt >= 5_000);
+});
+
+test("a call that gives up before its batch is sent is not counted after the outage", async () => {
+  await using cluster = await testCluster({ members: 1, clock: "manual" });
+  const q = await cluster.connect();
+  const limiter = q.rateLimiter("a", { limit: 100, windowMs: 600_000 });
+  await cluster.play(limiter.acquire());
+  const range = q.store.range.bind(q.store);
+  q.store.range = async (...args) => {
+    q.store.range = range;
+    const reply = await range(...args);
+    cluster.member(0).crash();
+    await new Promise((resolve) => q.store.clock.after(100, resolve));
+    return reply;
+  };
+  const calls = [500, 60_000].map((timeoutMs) => limiter.tryAcquire({ timeoutMs }).catch(({ code }) => code));
+  await cluster.advance(1_000);
+  await cluster.play(cluster.member(0).restart());
+  assert.deepEqual(await cluster.play(Promise.all(calls)), ["OUTCOME_UNKNOWN", true]);
+  assert.equal((await cluster.play(q.kv.get("rate/a//window"))).value, "2");
+});
