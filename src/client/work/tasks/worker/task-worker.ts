@@ -7,11 +7,9 @@
 import { QuorateError } from "../../../../errors.ts";
 import { addedLater, checkOptions, olderNameOf, type Spec } from "../../../../shared/arguments/check.ts";
 import * as type from "../../../../shared/arguments/rules.ts";
-import { logOf } from "../../../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { endedPromise } from "../../../context/background.ts";
-import { reasonOf } from "../../../context/error-message.ts";
 import type { HandlerPool } from "../../../context/guesses/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { allowAssignment } from "../../added-members.ts";
@@ -39,6 +37,7 @@ import { Resumer } from "./resumer.ts";
 import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
 import { TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
+import { startTrimming } from "./trimmer.ts";
 import { type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
@@ -319,19 +318,10 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     }
   }
 
-  async #startTrimming(): Promise<void> {
+  #startTrimming(): void {
     const { typeContext, keepLatest, consumer } = this.#parts;
     if (keepLatest === undefined) return;
-    try {
-      const { startTrimming } = await import("./trimmer.ts");
-      startTrimming(typeContext, keepLatest, () => consumer.rankFor("keepLatest"), consumer.unstarted().signal);
-    } catch (error) {
-      const problem = `task ${JSON.stringify(typeContext.type)}: its worker cannot apply keepLatest: ${reasonOf(error)}`;
-      logOf(typeContext.store.clock).warnOnce(
-        `${problem}; fix the cause and restart the worker`,
-        "QUORATE_WORKER_STALLED",
-      );
-    }
+    startTrimming(typeContext, keepLatest, () => consumer.rankFor("keepLatest"), consumer.unstarted().signal);
   }
 
   async #watchControlKeys(): Promise<void> {
@@ -354,7 +344,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const handlers = { resolver, limiter, overrides, promoter, resumer: this.#resumer, onCancellation, onNotice };
     try {
       const { signal } = this.#stop;
-      void this.#startTrimming();
+      this.#startTrimming();
       await Promise.all([watchControlKeys(typeContext, handlers, signal), reportOldWorkers(this.#parts, signal)]);
     } finally {
       resolver.close();
