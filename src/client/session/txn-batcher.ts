@@ -43,6 +43,7 @@ import type { Store } from "../connection/store.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../context/caller.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { deleteOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
+import type { BatchGuard } from "./batch-guard.ts";
 import { isRefusal, outcomeUnknown } from "./errors.ts";
 import { inferOutcome } from "./infer-outcome.ts";
 import type { Session } from "./session.ts";
@@ -51,6 +52,7 @@ import { SharedState } from "./shared-state.ts";
 /** One conditional write of a batch. */
 export interface BatchedWrite {
   readonly request: TxnRequest;
+  readonly guard?: BatchGuard;
   /**
    * Wake-up keys to put in the same transaction, whether or not the conditions of `request` hold. Each key is put once
    * per batch.
@@ -129,6 +131,7 @@ const BLOCKED_PAUSE_MS = 250;
 
 export class TxnBatcher {
   readonly session: Session;
+  readonly #guard: BatchGuard | undefined;
   readonly #store: Store;
   readonly #prefix: ByteString;
   readonly #slots: number[];
@@ -139,7 +142,8 @@ export class TxnBatcher {
    * @param prefix the prefix of the marker keys that the transactions write
    * @param slots the maximum number of transactions in flight
    */
-  constructor(store: Store, session: Session, prefix: ByteString, slots = 2) {
+  constructor(store: Store, session: Session, prefix: ByteString, slots = 2, guard?: BatchGuard) {
+    this.#guard = guard;
     this.#store = store;
     this.session = session;
     this.#prefix = prefix;
@@ -303,11 +307,9 @@ export class TxnBatcher {
     try {
       session.assertHeld();
       sent = true;
-      const settled = await session.writes.transact(
-        { compare: [], success, failure: [] },
-        marker,
-        new BatchCaller(batch),
-      );
+      const send = (txn: TxnRequest) => session.writes.transact(txn, marker, new BatchCaller(batch));
+      const guard = this.#guard ?? batch.find(({ write }) => write.guard)?.write.guard;
+      const settled = await (guard?.commit(this, success, send) ?? send({ compare: [], success, failure: [] }));
       const { revision } = settled;
       const responses = isGrouped
         ? settled.responses?.flatMap((groupResponse) =>
@@ -336,7 +338,7 @@ export class TxnBatcher {
         return;
       }
       const isBlocked = error instanceof BlockedError;
-      if (batch.length > 1 && session.check() && (isBlocked || isRefusal(error))) {
+      if (batch.length > 1 && session.check() && (isBlocked || isRefusal(error) || hasCode(error, "MISMATCH"))) {
         // A single write may have caused the rejection. Split the batch to isolate it.
         const middle = batch.length >> 1;
         await this.#run(batch.slice(0, middle), slot);

@@ -11,6 +11,7 @@ import { type ClaimedCount, claimCountOp, firstCountOp, readPriorCount } from ".
 import { Claim } from "./claim.ts";
 import type { StoredMessage } from "./delivery-parts.ts";
 import { decodeLenient } from "./envelope.ts";
+import { formatGuard } from "./format-version.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 
 /** A successfully claimed message. */
@@ -133,7 +134,11 @@ export class Claimer {
         : [getOp(first.key, { rangeEnd, keysOnly: true }), getOp(claimsFrom, { rangeEnd: claimsEnd, keysOnly: true })];
     let result: WriteResult;
     try {
-      result = await batcher.add({ request: { compare, success, failure }, weight: run.length });
+      result = await batcher.add({
+        guard: formatGuard(this.#layout),
+        request: { compare, success, failure },
+        weight: run.length,
+      });
     } catch (error) {
       if (run.length === 1 || !isRefusal(error)) throw error;
       // The write may have exceeded a low --max-txn-ops on the server, so claim the messages one by one.
@@ -166,6 +171,7 @@ export class Claimer {
     const batcher = this.#batcher;
     const key = this.#layout.groupClaim(partition, groupKey);
     const result = await batcher.add({
+      guard: formatGuard(this.#layout),
       request: {
         compare: [isAbsent(key), this.#notPaused],
         success: [putOp(key, this.#consumerId, batcher.session.id)],

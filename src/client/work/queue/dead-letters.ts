@@ -21,6 +21,7 @@ import { readChunks } from "../chunks.ts";
 import { type StubResult, withMessageId } from "../result-aliases.ts";
 import { cleanupOps, entryOf } from "./entry.ts";
 import { decodeStored, encodeStored } from "./envelope.ts";
+import { formatGuard } from "./format-version.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
 import { advancePastConflict, conflictReads } from "./promotion.ts";
 import { deletion } from "./purge.ts";
@@ -94,7 +95,13 @@ export class DeadLetters<T> {
     const { store } = this.#sessions;
     const key = this.#layout.dead(messageId);
     using ctx = clusterContext(store);
-    const batcher = new TxnBatcher(store, await this.#sessions.current(ctx.callOptions()), this.#layout.writers, 1);
+    const batcher = new TxnBatcher(
+      store,
+      await this.#sessions.current(ctx.callOptions()),
+      this.#layout.writers,
+      1,
+      formatGuard(this.#layout),
+    );
     const orderedIds = new OrderedIds(store);
     for (;;) {
       const kv = (await store.range(rangeRequest(key))).kvs[0];
@@ -127,7 +134,13 @@ export class DeadLetters<T> {
     const kv = (await store.range(rangeRequest(key))).kvs[0];
     if (kv === undefined) return false;
     using ctx = clusterContext(store);
-    const batcher = new TxnBatcher(store, await this.#sessions.current(ctx.callOptions()), this.#layout.writers, 1);
+    const batcher = new TxnBatcher(
+      store,
+      await this.#sessions.current(ctx.callOptions()),
+      this.#layout.writers,
+      1,
+      formatGuard(this.#layout),
+    );
     const { envelope } = decodeStored(kv.key, kv.value);
     const { succeeded } = await batcher.add(
       {

@@ -166,6 +166,10 @@ export class Layout {
   get partitionCount(): ByteString {
     return `${this.prefix}t`;
   }
+  /** See `format-version.ts`. It is among a task type's control keys, so that workers need no further watch. */
+  get format(): ByteString {
+    return `${this.prefix}g/format`;
+  }
 
   /** The prefix of the marker keys that `TxnBatcher` writes to resolve unknown outcomes. */
   get writers(): ByteString {

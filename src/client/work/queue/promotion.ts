@@ -13,6 +13,7 @@ import type { TxnBatcher, WriteResult } from "../../session/txn-batcher.ts";
 import { logFailure } from "../failure-log.ts";
 import { entryOf, type QueueEntry } from "./entry.ts";
 import { decodeLenient, encodeStored } from "./envelope.ts";
+import { formatGuard } from "./format-version.ts";
 import { type Layout, messageIdOf, sequenceOf } from "./layout.ts";
 
 const MAX_BATCH = 32;
@@ -62,7 +63,10 @@ export async function promote(
       const value = encodeStored({ ...stored, envelope: { ...envelope, dead } });
       const success = [deleteOp(kv.key), putOp(layout.dead(messageId), value)];
       const compare = [isCreatedAt(kv.key, kv.createRevision)];
-      const { succeeded } = await batcher.add({ request: { compare, success, failure: [] } });
+      const { succeeded } = await batcher.add({
+        guard: formatGuard(layout),
+        request: { compare, success, failure: [] },
+      });
       const failure = { id: messageId, attempt: 0, reason: dead.reason };
       if (succeeded) logFailure(store.clock, `the queue at ${layout.prefix}`, "message", failure);
       return succeeded;
@@ -74,6 +78,7 @@ export async function promote(
     for (;;) {
       const entry = entryOf(layout, envelope, groupKey, orderedIds.next(), messageId, 0);
       const result = await batcher.add({
+        guard: formatGuard(layout),
         request: {
           compare: [isCreatedAt(kv.key, kv.createRevision), ...entry.compare],
           success: [deleteOp(kv.key), putOp(entry.key, value)],

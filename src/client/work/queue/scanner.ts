@@ -19,6 +19,7 @@ import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import type { Starts } from "../starts.ts";
 import { encodeRegistration } from "../workers.ts";
 import { type Candidate, type Claimed, Claimer } from "./claimer.ts";
+import { formatGuard } from "./format-version.ts";
 import { type Layout, LOWEST_PRIORITY } from "./layout.ts";
 import { type Found, findUnclaimed, Listing, type PartitionKeys } from "./listing.ts";
 import type { Partitions } from "./partitions.ts";
@@ -128,7 +129,10 @@ export class Scanner {
       putOp(this.#layout.registration(this.#consumerId), registration, this.#batcher.session.id),
       consumers,
     ];
-    const { responses, revision } = await this.#batcher.add({ request: { compare: [], success, failure: [] } });
+    const { responses, revision } = await this.#batcher.add({
+      guard: formatGuard(this.#layout),
+      request: { compare: [], success, failure: [] },
+    });
     if (responses !== null) this.#assignPartitions(resultsOf(consumers, responses.slice(-1)).kvs);
     return revision;
   }

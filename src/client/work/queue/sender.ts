@@ -32,6 +32,7 @@ import { Capacity } from "./capacity.ts";
 import { type EagerConsumer, eagerConsumersOf } from "./eager-start.ts";
 import { entryOf } from "./entry.ts";
 import { encodeStored } from "./envelope.ts";
+import { formatGuard } from "./format-version.ts";
 import { Handoff, type ReadyMessage } from "./handoff.ts";
 import { hiddenPartition, type Layout, sequenceOf } from "./layout.ts";
 import { type ExtraOps, type MessageLocation, newMessage, type StagedExtras, stagedWriteOf } from "./new-message.ts";
@@ -404,7 +405,13 @@ export class Sender {
     session.store.preferLeader?.();
     if (this.#writer.batcher?.session !== session) {
       // Allow one transaction in flight, so that this client's messages are stored in send order.
-      this.#writer.batcher = new TxnBatcher(this.#sessions.store, session, this.#layout.writers, 1);
+      this.#writer.batcher = new TxnBatcher(
+        this.#sessions.store,
+        session,
+        this.#layout.writers,
+        1,
+        formatGuard(this.#layout),
+      );
     }
     return this.#writer.batcher;
   }

@@ -1,5 +1,6 @@
 import { prefixRange } from "../../../kv/requests.ts";
 import { type RangeReader, scanAndWatch } from "../../../kv/scan-and-watch.ts";
+import { checkFormat } from "../../queue/format-version.ts";
 import type { KeyLimiter } from "../limits/key-limiter.ts";
 import type { KeyedPromoter } from "../limits/keyed-promoter.ts";
 import type { OverrideView } from "../limits/override-view.ts";
@@ -25,10 +26,10 @@ export interface SignalHandlers {
 
 /**
  * Watches the task type's signal keys and dispatches their changes until `signal` is aborted.
- * @throws QuorateError if the watch fails permanently
+ * @throws QuorateError if the watch fails permanently; `MISMATCH` if the type has a newer format
  */
 export async function watchControlKeys(
-  { store, keys }: TaskTypeContext,
+  { store, keys, layout }: TaskTypeContext,
   { resolver, limiter, overrides, promoter, resumer, onCancellation, onNotice }: SignalHandlers,
   signal: AbortSignal,
 ): Promise<void> {
@@ -42,6 +43,7 @@ export async function watchControlKeys(
     cancelled.clear();
   };
   const onEvent: RangeReader["onEvent"] = ({ type, kv }) => {
+    if (type === "put" && kv.key === layout.format) checkFormat(layout, kv);
     const control = keys.parseSignal(kv.key);
     switch (control?.type) {
       case "cancellation":
