@@ -7,6 +7,8 @@ export const SUITES = { quick: "npm test", integration: "npm run test:integratio
 /** Self-contained tests of up to 20 CPU seconds. `npm test` has no time for them, but `--changed` and every CI run do. */
 export const BESIDE_QUICK = [
   "test/work/key-overrides.test.ts",
+  "test/work/format-version.test.ts",
+  "test/dashboard/key-routes.test.ts",
   "src/{client/placement/placement,simulator/testkit/steps}.test.ts",
   "src/server/{consensus/failover,persistence/crash,replica/replica,state-machine/watch-hub}.test.ts",
   "src/server/member/access/{passwords,revocation,tokens}.test.ts",
@@ -75,6 +77,7 @@ export const RULES = [
   ["integration", "test/examples/{order,programs,workers}.test.ts"],
   ["integration", "test/e2e/cli-schedule-bounds.test.ts"],
   ["integration", "test/e2e/{bootstrap-id,cli-recipes,etcd-variables}.test.ts"],
+  ["integration", "test/e2e/{bootstrap-id,cli-recipes,cli-task-limits,etcd-variables}.test.ts"],
   ["integration", "test/{coordinator/submissions,embedded/exit,files/swarm,sagas/faults}.test.ts"],
   ["integration", "test/{template/cli,work/queue-cost}.test.ts"],
   ["integration", "src/cli/backup/{incomplete,snapshot-restore}.test.ts"],

@@ -6,7 +6,7 @@ import { addClient } from "./program.ts";
 
 const KEY = "büro/7";
 
-function setUp(perKey, handle = (_task) => undefined) {
+function setUp(perKey, handle = (_task): unknown => undefined) {
   const world = new MemoryWorld();
   const { q } = addClient(world);
   const type = q.tasks.type("job");

@@ -24,6 +24,7 @@ import { Activity } from "./activity.tsx";
 import { Count, NameTable, NoWorkerNotice, PauseAction, plural, StatusBadge, WorkerCount } from "./parts.tsx";
 import { TaskDetails } from "./task-details.tsx";
 import { TaskIdSearch, TasksWithId } from "./task-finder.tsx";
+import { TaskKeysPage } from "./task-keys.tsx";
 import { TaskSearch, useContinuedSearch, useTaskSearch } from "./task-search.tsx";
 import { STAGES, STATES } from "./task-state.tsx";
 import { SubmitButton, SubmitPage } from "./task-submit.tsx";
@@ -33,6 +34,7 @@ export function TasksPage(): ReactNode {
   const { type, id, view } = useParams();
   if (view === "submit") return <SubmitPage key={type} type={type} />;
   if (type === undefined) return <TypeList />;
+  if (view === "keys") return <TaskKeysPage key={type} type={type} />;
   if (id === undefined) return <TaskList key={type} type={type} />;
   return <TaskDetails key={JSON.stringify([type, id])} type={type} id={id} />;
 }
@@ -180,6 +182,9 @@ function TaskList({ type }: { type: string }): ReactNode {
         summary && (
           <>
             {summary.counts.failed > 0 && !isSearch && <BulkActions type={type} prefix={prefix} />}
+            <button type="button" onClick={() => navigate("tasks", { type, view: "keys" })}>
+              Limits by key
+            </button>
             <SubmitButton type={type} />
             <PauseType row={summary} />
           </>

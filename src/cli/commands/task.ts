@@ -21,6 +21,7 @@ import { setHelp } from "./help.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
 import { addTaskChanges } from "./task-changes.ts";
 import { detailRows, waitsText, workerRows } from "./task-details.ts";
+import { addLimits } from "./task-limits.ts";
 import { submitLines } from "./task-lines.ts";
 import { addList } from "./task-list.ts";
 import { addSend } from "./task-send.ts";
@@ -48,6 +49,7 @@ export function addTask(program: Command, terminal: Terminal): void {
   addSend(task, terminal);
   addTaskChanges(task, terminal);
   addPauseAndResume(task, terminal, "task");
+  addLimits(task, terminal);
 }
 
 interface SubmitFlags {

@@ -83,6 +83,8 @@ describe("the dashboard on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_
     await check("triggerSchedule", { name: "nightly-invoices" }, /billing/);
     await check("deleteSchedule", { name: "nightly-invoices" }, /^true$/);
     await check("listTaskTypes", {}, /charge-card/);
+    await check("setTaskKeyLimits", { type, key: "k", rate: { limit: 2, windowMs: 1_000 } }, /"limit":2/);
+    await check("listTaskKeys", { type, overridden: true }, /"key":"k".*"limit":2/);
     await check("setTaskTypePaused", { type, paused: true }, /^null$/);
     await check("getTaskType", { type }, /"paused":true/);
     await check("listTasks", { type, state: "failed" }, /order-4101/);

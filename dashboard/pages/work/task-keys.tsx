@@ -1,0 +1,183 @@
+/** A task type's largest backlogs by key, and the form that changes a key's limits. */
+import { type ReactNode, useState } from "react";
+import type { TaskKeyRow } from "../../../src/dashboard/routes/task-keys.ts";
+import {
+  Action,
+  Card,
+  Empty,
+  formatCount,
+  formatDuration,
+  href,
+  Loaded,
+  Notice,
+  Page,
+  Pager,
+  post,
+  Table,
+  Tabs,
+  Time,
+  useLive,
+  usePager,
+  useParams,
+  useReadOnly,
+} from "../../components/index.ts";
+import { Count } from "./parts.tsx";
+
+const BLANK = { key: "", concurrency: "", limit: "", seconds: "", until: "" };
+type Draft = typeof BLANK;
+const DEFAULT = <span className="muted">default</span>;
+
+export function TaskKeysPage({ type }: { type: string }): ReactNode {
+  const { list } = useParams();
+  const overridden = list === "overrides";
+  const pager = usePager(list);
+  const live = useLive("listTaskKeys", { type, overridden, after: pager.cursor }, 10_000);
+  const outdated = live.data?.outdated ?? [];
+  const readOnly = useReadOnly();
+  const tabs = [
+    { label: "Largest backlogs", href: href("tasks", { type, view: "keys" }), current: !overridden },
+    { label: "Overrides", href: href("tasks", { type, view: "keys", list: "overrides" }), current: overridden },
+  ];
+  return (
+    <Page
+      title="Limits by key"
+      crumbs={[
+        { label: "Tasks", href: href("tasks") },
+        { label: type, href: href("tasks", { type }) },
+      ]}
+    >
+      {outdated.length > 0 && (
+        <Notice tone="warn">
+          Workers older than version 0.4 ignore overrides and perKey.fair. Upgrade or stop them: {outdated.join("; ")}.
+        </Notice>
+      )}
+      {!readOnly && <LimitsForm type={type} />}
+      <Tabs label="List" tabs={tabs} />
+      <Card title={overridden ? "Overrides" : "Largest backlogs"}>
+        <Loaded live={live}>
+          {({ rows, next }) => (
+            <>
+              {!overridden && (next ?? pager.cursor) !== undefined && (
+                <p className="table-note muted">Each page compares 1,000 keys. Other pages may have larger backlogs.</p>
+              )}
+              <Table
+                label="Keys"
+                rows={rows}
+                rowKey={({ key }) => key}
+                empty={<Empty title={overridden ? "No key has an override" : "No task is blocked by its key"} />}
+                columns={[
+                  { header: "Key", cell: ({ key }) => <a href={href("tasks", { type, key })}>{key}</a> },
+                  {
+                    header: "Blocked",
+                    numeric: true,
+                    cell: (row) => <Count value={row.backlog} isLowerBound={row.isLowerBound} />,
+                  },
+                  { header: "Concurrency", numeric: true, cell: (row) => row.concurrency ?? DEFAULT },
+                  {
+                    header: "Rate",
+                    numeric: true,
+                    cell: ({ rate }) =>
+                      rate ? `${formatCount(rate.limit)} per ${formatDuration(rate.windowMs)}` : DEFAULT,
+                  },
+                  { header: "Pause ends", numeric: true, cell: (row) => <Time ms={row.pausedUntil} /> },
+                  { header: "Actions", cell: (row) => <KeyActions type={type} row={row} /> },
+                ]}
+              />
+              <Pager pager={pager} next={next} />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </Page>
+  );
+}
+
+function KeyActions({
+  type,
+  row: { key, concurrency, rate, pausedUntil },
+}: {
+  type: string;
+  row: TaskKeyRow;
+}): ReactNode {
+  return (
+    <>
+      {pausedUntil !== undefined && (
+        <Action
+          label="Resume"
+          run={() => post("setTaskKeyLimits", { type, key, pausedUntil: null })}
+          done={`Resumed ${key}`}
+        />
+      )}{" "}
+      {(concurrency ?? rate) !== undefined && (
+        <Action
+          label="Reset limits"
+          confirm={`Restore the type's concurrency and rate for "${key}"?`}
+          run={() => post("setTaskKeyLimits", { type, key, concurrency: null, rate: null })}
+          done={`Reset the limits of ${key}`}
+        />
+      )}
+    </>
+  );
+}
+
+/** JSON would turn a value that is not a finite number into null, which removes the override. */
+function wholeNumber(name: string, text: string): number {
+  if (!/^[1-9]\d{0,14}$/.test(text.trim())) throw new Error(`the ${name} is "${text}": give a whole number, 1 or more`);
+  return Number(text);
+}
+
+function futureTime(text: string): number {
+  const ms = new Date(text).getTime();
+  if (!(ms > Date.now())) throw new Error(`the pause ends at ${text}: give a time in the future`);
+  return ms;
+}
+
+function LimitsForm({ type }: { type: string }): ReactNode {
+  const [draft, setDraft] = useState(BLANK);
+  const { key, concurrency, limit, seconds, until } = draft;
+  const field = (name: keyof Draft, label: string, kind = "text"): ReactNode => (
+    <label>
+      {label}
+      <input
+        type={kind}
+        spellCheck={false}
+        value={draft[name]}
+        onChange={(event) => setDraft({ ...draft, [name]: event.target.value })}
+      />
+    </label>
+  );
+  const apply = async (): Promise<void> => {
+    await post("setTaskKeyLimits", {
+      type,
+      key,
+      concurrency: concurrency ? wholeNumber("concurrency", concurrency) : undefined,
+      rate:
+        limit || seconds
+          ? { limit: wholeNumber("number of starts", limit), windowMs: 1_000 * wholeNumber("window", seconds) }
+          : undefined,
+      pausedUntil: until ? futureTime(until) : undefined,
+    });
+    setDraft(BLANK);
+  };
+  return (
+    <Card title="Change a key" padded>
+      <div className="columns">
+        {field("key", "Key")}
+        {field("concurrency", "Concurrency")}
+        {field("limit", "Starts per window")}
+        {field("seconds", "Window in seconds")}
+        {field("until", "Pause until (local time)", "datetime-local")}
+      </div>
+      <div className="row">
+        <Action
+          label="Apply"
+          primary
+          disabled={key === "" || !(concurrency || limit || seconds || until)}
+          run={apply}
+          done={`Changed the limits of ${key}`}
+        />
+        <span className="muted">Empty fields stay as they are.</span>
+      </div>
+    </Card>
+  );
+}

@@ -1,0 +1,110 @@
+/** Defines the routes that show a task type's backlogs by key, and change the limits of a key. */
+import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
+import { namePrefix, textOfPart } from "../../client/kv/names.ts";
+import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
+import { Layout } from "../../client/work/queue/layout.ts";
+import { outdatedWorkers, registryReads } from "../../client/work/tasks/limits/outdated-workers.ts";
+import { type KeyOverride, overrideAt } from "../../client/work/tasks/limits/overrides.ts";
+import { type KeyLimitChanges, LIMIT_CHANGES } from "../../client/work/tasks/limits/set-limits.ts";
+import { encodeLimitKey, TaskKeys } from "../../client/work/tasks/state/keys.ts";
+import { required } from "../../shared/arguments/check.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import type { ByteString, RequestOp } from "../../shared/wire/kv.ts";
+import { type Action, action, type Context, type Query, query } from "../route.ts";
+import { PAGE_SIZE } from "./work-lists.ts";
+
+export interface TaskKeyRow extends KeyOverride {
+  readonly key: string;
+  /** The number of tasks that wait for admission. */
+  readonly backlog: number;
+  readonly isLowerBound: boolean;
+}
+
+interface TaskKeyFilter {
+  readonly type: string;
+  /** Lists the keys that have an override, in place of the largest backlogs. */
+  readonly overridden?: boolean;
+  readonly after?: string;
+}
+
+interface TaskKeyRows {
+  readonly rows: readonly TaskKeyRow[];
+  readonly next: string | null;
+  /** The workers that ignore overrides. */
+  readonly outdated: readonly string[];
+}
+
+interface KeyPage {
+  readonly limitKeys: readonly ByteString[];
+  /** The last key that was examined, if more follow. */
+  readonly last: ByteString | undefined;
+}
+
+/** Backlogs have no index by size, so each page compares this many keys. */
+const MAX_COMPARED = 1_000;
+const MAX_COUNT = 10_000;
+/** etcd allows 128 operations in a transaction. */
+const COUNTS_PER_READ = 100;
+
+function countOp(keys: TaskKeys, limitKey: ByteString): RequestOp {
+  return getPrefixOp(keys.keyed(limitKey), { countOnly: true, maxCount: MAX_COUNT });
+}
+
+async function readKeyPage(
+  prefix: ByteString,
+  from: ByteString | undefined,
+  limit: number,
+  { q, call }: Context,
+): Promise<KeyPage> {
+  const request = rangeRequest(from ?? prefix, { rangeEnd: prefixEnd(prefix), limit, keysOnly: true, maxCount: 0 });
+  const { kvs, more } = await q.store.range(request, call);
+  const limitKeys = [...new Set(kvs.map(({ key }) => key.slice(prefix.length).split("/")[0] ?? ""))];
+  return { limitKeys, last: more ? limitKeys.at(-1) : undefined };
+}
+
+async function largestBacklogs(keys: TaskKeys, after: ByteString | undefined, context: Context): Promise<KeyPage> {
+  const from = after && `${keys.backlogMarker(after)}\0`;
+  const { limitKeys, last } = await readKeyPage(keys.backlogMarker(""), from, MAX_COMPARED, context);
+  const sizes: { limitKey: ByteString; count: number }[] = [];
+  for (let start = 0; start < limitKeys.length; start += COUNTS_PER_READ) {
+    const batch = limitKeys.slice(start, start + COUNTS_PER_READ);
+    const { counts } = await readNamed(
+      context.q.store,
+      { counts: batch.map((each) => countOp(keys, each)) },
+      context.call,
+    );
+    sizes.push(...batch.map((limitKey, at) => ({ limitKey, count: counts[at]?.count ?? 0 })));
+  }
+  const largest = sizes.filter(({ count }) => count > 0).sort((a, b) => b.count - a.count);
+  return { limitKeys: largest.slice(0, PAGE_SIZE).map(({ limitKey }) => limitKey), last };
+}
+
+export const listTaskKeys: Query<TaskKeyFilter, TaskKeyRows> = query(
+  { type: required(is.text), overridden: is.exactBoolean, after: is.nonEmptyText },
+  async ({ type, overridden = false, after }, context) => {
+    const { store } = context.q;
+    const prefix = namePrefix("task", type);
+    const keys = new TaskKeys(prefix);
+    const cursor = after && encodeLimitKey(after);
+    const { limitKeys, last } = await (overridden
+      ? readKeyPage(keys.overrides, cursor && prefixEnd(keys.override(cursor)), 2 * PAGE_SIZE, context)
+      : largestBacklogs(keys, cursor, context));
+    const reads = {
+      found: limitKeys.map((each) => ({ backlog: countOp(keys, each), override: getPrefixOp(keys.override(each)) })),
+      registry: registryReads(new Layout(prefix, 1)),
+    };
+    const { found, registry } = await readNamed(store, reads, context.call);
+    const rows = found.map(({ backlog, override }, at) => ({
+      key: textOfPart(limitKeys[at] ?? ""),
+      backlog: backlog.count,
+      isLowerBound: backlog.count === MAX_COUNT,
+      ...overrideAt(override.kvs, store.clock.wallClock()),
+    }));
+    return { rows, next: last === undefined ? null : textOfPart(last), outdated: outdatedWorkers(registry) };
+  },
+);
+
+export const setTaskKeyLimits: Action<{ type: string; key: string } & KeyLimitChanges, KeyOverride> = action(
+  { type: required(is.text), key: required(is.text), ...LIMIT_CHANGES },
+  ({ type, key, ...changes }, { q, call }) => q.tasks.type(type).setLimits(key, changes, call),
+);
