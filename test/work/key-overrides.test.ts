@@ -44,7 +44,7 @@ function setUp(perKey, handle = (_task): unknown => undefined) {
 const peak = (starts) => Math.max(...starts.map(({ running }) => running));
 const RATE = { limit: 1_000, windowMs: 60_000 };
 
-for (const perKey of [{}, { concurrency: 2 }, { concurrency: 50 }, { rate: RATE }]) {
+for (const perKey of [{}, { concurrency: 2 }, { concurrency: 50 }, { rate: RATE }, { fair: true }]) {
   test(`concurrency is lowered, raised and restored, with perKey ${JSON.stringify(perKey)}`, async () => {
     const { set, submit, run } = setUp(perKey);
     await submit(80);

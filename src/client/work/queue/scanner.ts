@@ -212,7 +212,10 @@ export class Scanner {
   async #deleteTicket(tickets: Tickets, ticket: Ticket): Promise<void> {
     const { ticketKey, kv } = ticket;
     const compare = [comparison(ticketKey, { modRevision: kv.createRevision })];
-    await this.#batcher.add({ request: { compare, success: [deleteOp(ticketKey)], failure: [] } });
+    await this.#batcher.add({
+      guard: formatGuard(this.#layout),
+      request: { compare, success: [deleteOp(ticketKey)], failure: [] },
+    });
     if (tickets.covers(ticket)) tickets.delete(ticketKey);
   }
 
