@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { BESIDE_QUICK, matches, suiteOf } from "../tests/suites.mjs";
 
 /** The planned time of each part on the reference machine, in seconds. The rest of the limit is for slower machines. */
-export const BUDGET = { quick: 285, core: 960, backends: 150, slice: 270 };
+export const BUDGET = { quick: 285, core: 960, backends: 180, slice: 270 };
 export const LIMIT_SECONDS = 30 * 60;
 /** Jobs outside the core are stopped this long before the limit. */
 export const RESERVE_SECONDS = 60;

@@ -76,7 +76,6 @@ export const RULES = [
   ["integration", "test/dashboard/commands.test.ts"],
   ["integration", "test/examples/{order,programs,workers}.test.ts"],
   ["integration", "test/e2e/cli-schedule-bounds.test.ts"],
-  ["integration", "test/e2e/{bootstrap-id,cli-recipes,etcd-variables}.test.ts"],
   ["integration", "test/e2e/{bootstrap-id,cli-recipes,cli-task-limits,etcd-variables}.test.ts"],
   ["integration", "test/{coordinator/submissions,embedded/exit,files/swarm,sagas/faults}.test.ts"],
   ["integration", "test/{template/cli,work/queue-cost}.test.ts"],
