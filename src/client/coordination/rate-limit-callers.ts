@@ -5,7 +5,8 @@
  * Each call keeps its own timeout and signal. If it gives up before its transaction is sent, it is not counted.
  */
 
-import { currentTrace, type InTrace } from "../../shared/tracing/context.ts";
+import { currentTrace } from "../../shared/tracing/context.ts";
+import type { InTrace } from "../../shared/tracing/in-trace.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { Store } from "../connection/store.ts";
 import { stillWanted, WithdrawnError } from "../context/caller.ts";
