@@ -13,7 +13,7 @@ import { launch } from "./launch.ts";
 import type { Settings } from "./options.ts";
 import { pack, unpack } from "./packed-errors.ts";
 import { killGroup, killTree } from "./process-tree.ts";
-import { type Outcome, type Request, type ToChild, type ToParent, WATCHDOG_FD } from "./protocol.ts";
+import { type Outcome, type Request, STARTED, type ToChild, type ToParent, WATCHDOG_FD } from "./protocol.ts";
 
 const IDLE_MS = 60_000;
 
@@ -35,7 +35,8 @@ export class ChildHandle {
   readonly #gone = Promise.withResolvers<void>();
   #timer: NodeJS.Timeout | undefined;
   #call: Call | null = null;
-  #hasStarted = false;
+  /** The calls that were sent, less those whose start the child has reported. Exact once its pipes have closed. */
+  #unstarted = 0;
   #callsLeft: number;
   #cause = "";
 
@@ -56,7 +57,9 @@ export class ChildHandle {
     this.#pipe = child.stdio?.[WATCHDOG_FD] as Socket | undefined;
     this.#pipe?.setEncoding("utf8").on("error", () => undefined);
     this.#pipe?.on("data", (text: string) => {
-      this.#cause ||= text;
+      const cause = text.replaceAll(STARTED, "");
+      this.#unstarted -= text.length - cause.length;
+      this.#cause ||= cause;
     });
     this.#after(settings.loadTimeoutMs, () =>
       this.#failLoading(new Error(`loading took longer than loadTimeoutMs (${settings.loadTimeoutMs})`)),
@@ -71,7 +74,8 @@ export class ChildHandle {
       return;
     }
     this.#enter("busy");
-    [this.#call, this.#hasStarted] = [call, false];
+    this.#call = call;
+    this.#unstarted++;
     this.#callsLeft--;
     call.onDispatched();
     // An aborted child is never reused, because its handler may have left work or processes behind.
@@ -91,8 +95,7 @@ export class ChildHandle {
 
   #onMessage(message: ToParent | null): void {
     // A preloaded module may send messages of its own, which are ignored.
-    if (message?.type === "started") this.#hasStarted = true;
-    else if (message?.type === "request") this.#onRequest(message);
+    if (message?.type === "request") this.#onRequest(message);
     else if (message?.type === "ended") this.#onEnded(message.outcome, message.isNearLimit);
     else if (message?.type === "notLoaded") this.#failLoading(unpack(message.error));
     else if (message?.type === "loaded" && this.state === "loading") {
@@ -151,7 +154,7 @@ export class ChildHandle {
     this.#enter("stopping");
     const message = `the child process for ${this.#settings.url} ${this.#cause || this.#describeExit()}`;
     const error = new QuorateError("PROCESS_DIED", GrpcStatus.aborted, message);
-    const isRepeatable = state === "busy" && !this.#hasStarted && call?.mayRepeat === true;
+    const isRepeatable = state === "busy" && this.#unstarted > 0 && call?.mayRepeat === true;
     if (state === "loading") this.#events.onNotLoaded(error);
     else if (state === "idle" || isRepeatable) this.#events.onIdleDeath(error);
     else call?.reject(error);

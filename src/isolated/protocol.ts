@@ -4,6 +4,8 @@ import type { Packed } from "./packed-errors.ts";
 
 /** A second pipe. The child writes the cause of its death to it, and its end tells the child that the worker is gone. */
 export const WATCHDOG_FD = 4;
+/** Written to that pipe before each call, which is much cheaper than a message. */
+export const STARTED = "\0";
 
 export const MIB: number = 2 ** 20;
 
@@ -42,6 +44,6 @@ export type ToChild =
 
 export type ToParent =
   | Request
-  | { readonly type: "loaded" | "started" }
+  | { readonly type: "loaded" }
   | { readonly type: "notLoaded"; readonly error: Packed }
   | { readonly type: "ended"; readonly outcome: Outcome; readonly isNearLimit: boolean };

@@ -1,5 +1,6 @@
 /** A child's main thread: loads the module, and runs the calls that the worker sends. */
 import { once } from "node:events";
+import { writeSync } from "node:fs";
 import { inspect } from "node:util";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
@@ -7,7 +8,16 @@ import { snoozeDelayOf } from "../../client/context/snooze.ts";
 import { isError } from "../../errors.ts";
 import { pack, unpack } from "../packed-errors.ts";
 import { killDescendants, killTree } from "../process-tree.ts";
-import { MIB, type Outcome, type Run, type Setup, type ToChild, type ToParent } from "../protocol.ts";
+import {
+  MIB,
+  type Outcome,
+  type Run,
+  type Setup,
+  STARTED,
+  type ToChild,
+  type ToParent,
+  WATCHDOG_FD,
+} from "../protocol.ts";
 import { portable, refusal } from "../values.ts";
 import { RemoteContext } from "./remote-context.ts";
 import { reportCause } from "./watchdog.ts";
@@ -21,8 +31,8 @@ const CHECK_AFTER_MS = 1;
 
 export async function serve(setup: Setup): Promise<void> {
   const write = process.send?.bind(process);
-  const send = (message: ToParent, onWritten: (error: Error | null) => void = () => undefined): void => {
-    write?.(message, onWritten);
+  const send = (message: ToParent): void => {
+    write?.(message, () => undefined);
   };
   prepareProcess(setup);
   let handler: Handler;
@@ -46,7 +56,8 @@ export async function serve(setup: Setup): Promise<void> {
       const remote = new RemoteContext(setup.kind, message, send);
       current = remote;
       // The worker repeats a call that has not reported its start, so the report must be written first.
-      send({ type: "started" }, (error) => void (error ?? run(message, remote)));
+      writeSync(WATCHDOG_FD, STARTED);
+      void run(message, remote);
     }
   });
 

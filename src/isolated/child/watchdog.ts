@@ -3,7 +3,7 @@ import { writeSync } from "node:fs";
 import { Socket } from "node:net";
 import { parentPort } from "node:worker_threads";
 import { killTree } from "../process-tree.ts";
-import { MIB, WATCHDOG_FD } from "../protocol.ts";
+import { MIB, STARTED, WATCHDOG_FD } from "../protocol.ts";
 
 const CHECK_EVERY_MS = 50;
 
@@ -22,7 +22,7 @@ export function watch(maxRssMb: number): void {
 /** Tells the worker why this process is about to end. */
 export function reportCause(cause: string): void {
   try {
-    writeSync(WATCHDOG_FD, cause);
+    writeSync(WATCHDOG_FD, cause.replaceAll(STARTED, "\\0"));
   } catch {
     // The worker is gone.
   }
