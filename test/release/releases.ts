@@ -19,7 +19,10 @@ process.once("exit", () => rmSync(scratch, { recursive: true, force: true, maxRe
 export const V0_1 = ["e0cf9c7", "597440a"] as const;
 export const V0_2 = ["ec2a199"] as const;
 export const V0_3 = ["c2809dd"] as const;
-const RELEASES: readonly string[] = [...V0_1, ...V0_2, ...V0_3];
+export const V0_4 = ["1eaccc7"] as const;
+const RELEASES: readonly string[] = [...V0_1, ...V0_2, ...V0_3, ...V0_4];
+/** The release whose workers must run beside current ones. */
+export const LATEST: string = RELEASES.at(-1) as string;
 
 /** Returns the releases, oldest first. */
 export function releases(): string[] {
