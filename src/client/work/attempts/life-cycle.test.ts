@@ -32,6 +32,7 @@ const PAIRS = {
   abort: ["over retry", "over fail", "over"],
   deadline: ["over fail", "over fail", "over"],
   handOver: ["over release", "over release", "over"],
+  postpone: ["over postpone", "over postpone", "over postpone"],
   lose: ["over abandon", "over abandon", "over"],
   expire: ["over redeliver", "over redeliver", "-"],
   storeError: ["over release", "over redeliver", "-"],

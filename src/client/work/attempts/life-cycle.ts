@@ -33,8 +33,11 @@ export type ShutdownEvent =
 /** `throwFinal` is an error that must not be retried. `throwInBatch` is one that any item of a batch may have caused. */
 export type HandlerEvent = "return" | "continue" | "snooze" | "throw" | "throwFinal" | "throwInBatch";
 
-/** `abort` is a timeout of the attempt, or an error that its handler must not catch. `handOver` happens between steps. */
-export type AbortEvent = "suspend" | "cancel" | "abort" | "deadline" | "handOver" | "lose";
+/**
+ * `abort` is a timeout of the attempt, or an error that its handler must not catch. `handOver` happens between steps.
+ * `postpone` means that this worker cannot run the task, and another worker or a later deploy may.
+ */
+export type AbortEvent = "suspend" | "cancel" | "abort" | "deadline" | "handOver" | "postpone" | "lose";
 
 export type AttemptEvent =
   | ShutdownEvent
@@ -59,6 +62,7 @@ export type Action =
   /** These do not count it. `split` keeps the claim for a smaller batch. */
   | "release"
   | "snooze"
+  | "postpone"
   | "suspend"
   | "continue"
   | "split"
@@ -150,6 +154,9 @@ export function advance(phase: Phase, event: AttemptEvent, attempt: Facts): Tran
       return abort("fail");
     case "handOver":
       return abort("release");
+    case "postpone":
+      // It also replaces an outcome, which the handler has reached with the wrong code or data.
+      return over("postpone");
     case "lose":
       return abort("abandon");
     case "expire":

@@ -278,6 +278,7 @@ export class TaskType<In, Out, Parsed = In> {
         keepLatest: this.#options.keepLatest,
         schema,
         errorClasses: new ErrorClasses(errors),
+        onChangedPath: this.#options.onChangedPath ?? "warn",
         storeInput: (input, call) => this.storeInput(input as In, call),
       },
       work,

@@ -56,6 +56,11 @@ export function taskHandedOver(id: string): QuorateError {
   );
 }
 
+/** Why a task with `onChangedPath: "wait"` is postponed. */
+export function changedPath(message: string): QuorateError {
+  return new QuorateError("CHANGED_PATH", GrpcStatus.failedPrecondition, message);
+}
+
 export function stepTimeout(name: string, ms: number): QuorateError {
   const message = `the step ${JSON.stringify(name)} did not finish within ${ms} ms (its timeoutMs)`;
   return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, message);

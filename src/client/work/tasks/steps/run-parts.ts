@@ -8,6 +8,7 @@ import type { Delivery } from "../../queue/delivery.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Job, Suspension } from "../state/record.ts";
 import type { Step, StepWrites } from "../state/step-format.ts";
+import type { TaskOptions } from "../store/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Completions } from "./completions.ts";
 import type { StepLog } from "./step-log.ts";
@@ -28,6 +29,8 @@ export interface StepHost {
   /** Gives the task to another worker. */
   handOver(): void;
   abort(reason: QuorateError): void;
+  /** Like `abort`, but gives the task back for `delayMs` without using an attempt, even if the handler has ended. */
+  postpone(reason: QuorateError, delayMs: number): void;
   suspend(suspension: Suspension): void;
 }
 
@@ -41,6 +44,7 @@ export interface StepRunnerParts {
   /** The limit key whose only slot the task keeps while it waits. */
   readonly heldKey: string | undefined;
   readonly errorClasses: ErrorClasses;
+  readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
   /** Aborts the attempt and ends its claim, without moving the task. Never rejects. */
   onStoreError(reason: QuorateError): Promise<void>;
 }

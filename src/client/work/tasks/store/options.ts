@@ -92,6 +92,13 @@ export interface TaskOptions {
    * stored error, which has its class only if the worker knows that. Classes are matched by name.
    */
   readonly errors?: readonly ErrorClass[];
+  /**
+   * What a replay does when it leaves its stored steps, as after a deploy without `task.patched()`.
+   * - `"warn"` (default): it continues, and the worker warns with `QUORATE_CHANGED_PATH`.
+   * - `"wait"`: it starts no new step, commits nothing and uses no attempt. The task waits for a handler that follows
+   *   its steps.
+   */
+  readonly onChangedPath?: "warn" | "wait";
   /** Timeout for an attempt's first heartbeat, checkpoint or progress report, in ms; default: `heartbeatMs`. */
   readonly startMs?: number;
   /** An attempt is aborted after this many ms without a heartbeat; default: no timeout. */
@@ -141,6 +148,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   runMs: is.positiveLimit,
   deadlineMs: addedLater(is.orInfinity(period)),
   errors: addedLater(is.arrayOf(is.callback)),
+  onChangedPath: addedLater(is.oneOf("warn", "wait")),
   startMs: is.positiveLimit,
   heartbeatMs: is.positiveLimit,
   perKey: nested(KEY_LIMITS),

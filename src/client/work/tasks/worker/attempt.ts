@@ -41,8 +41,10 @@ import { StepMethods } from "../steps/step-methods.ts";
 import { StepRunner } from "../steps/step-runner.ts";
 import type { WorkflowContext, WorkflowRequestContext } from "../steps/workflow-context.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
+import { isKeyMissing } from "../store/task-cipher.ts";
 import type { TaskCodec } from "../store/task-codec.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
+import { KEY_RECHECK_MS } from "./decryption-check.ts";
 import { contextFor } from "./handler-context.ts";
 import { LogWriter } from "./log-writer.ts";
 import { SavedState } from "./saved-state.ts";
@@ -63,6 +65,11 @@ export class Continuation {
 export interface OutcomeSink {
   readonly isSettled: boolean;
   settle(outcome: ItemOutcome): void;
+}
+
+export interface Postponement {
+  readonly reason: QuorateError;
+  readonly delayMs: number;
 }
 
 /** The constructor arguments of `Attempt`. */
@@ -107,6 +114,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   #methods: StepMethods | null = null;
   #steps: StepRunner | null = null;
   #suspension: Suspension | null = null;
+  #postponement: Postponement | null = null;
   #capturedResult: ByteString | null = null;
   #hasNotice = false;
   #logWriter: LogWriter | null = null;
@@ -467,7 +475,18 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   }
 
   abort(reason: QuorateError): void {
-    this.#apply("abort", reason);
+    if (isKeyMissing(reason)) this.postpone(reason, KEY_RECHECK_MS);
+    else this.#apply("abort", reason);
+  }
+
+  /** Set if the attempt has ended because this worker cannot run the task. */
+  get postponement(): Postponement | null {
+    return this.#postponement;
+  }
+
+  postpone(reason: QuorateError, delayMs: number): void {
+    if (this.#reason === null) this.#postponement = { reason, delayMs };
+    this.#apply("postpone", reason);
   }
 
   #apply(event: AbortEvent | ShutdownEvent, reason: QuorateError): void {

@@ -258,7 +258,7 @@ export class ClaimedTask {
   }
 
   stepParts(): StepRunnerParts {
-    const { typeContext, errorClasses, overrides } = this.#parts;
+    const { typeContext, errorClasses, onChangedPath, overrides } = this.#parts;
     const { key } = this.delivery.value;
     const heldKey = this.keepsSlot && overrides.limitsOf(key).concurrency === 1 ? key : undefined;
     return {
@@ -266,6 +266,7 @@ export class ClaimedTask {
       heldKey,
       completions: this.completions,
       errorClasses,
+      onChangedPath,
       delivery: this.delivery,
       log: this.#stepLog,
       resumedAt: this.#resumedAt,

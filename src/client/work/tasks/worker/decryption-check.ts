@@ -16,6 +16,9 @@ import { ciphertextOf } from "../store/task-codec.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 
+/** How long a task waits for a worker that has its key. */
+export const KEY_RECHECK_MS = 5_000;
+
 export function decryptionErrorOf(
   { codec, layout }: TaskTypeContext,
   task: ClaimedTask,

@@ -24,9 +24,9 @@ import { MAX_INLINE_BYTES, type Suspension } from "../state/record.ts";
 import { valueOf } from "../state/step-format.ts";
 import { warnCleanupFailed } from "../steps/step-warnings.ts";
 import { isCipherError, isKeyMissing } from "../store/task-cipher.ts";
-import type { Attempt } from "./attempt.ts";
+import type { Attempt, Postponement } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
-import { archiveCheckpoint, warnKeyMissing } from "./decryption-check.ts";
+import { archiveCheckpoint, KEY_RECHECK_MS, warnKeyMissing } from "./decryption-check.ts";
 import type { FinishOptions } from "./finish.ts";
 import { warnEmptyHandOver } from "./stalls.ts";
 import { failUnreadable } from "./unreadable.ts";
@@ -35,9 +35,6 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** How long the cleanup of a cancelled task waits for steps that ignore their signal. */
 const ABORTED_STEPS_MS = 30_000;
-
-/** How long a task waits for a worker that has its key. */
-const KEY_RECHECK_MS = 5_000;
 
 /** The outcome of an attempt. */
 export type Outcome =
@@ -71,6 +68,7 @@ export class TaskSettler {
   }
 
   settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
+    if (attempt.postponement !== null) return this.#settle(task, attempt, { type: "failed", thrown: attempt.reason });
     const isPlainResult = outcome.type === "done" && task.delivery.held && !task.hasCompletions;
     return isPlainResult ? this.#settleResult(task, attempt, outcome) : this.#settle(task, attempt, outcome);
   }
@@ -110,6 +108,10 @@ export class TaskSettler {
     action: Action | null,
     thrown: unknown,
   ): Promise<void> {
+    if (action === "postpone" && attempt.postponement !== null) {
+      await attempt.flush();
+      return await this.#postpone(task, attempt.postponement);
+    }
     if (attempt.abortedBy === "abort" && thrown === attempt.reason && isCipherError(thrown)) {
       await attempt.flush();
       return await this.refuse(task, thrown, null);
@@ -139,15 +141,17 @@ export class TaskSettler {
 
   /** Leaves a task to a worker that has its key, without using an attempt. Fails it if no key would help. */
   async refuse(task: ClaimedTask, error: QuorateError, checkpoint: ByteString | null): Promise<void> {
-    const { value, attempt } = task.delivery;
-    if (isKeyMissing(error)) {
-      warnKeyMissing(this.#parts.typeContext, value.id, error);
-      await task.release({ type: "snooze", delayMs: KEY_RECHECK_MS });
-      return await this.applyCancellation(value.id);
-    }
+    if (isKeyMissing(error)) return await this.#postpone(task, { reason: error, delayMs: KEY_RECHECK_MS });
     if (checkpoint !== null) archiveCheckpoint(task, checkpoint);
     task.recordFailure(error);
-    await this.fail(task, reasonOf(error), attempt, error);
+    await this.fail(task, reasonOf(error), task.delivery.attempt, error);
+  }
+
+  async #postpone(task: ClaimedTask, { reason, delayMs }: Postponement): Promise<void> {
+    const { id } = task.delivery.value;
+    if (isKeyMissing(reason)) warnKeyMissing(this.#parts.typeContext, id, reason);
+    await task.release({ type: "snooze", delayMs });
+    if (!task.isCleaningUp) await this.applyCancellation(id);
   }
 
   /** Ends a run whose batch handler has thrown, and keeps the task for a smaller batch. */

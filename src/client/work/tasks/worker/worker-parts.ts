@@ -8,7 +8,7 @@ import type { Consumer } from "../../queue/consumer.ts";
 import type { OverrideView } from "../limits/override-view.ts";
 import type { UsageView } from "../limits/usage-view.ts";
 import type { Job } from "../state/record.ts";
-import type { KeepLatest, KeyLimits } from "../store/options.ts";
+import type { KeepLatest, KeyLimits, TaskOptions } from "../store/options.ts";
 import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
@@ -38,6 +38,7 @@ export interface TaskWorkerParts {
   readonly keepLatest: KeepLatest | undefined;
   readonly deadlineMs: number;
   readonly errorClasses: ErrorClasses;
+  readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
   readonly schema: StandardSchema | undefined;
   /** Validates an input, and returns its stored form. */
   readonly storeInput: (input: unknown, call: string) => Promise<unknown>;
