@@ -16,6 +16,19 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.quorate_task_type }} has no worker, and {{ $value }} tasks need one. Start a worker."
+      # A waiting task is counted at each check. `for` exceeds the range, so that a short rolling deploy fires nothing.
+      - alert: QuorateTaskChangedPath
+        expr: sum by (namespace, quorate_task_type) (increase(quorate_task_postponements_total{quorate_task_reason="CHANGED_PATH"}[5m])) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "Tasks of {{ $labels.quorate_task_type }} wait because the handler no longer follows their stored steps. Roll back, or put the change behind task.patched()."
+      - alert: QuorateTasksPostponed
+        expr: sum by (namespace, quorate_task_type, quorate_task_reason) (increase(quorate_task_postponements_total{quorate_task_reason!="CHANGED_PATH"}[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Workers cannot run tasks of {{ $labels.quorate_task_type }} ({{ $labels.quorate_task_reason }}). The tasks' status has the cause."
       - alert: QuorateScheduleOverdue
         expr: max by (namespace, quorate_schedule_name) (quorate_schedule_overdue_seconds) > 60
         for: 2m

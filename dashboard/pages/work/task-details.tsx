@@ -112,6 +112,7 @@ function Summary({ task }: { task: TaskView }): ReactNode {
           ["Worker", task.worker && <WorkerLink worker={task.worker} />],
           ["Started", task.worker?.startedAt && <Time ms={task.worker.startedAt} />],
           ["Waiting for", waitingFor(task)],
+          ["Postponed", task.postponed && `${task.postponed.code}: ${task.postponed.message}`],
           ["Parent", task.parent && <TaskLink task={task.parent} />],
           ["Reason", task.reason],
           ["Attempts", task.attempts],

@@ -59,7 +59,7 @@ export function TaskTable({
       columns={[
         {
           header: "Task",
-          cell: ({ type, id, key, input, reason }) => (
+          cell: ({ type, id, key, input, reason, postponed }) => (
             <div className="task-cell">
               <a className="mono" href={href("tasks", { type, id })}>
                 {id}
@@ -67,6 +67,7 @@ export function TaskTable({
               {showsType && <a href={href("tasks", { type })}>{type}</a>}
               {key !== undefined && <OneLine text={`key ${key}`} mono />}
               {input !== null && <OneLine text={input} mono />}
+              {postponed && <OneLine text={`Postponed (${postponed.code}): ${postponed.message}`} bad />}
               {reason !== undefined && <OneLine text={reason} bad />}
             </div>
           ),

@@ -59,6 +59,10 @@ export function waitsText(waits: readonly TaskWait[] = []): string[] {
   return described.length === 0 ? [] : [`waiting for ${described.join(", ")}`];
 }
 
+export function postponedText(postponed: TaskDetails<unknown>["postponed"]): string[] {
+  return postponed === undefined ? [] : [`postponed (${postponed.code}): ${postponed.message}`];
+}
+
 function stepText({ name, occurrence, state, startedAt, finishedAt, dueAt, child, result }: TaskStep): string {
   const parts = [
     `${jsonText(name)}${occurrence > 1 ? ` #${occurrence}` : ""} ${state === "timedOut" ? "timed out" : state}`,

@@ -13,7 +13,7 @@ import { table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
-import { waitsText } from "./task-details.ts";
+import { postponedText, waitsText } from "./task-details.ts";
 import { escapeText, tabSeparated, toArray, withoutUndefined } from "./work-arguments.ts";
 
 const STATES: readonly TaskState[] = ["blocked", "waiting", "running", "done", "failed", "cancelled"];
@@ -92,11 +92,13 @@ async function tasksOutput(
   { state, stage, prefix, limit }: TaskListOptions,
 ): Promise<Output> {
   const tasks = await toArray(q.tasks.type(type).list(withoutUndefined({ state, stage, prefix, limit })));
-  const rows = tasks.map(({ id, state, attempts, reason, waitingFor }) => [
+  const rows = tasks.map(({ id, state, attempts, reason, postponed, waitingFor }) => [
     escapeText(id),
     state,
     String(attempts ?? ""),
-    escapeText([...waitsText(waitingFor), ...(reason === undefined ? [] : [reason])].join("; ")),
+    escapeText(
+      [...postponedText(postponed), ...waitsText(waitingFor), ...(reason === undefined ? [] : [reason])].join("; "),
+    ),
   ]);
   return {
     plain: () => tabSeparated(rows),

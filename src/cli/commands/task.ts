@@ -20,7 +20,7 @@ import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
 import { addTaskChanges } from "./task-changes.ts";
-import { detailRows, waitsText, workerRows } from "./task-details.ts";
+import { detailRows, postponedText, waitsText, workerRows } from "./task-details.ts";
 import { addLimits } from "./task-limits.ts";
 import { submitLines } from "./task-lines.ts";
 import { addList } from "./task-list.ts";
@@ -266,12 +266,13 @@ function detailsOutput(type: string, id: string, details: TaskDetails<unknown>):
 function detailOf(status: TaskStatus<unknown>): string {
   switch (status.state) {
     case "blocked":
-      return `by ${status.by}`;
+      return [`by ${status.by}`, ...postponedText(status.postponed)].join("; ");
     case "waiting":
     case "running": {
       const { progress, reason } = status;
       const last = reason === undefined ? [] : [`last attempt: ${reason}`];
-      const waits = status.state === "waiting" ? waitsText(status.waitingFor) : [];
+      const waits =
+        status.state === "waiting" ? [...postponedText(status.postponed), ...waitsText(status.waitingFor)] : [];
       return [...waits, ...(progress === null ? [] : [progressText(readable(progress))]), ...last].join("; ");
     }
     case "done":

@@ -5,17 +5,24 @@
 import { OTHER } from "./attributes.ts";
 import { MAX_NAMES, type Sample } from "./instruments.ts";
 
-export type Outcomes = Record<"done" | "failed" | "cancelled" | "retried", number>;
+export interface TaskCounters {
+  readonly outcomes: Record<"done" | "failed" | "cancelled" | "retried", number>;
+  /** By error code. These need not start at zero, because a task that waits is counted again and again. */
+  readonly postponements: Map<string, number>;
+}
 
-const outcomesByType = new Map<string, Outcomes>();
+const countersByType = new Map<string, TaskCounters>();
 const lostByBackend = new Map<string, number>();
 
 /** Returns the counters of a task type, and the name under which they are reported. */
-export function outcomeCounters(type: string): { readonly name: string; readonly outcomes: Outcomes } {
-  const name = outcomesByType.has(type) || outcomesByType.size < MAX_NAMES ? type : OTHER;
-  const outcomes = outcomesByType.get(name) ?? { done: 0, failed: 0, cancelled: 0, retried: 0 };
-  outcomesByType.set(name, outcomes);
-  return { name, outcomes };
+export function taskCounters(type: string): TaskCounters & { readonly name: string } {
+  const name = countersByType.has(type) || countersByType.size < MAX_NAMES ? type : OTHER;
+  const counters = countersByType.get(name) ?? {
+    outcomes: { done: 0, failed: 0, cancelled: 0, retried: 0 },
+    postponements: new Map(),
+  };
+  countersByType.set(name, counters);
+  return { name, ...counters };
 }
 
 export function addLostSessions(backend: string, count: number): void {
@@ -23,9 +30,11 @@ export function addLostSessions(backend: string, count: number): void {
 }
 
 export function* readCounters(): Generator<Sample> {
-  for (const [type, outcomes] of outcomesByType) {
+  for (const [type, { outcomes, postponements }] of countersByType) {
     for (const [outcome, count] of Object.entries(outcomes))
       yield ["quorate.task.outcomes", { "quorate.task.type": type, "quorate.task.outcome": outcome }, count];
+    for (const [code, count] of postponements)
+      yield ["quorate.task.postponements", { "quorate.task.type": type, "quorate.task.reason": code }, count];
   }
   for (const [backend, count] of lostByBackend) yield ["quorate.sessions.lost", { "quorate.backend": backend }, count];
 }

@@ -50,5 +50,10 @@ export const OBSERVED = {
   "quorate.schedule.unreadable": { type: "gauge", unit: "", description: "1 if not all schedules could be read" },
   "quorate.task.paused": { type: "gauge", unit: "", description: "1 if the task type is paused" },
   "quorate.task.outcomes": { type: "counter", unit: "{outcome}", description: "Finished tasks and retried attempts" },
+  "quorate.task.postponements": {
+    type: "counter",
+    unit: "{postponement}",
+    description: "Times that a worker gave back a task that it could not run",
+  },
   "quorate.sessions.lost": { type: "counter", unit: "{session}", description: "Sessions that expired or were revoked" },
 } as const;

@@ -82,6 +82,10 @@ export const STATUS: Route = {
         {
           result: { description: "Null unless the task is done. Absent if the result cannot be sent whole." },
           attempts: { type: "integer" },
+          postponed: {
+            description: "Why the last worker that took the task could not run it. The task waits for one that can.",
+            oneOf: [{ $ref: "#/components/schemas/Error" }],
+          },
           progress: { description: "An unfinished task's last report, if it can be sent whole." },
         },
       ),
@@ -111,6 +115,7 @@ async function statusReply({ handle, signal, errors }: Call, status: TaskStatus<
       id: handle.id,
       state: status.state,
       attempts,
+      postponed: status.postponed,
       result: null,
       error: null,
       ...fields,

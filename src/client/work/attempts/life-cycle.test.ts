@@ -1,7 +1,7 @@
 /** Checks every pair of a phase and an event, for every kind of attempt. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { actionOf, advance } from "./life-cycle.ts";
+import { actionOf, advance, conclude } from "./life-cycle.ts";
 
 const VALUES = {
   source: ["task", "queue", "topic", "broker"],
@@ -26,6 +26,8 @@ const PAIRS = {
   snooze: ["settling snooze", "settling snooze", "-"],
   throw: ["settling retry", "settling fail", "-"],
   throwFinal: ["settling fail", "settling fail", "-"],
+  throwStored: ["settling fail", "settling fail", "-"],
+  undecryptable: ["settling fail", "settling fail", "-"],
   throwInBatch: ["settling split", "settling fail", "-"],
   suspend: ["over suspend", "over suspend", "over"],
   cancel: ["over cancel", "over cancel", "over"],
@@ -66,6 +68,32 @@ test("apart from a shutdown, an event does the same on every source", () => {
       const seen = ["held", "settling", "over"].map((phase) => textOf(advance(phase, event, attempt)));
       assert.deepEqual(seen, [expected, settling, "-"], `${event} of ${JSON.stringify(attempt)}`);
     }
+  }
+});
+
+test("an abort overrules the end of a task's run as the table says", () => {
+  const errors = ["throw", "snooze", "throwFinal", "throwStored"];
+  const endings = [...errors, "return", "continue"];
+  const overruled = {
+    suspend: [],
+    abort: ["throw"],
+    deadline: ["throw"],
+    cancel: errors,
+    handOver: errors,
+    longGrace: errors,
+    postpone: endings,
+    lose: endings,
+  };
+  for (const [abortedBy, expected] of Object.entries(overruled)) {
+    const seen = endings.filter((ending) => conclude(ending, abortedBy, ATTEMPTS[0]).event === abortedBy);
+    assert.deepEqual(seen, expected, abortedBy);
+  }
+});
+
+test("a shutdown interrupts the steps that a handler has left running", () => {
+  for (const attempt of ATTEMPTS) {
+    for (const event of SHUTDOWN_EVENTS)
+      assert.deepEqual(advance("settling", event, { ...attempt, hasWorkLeft: true }), advance("held", event, attempt));
   }
 });
 

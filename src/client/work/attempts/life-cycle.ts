@@ -10,6 +10,8 @@
  * because a handler may return early when its signal is aborted.
  */
 
+import { assert } from "../../../errors.ts";
+
 export type Phase = "held" | "settling" | "over";
 
 /**
@@ -30,8 +32,14 @@ export type ShutdownEvent =
   | "shortGrace"
   | "longGrace";
 
-/** `throwFinal` is an error that must not be retried. `throwInBatch` is one that any item of a batch may have caused. */
-export type HandlerEvent = "return" | "continue" | "snooze" | "throw" | "throwFinal" | "throwInBatch";
+/**
+ * `throwFinal` is an error that must not be retried. `throwStored` is the error of a stored step, which every replay would
+ * throw again. `throwInBatch` is one that any item of a batch may have caused.
+ */
+export type HandlerEvent = "return" | "continue" | "snooze" | "throw" | "throwFinal" | "throwStored" | "throwInBatch";
+
+/** How the run of a task's handler has ended. `undecryptable` is stored data that no key can decrypt. */
+export type RunEvent = HandlerEvent | "suspend" | "undecryptable";
 
 /**
  * `abort` is a timeout of the attempt, or an error that its handler must not catch. `handOver` happens between steps.
@@ -41,7 +49,7 @@ export type AbortEvent = "suspend" | "cancel" | "abort" | "deadline" | "handOver
 
 export type AttemptEvent =
   | ShutdownEvent
-  | HandlerEvent
+  | RunEvent
   | AbortEvent
   /** The visibility timeout has ended. */
   | "expire"
@@ -84,6 +92,8 @@ export interface Facts extends Policy {
   readonly isAbortable: boolean;
   /** Whether its handler was called together with other items. */
   readonly isInBatch?: boolean;
+  /** Whether steps are running. A shutdown can interrupt them even if their handler has ended. */
+  readonly hasWorkLeft?: boolean;
 }
 
 export interface Transition {
@@ -123,7 +133,7 @@ export const ANY_ATTEMPT: Facts = {
 export function advance(phase: Phase, event: AttemptEvent, attempt: Facts): Transition | null {
   if (phase === "over") return null;
   const settle = phase === "held" ? settling : ignored;
-  const interrupt = phase === "held" ? over : ignored;
+  const interrupt = phase === "held" || attempt.hasWorkLeft === true ? over : ignored;
   const abort = phase === "held" ? over : overWithOutcome;
   const { isLast, hasStarted } = attempt;
   switch (event) {
@@ -141,6 +151,8 @@ export function advance(phase: Phase, event: AttemptEvent, attempt: Facts): Tran
     case "throw":
       return settle(isLast ? "fail" : "retry");
     case "throwFinal":
+    case "throwStored":
+    case "undecryptable":
       return settle("fail");
     case "throwInBatch":
       return settle(isLast ? "fail" : "split");
@@ -179,6 +191,29 @@ export function advance(phase: Phase, event: AttemptEvent, attempt: Facts): Tran
 /** Returns what an event does to an attempt that is held. */
 export function actionOf(event: AttemptEvent, attempt: Facts): Action | null {
   return advance("held", event, attempt)?.action ?? null;
+}
+
+/** The event that decides what becomes of a task, and its action. */
+export interface Conclusion {
+  readonly event: AttemptEvent;
+  readonly action: Action;
+}
+
+/**
+ * Decides between the end of a task's run and the event that has aborted it. A message needs no such call, but a task's
+ * steps can outlast either event, and each one that is stored renews the task's attempts. So call it when they have ended.
+ */
+export function conclude(ending: RunEvent, abortedBy: AbortEvent | ShutdownEvent | null, attempt: Facts): Conclusion {
+  const event = abortedBy !== null && overrules(abortedBy, ending) ? abortedBy : ending;
+  const action = actionOf(event, attempt);
+  assert(action !== null, "the event that has ended an attempt has no action");
+  return { event, action };
+}
+
+function overrules(abortedBy: AbortEvent | ShutdownEvent, ending: RunEvent): boolean {
+  if (abortedBy === "lose" || abortedBy === "postpone") return true;
+  if (abortedBy === "suspend" || ending === "return" || ending === "continue") return false;
+  return ending === "throw" || (abortedBy !== "abort" && abortedBy !== "deadline");
 }
 
 function handBack({ source, onShutdown }: Policy): Action {

@@ -7,12 +7,13 @@ import { readKeys } from "../../../kv/multi-read.ts";
 import { getOp } from "../../../kv/requests.ts";
 import { withAlias } from "../../result-aliases.ts";
 import { decodeRecord } from "../state/format.ts";
-import type { OpenRecord, TaskRecord, TaskWait } from "../state/record.ts";
+import type { OpenRecord, TaskPostponement, TaskRecord, TaskWait } from "../state/record.ts";
 import { STATE_OF, stageKeys, stageOf, type TaskStage, type TaskState } from "../state/stage.ts";
 import { currentStage } from "../store/current-waits.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { candidates } from "./candidates.ts";
 import { type ListedTask, type Selection, stateOf } from "./sources.ts";
+import { postponementOf } from "./status.ts";
 
 export const taskState: Rule = is.oneOf("blocked", "waiting", "running", "done", "failed", "cancelled");
 
@@ -53,6 +54,8 @@ export interface TaskSummary {
   readonly stage?: TaskStage;
   /** Why the task or its last attempt failed. */
   readonly reason?: string;
+  /** Set on a `waiting` or `blocked` task if the last worker that took it could not run it. */
+  readonly postponed?: TaskPostponement;
   /** Number of attempts made, if the task has finished. */
   readonly attempts?: number;
   /** Up to 16 waits of a suspended task. Absent once one has ended, so that the task waits for a worker. */
@@ -141,6 +144,7 @@ export async function summarize(
     const optional = {
       ...(attempts !== undefined && { attempts }),
       ...(reason !== undefined && { reason: typeContext.codec.cipher.showText(reason) }),
+      ...postponementOf(typeContext, record, stage),
       ...waits,
     };
     return [withAlias({ type, id, state: STATE_OF[stage], ...optional }, "stage", stage)];

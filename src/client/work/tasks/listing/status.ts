@@ -10,7 +10,7 @@ import { attemptCountOf } from "../../queue/attempt-count.ts";
 import { withAlias } from "../../result-aliases.ts";
 import { holderOf, type WorkerInfo } from "../../workers.ts";
 import { decodeRecord, decodeStartTime } from "../state/format.ts";
-import type { TaskRecord, TaskReference, TaskWait } from "../state/record.ts";
+import type { TaskPostponement, TaskRecord, TaskReference, TaskWait } from "../state/record.ts";
 import { claimKeyOf, stageKeys, stageOf, type TaskStage } from "../state/stage.ts";
 import type { AttemptFailure } from "../state/task-error.ts";
 import { currentDueAt, currentStage } from "../store/current-waits.ts";
@@ -41,6 +41,8 @@ export type TaskStatus<Out> = (
 ) & {
   /** Tells the kinds of `waiting` and `blocked` apart. Always set, but not enumerable, so spreading and JSON omit it. */
   readonly stage?: TaskStage;
+  /** Set on a `waiting` or `blocked` task if the last worker that took it could not run it. */
+  readonly postponed?: TaskPostponement;
 };
 
 /** Who runs a task, and since when. */
@@ -109,7 +111,9 @@ export async function readStatus(
   // The cancellation of a task with steps has several transactions, and is probably in progress.
   if (stored !== "running" && !record.hasSteps && found.has(keys.cancellation(id)) && (await onCancelling()))
     return null;
-  if (stored === "blockedByKey") return withAlias({ state: "blocked", by: "limits" } as const, "stage", stored);
+  const postponement = postponementOf(typeContext, record, stored);
+  if (stored === "blockedByKey")
+    return withAlias({ state: "blocked", by: "limits", ...postponement } as const, "stage", stored);
   if (stored === "blockedByDependencies")
     return withAlias({ state: "blocked", by: "dependencies" } as const, "stage", stored);
   const { stage, ...waits } = await currentStage(typeContext, id, record, stored, options);
@@ -120,9 +124,20 @@ export async function readStatus(
     attempts: Math.max(attemptCountOf(found.get(countKey)), stage === "running" ? 1 : 0),
     progress: progress === undefined ? null : await codec.inspect(decodeJson(progress.key, progress.value)),
     ...(record.reason === undefined ? {} : { reason: codec.cipher.showText(record.reason) }),
+    ...postponement,
     ...waits,
   } as const;
   return withAlias(status, "stage", stage);
+}
+
+export function postponementOf(
+  { codec }: TaskTypeContext,
+  record: TaskRecord,
+  stage: TaskStage,
+): { readonly postponed: TaskPostponement } | undefined {
+  if (record.state !== "open" || !record.postponed || stage === "running") return undefined;
+  const { code, message } = record.postponed;
+  return { postponed: { code, message: codec.cipher.showText(message) } };
 }
 
 /** Adds the details to a status. A copy of it would read a result that was not stored. */

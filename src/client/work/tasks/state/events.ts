@@ -89,7 +89,7 @@ export type TaskEvent =
   | { readonly type: "useSlot"; readonly keepsSlot: boolean }
   /** Its key's rate window is full. */
   | { readonly type: "defer" }
-  /** Stores the errors that the holder has added to the record. */
+  /** Stores the record as its holder has changed it: with added errors, or without a postponement. */
   | { readonly type: "recordErrors" }
   | { readonly type: "recordStart"; readonly at: number; readonly lease: LeaseId }
   | { readonly type: "checkpoint"; readonly value: ByteString; readonly number: number }

@@ -49,11 +49,32 @@ function decodeLocation<Fields>({ lane, token, ...others }: Stored<Fields>): Fie
   return { ...others, partition: visiblePartition(lane), hasSteps: isHidden(lane), messageId: token } as Fields;
 }
 
+/** The message of a postponement takes the place of `reason`, where earlier releases and the SQL views show it. */
+interface StoredReasons {
+  readonly reason?: string | undefined;
+  readonly postponed?: { readonly code: string; readonly isCleanup: boolean; readonly lastReason?: string | undefined };
+}
+
+type Reasons = Pick<OpenRecord, "reason" | "postponed">;
+
+function encodeReasons({ reason, postponed }: Reasons): StoredReasons {
+  if (postponed === undefined) return { reason };
+  const { message, ...others } = postponed;
+  return { reason: message, postponed: { ...others, lastReason: reason } };
+}
+
+function decodeReasons({ reason = "", postponed }: StoredReasons): Reasons | undefined {
+  if (!postponed) return undefined;
+  const { lastReason, ...others } = postponed;
+  return { reason: lastReason, postponed: { ...others, message: reason } };
+}
+
 /** `state` comes first; see `isOpenAt`. */
 export function encodeOpen(record: Omit<OpenRecord, "state">): ByteString {
-  const { priority, messageId: token, dueMs, waits, reason, errors, parent, key } = record;
+  const { priority, messageId: token, dueMs, waits, errors, parent, key } = record;
+  const { reason, postponed } = encodeReasons(record);
   const lane = storedPartition(record);
-  return encodeJson({ state: "open", lane, priority, token, dueMs, waits, reason, errors, parent, key });
+  return encodeJson({ state: "open", lane, priority, token, dueMs, waits, reason, postponed, errors, parent, key });
 }
 
 /** Holds if the record at `key` exists and is open. Records start with their state, and "open" sorts after the others. */
@@ -67,7 +88,7 @@ export function decodeRecord(key: ByteString, value: ByteString): TaskRecord {
   switch (record?.state) {
     case "open": {
       const { hidden, ...stored } = record as Stored<OpenRecord> & { readonly hidden?: object };
-      const open = decodeLocation<OpenRecord>(stored);
+      const open = Object.assign(decodeLocation<OpenRecord>(stored), decodeReasons(stored as StoredReasons));
       return hidden === undefined ? open : { ...open, ...hidden, hasSteps: true };
     }
     case "done":

@@ -106,11 +106,20 @@ export interface TaskLocation {
   readonly key?: string | undefined;
 }
 
+/** Why a worker could not run a task, and gave it back without using an attempt. */
+export interface TaskPostponement {
+  /** An error code, such as `CHANGED_PATH` or `ENCRYPTION_KEY_MISSING`. */
+  readonly code: string;
+  readonly message: string;
+}
+
 /** The record of an unfinished task. */
 export interface OpenRecord extends TaskLocation {
   readonly state: "open";
   /** Why the last attempt failed. */
   readonly reason?: string | undefined;
+  /** `isCleanup` means that the worker already knew of the task's cancellation. */
+  readonly postponed?: (TaskPostponement & { readonly isCleanup: boolean }) | undefined;
   readonly errors?: readonly AttemptFailure[] | undefined;
   readonly parent?: TaskReference | undefined;
   /** Set when the task is suspended. It remains if the task is resumed by its due time. */

@@ -263,6 +263,8 @@ class OpenTask {
       case "wakeForCleanup": {
         const { waits: _, dueMs: __, ...next } = record;
         if (record.waits === undefined && event.type === "resume") return null;
+        // The cleanup would be postponed and woken again without a pause.
+        if (record.postponed?.isCleanup === true) return null;
         const target = slot === undefined ? nextTarget(space, next, now) : queueTarget(space, next);
         const arrivedAt = event.type === "resume" ? event.arrivedAt : undefined;
         const fields = this.#readySince(Math.min(arrivedAt ?? now, record.dueMs ?? now));

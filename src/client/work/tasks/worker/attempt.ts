@@ -13,6 +13,8 @@ import { byteStringOf, type Encoded } from "../../../kv/codec.ts";
 import { deleteOp, putOp } from "../../../kv/requests.ts";
 import {
   type AbortEvent,
+  ANY_ATTEMPT,
+  type AttemptEvent,
   actionOf,
   advance,
   type Facts,
@@ -98,6 +100,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   #reason: QuorateError | null = null;
   #onAbort: ((reason: QuorateError) => void) | null = null;
   readonly #saved: SavedState<State>;
+  #phase: Phase = "held";
   #abortedBy: AbortEvent | ShutdownEvent | null = null;
   /** Null while the handler runs. */
   #ending: "returned" | "continued" | "thrown" | null = null;
@@ -311,12 +314,14 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
       const onReturn = (result: unknown): void => {
         if (this.#ending !== null) return;
         this.#ending = result instanceof Continuation ? "continued" : "returned";
+        this.#advance("settle", ANY_ATTEMPT);
         if (this.#steps === null) resolve(result);
         else this.#steps.onReturn().then(() => resolve(result), reject);
       };
       const onThrow = (error: unknown): void => {
         if (this.#ending !== null) return;
         this.#ending = "thrown";
+        this.#advance("settle", ANY_ATTEMPT);
         // `closeSteps` has already run for a suspended task.
         if (this.#suspension !== null) void this.#steps?.onThrow();
         reject(error);
@@ -447,15 +452,14 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
     await this.#saved.flushed;
   }
 
-  /** A handler's outcome stands once the steps that it has left running have ended. */
   get phase(): Phase {
-    if (this.#reason !== null) return "over";
-    const hasWorkLeft = this.#steps !== null && (this.#steps.functions.isAnyRunning || this.#steps.isFinishing);
-    return this.#ending === null || hasWorkLeft ? "held" : "settling";
+    return this.#phase;
   }
 
   get facts(): Facts {
-    return this.#task.factsWith(this.#controller !== null || this.#saved.hasCheckpoints || this.#steps !== null);
+    const steps = this.#steps;
+    const isAbortable = this.#controller !== null || this.#saved.hasCheckpoints || steps !== null;
+    return this.#task.factsWith(isAbortable, steps !== null && (steps.functions.isAnyRunning || steps.isFinishing));
   }
 
   /** Returns true if the event lets the attempt continue. */
@@ -489,8 +493,15 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
     this.#apply("postpone", reason);
   }
 
+  /** Returns false if the event changes nothing. */
+  #advance(event: AttemptEvent, facts: Facts): boolean {
+    const next = advance(this.#phase, event, facts);
+    if (next !== null) this.#phase = next.phase;
+    return next !== null;
+  }
+
   #apply(event: AbortEvent | ShutdownEvent, reason: QuorateError): void {
-    if (advance(this.phase, event, this.facts) === null) return;
+    if (!this.#advance(event, this.facts)) return;
     this.#abortedBy = event;
     this.#reason = reason;
     // Before the signal, whose listeners must not start a step.

@@ -26,6 +26,7 @@ import {
   historyOfJob,
   type Job,
   MAX_VALUE_BYTES,
+  type OpenRecord,
   type Suspension,
   type TaskReference,
 } from "../state/record.ts";
@@ -46,6 +47,8 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** A cancelled task may have used its attempts, and must still clean up. */
 const CLEANUP_ATTEMPTS = 3;
+/** Every client that awaits a result of the type receives the record. */
+const MAX_POSTPONEMENT_LENGTH = 1_024;
 
 /**
  * Returns how a task's attempts are recorded.
@@ -85,6 +88,8 @@ export class ClaimedTask {
   readonly #resumer: Resumer;
   /** Why the previous attempt failed. Valid after `load`. */
   #lastReason: string | undefined;
+  /** Why the task was postponed, until its handler runs again. */
+  #postponed: OpenRecord["postponed"];
   /** Null until the task's steps are loaded or used. */
   #log: StepLog | null = null;
   #completions: Completions | null = null;
@@ -152,6 +157,7 @@ export class ClaimedTask {
       hasSteps: isHidden(partition),
       key,
       reason,
+      postponed: this.#postponed,
       errors,
       parent,
     } as const;
@@ -212,15 +218,16 @@ export class ClaimedTask {
 
   /** Writes what must precede the handler. Returns a promise only if there is something. */
   prepare(): Promise<void> | undefined {
-    if (this.#hasUnsavedErrors) return this.#saveErrors().then(() => this.prepare());
+    if (this.#hasUnsavedErrors || this.#postponed !== undefined) return this.#saveRecord().then(() => this.prepare());
     if (this.isCleaningUp) return this.#cancelChildren();
     if (this.#parts.deadlineMs === Number.POSITIVE_INFINITY || this.marker(PATHS.firstStart) !== undefined)
       return undefined;
     return this.#stepLog.put(new Map([[PATHS.firstStart, String(this.#typeContext.store.clock.wallClock())]]));
   }
 
-  /** This attempt may crash too, so the errors cannot wait for its outcome. */
-  async #saveErrors(): Promise<void> {
+  /** This attempt may crash too, or take long, so the record cannot wait for its outcome. */
+  async #saveRecord(): Promise<void> {
+    this.#postponed = undefined;
     this.#hasUnsavedErrors = false;
     await this.delivery.write(this.#changeOf({ type: "recordErrors" }).success);
   }
@@ -230,7 +237,7 @@ export class ClaimedTask {
     await cancelChildrenIn(this.#typeContext, this.#stepLog.data, ctx);
   }
 
-  factsWith(isAbortable: boolean): Facts {
+  factsWith(isAbortable: boolean, hasWorkLeft = false): Facts {
     const { onShutdown } = this.#parts;
     const isLast = this.attemptsUsed >= this.maxAttempts;
     return {
@@ -239,6 +246,7 @@ export class ClaimedTask {
       hasStarted: this.hasRun,
       isLast,
       isAbortable,
+      hasWorkLeft,
       isInBatch: this.batchState !== "alone",
     };
   }
@@ -347,6 +355,7 @@ export class ClaimedTask {
     if (record?.state !== "open") return;
     this.#history.errors = record.errors;
     this.#lastReason = record.reason;
+    this.#postponed = record.postponed;
     this.#addLostAttempts();
     if (record.waits !== undefined) this.#resumedAt = dueAtOf(record) ?? 0;
   }
@@ -414,6 +423,14 @@ export class ClaimedTask {
     await this.delivery.settleWith(this.#changeOf(event, this.#taskWith(reason ?? this.#lastReason)));
   }
 
+  /** Like a snooze, and records why. */
+  async postpone({ code, message }: QuorateError, delayMs: number): Promise<void> {
+    const text =
+      message.length > MAX_POSTPONEMENT_LENGTH ? `${message.slice(0, MAX_POSTPONEMENT_LENGTH - 1)}…` : message;
+    this.#postponed = { code, message: this.#typeContext.codec.cipher.storeText(text), isCleanup: this.isCleaningUp };
+    await this.release({ type: "snooze", delayMs });
+  }
+
   /** Ends the claim, and leaves the task where it is. A `reason` aborts a running handler. */
   async handBack(isCounted = false, reason?: QuorateError): Promise<void> {
     await this.delivery.releaseWith(this.#changeOf({ type: "release", isCounted, hasRun: this.hasRun }), reason);
@@ -422,7 +439,9 @@ export class ClaimedTask {
   /** Leaves the task to another attempt. Does nothing if it is already being settled, and never rejects. */
   async onStoreError(reason?: QuorateError, cause: unknown = reason): Promise<void> {
     if (this.delivery.held) recordReturn(this.#typeContext, this.delivery, "storeError", cause);
-    await this.handBack(actionOf("storeError", this.factsWith(false)) === "redeliver", reason).catch(() => undefined);
+    const action = actionOf("storeError", this.factsWith(false));
+    assert(action === "release" || action === "redeliver", "after a failed request, only the claim may be changed");
+    await this.handBack(action === "redeliver", reason).catch(() => undefined);
   }
 
   /** @param input in its stored form */

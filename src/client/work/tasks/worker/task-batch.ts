@@ -143,15 +143,17 @@ export class TaskBatch {
     );
     scope.isActive = false;
     this.#hasEnded = true;
+    let isSplit = false;
     for (const [at, { type, value }] of outcomes.entries()) {
       const { task, attempt, resolve, reject, isSettled } = members[at] as Member;
       if (isSettled) continue;
       const next = type === "unattributed" ? advance(attempt.phase, "throwInBatch", attempt.facts) : null;
-      if (next?.action === "split") task.batchState = "thrown";
+      if (next !== null) task.batchState = "thrown";
+      isSplit ||= next?.action === "split";
       (type === "result" ? resolve : reject)(value);
     }
     if (members.every(({ isSettled }) => isSettled)) warnIfThrown(settings, outcomes[0]);
-    if (members.some(({ task }) => task.batchState === "thrown")) warnAboutSplit(settings, outcomes[0]?.value);
+    if (isSplit) warnAboutSplit(settings, outcomes[0]?.value);
   }
 }
 

@@ -22,9 +22,10 @@ import { Attempt, Continuation, type Handler } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { decryptionErrorOf } from "./decryption-check.ts";
 import type { Resumer } from "./resumer.ts";
+import { type Outcome, settlementOf } from "./settlement.ts";
 import { IdleHandlers, recordReturn } from "./stalls.ts";
 import { StartTimes } from "./start-times.ts";
-import type { Outcome, TaskSettler } from "./task-settler.ts";
+import type { TaskSettler } from "./task-settler.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /**
@@ -154,18 +155,19 @@ export class TaskRunner {
         outcome = await this.#runHandler(delivery, attempt, handler);
       } catch (error) {
         // An aborted handler may throw any error, so the abort reason takes precedence.
-        outcome = { type: "failed", thrown: attempt.reason ?? error };
+        outcome = { type: "throw", thrown: attempt.reason ?? error };
       }
       onEnded();
-      const closing = attempt.closeSteps(outcome.type === "failed");
+      const closing = attempt.closeSteps(outcome.type === "throw");
       if (closing !== undefined) await closing;
-      if (task.batchState === "thrown" && attempt.reason === null) return await this.#settler.split(task, attempt);
-      onHandled();
-      if (outcome.type === "suspended") {
+      const settlement = settlementOf(task, attempt, outcome);
+      // The batch must find the task split when it is handled.
+      if (settlement.action !== "split") onHandled();
+      if (outcome.type === "suspend") {
         this.#trackRelease(attempt);
         this.#idleHandlers.onSuspended(outcome.suspension);
       }
-      await this.#settler.settle(task, attempt, outcome);
+      await this.#settler.settle(settlement);
     } catch (error) {
       this.#forget(attempt);
       await this.#settler.handleError(task, error);
@@ -287,11 +289,11 @@ export class TaskRunner {
     const onResult = (result: unknown): Outcome | Promise<Outcome> => {
       if (snoozeDelayOf(result) !== undefined) throw result;
       if (result instanceof Continuation) return this.#continued(attempt, result);
-      return { type: "done", result: attempt.encodeResult(result), returned: result };
+      return { type: "return", result: attempt.encodeResult(result), returned: result };
     };
     const onError = (error: unknown): Outcome => {
       if (attempt.suspension === null) throw error;
-      return { type: "suspended", suspension: attempt.suspension };
+      return { type: "suspend", suspension: attempt.suspension };
     };
     return traceProcess(destination, message, () => attempt.run(handler).then(onResult, onError));
   }
@@ -299,7 +301,7 @@ export class TaskRunner {
   async #continued({ effectList }: Attempt<unknown>, continuation: Continuation): Promise<Outcome> {
     const input = await this.#parts.storeInput(continuation.input, "task.continueWith");
     checkSize(encodeJson(input).length + effectList.bytes, "task.continueWith: the input, with the effects,");
-    return { type: "continued", input };
+    return { type: "continue", input };
   }
 
   /** Returns true if the task's queue timeout has not expired, by the store's clock. */

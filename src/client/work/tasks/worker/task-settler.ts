@@ -1,6 +1,6 @@
-/** Decides what follows an attempt, commits it, and reports it to the worker's counters and listeners. */
+/** Commits what follows an attempt, and reports it to the worker's counters and listeners. */
 
-import { QuorateError } from "../../../../errors.ts";
+import { assert, QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../context/error-message.ts";
@@ -10,24 +10,24 @@ import { decodeJson } from "../../../kv/codec.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { fenced, isRefusal } from "../../../session/errors.ts";
-import { type Action, type AttemptEvent, actionOf } from "../../attempts/life-cycle.ts";
 import { handlerRetryDelayMs } from "../../handler-retry.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { CLOSED_IN_LAST_ATTEMPT, endsWithin } from "../../shutdown.ts";
 import { completeCancellations } from "../changes/cancel.ts";
 import { describeKey, unstorable } from "../changes/key-check.ts";
 import { Effects } from "../state/effects.ts";
-import { isNonRetryable, taskFailed } from "../state/errors.ts";
+import { taskFailed } from "../state/errors.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import type { FinishedRecord } from "../state/record.ts";
-import { MAX_INLINE_BYTES, type Suspension } from "../state/record.ts";
+import { MAX_INLINE_BYTES } from "../state/record.ts";
 import { valueOf } from "../state/step-format.ts";
 import { warnCleanupFailed } from "../steps/step-warnings.ts";
-import { isCipherError, isKeyMissing } from "../store/task-cipher.ts";
+import { isKeyMissing } from "../store/task-cipher.ts";
 import type { Attempt, Postponement } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { archiveCheckpoint, KEY_RECHECK_MS, warnKeyMissing } from "./decryption-check.ts";
 import type { FinishOptions } from "./finish.ts";
+import { type Outcome, type Settlement, settlementOf } from "./settlement.ts";
 import { warnEmptyHandOver } from "./stalls.ts";
 import { failUnreadable } from "./unreadable.ts";
 import type { WorkerEvents } from "./worker-events.ts";
@@ -35,27 +35,6 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** How long the cleanup of a cancelled task waits for steps that ignore their signal. */
 const ABORTED_STEPS_MS = 30_000;
-
-/** The outcome of an attempt. */
-export type Outcome =
-  | { readonly type: "done"; readonly result: ByteString; readonly returned: unknown }
-  | { readonly type: "suspended"; readonly suspension: Suspension }
-  | { readonly type: "continued"; readonly input: unknown }
-  | { readonly type: "failed"; readonly thrown: unknown };
-
-const EVENTS = { done: "return", suspended: "suspend", continued: "continue" } as const;
-
-/** Returns the event that has ended a run. An error's code does not tell: a handler can rethrow that of another task. */
-function eventOf({ abortedBy }: Attempt<unknown>, outcome: Outcome): AttemptEvent {
-  if (outcome.type !== "failed") return EVENTS[outcome.type];
-  // The handler may have thrown before one of these, while its other steps were still running.
-  const yieldsToError =
-    abortedBy === null || abortedBy === "abort" || abortedBy === "deadline" || abortedBy === "suspend";
-  if (!yieldsToError) return abortedBy;
-  if (snoozeDelayOf(outcome.thrown) !== undefined) return "snooze";
-  if (isNonRetryable(outcome.thrown)) return "throwFinal";
-  return abortedBy === "abort" || abortedBy === "deadline" ? abortedBy : "throw";
-}
 
 export class TaskSettler {
   readonly counts = { done: 0, failed: 0, cancelled: 0, retried: 0 };
@@ -67,95 +46,108 @@ export class TaskSettler {
     this.#events = events;
   }
 
-  settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
-    if (attempt.postponement !== null) return this.#settle(task, attempt, { type: "failed", thrown: attempt.reason });
-    const isPlainResult = outcome.type === "done" && task.delivery.held && !task.hasCompletions;
-    return isPlainResult ? this.#settleResult(task, attempt, outcome) : this.#settle(task, attempt, outcome);
+  settle(settlement: Settlement): Promise<void> {
+    const { task, action } = settlement;
+    // A split looks for a commit itself, after it has ended the run.
+    const mayHaveCommitted = task.hasCompletions && action !== "abandon" && action !== "split";
+    return mayHaveCommitted ? this.#performUnlessCommitted(settlement) : this.#perform(settlement);
   }
 
-  async #settle(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Promise<void> {
-    const { delivery } = task;
-    if (!delivery.held) return;
-    if (task.hasCompletions) {
-      const notCommitted = outcome.type === "done" && task.completions.has() ? task.completions.onReturn() : null;
-      if (await this.completeIfCommitted(task)) return;
-      if (notCommitted !== null) outcome = { type: "failed", thrown: await notCommitted() };
-    }
-    const action = actionOf(eventOf(attempt, outcome), attempt.facts);
-    if (action === "continue" || action === "suspend" || action === "snooze") await attempt.flush();
-    if (outcome.type === "failed") return await this.#settleError(task, attempt, action, outcome.thrown);
-    if (outcome.type === "suspended") return await task.suspend(outcome.suspension);
-    if (outcome.type === "continued") {
-      await task.continueWith(outcome.input, attempt.effectList);
-      return await this.applyCancellation(attempt.id);
-    }
-    await this.#settleResult(task, attempt, outcome);
+  async #performUnlessCommitted({ task, attempt, outcome, action }: Settlement): Promise<void> {
+    const notCommitted = action === "complete" && task.completions.has() ? task.completions.onReturn() : null;
+    if (await this.completeIfCommitted(task)) return;
+    if (notCommitted !== null) outcome = { type: "throw", thrown: await notCommitted() };
+    // A step whose transaction has committed is stored now, which renews the task's attempts.
+    await this.#perform(settlementOf(task, attempt, outcome));
   }
 
-  #settleResult(
+  #perform(settlement: Settlement): Promise<void> {
+    const { task, attempt, outcome, event, action } = settlement;
+    const thrown = outcome.type === "throw" ? outcome.thrown : undefined;
+    switch (action) {
+      case "complete":
+        assert(outcome.type === "return", "a task completes without a result");
+        return this.#completeRun(task, attempt, outcome);
+      case "fail":
+        return this.#failRun(settlement, thrown);
+      case "cancel":
+        return this.cancel(task, attempt);
+      case "retry":
+      case "redeliver":
+        return this.#retryLater(task, thrown, action === "redeliver");
+      case "release":
+        if (event === "handOver" && task.delivery.hasRunBefore && attempt.steps?.hasRunStep === false) {
+          warnEmptyHandOver(this.#parts.typeContext, attempt.id);
+        }
+        return task.handBack();
+      case "snooze":
+        return this.#yield(attempt, () => task.release({ type: "snooze", delayMs: snoozeDelayOf(thrown) ?? 0 }));
+      case "postpone": {
+        const { postponement } = attempt;
+        assert(postponement !== null, "a task is postponed without a reason");
+        return this.#yield(attempt, () => this.#postpone(task, postponement));
+      }
+      case "suspend":
+        assert(outcome.type === "suspend", "a task is suspended without a wait");
+        return attempt.flush().then(() => task.suspend(outcome.suspension));
+      case "continue":
+        assert(outcome.type === "continue", "a task continues without an input");
+        return this.#yield(attempt, () => task.continueWith(outcome.input, attempt.effectList));
+      case "split":
+        return this.#split(task, attempt);
+      case "abandon":
+        return Promise.resolve();
+    }
+  }
+
+  #completeRun(
     task: ClaimedTask,
     { id, attempt, effectList }: Attempt<unknown>,
-    { result, returned }: Extract<Outcome, { readonly type: "done" }>,
+    { result, returned }: Extract<Outcome, { readonly type: "return" }>,
   ): Promise<void> {
     if (task.isCleaningUp) return this.finish(task, { state: "cancelled" });
     const event = { type: this.#parts.typeContext.type, id, attempt, result: returned };
     return this.#complete(task, result, effectList).then(() => this.#events.emit("completed", event));
   }
 
-  async #settleError(
-    task: ClaimedTask,
-    attempt: Attempt<unknown>,
-    action: Action | null,
-    thrown: unknown,
-  ): Promise<void> {
-    if (action === "postpone" && attempt.postponement !== null) {
-      await attempt.flush();
-      return await this.#postpone(task, attempt.postponement);
-    }
-    if (attempt.abortedBy === "abort" && thrown === attempt.reason && isCipherError(thrown)) {
-      await attempt.flush();
-      return await this.refuse(task, thrown, null);
-    }
-    if (action === "cancel") return await this.cancel(task, attempt);
-    if (attempt.abortedBy === "handOver" && task.delivery.hasRunBefore && attempt.steps?.hasRunStep === false) {
-      warnEmptyHandOver(this.#parts.typeContext, attempt.id);
-    }
-    if (action === "release") return await task.handBack();
-    if (action === "snooze") {
-      await task.release({ type: "snooze", delayMs: snoozeDelayOf(thrown) ?? 0 });
-      return await this.applyCancellation(attempt.id);
-    }
-    if (attempt.abortedBy === "longGrace") {
-      task.recordFailure(attempt.reason);
-      return await this.fail(task, CLOSED_IN_LAST_ATTEMPT, attempt.attempt, attempt.reason);
-    }
-    task.recordFailure(thrown);
-    if (action === "fail" || attempt.steps?.isStoredFailure(thrown) === true) {
-      attempt.steps?.recordFailure(thrown, action !== "fail");
-      return await this.fail(task, reasonOf(thrown), attempt.attempt, thrown);
-    }
-    this.counts.retried += 1;
-    this.#parts.metrics.outcomes.retried += 1;
-    await this.#retryLater(task, thrown, action === "redeliver");
+  async #failRun({ task, attempt, event }: Settlement, thrown: unknown): Promise<void> {
+    const isClosed = event === "longGrace";
+    const error = isClosed ? attempt.reason : thrown;
+    task.recordFailure(error);
+    if (event === "undecryptable") await attempt.flush();
+    else if (!isClosed) attempt.steps?.recordFailure(error, event === "throwStored" && !attempt.facts.isLast);
+    await this.fail(task, isClosed ? CLOSED_IN_LAST_ATTEMPT : reasonOf(error), attempt.attempt, error);
+  }
+
+  /** Gives up a task that runs again later, once its checkpoints are written. */
+  async #yield(attempt: Attempt<unknown>, release: () => Promise<void>): Promise<void> {
+    await attempt.flush();
+    await release();
+    await this.applyCancellation(attempt.id);
   }
 
   /** Leaves a task to a worker that has its key, without using an attempt. Fails it if no key would help. */
   async refuse(task: ClaimedTask, error: QuorateError, checkpoint: ByteString | null): Promise<void> {
-    if (isKeyMissing(error)) return await this.#postpone(task, { reason: error, delayMs: KEY_RECHECK_MS });
+    if (isKeyMissing(error)) {
+      await this.#postpone(task, { reason: error, delayMs: KEY_RECHECK_MS });
+      return await this.applyCancellation(task.delivery.value.id);
+    }
     if (checkpoint !== null) archiveCheckpoint(task, checkpoint);
     task.recordFailure(error);
     await this.fail(task, reasonOf(error), task.delivery.attempt, error);
   }
 
   async #postpone(task: ClaimedTask, { reason, delayMs }: Postponement): Promise<void> {
-    const { id } = task.delivery.value;
-    if (isKeyMissing(reason)) warnKeyMissing(this.#parts.typeContext, id, reason);
-    await task.release({ type: "snooze", delayMs });
-    if (!task.isCleaningUp) await this.applyCancellation(id);
+    // The task only needs another replay, so there is no wait to report.
+    if (delayMs === 0) return await task.release({ type: "snooze", delayMs });
+    if (isKeyMissing(reason)) warnKeyMissing(this.#parts.typeContext, task.delivery.value.id, reason);
+    await task.postpone(reason, delayMs);
+    const { postponements } = this.#parts.metrics;
+    postponements.set(reason.code, (postponements.get(reason.code) ?? 0) + 1);
   }
 
   /** Ends a run whose batch handler has thrown, and keeps the task for a smaller batch. */
-  async split(task: ClaimedTask, attempt: Attempt<unknown>): Promise<void> {
+  async #split(task: ClaimedTask, attempt: Attempt<unknown>): Promise<void> {
     attempt.abort(fenced(`the task ${attempt.id}`));
     await attempt.flush();
     if (!task.delivery.held || (task.hasCompletions && (await this.completeIfCommitted(task)))) return;
@@ -200,7 +192,10 @@ export class TaskSettler {
   }
 
   async #retryLater(task: ClaimedTask, error: unknown, isImmediate: boolean): Promise<void> {
-    const { typeContext, retry, perKey, overrides } = this.#parts;
+    const { typeContext, retry, perKey, overrides, metrics } = this.#parts;
+    task.recordFailure(error);
+    this.counts.retried += 1;
+    metrics.outcomes.retried += 1;
     const { store, type } = typeContext;
     const { attempt } = task.delivery;
     const { id } = task.delivery.value;
