@@ -285,8 +285,8 @@ export type { TaskCancelOptions } from "./client/work/tasks/changes/cancel-desce
 export type { TaskMessageOptions, TaskMessageSent, TaskStartOptions } from "./client/work/tasks/changes/mailbox.ts";
 export type { TaskRemoveOptions } from "./client/work/tasks/changes/remove.ts";
 export type { RescheduleOptions } from "./client/work/tasks/changes/reschedule.ts";
-export type { StepSelector } from "./client/work/tasks/changes/restore.ts";
 export type { TaskRetryOptions } from "./client/work/tasks/changes/retry.ts";
+export type { StepSelector } from "./client/work/tasks/changes/retry-plan.ts";
 export { TaskHandle } from "./client/work/tasks/handle.ts";
 export type { KeyOverride } from "./client/work/tasks/limits/overrides.ts";
 export type { KeyLimitChanges } from "./client/work/tasks/limits/set-limits.ts";

@@ -1,6 +1,7 @@
 /** One call of an isolated handler, in the worker: what the child receives, its requests, and its abort. */
 import { AsyncResource } from "node:async_hooks";
 import { clearTimeout, setTimeout } from "node:timers";
+import { notReady, ON_NOT_READY } from "../client/context/snooze.ts";
 import { AbortWatch } from "./abort-watch.ts";
 import { type Kind, MEMBERS } from "./contexts.ts";
 import { MAX_TIMER_MS } from "./options.ts";
@@ -10,6 +11,7 @@ import { portable } from "./values.ts";
 
 export interface Context {
   readonly signal: AbortSignal;
+  readonly [ON_NOT_READY]?: (error: Error) => void;
   readonly [member: string]: unknown;
 }
 
@@ -56,6 +58,13 @@ export class Call {
   limitWait(onTooLong: () => void): void {
     const ms = this.#watch.timeoutMs * MAX_WAIT_SHARE;
     if (ms <= MAX_TIMER_MS) this.#waitTimer = setTimeout(onTooLong, ms);
+  }
+
+  /** Returns the error for a call that no child can take now. A step waits and runs again, even if its function catches that. */
+  notReady(reason: string, delayMs: number): Error {
+    const error = notReady(reason, delayMs);
+    this.#context[ON_NOT_READY]?.(error);
+    return error;
   }
 
   onDispatched(): void {

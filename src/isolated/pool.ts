@@ -3,7 +3,7 @@
  * that are stopping, because a worker starts its next task without waiting for an aborted one.
  */
 import { reasonOf } from "../client/context/error-message.ts";
-import { SnoozeError } from "../client/context/snooze.ts";
+import { hasCode } from "../client/context/operation-context.ts";
 import { GrpcStatus, QuorateError } from "../errors.ts";
 import { warn, warnOnce } from "../shared/arguments/warning.ts";
 import type { Call } from "./call.ts";
@@ -33,7 +33,12 @@ export class Pool implements ChildEvents {
     const { url, maxProcesses } = this.#settings;
     for (const child of this.#children) child.checkAborted();
     this.#waiting.add(call);
-    call.onAbort = (reason) => this.#reject(call, reason);
+    const noChild = `no child process of ${url} was ready in time`;
+    call.onAbort = (reason) => {
+      // A step's timeout must not fail a function that has never started.
+      if (hasCode(reason, "TIMEOUT")) call.notReady(noChild, NO_CHILD_SNOOZE_MS);
+      this.#reject(call, reason);
+    };
     const calls = this.#waiting.size + this.#count("busy");
     this.#capacity = Math.min(maxProcesses, Math.max(this.#capacity, calls));
     if (calls > maxProcesses && maxProcesses === DEFAULT_MAX_PROCESSES) {
@@ -47,7 +52,7 @@ export class Pool implements ChildEvents {
     call.limitWait(() => {
       const problem = `a task was snoozed after waiting a quarter of its time limit for a child process of ${url}`;
       warnOnce(`isolated: ${problem}: if that happens often, raise runMs or heartbeatMs`, WARNING);
-      this.#reject(call, new SnoozeError(NO_CHILD_SNOOZE_MS));
+      this.#reject(call, call.notReady(noChild, NO_CHILD_SNOOZE_MS));
     });
   }
 
@@ -113,7 +118,8 @@ export class Pool implements ChildEvents {
       if (this.#waiting.delete(call)) child.run(call);
     }
     if (performance.now() < this.#nextLoadAt) {
-      for (const call of this.#waiting) this.#reject(call, new SnoozeError(this.#backoffMs));
+      const problem = `${this.#settings.url} cannot be loaded: see the worker's log`;
+      for (const call of this.#waiting) this.#reject(call, call.notReady(problem, this.#backoffMs));
       return;
     }
     const needed = Math.max(this.#waiting.size, this.#ready === null ? 0 : 1);

@@ -6,6 +6,11 @@ import { delay } from "../../shared/arguments/times.ts";
 const SNOOZE = Symbol.for("quorate.snooze");
 const BAD_DELAY = Symbol.for("quorate.badSnoozeDelay");
 
+const NOT_READY = Symbol.for("quorate.notReady");
+/** A method of a step's context, which takes an error from `notReady`. The function's own outcome is then ignored. */
+export const ON_NOT_READY: unique symbol = Symbol.for("quorate.onNotReady");
+const MAX_CAUSES = 8;
+
 /** Throw or return this from a task or `process` handler to run again after `delayMs` without using an attempt. */
 export class SnoozeError extends Error {
   static {
@@ -42,6 +47,25 @@ export class SnoozeError extends Error {
  */
 export function snooze(delayMs: number): never {
   throw new SnoozeError(delayMs);
+}
+
+/** Returns a snooze for work that this worker cannot do now. In a step, it delays the step and never reaches the handler. */
+export function notReady(reason: string, delayMs: number): SnoozeError {
+  const error = Object.defineProperty(new SnoozeError(delayMs), NOT_READY, { value: true });
+  error.message = reason;
+  return error;
+}
+
+/** Returns the error from `notReady` that `thrown` is, or has as a cause. */
+export function notReadyIn(thrown: unknown): SnoozeError | undefined {
+  try {
+    for (let at = thrown, depth = 0; at !== undefined && depth < MAX_CAUSES; at = Object(at).cause, depth++) {
+      if (Object.hasOwn(Object(at), NOT_READY)) return at as SnoozeError;
+    }
+  } catch {
+    // A getter or a proxy threw.
+  }
+  return undefined;
 }
 
 function checkDelay(delayMs: number): number {

@@ -2,7 +2,7 @@
  * A task handler that lets a service in any language do the work. It uses only the public methods of the task's context.
  * `endpoint.ts` decides which failures cost an attempt, and `long-job.ts` waits for callbacks.
  */
-import { snooze } from "../../client/context/snooze.ts";
+import { notReady } from "../../client/context/snooze.ts";
 import { Signatures } from "../../client/transactions/http/signature.ts";
 import { encodeBody, MAX_BYTES } from "../../client/transactions/http/wire.ts";
 import type { WorkflowContext } from "../../client/work/tasks/steps/workflow-context.ts";
@@ -57,7 +57,7 @@ export function httpHandler<In = unknown, Out = unknown>(
       })) as Out;
     const outcome = await deliver();
     if (outcome.kind === "done") return outcome.result as Out;
-    if (outcome.kind === "snoozed") return snooze(outcome.delayMs);
+    if (outcome.kind === "snoozed") throw notReady(`${endpoint.name} is unavailable or busy`, outcome.delayMs);
     if (outcome.kind === "failed") throw errorOf(outcome, endpoint.name);
     throw errorOf(
       failure("the endpoint responded with 202, but cannot call back: set the option callback", false),

@@ -10,7 +10,7 @@
  * The route stores a callback and then reads the steps. The handler stores the step that ends `open` and then reads the
  * messages. So if the route finds the attempt open, the handler finds the callback, which overrides any response.
  */
-import { snooze } from "../../client/context/snooze.ts";
+import { notReady } from "../../client/context/snooze.ts";
 import type { Signatures } from "../../client/transactions/http/signature.ts";
 import { sha256 } from "../../client/transactions/sha256.ts";
 import type { TaskStep } from "../../client/work/tasks/listing/timeline.ts";
@@ -56,7 +56,10 @@ export async function runLongJob(task: WorkflowContext, job: LongJob): Promise<u
 }
 
 /** Returns null if the token belongs to an attempt that has crashed, or to a secret that no longer signs. */
-async function runRound(task: WorkflowContext, { options, signatures, deliver }: LongJob): Promise<Outcome | null> {
+async function runRound(
+  task: WorkflowContext,
+  { endpoint, options, signatures, deliver }: LongJob,
+): Promise<Outcome | null> {
   const { timeoutMs } = options;
   const url = `${options.url}/${encodeURIComponent(task.id)}/callback`;
   // Derived from the secret, so that a reader of the steps cannot call back.
@@ -72,8 +75,9 @@ async function runRound(task: WorkflowContext, { options, signatures, deliver }:
     const token = await tokenOf(nonce);
     if ((await digestOf(token)) !== digest) return null;
     const outcome = await deliver({ url, token, timeoutMs });
-    // A snooze repeats this step, so an outage of any length adds no steps.
-    return outcome.kind === "snoozed" ? snooze(outcome.delayMs) : outcome;
+    // This step is repeated, so an outage of any length adds no steps.
+    if (outcome.kind === "snoozed") throw notReady(`${endpoint} is unavailable or busy`, outcome.delayMs);
+    return outcome;
   });
   const receive = (ms: number): Promise<Outcome | null> =>
     task.receive<Outcome>(messageName(digest), { timeoutMs: ms });

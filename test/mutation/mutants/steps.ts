@@ -40,7 +40,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, retry",
     patches: [
       {
-        file: `${tasks}/changes/restore.ts`,
+        file: `${tasks}/changes/retry-plan.ts`,
         text: "  return orphans;",
         replacement:
           '  for (const step of steps) if (step.kind === "step") data.delete(PATHS.step(step));\n  return orphans;',

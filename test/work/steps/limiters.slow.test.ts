@@ -83,6 +83,8 @@ for (const form of ["step", "task"]) {
   }
 
   for (const [owner, capture] of Object.entries(CONTEXTS)) {
+    // That cannot be told from work which the failed step has left running; see `effect-owners.test.ts`.
+    if (form === "task" && owner === "a failed step") continue;
     test(`a step that calls the ${form}'s methods in the context of ${owner} loses nothing`, async () => {
       const fixture = setUpHandler();
       const { task: handle } = await fixture.start(async (_, task) => {

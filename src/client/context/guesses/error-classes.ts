@@ -60,6 +60,11 @@ export class ErrorClasses {
     return copy;
   }
 
+  restoreDeclared(subclasses: readonly string[], copy: object): void {
+    const prototype = subclasses.map((name) => this.#declared.get(name)).find((each) => each !== undefined);
+    if (prototype !== undefined) Object.setPrototypeOf(copy, prototype);
+  }
+
   /** Returns the name of the error's class if its copy may lack it. A handler may define a class in each run. */
   undeclared(step: Step): string | undefined {
     const [name] = subclassesOf(step);

@@ -8,8 +8,11 @@ import { currentScope } from "./async-scope.ts";
 /** One call of a step's function. It references no runner, because a connection that the step opens retains it. */
 export interface StepScope {
   readonly source: { readonly step: string; readonly occurrence: number; readonly execution: string };
-  /** A function that has `timedOut` is still running, and becomes `failed` when it ends. */
-  state: "running" | "timedOut" | "done" | "failed";
+  /**
+   * A function that has `timedOut` is still running, and becomes `failed` when it ends. An `abandoned` one was still running
+   * when its handler's result was committed.
+   */
+  state: "running" | "timedOut" | "abandoned" | "done" | "failed";
 }
 
 export type GuessedCaller =
@@ -24,7 +27,7 @@ export function currentStep(): StepScope | undefined {
 }
 
 export function isExecuting({ state }: StepScope): boolean {
-  return state === "running" || state === "timedOut";
+  return state === "running" || state === "timedOut" || state === "abandoned";
 }
 
 export function guessCaller(handler: object, running: ReadonlySet<StepScope>): GuessedCaller {

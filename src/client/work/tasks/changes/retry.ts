@@ -18,7 +18,8 @@ import { readArchive } from "../store/read-steps.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { cancelChildren } from "./cancel.ts";
 import { checkParent } from "./parent-check.ts";
-import { prepareRetry, restoreSteps, type StepSelector, stepSelector } from "./restore.ts";
+import { restoreSteps } from "./restore.ts";
+import { prepareRetry, type StepSelector, stepSelector } from "./retry-plan.ts";
 
 export interface FailedTask {
   readonly id: string;

@@ -95,6 +95,10 @@ export const PATHS = {
   children: (type: string, run: string): ByteString =>
     `${PATHS.allChildren}${encodeURIComponent(type)}/${encodeURIComponent(run)}`,
   patch: (name: string): ByteString => `k/patch/${encodeURIComponent(name)}`,
+  /** The last position of the last run that has thrown, if a step has `handlerCalls`. */
+  thrownAt: "k/thrown-at",
+  /** Says that `branch-check.ts` has refused a retry. */
+  mixedUp: "k/mixed-up",
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */
   firstStart: "first-start",
   delays: "w/",
@@ -125,6 +129,17 @@ export interface Step extends StepIdentity {
   /** The positions of the start and the finish among those of all the task's steps. */
   readonly started: number;
   readonly finished?: number | undefined;
+  /** The position of the last result that the handler had got when it made the call, or 0. Absent before 0.5. */
+  readonly after?: number | undefined;
+  /** The positions of the failures that `retry()` has undone while it kept later steps, and of the start before the first. */
+  readonly failedAt?: readonly number[] | undefined;
+  readonly firstStarted?: number | undefined;
+  /** Set if the new result takes the position of the last of those failures. */
+  readonly keepsPosition?: true | undefined;
+  /** Set on those later steps. The handler may no longer reach them, or reach them in another order. */
+  readonly isDetached?: true | undefined;
+  /** The lowest number of a message that this receive may take after `retry({ from })`. */
+  readonly firstMessage?: number | undefined;
   readonly startedAt: number;
   readonly finishedAt?: number | undefined;
   /** The attempt in which it succeeded. */
@@ -144,6 +159,10 @@ export interface Step extends StepIdentity {
   readonly effects?: readonly Effect[] | undefined;
   /** Effects that may be the handler's. Workers of 0.3 ignore them, and would refuse the handler's second call. */
   readonly sharedEffects?: readonly Effect[] | undefined;
+  /** For each of those that had the handler's async context: where in the run it was added. */
+  readonly handlerCalls?: readonly (string | null)[] | undefined;
+  /** Like `checksum`, for a call that follows a failure. It is compared only if the step is detached. */
+  readonly digest?: number | string | undefined;
   /** Of the value of a `publish` or `append` that may not be the handler's; see `output-calls.ts`. A string is encrypted. */
   readonly checksum?: number | string | undefined;
   /** Set if its error failed the task. */
@@ -155,14 +174,38 @@ export interface Step extends StepIdentity {
 }
 
 /** What a later run needs, beside `Step.error`, to throw the same: plain data as it is, or an error's class and data. */
-export type ThrownValue =
-  | { readonly value: unknown }
-  | {
-      readonly className: string;
-      readonly properties: Readonly<Record<string, unknown>>;
-      /** The names of the application's classes between the error and `className`, most derived first. */
-      readonly subclasses?: readonly string[] | undefined;
-    };
+export type ThrownValue = { readonly value: unknown } | ErrorCopy;
+
+export interface ErrorCopy {
+  readonly className: string;
+  /** The plain data of the thrown error itself. */
+  readonly properties?: Readonly<Record<string, unknown>>;
+  /** The names of the application's classes between the error and `className`, most derived first. */
+  readonly subclasses?: readonly string[] | undefined;
+  /** Absent before 0.5. */
+  readonly details?: ObjectCopy;
+}
+
+export interface ObjectCopy {
+  /** `hidden` is not enumerable, and `symbol` is a registered symbol. */
+  readonly fields: readonly (readonly [name: string, value: ValueCopy, kind: "own" | "hidden" | "symbol"])[];
+  /** The properties that were not copied. */
+  readonly lost: readonly string[];
+  /** Set if there are more of them. */
+  readonly unnamed?: "symbols" | "any" | undefined;
+  /** The names that an error inherits from its `subclasses`, unless there are too many. */
+  readonly members?: readonly string[] | undefined;
+}
+
+export type ValueCopy =
+  | readonly ["json", unknown]
+  | readonly ["undefined"]
+  | readonly ["number" | "bigint" | "date", string]
+  | readonly ["array", readonly ValueCopy[]]
+  | readonly ["object", ObjectCopy]
+  | readonly ["error", ErrorCopy & Pick<TaskError, "name" | "message">];
+
+export type StoredEffects = Pick<Step, "effects" | "sharedEffects" | "handlerCalls">;
 
 export interface Message {
   readonly id: string;

@@ -4,19 +4,19 @@
  * there, the cancellation waits for another handler: an unknown step may repeat an effect, and its result cannot be made up.
  */
 import { reasonOf } from "../../../context/error-message.ts";
-import { snooze } from "../../../context/snooze.ts";
 import { endsWithin } from "../../shutdown.ts";
 import { decodeCleanups, encodeCleanups } from "../state/cleanup-marker.ts";
+import { changedPath } from "../state/errors.ts";
 import { PATHS, type Step } from "../state/step-format.ts";
+import { PATH_RECHECK_MS } from "./path-guard.ts";
 import type { StepFunction } from "./step-functions.ts";
 import { DEFAULT_STEP_ATTEMPTS, runAttempts } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
-import { warnCleanupBlocked, warnCleanupFailed } from "./step-warnings.ts";
+import { describeStep, warnCleanupBlocked, warnCleanupFailed } from "./step-warnings.ts";
 import type { TaskStepOptions } from "./workflow-context.ts";
 
 /** How long a blocked replay gets for a branch that awaits something other than a step. */
 const SLOW_BRANCH_MS = 5_000;
-const BLOCKED_RECHECK_MS = 15_000;
 
 type Cleanup = StepFunction & TaskStepOptions & { readonly name: string };
 
@@ -51,7 +51,7 @@ export class Cleanups {
 
   /**
    * @param onReplayed aborts the handler's signal, and returns the reason
-   * @throws what the handler throws before it has registered all cleanup steps, or a snooze if the replay is blocked
+   * @throws what the handler throws before it has registered all cleanup steps
    */
   async run(handler: () => unknown, onReplayed: () => Error): Promise<void> {
     this.#isCancelled = true;
@@ -73,9 +73,11 @@ export class Cleanups {
     }
     const unreached = this.#blockedBefore(startedAfter);
     if (unreached !== undefined) {
+      if (runner.guard.tryOtherInput()) return;
       warnCleanupBlocked(typeContext, delivery.value.id, unreached);
       runner.endReplay(onReplayed());
-      snooze(BLOCKED_RECHECK_MS);
+      const problem = `its cleanup cannot start, because its replay does not reach the stored ${describeStep(unreached)}. Deploy the handler that it ran with, or guard the change with task.patched()`;
+      return runner.host.postpone(changedPath(problem), PATH_RECHECK_MS);
     }
     const cleanups = this.#registered.toReversed();
     if (cleanups.length < count)

@@ -61,6 +61,8 @@ interface Parts {
 }
 
 export class Completions {
+  /** Gets the effects of a step whose transaction has committed, but which its run has not stored. */
+  onLateStep: ((effects: Completion["effects"]) => void) | null = null;
   readonly #parts: Parts;
   /** The completions of each step, by its path, and those of the task under the empty string. At most one of a set is stored. */
   readonly #pending = new Map<ByteString, Set<StoredCompletion>>();
@@ -174,6 +176,7 @@ export class Completions {
           step: { ...step, state: "done", value, effects, attempt, finished, finishedAt },
           consumed: [path],
         });
+        this.onLateStep?.(effects);
       }
       this.#pending.delete(target);
     }

@@ -31,13 +31,15 @@ export class OutputCalls {
   readonly #outputs: Outputs;
   /** The latest position among the results that the handler has got. */
   #position = 0;
+  #followsFailure = false;
 
   constructor(runner: Runner) {
     this.#runner = runner;
     this.#outputs = new Outputs(runner.parts);
   }
 
-  onResult({ finished = 0 }: Step): void {
+  onResult({ finished = 0, state }: Step): void {
+    this.#followsFailure ||= state === "failed";
     this.#position = Math.max(this.#position, finished);
   }
 
@@ -57,9 +59,8 @@ export class OutputCalls {
       return this.#asStep(kind, name, value, isAnyRunning || caller.is === "unknown");
     }
     const { step, ended } = caller;
-    // What a failed attempt has left behind must not be mixed into the entries of the next.
-    const isRetry = step?.source.step === ended?.source.step && step?.source.occurrence === ended?.source.occurrence;
-    const scope = !isAnyRunning || isRetry ? ended : step;
+    // What a failed step has left running must not write in the name of another.
+    const scope = !isAnyRunning || ended?.state === "failed" ? ended : step;
     const outcome = scope?.state === "failed" ? "was refused, as the call of a failed step" : "counts as a step's call";
     if (typeof name === "string") warnAmbiguousCaller(parts.typeContext, kind, name, outcome);
     return this.fromStep(scope, kind, name, value);
@@ -70,16 +71,19 @@ export class OutputCalls {
     const { cipher } = runner.parts.typeContext.codec;
     let prepared: PreparedOutput | undefined;
     const prepare = (): PreparedOutput => (prepared ??= this.#outputs.prepare(kind, name, value));
+    const differs = (stored: number | string): boolean =>
+      (typeof stored === "string" ? Number(cipher.decrypt(stored, "a checksum")) : stored) !== prepare().checksum();
     return runner.call(
       "step",
       name,
       {
         check: prepare,
-        isOtherCall: ({ checksum, started }) => {
+        isOtherCall: ({ checksum, started, digest, isDetached }) => {
+          // The call of a `catch` block that a retried task no longer enters.
+          if (isDetached === true && digest !== undefined && differs(digest)) return true;
           // Otherwise the handler is where it was when the stored call was made.
           if (checksum === undefined || (started > this.#position && !runner.functions.isAnyRunning)) return false;
-          const plain = typeof checksum === "string" ? Number(cipher.decrypt(checksum, "a checksum")) : checksum;
-          if (plain !== prepare().checksum()) return true;
+          if (differs(checksum)) return true;
           if (started < this.#position) {
             warnAmbiguousCaller(runner.parts.typeContext, kind, name, "was skipped as the replay of an equal value");
           }
@@ -89,7 +93,11 @@ export class OutputCalls {
           await this.#outputs.checkKeys(kind, name);
           // A plain checksum would confirm a guess of the value.
           const store = (checksum: number): number | string => cipher.encryption?.encrypt(String(checksum)) ?? checksum;
-          const marked = isUncertain ? { ...step, checksum: store(prepare().checksum()) } : step;
+          const marked = {
+            ...step,
+            checksum: isUncertain ? store(prepare().checksum()) : undefined,
+            digest: this.#followsFailure ? store(prepare().checksum()) : undefined,
+          };
           await runner.scheduler.admit(() =>
             runner.finish(marked, call, { fields: { state: "done" }, consumed: [], writes: prepare().writes(null) }),
           );

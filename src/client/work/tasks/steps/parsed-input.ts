@@ -5,6 +5,9 @@
  * Later runs still apply the schema, but take from it only what the stored output cannot supply: instances of the
  * application's classes, and fields that a deploy has added or given another type. Any other difference may come from the
  * time or from random numbers, and could make a replay repeat or skip steps.
+ *
+ * The time can also add a field or change its type. So if a replay with such a change leaves its history, a trial run gets the
+ * stored output instead. If that follows the history, the task keeps it. Otherwise the handler has changed too.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../context/error-message.ts";
@@ -24,7 +27,13 @@ type Copy =
 const SAME: Copy = ["same"];
 
 /** The first output as a `Copy`, followed by the output after the latest change of a type. Version 0.3 ignores the latter. */
-type Marker = readonly [kind: Copy[0], content?: unknown, retyped?: Copy];
+type Marker = readonly [kind: Copy[0], content?: unknown, retyped?: Copy, pins?: Pins];
+
+/** The paths whose changes are not applied. Versions before 0.5 ignore them. */
+interface Pins {
+  readonly kept: readonly string[];
+  readonly onTrial: readonly string[];
+}
 
 /** A part of the input, and what the schema makes of it now. */
 interface Part {
@@ -37,7 +46,11 @@ interface Part {
 
 /** How the schema's output differs from a stored one. */
 interface Differences {
-  isRetyped?: true;
+  /** Set if a field is new or has another type, even if it is pinned. */
+  differs?: true;
+  readonly pinned: ReadonlySet<string>;
+  /** The paths of the fields that are new or have another type. */
+  readonly changed: string[];
   /** The path of the first submitted value whose new conversion was not applied. */
   kept?: string;
 }
@@ -46,6 +59,8 @@ export interface ParsedInput {
   readonly value: unknown;
   /** Null if the marker is stored. */
   readonly markerOf: (() => ByteString | undefined) | null;
+  /** Set if there is another output to try, should this run leave its history. Returns the marker that selects it. */
+  readonly otherMarkerOf?: () => ByteString | undefined;
 }
 
 /**
@@ -64,9 +79,9 @@ export async function parseOnce(
   const { codec } = typeContext;
   const description = "the output of the schema";
   const parsing = parseInput(schema, input, "the input");
-  const toStore = (value: unknown, markerFor: (changes: Copy) => Marker): ParsedInput => {
+  const toStore = (value: unknown, markerFor: (changes: Copy) => Marker): (() => ByteString | undefined) => {
     const copy = copyOf(value, new Set());
-    const markerOf = (): ByteString | undefined => {
+    return (): ByteString | undefined => {
       try {
         const content = markerFor(without(copy, inputOf()));
         const encoded = content === SAME ? "" : codec.encodeStep(content, description);
@@ -77,23 +92,43 @@ export async function parseOnce(
         return undefined;
       }
     };
-    return { value, markerOf };
   };
-  if (marker === undefined) return toStore(await parsing, (changes) => changes);
+  if (marker === undefined) {
+    const value = await parsing;
+    return { value, markerOf: toStore(value, (changes) => changes) };
+  }
   const [fresh] = await Promise.allSettled([parsing]);
   const stored: Marker = marker === "" ? SAME : (codec.revive(valueOf({ value: marker }), description) as Marker);
-  const [kind, content = null, retyped] = stored;
-  const restoreFrom = (copy: Copy): Differences & { readonly value: unknown } => {
-    const differences: Differences = {};
-    const value = restore(copy, { path: "input", input: inputOf(), fresh, isAligned: true }, differences);
-    return { ...differences, value };
+  const [kind, content = null, retyped, pins = { kept: [], onTrial: [] }] = stored;
+  const outputWith = (pinned: readonly string[]): Differences & { readonly value: unknown } => {
+    const restoreFrom = (copy: Copy): ReturnType<typeof outputWith> => {
+      const differences: Differences = { pinned: new Set(pinned), changed: [] };
+      const value = restore(copy, { path: "input", input: inputOf(), fresh, isAligned: true }, differences);
+      return { ...differences, value };
+    };
+    // The first output stays for workers with the first schema, during a rolling deploy or after a rollback.
+    const first = restoreFrom([kind, content] as Copy);
+    return retyped !== undefined && (first.differs === true || fresh.status === "rejected")
+      ? restoreFrom(retyped)
+      : first;
   };
-  // The first output stays for workers with the first schema, during a rolling deploy or after a rollback.
-  const first = restoreFrom([kind, content] as Copy);
-  const usesRetyped = retyped !== undefined && (first.isRetyped === true || fresh.status === "rejected");
-  const { value, isRetyped, kept } = usesRetyped ? restoreFrom(retyped) : first;
+  const markerWith = (
+    value: unknown,
+    kept: readonly string[],
+    onTrial: readonly string[] = [],
+  ): ReturnType<typeof toStore> =>
+    toStore(value, (changes) =>
+      kept.length + onTrial.length === 0 ? [kind, content, changes] : [kind, content, changes, { kept, onTrial }],
+    );
+  const { value, changed, kept = pins.kept[0] } = outputWith(pins.kept);
   if (kept !== undefined) warnInputKept(typeContext, kept);
-  return isRetyped === true ? toStore(value, (changes) => [kind, content, changes]) : { value, markerOf: null };
+  if (changed.length === 0) return { value, markerOf: null };
+  const pinned = [...pins.kept, ...changed];
+  const earlier = outputWith(pinned).value;
+  const accept = markerWith(value, pins.kept);
+  if (pins.onTrial.length === 0)
+    return { value, markerOf: accept, otherMarkerOf: markerWith(earlier, pins.kept, changed) };
+  return { value: earlier, markerOf: markerWith(earlier, pinned), otherMarkerOf: accept };
 }
 
 function containerOf(value: unknown): "array" | "object" | null {
@@ -160,10 +195,8 @@ function restore(copy: Copy, part: Part, differences: Differences): unknown {
   const stored = shallowValueOf(copy);
   const [before, now] = [typeOf(stored), typeOf(current)];
   // An empty value that the schema has chosen is an outcome, such as that of a check of the time.
-  if (part.isAligned && now !== null && now !== before && (before !== null || stored === input)) {
-    differences.isRetyped = true;
-    return current;
-  }
+  const isRetyped = now !== null && now !== before && (before !== null || (stored === null && input === null));
+  if (part.isAligned && isRetyped && accepts(differences, path)) return current;
   const keep = (): void => {
     if (fresh.status === "fulfilled" && typeOf(input) !== null) differences.kept ??= path;
   };
@@ -188,7 +221,19 @@ function restore(copy: Copy, part: Part, differences: Differences): unknown {
     }),
   );
   if (copy[0] === "array") return Object.assign([], restored);
-  return now === "object" ? { ...restored, ...(current as object), ...restored } : restored;
+  if (now !== "object") return restored;
+  const merged: Record<string, unknown> = { ...restored, ...(current as object), ...restored };
+  for (const name of Object.keys(merged)) {
+    if (!Object.hasOwn(restored, name) && !accepts(differences, `${path}.${name}`)) delete merged[name];
+  }
+  return merged;
+}
+
+function accepts(differences: Differences, path: string): boolean {
+  differences.differs = true;
+  if (differences.pinned.has(path)) return false;
+  differences.changed.push(path);
+  return true;
 }
 
 /** Returns the value of a copy, without its fields or elements. */

@@ -4,6 +4,7 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { StepKind } from "../state/record.ts";
 import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
+import { descendantsOf, triggersOf } from "../state/step-order.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 import { warnChangedPath } from "./step-warnings.ts";
 
@@ -19,6 +20,12 @@ export class Replay {
   readonly #remaining: Set<Step>;
   /** The steps that have started and have no outcome. Those that `retry({ from })` has discarded are meant to run again. */
   readonly #interrupted: Set<Step>;
+  /** The steps that an unchanged handler calls again, and that this one has not called yet. */
+  readonly #expected: Set<Step>;
+  /** The position of the last result that the handler has got. */
+  lastResult = 0;
+  /** How many calls the handler has made since. */
+  #callsSince = 0;
   /** The last result that the handler has got, if it was stored by an earlier run. */
   #lastReplayed: Step | null = null;
   #hasMovedOn = false;
@@ -30,7 +37,21 @@ export class Replay {
     this.#uncalled = new Map(loaded.map((step) => [PATHS.step(step), step]));
     this.#remaining = new Set(loaded.filter(({ state }) => state !== "reset"));
     this.#interrupted = new Set(loaded.filter((step) => step.state === "reset" && step.startedIn === step.generation));
+    const afterSnooze = stepsAfterSnooze(loaded);
+    this.#expected = new Set(this.unreached.filter((step) => !step.isDetached && !afterSnooze.has(step)));
     this.#advancedAt = this.#now;
+  }
+
+  /** Identifies how far the handler has got. It is the same in every run. */
+  get point(): string {
+    return `${this.lastResult}.${this.#callsSince}`;
+  }
+
+  /** The first step that the handler must still call to follow its history. */
+  get missing(): Step | undefined {
+    // An output with a checksum may come from the function of a step.
+    for (const step of this.#expected) if (step.checksum === undefined) return step;
+    return undefined;
   }
 
   /** Whether an earlier run got further than this one has. */
@@ -65,19 +86,22 @@ export class Replay {
     const path = PATHS.step(identity);
     const found = this.#uncalled.get(path);
     this.#uncalled.delete(path);
+    this.#callsSince += 1;
+    if (found !== undefined) this.#expected.delete(found);
     if (found !== undefined && found.finished === undefined) this.#remaining.delete(found);
     return { identity, found };
   }
 
   /** Leaves out steps that the handler does not call. */
   ignore(isIgnored: (step: Step) => boolean): void {
-    for (const steps of [this.#remaining, this.#interrupted]) {
+    for (const steps of [this.#remaining, this.#interrupted, this.#expected]) {
       for (const step of steps) if (isIgnored(step)) steps.delete(step);
     }
   }
 
   /** Called just before the handler gets a result. */
   onResult(step: Step): void {
+    [this.lastResult, this.#callsSince] = [step.finished ?? 0, 0];
     this.#lastReplayed = this.#remaining.delete(step) ? step : null;
     if (this.#lastReplayed === null) this.moveOn();
     else this.#advancedAt = this.#now;
@@ -88,13 +112,15 @@ export class Replay {
     if (this.#hasMovedOn) return;
     this.#hasMovedOn = true;
     this.#lastReplayed = null;
-    const [skipped] = this.unreached;
+    const [skipped] = this.#expected;
     if (skipped !== undefined) warnChangedPath(this.#parts.typeContext, this.#parts.delivery.value.id, skipped);
   }
 
   /** Returns the first stored step after this position that the handler has not called. */
   skippedAfter(position: number): Step | undefined {
-    return [...this.#uncalled.values()].find((step) => this.#remaining.has(step) && step.started > position);
+    return [...this.#expected].find(
+      (step) => !step.isLateStart && step.checksum === undefined && step.started > position,
+    );
   }
 
   /** Returns an error if a new step would be the second branch that the task takes for one caught error. */
@@ -104,9 +130,11 @@ export class Replay {
     const className =
       failed?.state === "failed" ? errorClasses.undeclared(typeContext.codec.cipher.readStep(failed)) : undefined;
     if (failed === null || className === undefined) return null;
-    const next = log.loaded.find(({ started, isLateStart }) => !isLateStart && started > (failed.finished ?? 0));
-    const wasDiscarded = next?.state === "reset" && next.generation !== undefined;
-    if (next === undefined || wasDiscarded || !this.#uncalled.has(PATHS.step(next))) return null;
+    const { finished = 0 } = failed;
+    const next = log.loaded.find(
+      ({ started, isLateStart, after = finished }) => !isLateStart && started > finished && after === finished,
+    );
+    if (next === undefined || !this.#expected.has(next)) return null;
     return invalidArgument(
       `the step ${JSON.stringify(name)} cannot start: after the error of ${JSON.stringify(failed.name)}, an earlier run continued with ${JSON.stringify(next.name)}. A replay gets a copy of that error, for which instanceof ${className} may be false; add the class to the task type's option errors, then retry() the task`,
     );
@@ -115,4 +143,16 @@ export class Replay {
   get #now(): number {
     return this.#parts.typeContext.store.clock.now();
   }
+}
+
+/** A snooze is the only result that steps can follow without it being stored. Its step runs again before they are reached. */
+function stepsAfterSnooze(steps: readonly Step[]): ReadonlySet<Step> {
+  const positions = new Set(steps.map(({ finished }) => finished));
+  const roots = steps.filter(({ after = 0, isDetached }) => after > 0 && !positions.has(after) && !isDetached);
+  const [first] = roots;
+  if (first === undefined) return new Set();
+  const isOpen = steps.some(({ state, startedIn, generation }) => state === "reset" && startedIn === generation);
+  // Until then, a join can also depend on it.
+  if (isOpen) return new Set(steps.filter(({ started }) => started >= first.started));
+  return new Set([...roots, ...descendantsOf(roots, triggersOf(steps))]);
 }

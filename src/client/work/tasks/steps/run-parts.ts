@@ -11,6 +11,7 @@ import type { Step, StepWrites } from "../state/step-format.ts";
 import type { TaskOptions } from "../store/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Completions } from "./completions.ts";
+import type { ParsedInput } from "./parsed-input.ts";
 import type { StepLog } from "./step-log.ts";
 
 /** What the steps need of their attempt. */
@@ -19,6 +20,7 @@ export interface StepHost {
   readonly effectList: Effects;
   /** The shorter of `runMs` and `heartbeatMs`. */
   readonly timeoutMs: number;
+  readonly parsedInput: ParsedInput | null;
   heartbeat(): void;
   /** Adds a log line that is not part of a replay. */
   addLogLine(values: readonly unknown[], step: string | undefined): void;
@@ -66,6 +68,8 @@ export interface Call {
   isOvertaken: boolean;
   /** Whether the handler has got its result. */
   isHanded: boolean;
+  /** Whether `PathGuard` has delayed its start. */
+  wasHeld: boolean;
 }
 
 /** What differs between the kinds of steps. */

@@ -37,6 +37,8 @@ export interface SchedulerParts {
   readonly prepareSuspension: () => Promise<unknown> | null;
   /** @param isCertain whether the handler has begun one of the waits since its last result */
   readonly onSuspend: (waits: readonly Step[], isCertain: boolean) => void;
+  /** Called when no result can be handed over, before any wait ends. */
+  readonly onDrained: (hasLiveWaits: () => boolean) => void;
   /** Called when no step, result or request is outstanding. */
   readonly onIdle: () => void;
   readonly onError: (error: unknown) => void;
@@ -61,6 +63,8 @@ export class Scheduler {
   readonly #dormant = new Map<StepPromise<unknown>, Wait>();
   /** Sorted by position. */
   readonly #results: Result[] = [];
+  /** See `reserve`. */
+  readonly #reserved = new Map<Call, number>();
   /** See `admit`. */
   readonly #admissions: (() => void)[] = [];
   readonly #activities = new Set<Promise<unknown>>();
@@ -119,6 +123,21 @@ export class Scheduler {
     const result: Result = { position, hand: null };
     this.#results.splice(this.#results.findLastIndex((other) => other.position < position) + 1, 0, result);
     this.perform(preparing.then((hand) => (result.hand = hand)));
+  }
+
+  /** Gives the coming result of `call` an earlier position. Until it is there, no later result is handed over. */
+  reserve(call: Call, position: number): void {
+    this.#reserved.set(call, position);
+  }
+
+  takeReserved(call: Call): number | undefined {
+    const position = this.#reserved.get(call);
+    if (this.#reserved.delete(call)) this.#onChange();
+    return position;
+  }
+
+  dropReservations(): void {
+    for (const call of this.#reserved.keys()) this.takeReserved(call);
   }
 
   addWait(wait: Wait): void {
@@ -257,7 +276,8 @@ export class Scheduler {
 
   #advance(): void {
     const [next] = this.#results;
-    if (next === undefined) {
+    if (next === undefined || next.position > this.#firstReserved) {
+      this.#parts.onDrained(() => [...this.#waits].some((wait) => this.#isLive(wait)));
       if (this.#isIdle) this.#parts.onIdle();
       const isDue = this.#hasChanged || this.#isIdle || this.#nextDueAt <= this.#now;
       if (this.#reading === null && this.#opening === 0 && !this.#isStopped && isDue) this.#checkWaits();
@@ -268,6 +288,16 @@ export class Scheduler {
       next.hand();
       this.#schedule();
     }
+  }
+
+  get #firstReserved(): number {
+    let first = Number.POSITIVE_INFINITY;
+    for (const [call, position] of this.#reserved) {
+      // The loser of a race is not run again.
+      if (call.promise.hasLost) this.#reserved.delete(call);
+      else first = Math.min(first, position);
+    }
+    return first;
   }
 
   #checkWaits(): void {
@@ -281,9 +311,11 @@ export class Scheduler {
     this.#hasUnusedRead = false;
     this.#hasChanged = false;
     this.#nextDueAt = NEVER;
-    if (this.#waits.size === 0) return;
+    // A result that is held back may decide that another wait has lost a race.
+    const waits = [...this.#waits].filter(({ call }) => this.#reserved.size === 0 || this.#reserved.has(call));
+    if (waits.length === 0) return;
     const { log } = this.#parts;
-    const [waits, now, isIdle] = [[...this.#waits], this.#now, this.#isIdle];
+    const [now, isIdle] = [this.#now, this.#isIdle];
     const isStale = (this.#hasNotice && !isReadFresh) || log.seenRevision === null;
     const needsRead = ({ step: { kind, dueAt = NEVER } }: Wait): boolean =>
       needsInbox({ kind }) && (isStale || (dueAt <= now && dueAt > this.#readAt));
@@ -298,8 +330,9 @@ export class Scheduler {
     else this.#checkAgain(waits, Number.POSITIVE_INFINITY);
   }
 
-  #isLive({ step: { kind }, call: { promise } }: Wait): boolean {
-    if (kind === "step") return !promise.hasLost;
+  #isLive({ step: { kind }, call }: Wait): boolean {
+    const { promise } = call;
+    if (kind === "step" || this.#reserved.has(call)) return !promise.hasLost;
     return promise.isAwaited && (kind !== "receive" || this.takesMessages);
   }
 

@@ -4,13 +4,14 @@ import type { QuorateError } from "../../../../errors.ts";
 import { type HandlerContext, runAsStep } from "../../../context/guesses/acquisitions.ts";
 import type { StepPromise } from "../../../context/guesses/step-promise.ts";
 import { type GuessedCaller, guessCaller, type StepScope } from "../../../context/guesses/step-scope.ts";
-import { snoozeDelayOf } from "../../../context/snooze.ts";
+import { ON_NOT_READY, snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { stepTimeout } from "../state/errors.ts";
 import { checkSize } from "../state/record.ts";
 import { idempotencyKey, type Step } from "../state/step-format.ts";
 import { COMPLETE, type Completable } from "./completions.ts";
 import type { OutputKind } from "./outputs.ts";
+import type { Replay } from "./replay.ts";
 import type { StepHost, StepRunnerParts } from "./run-parts.ts";
 import { withStepMethods } from "./step-context.ts";
 import { StepEffects } from "./step-effects.ts";
@@ -51,8 +52,10 @@ export class StepFunctions {
     results: StepResults,
     outputs: StepOutputs,
     handler: HandlerContext,
+    replay: Replay,
   ) {
-    this.effects = new StepEffects(parts.typeContext, host.effectList);
+    this.effects = new StepEffects(parts, host.effectList, replay, this.#runningScopes);
+    parts.completions.onLateStep = (effects) => host.effectList.restore(effects);
     this.#outputs = outputs;
     this.#handler = handler;
     this.#parts = parts;
@@ -101,20 +104,21 @@ export class StepFunctions {
     this.running.set(promise, ended.promise);
     let outcome: { readonly value: Step["value"] } | { readonly thrown: unknown } | null = null;
     const complete: Completable[typeof COMPLETE] = (result, transaction) => {
-      const shared = this.effects.of(null);
-      const sharedEffects = shared.length === 0 ? undefined : shared;
+      const { effects = [], ...shared } = this.effects.of(scope);
       const completion = {
         // Whichever worker finds the completion stores these with the step, even one of 0.3.
-        step: { ...step, sharedEffects },
+        step: { ...step, ...shared },
         value: typeContext.codec.encodeStep(result, description),
-        effects: this.effects.of(scope),
+        effects,
       };
-      this.#results.reserve(step.name, bytesOf({ ...completion, sharedEffects }));
+      this.#results.reserve(step.name, bytesOf({ ...completion, ...shared }));
       return completions.stage(completion, this.#host, () => outcome !== null, transaction);
     };
     let notCommitted: (() => Promise<Error>) | null = null;
+    let notReady: unknown;
+    const hooks = { [COMPLETE]: complete, [ON_NOT_READY]: (error: unknown) => (notReady = error) };
     try {
-      const call = (): unknown => this.#call(step, scope, given, complete);
+      const call = (): unknown => this.#call(step, scope, given, hooks);
       const result = await (tracer?.run(step, call) ?? call());
       if (snoozeDelayOf(result) !== undefined) throw result;
       if (completions.has(step)) notCommitted = completions.onReturn(step);
@@ -122,6 +126,7 @@ export class StepFunctions {
     } catch (thrown) {
       outcome = { thrown };
     }
+    if (notReady !== undefined && notCommitted === null) outcome = { thrown: notReady };
     this.longestMs = Math.max(this.longestMs, clock.now() - startedAt);
     this.running.delete(promise);
     this.#runningScopes.delete(scope);
@@ -129,36 +134,33 @@ export class StepFunctions {
     ended.resolve({ hasThrown: "thrown" in outcome });
     if ("thrown" in outcome) {
       const committed = completions.has(step) ? await completions.resolve(step) : null;
-      const sharedEffects = committed?.step?.sharedEffects;
-      this.effects.end(scope, [...(committed?.effects ?? []), ...(sharedEffects ?? [])]);
+      const { sharedEffects, handlerCalls } = committed?.step ?? {};
+      const stored = { effects: committed?.effects, sharedEffects, handlerCalls };
+      this.effects.end(scope, stored);
       if (committed === null) return notCommitted === null ? outcome : { thrown: await notCommitted() };
-      return {
-        fields: { state: "done", value: committed.value, effects: committed.effects, sharedEffects },
-        consumed: [committed.path],
-      };
+      if (scope.state === "failed") scope.state = "done";
+      return { fields: { state: "done", value: committed.value, ...stored }, consumed: [committed.path] };
     }
     const { value } = outcome;
-    const [own, shared] = [this.effects.of(scope), this.effects.of(null)];
-    const all = [...own, ...shared];
-    this.effects.end(scope, all);
-    const [effects, sharedEffects] = [own, shared].map((list) => (list.length === 0 ? undefined : list));
-    const bytes = bytesOf({ value, effects, sharedEffects });
-    checkSize(bytes, all.length === 0 ? description : `${description}, with its effects,`);
+    const stored = this.effects.of(scope);
+    this.effects.end(scope, stored);
+    const bytes = bytesOf({ value, ...stored });
+    checkSize(bytes, bytes === value.length ? description : `${description}, with its effects,`);
     this.#results.reserve(step.name, bytes);
-    return { fields: { state: "done", value, effects, sharedEffects }, consumed: [] };
+    return { fields: { state: "done", value, ...stored }, consumed: [] };
   }
 
   #call(
     step: Step,
     scope: StepScope,
     { run, timeoutMs = Number.POSITIVE_INFINITY, isCleanup }: StepFunction,
-    complete: Completable[typeof COMPLETE],
+    hooks: Completable,
   ): unknown {
     const hasTimeout = timeoutMs !== Number.POSITIVE_INFINITY;
     const controller = hasTimeout || isCleanup === true ? new AbortController() : null;
     const owner = controller ?? this.#host;
     const members = {
-      [COMPLETE]: complete,
+      ...hooks,
       key: idempotencyKey(step),
       attempt: (step.failures ?? 0) + 1,
       get signal() {

@@ -16,12 +16,16 @@ import {
   PATHS,
   type Step,
   type StepWrites,
+  type StoredEffects,
   valueOf,
 } from "../state/step-format.ts";
+import { failureOf } from "./error-copy.ts";
+import { errorOf } from "./error-replay.ts";
+import type { PathGuard } from "./path-guard.ts";
 import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
-import { checkBytes, checkCapacity, errorOf, failureOf } from "./step-errors.ts";
-import { warnLargeResults, warnUnawaitedFailure, warnUndeclaredError } from "./step-warnings.ts";
+import { checkBytes, checkCapacity } from "./step-limits.ts";
+import { warnCaughtSnooze, warnLargeResults, warnUnawaitedFailure, warnUndeclaredError } from "./step-warnings.ts";
 import type { Ending } from "./waits.ts";
 
 /** A result up to this size is stored even if steps that ran beside it have used up the task's limit. */
@@ -29,7 +33,7 @@ const ALWAYS_STORED_BYTES = 1_024;
 
 /** How a step ends. */
 export interface Finish extends Pick<Ending, "consumed"> {
-  readonly fields: Ending["fields"] & Pick<Step, "effects" | "sharedEffects">;
+  readonly fields: Ending["fields"] & StoredEffects;
   readonly writes?: StepWrites;
 }
 
@@ -38,6 +42,7 @@ export class StepResults {
   lastKind: StepKind | null = null;
   readonly #parts: StepRunnerParts;
   readonly #scheduler: Scheduler;
+  readonly #guard: PathGuard;
   readonly #onResult: (step: Step, call: Call) => void;
   /** The failures that are not stored. */
   readonly #unstored = new Map<Step, { readonly call: Call; readonly thrown: unknown }>();
@@ -47,6 +52,8 @@ export class StepResults {
   /** The steps whose function has been called, and of which nothing is stored. */
   readonly #unrecorded = new Map<Step["started"], Step>();
   #firstRefusal: { readonly promise: StepPromise<unknown>; readonly error: unknown } | null = null;
+  /** The last step that has snoozed. */
+  #snoozed: Step | null = null;
   #position = 0;
   /** The positions of the last failure that the handler has got, and of the last start that is known to be stored. */
   #lastFailure = 0;
@@ -56,16 +63,26 @@ export class StepResults {
   #chunkedBytes = 0;
 
   /** @param onResult called just before the handler gets a result */
-  constructor(parts: StepRunnerParts, scheduler: Scheduler, onResult: (step: Step, call: Call) => void) {
+  constructor(
+    parts: StepRunnerParts,
+    scheduler: Scheduler,
+    guard: PathGuard,
+    onResult: (step: Step, call: Call) => void,
+  ) {
     this.#onResult = onResult;
     this.#parts = parts;
+    this.#guard = guard;
     this.#scheduler = scheduler;
     for (const step of parts.log.loaded) {
-      this.#position = Math.max(this.#position, step.finished ?? step.started);
+      this.#position = Math.max(this.#position, step.finished ?? 0, step.started);
       if (!step.isLateStart) this.#lastStoredStart = Math.max(this.#lastStoredStart, step.started);
       if (step.state !== "reset") this.#count += 1;
       this.#addBytes(step);
     }
+  }
+
+  get position(): number {
+    return this.#position;
   }
 
   /**
@@ -97,7 +114,7 @@ export class StepResults {
     // The steps of `httpHandler` are parts of one attempt, so they do not restart the count of attempts.
     const attempt =
       fields.state === "failed" || started.name.startsWith("quorate.http.") ? undefined : delivery.attempt;
-    const step = { ...started, ...fields, ...this.#finishTimes(), attempt, restoredFrom: undefined };
+    const step = { ...started, ...fields, ...this.#finishTimes(call), attempt, restoredFrom: undefined };
     if (step.kind !== "step") this.#addBytes(step);
     this.#unrecorded.delete(step.started);
     const prepare = (): Promise<() => void> => {
@@ -109,18 +126,19 @@ export class StepResults {
 
   /** Hands an error to the handler without storing it. */
   fail(started: Step, call: Call, thrown: unknown): void {
-    const step = { ...started, ...failureOf(thrown), ...this.#finishTimes() };
+    const step = { ...started, ...failureOf(thrown), ...this.#finishTimes(call) };
     this.#parts.errorClasses.remember(step, thrown);
     // An earlier step may have thrown the same object.
     this.#storedFailures.delete(thrown);
     if (snoozeDelayOf(thrown) === undefined) this.#unstored.set(step, { call, thrown });
+    else this.#snoozed = step;
     const hand = this.#hand(step, call, () => call.promise.fail(thrown));
     this.#scheduler.deliver(step.finished, Promise.resolve(hand));
   }
 
   /** Stores the error of a step that has used its own attempts, and then hands it to the handler. */
   failFinally(started: Step, call: Call, thrown: unknown): void {
-    const step = { ...started, ...failureOf(thrown), ...this.#finishTimes() };
+    const step = { ...started, ...failureOf(thrown), ...this.#finishTimes(call) };
     this.#parts.errorClasses.remember(step, thrown);
     this.#storedFailures.set(thrown, step);
     this.#finalFailures.set(step, call);
@@ -173,6 +191,8 @@ export class StepResults {
   /** Called before the function of a step whose start may not be stored. */
   onUnrecordedStart(step: Step): void {
     this.#unrecorded.set(step.started, step);
+    if (this.#snoozed !== null && step.after === this.#snoozed.finished)
+      warnCaughtSnooze(this.#parts.typeContext, this.#snoozed, step);
   }
 
   /** Stores the starts of the steps that this run leaves without an outcome. Returns null if there are none. */
@@ -201,9 +221,8 @@ export class StepResults {
     return this.#storedFailures.get(thrown);
   }
 
-  /** Adds the failures to the archive of a task that `thrown` has failed. */
-  recordFailure(thrown: unknown): void {
-    const fatal = this.#storedFailures.get(thrown);
+  /** Adds the failures that `retry()` must repeat to the archive of a failed task. */
+  recordFailure(fatal: Step | undefined): void {
     for (const step of [...this.#unstored.keys(), ...(fatal === undefined ? [] : [fatal])]) {
       this.#parts.log.annotate({ ...step, isFatal: true });
     }
@@ -244,8 +263,8 @@ export class StepResults {
     return this.#parts.typeContext.store.clock.wallClock();
   }
 
-  #finishTimes(): { readonly finished: number; readonly finishedAt: number } {
-    return { finished: ++this.#position, finishedAt: this.#now };
+  #finishTimes(call: Call): { readonly finished: number; readonly finishedAt: number } {
+    return { finished: this.#scheduler.takeReserved(call) ?? ++this.#position, finishedAt: this.#now };
   }
 
   /** Returns the function that hands the result of a stored step to the handler. */
@@ -255,7 +274,7 @@ export class StepResults {
       return this.#hand(step, call, () => call.promise.fulfil(call.present ? call.present(value, step) : value));
     }
     const plain = this.#parts.typeContext.codec.cipher.readStep(step);
-    const error = this.#parts.errorClasses.restore(plain, errorOf(plain));
+    const error = errorOf(plain, this.#parts.errorClasses, (part) => this.#guard.onLostRead(plain, part));
     this.#storedFailures.set(error, step);
     return this.#hand(step, call, () => call.promise.fail(error));
   }

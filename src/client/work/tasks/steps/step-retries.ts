@@ -1,7 +1,7 @@
 /** Takes a step through its own attempts. Between them it is stored as `waiting`, with its failures and its due time. */
 import { addedLater, MISPLACED, type Spec, STRICT } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
-import { snoozeDelayOf } from "../../../context/snooze.ts";
+import { notReadyIn, snoozeDelayOf } from "../../../context/snooze.ts";
 import { handlerRetry, handlerRetryDelayMs } from "../../handler-retry.ts";
 import { isNonRetryable } from "../state/errors.ts";
 import type { Step } from "../state/step-format.ts";
@@ -14,6 +14,8 @@ import type { TaskStepOptions } from "./workflow-context.ts";
 export const DEFAULT_STEP_ATTEMPTS = 5;
 /** Up to 10,000 steps can be between attempts, and the limit on results does not cover their errors. */
 const MAX_SHOWN_LENGTH = 256;
+/** Long enough for a suspension, so that the wait does not count toward `runMs`, and another worker can take the task. */
+const MIN_NOT_READY_MS = 2_000;
 
 /** Strict, because an ignored option would leave a step without its retries or its timeout. */
 export const STEP: Spec<TaskStepOptions> = {
@@ -38,7 +40,7 @@ export async function runAttempts(
   const recordsStart = given.recordStart === true && started.failures === undefined;
   if (recordsStart) await results.recordStart(started);
   // The stored results, or those that came during that write, may show that this step has lost a race, and was compensated.
-  let dueAt = started.dueAt ?? (recordsStart || runner.replay.isBehind ? started.startedAt : undefined);
+  let dueAt = started.dueAt ?? (recordsStart || call.wasHeld || runner.replay.isBehind ? started.startedAt : undefined);
   for (let step = { ...started, dueAt: undefined, error: undefined }; ; ) {
     if (dueAt !== undefined && runner.mayStart) await scheduler.pause({ ...step, dueAt }, call);
     if (!runner.mayStart) return;
@@ -52,17 +54,24 @@ export async function runAttempts(
       throw error;
     });
     if (!("thrown" in outcome)) return await scheduler.admit(() => runner.finish(step, call, outcome));
-    const { thrown } = outcome;
-    if (attempts === undefined || snoozeDelayOf(thrown) !== undefined) {
-      return await scheduler.admit(() => results.fail(step, call, thrown));
-    }
-    const failures = (step.failures ?? 0) + 1;
-    step = { ...step, failures };
-    if (failures >= attempts || isNonRetryable(thrown)) {
-      return await scheduler.admit(() => runner.isClosed || results.failFinally(step, call, thrown));
+    const notReady = notReadyIn(outcome.thrown);
+    const thrown = notReady ?? outcome.thrown;
+    const failures = (step.failures ?? 0) + (notReady === undefined ? 1 : 0);
+    if (notReady === undefined) {
+      if (attempts === undefined || snoozeDelayOf(thrown) !== undefined) {
+        return await scheduler.admit(() => results.fail(step, call, thrown));
+      }
+      if (failures >= attempts || isNonRetryable(thrown)) {
+        return await scheduler.admit(() => runner.isClosed || results.failFinally({ ...step, failures }, call, thrown));
+      }
     }
     if (runner.isClosed) return;
-    dueAt = clock.wallClock() + handlerRetryDelayMs(retry ?? {}, failures, thrown, { clock, random });
+    step = { ...step, failures };
+    const delayMs =
+      notReady === undefined
+        ? handlerRetryDelayMs(retry ?? {}, failures, thrown, { clock, random })
+        : Math.max(MIN_NOT_READY_MS, notReady.delayMs);
+    dueAt = clock.wallClock() + delayMs;
     const { name, message } = toTaskError(thrown);
     const error = {
       name,

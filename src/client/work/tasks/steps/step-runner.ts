@@ -11,15 +11,23 @@ import { checkStepKeys } from "../changes/key-check.ts";
 import type { StepKind } from "../state/record.ts";
 import { PATHS, type Step, stepName } from "../state/step-format.ts";
 import { isCipherError } from "../store/task-cipher.ts";
+import { BranchCheck, mixedUp } from "./branch-check.ts";
 import { suspensionDelayMs, watchSuspension } from "./late-work.ts";
 import { OutputCalls } from "./output-calls.ts";
+import { PathGuard } from "./path-guard.ts";
 import { PendingCalls } from "./pending-calls.ts";
 import { Replay } from "./replay.ts";
 import type { Actions, Call, StepHost, StepRunnerParts } from "./run-parts.ts";
 import { Scheduler } from "./scheduler.ts";
 import { StepFunctions } from "./step-functions.ts";
 import { type Finish, StepResults } from "./step-results.ts";
-import { warnNotRetried, warnNullMessage, warnOvertakenReceive, warnUncaughtCopy } from "./step-warnings.ts";
+import {
+  warnNestedCall,
+  warnNotRetried,
+  warnNullMessage,
+  warnOvertakenReceive,
+  warnUncaughtCopy,
+} from "./step-warnings.ts";
 import { suspensionFor } from "./waits.ts";
 
 export class StepRunner {
@@ -30,6 +38,8 @@ export class StepRunner {
   readonly outputs: OutputCalls;
   readonly results: StepResults;
   readonly replay: Replay;
+  readonly guard: PathGuard;
+  readonly #branches: BranchCheck | null;
   readonly pending: PendingCalls;
   readonly tracer: StepTracer | null = StepTracer.forActiveHandler();
   /** The submissions of children in flight. */
@@ -61,6 +71,8 @@ export class StepRunner {
     this.parts = parts;
     this.host = host;
     this.replay = new Replay(parts);
+    this.guard = new PathGuard(parts, host, this.replay);
+    this.#branches = BranchCheck.of(log.loaded);
     this.scheduler = new Scheduler({
       clock: typeContext.store.clock,
       log,
@@ -73,16 +85,18 @@ export class StepRunner {
           ? this.results.storeFailures()
           : null,
       onSuspend: (waits, isCertain) => this.#suspend(waits, isCertain),
+      onDrained: (hasLiveWaits) => this.guard.onDrained(hasLiveWaits),
       onIdle: () => this.#onIdle?.(),
       onError: (error) => this.onError(error),
     });
-    this.results = new StepResults(parts, this.scheduler, (step, { promise }) => {
+    this.results = new StepResults(parts, this.scheduler, this.guard, (step, { promise }) => {
       this.pending.delete(promise);
       this.outputs.onResult(step);
       this.replay.onResult(step);
+      this.#branches?.onResult(step);
     });
     this.outputs = new OutputCalls(this);
-    this.functions = new StepFunctions(parts, host, this.results, this.outputs, holds.handler);
+    this.functions = new StepFunctions(parts, host, this.results, this.outputs, holds.handler, this.replay);
     this.pending = new PendingCalls(parts, this.functions, holds);
   }
 
@@ -118,6 +132,7 @@ export class StepRunner {
    */
   async onReturn(): Promise<void> {
     this.onLateWork?.();
+    this.guard.onEnd("returned");
     if (this.#state !== "running") return;
     this.#state = "returned";
     this.replay.moveOn();
@@ -129,8 +144,9 @@ export class StepRunner {
   }
 
   /** Like `onReturn`. It also waits for the other branches, so that the next attempt neither overlaps nor repeats them. */
-  async onThrow(): Promise<void> {
+  async onThrow(thrown: unknown): Promise<void> {
     this.onLateWork?.();
+    this.guard.onThrow(thrown);
     if (this.#state === "closed") return;
     this.#state = "thrown";
     this.#onIdle = null;
@@ -138,12 +154,17 @@ export class StepRunner {
     // An error that directly follows one of these is a timeout or a request to stop.
     const { lastKind } = this.results;
     await this.functions.settled(lastKind !== "sleep" && lastKind !== "receive");
+    if (this.functions.effects.dependsOnRun && !this.isClosed) {
+      this.scheduler.perform(this.parts.log.put(new Map([[PATHS.thrownAt, String(this.results.position)]])));
+    }
   }
 
   /** Stores the starts of the unfinished steps and nothing after them, and resolves when no write is in flight. */
   async close(): Promise<void> {
     this.scheduler.stop();
+    this.functions.effects.close(this.#state === "returned" && !this.#awaitsSteps && !this.#isHandingOver);
     this.#state = "closed";
+    this.guard.turnOff();
     this.parts.completions.close();
     this.#recording ??= this.results.recordInterrupted()?.catch((error: unknown) => this.onError(error));
     await Promise.allSettled(this.submissions);
@@ -154,6 +175,7 @@ export class StepRunner {
   /** Gives the handler only stored results. Resolves when it needs another, or has got them all and `isComplete`. */
   replayOnly(isComplete: () => boolean): Promise<void> {
     if (!this.isClosed) this.#state = "replaying";
+    this.guard.turnOff();
     return new Promise((resolve) => {
       this.#onIdle = () => {
         if (this.pending.isAnyAwaited || (isComplete() && !this.replay.isBehind)) resolve();
@@ -178,18 +200,24 @@ export class StepRunner {
   recordFailure(thrown: unknown, couldBeRetried: boolean): void {
     const failed = this.results.storedFailure(thrown);
     const { typeContext } = this.parts;
+    // An earlier run has continued past that error, so a retry must not undo it.
+    const wasHandled = failed !== undefined && this.replay.skippedAfter(failed.finished ?? 0) !== undefined;
     if (failed?.kind === "step") {
       const plain = typeContext.codec.cipher.readStep(failed);
-      if (this.replay.skippedAfter(failed.finished ?? 0) !== undefined) warnUncaughtCopy(typeContext, plain);
+      if (wasHandled) warnUncaughtCopy(typeContext, plain);
       else if (couldBeRetried && failed.failures === undefined) warnNotRetried(typeContext, plain);
     }
-    this.results.recordFailure(thrown);
+    this.results.recordFailure(wasHandled ? undefined : failed);
   }
 
   /** @throws QuorateError `INVALID_ARGUMENT` inside the function of a step */
   refuseInStep(method: string, caller?: string): void {
     const outer = this.functions.scope;
-    if (outer !== undefined) throw nested(caller ?? `task.${method}`, outer.source.step);
+    if (outer === undefined) return;
+    const error = nested(caller ?? `task.${method}`, outer.source.step);
+    // A library that calls the application's functions may catch the error. A missing reply is reported to its sender.
+    if (method !== "reply") warnNestedCall(this.parts.typeContext, error);
+    throw error;
   }
 
   /**
@@ -228,6 +256,7 @@ export class StepRunner {
   /** Stores a marker before any later step starts. */
   mark(path: ByteString, value: ByteString): void {
     if (this.#state !== "running") return;
+    if (this.guard.isHolding) return this.guard.hold(() => this.mark(path, value));
     this.#markInput();
     this.#storing = Promise.all([this.#storing, this.parts.log.put(new Map([[path, value]]))]);
     this.scheduler.perform(this.#storing);
@@ -240,6 +269,8 @@ export class StepRunner {
 
   #newPromise(): StepPromise<unknown> {
     const promise: StepPromise<unknown> = new StepPromise(() => {
+      // A step's function may be waiting for a result that is held back for it.
+      if (this.#branches !== null && this.functions.scope !== undefined) this.scheduler.dropReservations();
       this.pending.onInterest(promise);
       this.scheduler.onInterest(promise);
     });
@@ -267,13 +298,17 @@ export class StepRunner {
       round: this.scheduler.round,
       isOvertaken: false,
       isHanded: false,
+      wasHeld: false,
     };
     if (kind === "receive") this.#overtakeReceives(name, call);
     this.host.heartbeat();
     this.pending.add(promise);
+    const taken = this.#state === "running" ? this.#branches?.onCall(identity, found, call) : undefined;
+    if (taken !== undefined) return this.#refuseRetry(taken);
+    const position = found?.keepsPosition && found.finished === undefined ? found.failedAt?.at(-1) : undefined;
+    if (position !== undefined && this.#state === "running") this.scheduler.reserve(call, position);
     if (stored?.finished !== undefined) {
-      if (stored.sharedEffects !== undefined) this.host.effectList.restore(stored.sharedEffects);
-      if (stored.effects !== undefined) this.host.effectList.restore(stored.effects);
+      this.functions.effects.restore(stored);
       actions.onStored?.(stored);
       this.results.replay(stored, stored.finished, call);
     } else if (this.#state === "replaying") {
@@ -281,8 +316,16 @@ export class StepRunner {
     } else if (stored === undefined) {
       const start = this.#begin(name, found === undefined);
       if (start === null) return;
-      const generation = found?.generation;
-      const step = { ...identity, state: "waiting", generation, startedIn: generation, ...start, value: "" } as const;
+      const { generation, failedAt, firstStarted, keepsPosition, firstMessage } = found ?? {};
+      const kept = { generation, startedIn: generation, failedAt, firstStarted, keepsPosition, firstMessage };
+      const step = {
+        ...identity,
+        state: "waiting",
+        ...kept,
+        ...start,
+        after: this.replay.lastResult,
+        value: "",
+      } as const;
       this.#start(step, call, actions);
     } else if (stored.restoredFrom !== undefined || kind === "step") {
       this.#start(stored, call, actions);
@@ -292,10 +335,17 @@ export class StepRunner {
     }
   }
 
+  #refuseRetry(taken: Step): void {
+    const { log } = this.parts;
+    this.scheduler.perform(log.put(new Map([[PATHS.mixedUp, ""]])));
+    this.host.abort(mixedUp(taken, log.loaded));
+  }
+
   /** Returns null if the step may not start, which fails the task. */
   #begin(name: string, isUnknown: boolean): ReturnType<StepResults["begin"]> | null {
     try {
-      const refusal = isUnknown && this.#state === "running" ? this.replay.secondBranch(name) : null;
+      const isUnguarded = this.#state === "running" && this.parts.onChangedPath !== "wait";
+      const refusal = isUnknown && isUnguarded ? this.replay.secondBranch(name) : null;
       if (refusal !== null) throw refusal;
       return this.results.begin(name);
     } catch (error) {
@@ -330,7 +380,12 @@ export class StepRunner {
       if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
       this.results.refuse(call.promise, error);
     };
-    const work = checkStepKeys(typeContext, delivery.value.id, step)?.then(start, refuse) ?? start();
+    const check = (): Promise<void> =>
+      checkStepKeys(typeContext, delivery.value.id, step)?.then(start, refuse) ?? start();
+    // The stored result of a `spawn` needs the child of a call that a retry has restored or discarded.
+    call.wasHeld = this.guard.isHolding && !(step.kind === "call" && this.parts.log.data.has(PATHS.step(step)));
+    const work = call.wasHeld ? new Promise<void>((release) => this.guard.hold(release, step)).then(check) : check();
+    if (call.wasHeld) this.scheduler.wake();
     if (step.kind === "receive") this.scheduler.whileOpening(work);
     this.scheduler.perform(work);
     this.functions.track(step, call.promise, work);

@@ -10,6 +10,33 @@ function warn({ type, store }: TaskTypeContext, code: string, topic: string, pro
   });
 }
 
+export function describeStep({ kind, name, occurrence }: Step): string {
+  return `${kind} ${JSON.stringify(name)} (occurrence ${occurrence})`;
+}
+
+export function warnDroppedEffect(typeContext: TaskTypeContext, key: string, step: string): void {
+  const problem = `the effect on ${JSON.stringify(key)} was dropped, because the step ${JSON.stringify(step)} had not finished when its handler ended; await that step, or limit it with timeoutMs instead of a race`;
+  warn(typeContext, "QUORATE_EFFECT_DROPPED", "dropped effect", problem);
+}
+
+export function warnNestedCall(typeContext: TaskTypeContext, { message }: Error): void {
+  warn(typeContext, "QUORATE_STEP_ERROR", "nested call", message);
+}
+
+export function warnCaughtSnooze(typeContext: TaskTypeContext, snoozed: Step, next: Step): void {
+  const problem = `the step ${JSON.stringify(next.name)} has started after the snooze of ${JSON.stringify(snoozed.name)}, which will run again; in a catch block, rethrow a SnoozeError before any step`;
+  warn(typeContext, "QUORATE_STEP_ERROR", "caught snooze", problem);
+}
+
+export function warnLostErrorData(typeContext: TaskTypeContext, { name }: Step, path: string): void {
+  const problem = `a replay has read ${path}, which the stored error of the step ${JSON.stringify(name)} lacks or has only in part; read it inside the step, and throw or return it as plain data`;
+  warn(typeContext, "QUORATE_STEP_ERROR", "lost error data", problem);
+}
+
+export function warnWaitingForPath(typeContext: TaskTypeContext, id: string, reason: string): void {
+  warn(typeContext, "QUORATE_CHANGED_PATH", "waiting for path", `the task ${id} is waiting, because ${reason}`);
+}
+
 export function warnOvertakenReceive(typeContext: TaskTypeContext, name: string): void {
   const problem = `receive(${JSON.stringify(name)}) was called while an earlier one is still waiting. If that one has lost a race inside an async function, it can still take a message; use timeoutMs, pass task.receive() to task.race(), or give concurrent branches different names`;
   warn(typeContext, "QUORATE_AMBIGUOUS_RECEIVE", "overtaken receive", problem);
@@ -31,7 +58,7 @@ export function warnUnawaitedFailure(typeContext: TaskTypeContext, subject: stri
 }
 
 export function warnUncaughtCopy(typeContext: TaskTypeContext, { name }: Step): void {
-  const problem = `its handler threw the stored error of the step ${JSON.stringify(name)} before it reached the steps that followed in an earlier run. A stored error can lose the application's class, so list that in the task type's option errors, or test its name or code instead of using instanceof`;
+  const problem = `its handler threw the stored error of the step ${JSON.stringify(name)} before it reached the steps that followed in an earlier run. A stored error can lose the application's class, so list that in the task type's option errors, or test its name or code instead of using instanceof. retry() keeps that error; retry({ from }) repeats the step`;
   warn(typeContext, "QUORATE_STEP_ERROR", "uncaught copy", problem);
 }
 
@@ -50,8 +77,8 @@ export function warnNotRetried(typeContext: TaskTypeContext, { name }: Step): vo
   warn(typeContext, "QUORATE_STEP_NOT_RETRIED", "step not retried", problem);
 }
 
-export function warnChangedPath(typeContext: TaskTypeContext, id: string, { kind, name, occurrence }: Step): void {
-  const problem = `a replay of the task ${id} took another path: it continued without reaching the stored ${kind} ${JSON.stringify(name)} (occurrence ${occurrence}). Guard a change of the handler with task.patched(), and keep the time, random numbers and other changing values in steps`;
+export function warnChangedPath(typeContext: TaskTypeContext, id: string, step: Step): void {
+  const problem = `a replay of the task ${id} took another path: it continued without reaching the stored ${describeStep(step)}. Guard a change of the handler with task.patched(), and keep the time, random numbers and other changing values in steps`;
   warn(typeContext, "QUORATE_CHANGED_PATH", "changed path", problem);
 }
 

@@ -43,11 +43,11 @@ export class MessageIndex {
     }
   }
 
-  /** Returns the path of the oldest message that no step has taken. */
-  first(name: string): ByteString | undefined {
+  /** Returns the path of the oldest message that no step has taken, among those from the number `from`. */
+  first(name: string, from = 0): ByteString | undefined {
     const paths = this.#paths.get(PATHS.messages(name)) ?? [];
     while (paths.length > 0 && !this.#log.inboxPaths.has(paths.at(-1) ?? "")) paths.pop();
-    return paths.at(-1);
+    return paths.findLast((path) => PATHS.numberOf(path) >= from && this.#log.inboxPaths.has(path));
   }
 }
 
@@ -62,19 +62,21 @@ export function endingsOf<Wait extends OpenWait>(
   conditions: WaitConditions,
 ): readonly (readonly [Wait, Ending])[] {
   const endings: (readonly [Wait, Ending])[] = [];
-  const receives = new Map<string, Wait[]>();
+  /** By the path of their next message. */
+  const receives = new Map<ByteString | undefined, Wait[]>();
   for (const wait of waits) {
     const { step } = wait;
     if (step.kind === "receive") {
-      if (receives.get(step.name)?.push(wait) === undefined) receives.set(step.name, [wait]);
+      const path = messages.first(step.name, step.firstMessage);
+      if (receives.get(path)?.push(wait) === undefined) receives.set(path, [wait]);
       continue;
     }
     const ending = step.kind === "call" ? endOfCall(step, log) : endOfSleep(step, conditions.now);
     if (ending !== null) endings.push([wait, ending]);
   }
   let oldest: readonly [Wait, Ending] | undefined;
-  for (const [name, named] of receives) {
-    for (const each of endsOfReceives(named, log, messages.first(name), conditions)) {
+  for (const [path, named] of receives) {
+    for (const each of endsOfReceives(named, log, path, conditions)) {
       if (each[1].fields.message === undefined) endings.push(each);
       else if (oldest === undefined || messageNumber(each[1]) < messageNumber(oldest[1])) oldest = each;
     }

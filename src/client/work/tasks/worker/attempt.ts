@@ -91,6 +91,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   readonly effectList: Effects = new Effects();
   /** A `WeakMap` would keep every finished task until a full garbage collection. */
   batchSink: OutcomeSink | null = null;
+  parsedInput: ParsedInput | null = null;
   readonly #codec: TaskCodec;
   readonly #delivery: Delivery<Job>;
   readonly #clock: Clock;
@@ -119,6 +120,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   #suspension: Suspension | null = null;
   #postponement: Postponement | null = null;
   #capturedResult: ByteString | null = null;
+  #thrown: unknown;
   #hasNotice = false;
   #logWriter: LogWriter | null = null;
   readonly #readDependencies: AttemptParts["dependencies"];
@@ -321,13 +323,18 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
       const onThrow = (error: unknown): void => {
         if (this.#ending !== null) return;
         this.#ending = "thrown";
+        this.#thrown = error;
         this.#advance("settle", ANY_ATTEMPT);
         // `closeSteps` has already run for a suspended task.
-        if (this.#suspension !== null) void this.#steps?.onThrow();
+        if (this.#suspension !== null) void this.#steps?.onThrow(error);
         reject(error);
       };
       this.#onReturn = onReturn;
-      Promise.resolve(call()).then(onReturn, onThrow);
+      try {
+        Promise.resolve(call()).then(onReturn, onThrow);
+      } catch (error) {
+        onThrow(error);
+      }
     });
   }
 
@@ -338,10 +345,11 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
     if (schema === undefined) return this.#callWith(handler, input);
     const inputOf = (): unknown => this.#codec.revive(this.#task.storedInput, "the input");
     const marker = this.#task.marker(PATHS.input);
-    return parseOnce(typeContext, schema, { input, inputOf, marker }).then(({ value, markerOf }) => {
+    return parseOnce(typeContext, schema, { input, inputOf, marker }).then((parsed) => {
       if (this.#reason !== null) throw this.#reason;
-      this.#inputMarkerOf = markerOf;
-      return this.#callWith(handler, value);
+      this.parsedInput = parsed;
+      this.#inputMarkerOf = parsed.markerOf;
+      return this.#callWith(handler, parsed.value);
     });
   }
 
@@ -386,7 +394,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
     if (!hasThrown || this.#reason !== null) return close();
     return new Promise((resolve) => {
       this.#onAbort = resolve;
-      void steps.onThrow().then(resolve);
+      void steps.onThrow(this.#thrown).then(resolve);
     }).then(close);
   }
 
@@ -415,7 +423,8 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
     const value = this.#codec.encodeStep(result ?? null, "tx.complete: the result");
     const hasEnded = (): boolean => this.#isOver || this.#task.isCleaningUp;
     void this.#tracked(transaction.callEnded);
-    return this.#task.completions.stage({ value, effects: this.effectList.all }, this, hasEnded, transaction);
+    const effects = this.#steps?.functions.effects.forCommit() ?? this.effectList.all;
+    return this.#task.completions.stage({ value, effects }, this, hasEnded, transaction);
   }
 
   // Keep these as field initializers. V8 allocates a function that is assigned to a property in the old generation, from
@@ -444,7 +453,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   readonly effect = (key: string, value: Encoded): void => {
     const functions = this.#steps?.functions;
     if (functions === undefined) this.effectList.add(key, value);
-    else functions.effects.addGuessed(functions.caller, functions.running.size, key, value);
+    else functions.effects.addGuessed(functions.caller, key, value);
   };
 
   /** Resolves when the checkpoints and progress reports so far are written or have failed. */

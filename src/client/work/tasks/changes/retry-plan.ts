@@ -1,0 +1,186 @@
+/** Decides which steps and messages a retried task starts with. */
+import { invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { encodeCleanups } from "../state/cleanup-marker.ts";
+import type { StepKind, TaskReference } from "../state/record.ts";
+import { requestOf, withoutReply } from "../state/request-format.ts";
+import {
+  type ChildOutcome,
+  chunkPathsOf,
+  decodeItem,
+  encodeItem,
+  hasLargeResult,
+  PATHS,
+  type Step,
+  type StepData,
+  stepName,
+  stepsIn,
+  totalsOf,
+  unfinishedChildren,
+} from "../state/step-format.ts";
+import { descendantsOf, firstStartOf, triggersOf, withTriggers } from "../state/step-order.ts";
+
+/** A step's name, which means its first occurrence, or a step of the timeline. Without `kind`, any kind matches. */
+export type StepSelector = string | { readonly name: string; readonly occurrence?: number; readonly kind?: StepKind };
+
+const MAX_LISTED_NAMES = 20;
+
+const UNFINISHED = {
+  finished: undefined,
+  finishedAt: undefined,
+  error: undefined,
+  thrown: undefined,
+  effects: undefined,
+  sharedEffects: undefined,
+  handlerCalls: undefined,
+  checksum: undefined,
+  digest: undefined,
+  failures: undefined,
+  value: "",
+} as const;
+const UNORDERED = {
+  after: undefined,
+  failedAt: undefined,
+  firstStarted: undefined,
+  keepsPosition: undefined,
+  isDetached: undefined,
+} as const;
+
+export const stepSelector: Rule = (value, call, name) => {
+  if (typeof value !== "object" || value === null) return stepName(value, call, name);
+  const { name: step, occurrence = 1, kind } = value as Partial<Exclude<StepSelector, string>>;
+  stepName(step, call, `${name}.name`);
+  is.integer(1)(occurrence, call, `${name}.occurrence`);
+  if (kind !== undefined) is.oneOf("step", "sleep", "receive", "call")(kind, call, `${name}.kind`);
+  return value;
+};
+
+/**
+ * Changes `data` into what the retried task starts with. Returns the children whose calls were discarded.
+ * @throws QuorateError `INVALID_ARGUMENT` if the task has no such step
+ */
+export function prepareRetry(id: string, data: StepData, from: StepSelector | undefined): TaskReference[] {
+  const stored = withTriggers(stepsIn(data));
+  const steps = stored.filter(({ state }) => state !== "reset");
+  const selectable = stored.filter(({ state, failedAt }) => state !== "reset" || failedAt !== undefined);
+  const first = from === undefined ? undefined : select(id, selectable, from);
+  // After a refused retry, the selected step counts as it did before that retry.
+  const undoneAt = data.delete(PATHS.mixedUp) || first?.state === "reset" ? first?.failedAt?.[0] : undefined;
+  const end = undoneAt ?? first?.finished ?? first?.started ?? Number.POSITIVE_INFINITY;
+  const hasFailed = (step: Step): boolean => step.state === "failed" || (step === first && undoneAt !== undefined);
+  // A step that started before `first` had finished cannot depend on it.
+  const isDiscarded = (step: Step): boolean => (step === first ? !hasFailed(step) : firstStartOf(step) > end);
+  const lastStart = stored.findLast(({ isLateStart }) => !isLateStart)?.started ?? 0;
+  const kept = stored.filter((step) => !isDiscarded(step));
+  const repeated = new Set(
+    kept.filter(
+      (step) => hasFailed(step) && (step === first || step.isFatal === true || (step.finished ?? 0) > lastStart),
+    ),
+  );
+  const orderOf = orderAfter(repeated, kept);
+  const orphans = unfinishedChildren(steps.filter(isDiscarded), data);
+  const lastReceives = new Map(stored.filter(({ kind }) => kind === "receive").map((step) => [step.name, step]));
+  const sent = totalsOf(data.get(PATHS.totals)).messages;
+  for (const step of stored) {
+    const { kind, name, state, child, message, value } = step;
+    const receivesAgain =
+      kind === "receive" && state !== "reset" && (isDiscarded(step) || (state === "waiting" && first !== undefined));
+    const firstMessage = receivesAgain
+      ? firstMessageOf(step, step === first, lastReceives.get(name) ?? step, sent)
+      : step.firstMessage;
+    const put = (changes: Partial<Step>): void =>
+      void data.set(
+        PATHS.step(step),
+        encodeItem({ ...step, ...orderOf(step), attempt: undefined, isFatal: undefined, firstMessage, ...changes }),
+      );
+    const generation = (step.generation ?? 0) + 1;
+    if (isDiscarded(step) && state === "reset") {
+      if (step.isLateStart) data.delete(PATHS.step(step));
+      // A step without an outcome may have run, and so have used its key.
+      else if (kind === "step") put({ ...UNFINISHED, ...UNORDERED, generation });
+    } else if (isDiscarded(step)) {
+      put({ ...UNFINISHED, ...UNORDERED, state: "reset", generation });
+      for (const path of chunkPathsOf(step)) data.delete(path);
+      // The selected step waits for a new message. The later ones receive theirs again.
+      if (message !== undefined && step !== first) {
+        data.set(message.path, encodeItem({ id: message.id, sentAt: message.sentAt, value }));
+      } else if (message !== undefined) abandonRequest(data, PATHS.messageId(message.id));
+    } else if (repeated.has(step)) {
+      // It keeps its idempotency key, because it may have had its effect.
+      const restoredFrom = state === "failed" ? "failed" : "waiting";
+      const order = step === first && undoneAt !== undefined ? { ...UNORDERED, after: step.after } : {};
+      put({ ...UNFINISHED, ...order, ...(child ? { state: "waiting", restoredFrom } : { state: "reset" }) });
+    } else if (state === "waiting" && kind === "step") {
+      put({ ...UNFINISHED, state: "reset" });
+    } else if (state !== "reset" || step.startedIn === step.generation) {
+      put(state === "waiting" && child !== undefined ? { restoredFrom: step.restoredFrom ?? "waiting" } : {});
+    }
+  }
+  data.delete(PATHS.firstStart);
+  if (data.has(PATHS.cleanups)) data.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
+  // Children that have failed are retried with their parent.
+  for (const [path, outcome] of data) {
+    if (!path.startsWith(PATHS.outcomes)) continue;
+    const lacksResult = hasLargeResult(path, outcome) && !data.has(PATHS.largeResult(PATHS.childOf(path)));
+    if (lacksResult || decodeItem<ChildOutcome>(path, outcome).error) data.delete(path);
+  }
+  return orphans;
+}
+
+/**
+ * Returns what the holder needs to know about the steps that started after a failure which the retry undoes.
+ * @param kept the steps that are not discarded, including `repeated`
+ */
+function orderAfter(repeated: ReadonlySet<Step>, kept: readonly Step[]): (step: Step) => Partial<Step> {
+  const lastStart = kept.at(-1)?.started ?? 0;
+  const followed = new Set([...repeated].filter(({ finished = lastStart }) => finished < lastStart));
+  const firstFailure = Math.min(...Array.from(followed, ({ finished = 0 }) => finished));
+  const triggers = triggersOf(kept);
+  const [sources, followers] = [new Set(triggers.values()), descendantsOf(followed, triggers)];
+  const others = kept.filter((step) => step.started > firstFailure && !followers.has(step));
+  const followerNames = new Set(Array.from(followers, ({ name }) => name));
+  const repeatedNames = new Set(kept.filter(({ occurrence }) => occurrence > 1).map(({ name }) => name));
+  // A new result normally comes after all stored ones. Other branches would then get to the names of its followers first.
+  const needsPosition = (step: Step): boolean =>
+    sources.has(step) &&
+    (others.length === 0 ? repeatedNames.has(step.name) : others.some(({ name }) => followerNames.has(name)));
+  return (step) => ({
+    // Other branches repeat their own outputs, even if the values differ.
+    ...(firstStartOf(step) > firstFailure && {
+      isDetached: true,
+      ...(!followers.has(step) && !step.isDetached && { digest: undefined }),
+    }),
+    ...(repeated.has(step) && { keepsPosition: undefined }),
+    ...(followed.has(step) && {
+      failedAt: [...new Set([...(step.failedAt ?? []), step.finished ?? 0])],
+      firstStarted: firstStartOf(step),
+      keepsPosition: needsPosition(step) || undefined,
+    }),
+  });
+}
+
+/** Returns `Step.firstMessage` for a receive that runs again, so that it takes no message of a later one. */
+function firstMessageOf(receive: Step, isSelected: boolean, lastOfName: Step, sent: number): number | undefined {
+  const { message, state, firstMessage, after } = receive;
+  if (message !== undefined && !isSelected) return PATHS.numberOf(message.path);
+  const isFollowed = lastOfName !== receive && (lastOfName.after !== after || lastOfName.message !== undefined);
+  return isFollowed || (state === "timedOut" && !isSelected) ? sent : firstMessage;
+}
+
+function abandonRequest(data: StepData, path: ByteString): void {
+  const request = requestOf(path, data.get(path));
+  if (request?.state === "received") data.set(path, withoutReply(request, "unanswered"));
+}
+
+function select(id: string, steps: readonly Step[], from: StepSelector): Step {
+  const { name, occurrence = 1, kind } = typeof from === "string" ? { name: from } : from;
+  const found = steps.find(
+    (step) => step.name === name && step.occurrence === occurrence && step.kind === (kind ?? step.kind),
+  );
+  if (found !== undefined) return found;
+  const names = [...new Set(steps.map((step) => JSON.stringify(step.name)))].slice(0, MAX_LISTED_NAMES);
+  const which = `${JSON.stringify(name)}${kind === undefined ? "" : ` of kind ${kind}`}${occurrence > 1 ? ` with occurrence ${occurrence}` : ""}`;
+  const remedy = names.length === 0 ? "it has no steps, so omit from" : `use one of ${names.join(", ")}`;
+  throw invalidArgument(`task.retry: the task ${id} has no step ${which}: ${remedy}`);
+}

@@ -1,0 +1,114 @@
+/**
+ * Keeps each stored step with its own call after `retry()`.
+ *
+ * Repeated names are matched by the order of their calls. A retry runs a failed step again but keeps the steps that started
+ * after it, so that order can change. Each step stores which result led to its call (`after`), and that chain identifies its
+ * branch. This check only refuses a match, and never chooses another: a join, a race or a limiter can also move a call to
+ * another chain.
+ */
+import type { QuorateError } from "../../../../errors.ts";
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
+import { triggersOf } from "../state/step-order.ts";
+import type { Call } from "./run-parts.ts";
+import { describeStep } from "./step-warnings.ts";
+
+/** A call of this run. */
+interface Node {
+  readonly name: string;
+  readonly call: Call;
+  /** The call whose result has led to this one. */
+  readonly parent: Node | undefined;
+  hasNewFailure: boolean;
+}
+
+/** A stored step that a call has taken while its own branch could still come for it. */
+interface Borrowed {
+  readonly step: Step;
+  readonly owner: ByteString;
+}
+
+export class BranchCheck {
+  readonly #triggers: ReadonlyMap<Step, Step>;
+  readonly #retriedAt: number;
+  readonly #nodes = new Map<ByteString, Node>();
+  readonly #pending = new Set<Node>();
+  readonly #repeatedNames = new Set<string>();
+  readonly #borrowed = new Map<string, Borrowed>();
+  #current: Node | undefined;
+
+  /** Returns null unless a retry has kept steps that followed the repeated one. */
+  static of(steps: readonly Step[]): BranchCheck | null {
+    return steps.some(({ isDetached }) => isDetached) ? new BranchCheck(steps) : null;
+  }
+
+  private constructor(steps: readonly Step[]) {
+    const detached = steps.filter(({ isDetached }) => isDetached);
+    this.#triggers = triggersOf(steps);
+    this.#retriedAt = detached.at(-1)?.started ?? 0;
+    for (const step of detached) if (step.occurrence > 1) this.#repeatedNames.add(nameOf(step));
+  }
+
+  onResult(step: Step): void {
+    this.#current = this.#nodes.get(PATHS.step(step));
+    if (this.#current === undefined) return;
+    this.#pending.delete(this.#current);
+    const isNew = step.failedAt !== undefined || (step.finished ?? 0) > this.#retriedAt;
+    this.#current.hasNewFailure = step.state === "failed" && isNew;
+  }
+
+  /** Returns the stored step that this call shows to be matched with a call of another branch, if there is one. */
+  onCall(identity: StepIdentity, found: Step | undefined, call: Call): Step | undefined {
+    const name = nameOf(identity);
+    const borrowed = this.#borrowed.get(name);
+    if (borrowed !== undefined && descends(this.#current, this.#nodes.get(borrowed.owner))) return borrowed.step;
+    if (found?.isDetached === true && this.#isOfOtherBranch(found)) return found;
+    if (identity.occurrence > 1) this.#repeatedNames.add(name);
+    const node = { name, call, parent: this.#current, hasNewFailure: false };
+    this.#nodes.set(PATHS.step(identity), node);
+    this.#pending.add(node);
+    return undefined;
+  }
+
+  #isOfOtherBranch(step: Step): boolean {
+    const current = this.#current;
+    // The steps of a `catch` block are skipped if the repeated step succeeds.
+    const skipped: Step[] = [];
+    let reached = this.#triggers.get(step);
+    for (; reached !== undefined && !this.#nodes.has(PATHS.step(reached)); reached = this.#triggers.get(reached)) {
+      skipped.push(reached);
+    }
+    const owner = reached && this.#nodes.get(PATHS.step(reached));
+    if (reached === undefined || owner === undefined || current === undefined) return false;
+    // The step belongs to a later round of a loop.
+    if (skipped.some((each) => nameOf(each) === owner.name)) return true;
+    if (descends(current, owner)) {
+      if (skipped[0] !== undefined) this.#borrowed.set(nameOf(step), { step, owner: PATHS.step(skipped[0]) });
+      return false;
+    }
+    if ([...this.#pending].some((each) => each.call.promise.isAwaited && descends(each, owner))) {
+      this.#borrowed.set(nameOf(step), { step, owner: PATHS.step(reached) });
+      return this.#repeatedNames.has(current.name) || this.#repeatedNames.has(nameOf(step));
+    }
+    // Its branch has ended, so this call follows a join, unless another branch has now failed at the same step.
+    return current.hasNewFailure && current.name === owner.name;
+  }
+}
+
+export function mixedUp(taken: Step, steps: readonly Step[]): QuorateError {
+  const repeated = steps.flatMap((step) => (step.failedAt ?? []).map((position) => ({ step, position })));
+  const { kind, name, occurrence } = repeated.sort((a, b) => a.position - b.position)[0]?.step ?? taken;
+  return invalidArgument(
+    `after retry(), another call would take the stored ${describeStep(taken)}, because calls that share a name now come in another order. Use retry({ from: ${JSON.stringify({ name, occurrence, kind })} }), which repeats that step with its key, and those that started after its failure with new keys. For new tasks, put the item in the names of its steps`,
+  );
+}
+
+function descends(node: Node | undefined, ancestor: Node | undefined): boolean {
+  for (let at = node; at !== undefined; at = at.parent) if (at === ancestor) return true;
+  return false;
+}
+
+function nameOf({ kind, name }: StepIdentity): string {
+  return `${kind} ${name}`;
+}

@@ -1,0 +1,231 @@
+/**
+ * Describes what a step has thrown as bounded JSON, and records which parts it leaves out. `error-replay.ts` makes an error
+ * of that again.
+ *
+ * The errors of HTTP and database clients reference requests and connections, which hold credentials. So plain data is copied
+ * whole, and any other object only by the fields that describe a response.
+ */
+import { isError, QuorateError } from "../../../../errors.ts";
+import { NonRetryableError } from "../../non-retryable.ts";
+import type { ObjectCopy, Step, ValueCopy } from "../state/step-format.ts";
+import { type TaskError, toTaskError } from "../state/task-error.ts";
+
+/** The classes that every worker has, apart from `QuorateError` and `AggregateError`. */
+export const CLASSES: ReadonlyMap<string, new (message: string) => Error> = new Map(
+  Object.entries({ NonRetryableError, TypeError, RangeError, SyntaxError, ReferenceError, URIError, EvalError }),
+);
+
+/** The most characters of JSON for the plain properties of the thrown error, and for all else that it references. */
+const MAX_DATA_LENGTH = 4_096;
+const MAX_DETAILS_LENGTH = 8_192;
+const MAX_DEPTH = 6;
+const MAX_ELEMENTS = 8;
+const MAX_SUBCLASSES = 8;
+const MAX_LOST_NAMES_LENGTH = 512;
+const TEXTS = new Set(["name", "message", "stack"]);
+
+const RESPONSE_FIELD = /^(status(Code|Text|Message)?|ok|code|type|message|data|body|headers|error)$/;
+const RESPONSE_HEADER = /^(content-type|retry-after(-ms)?)$|rate-?limit|request-?id|should-retry/i;
+const REQUEST_FIELD = /^_?(config|options|request|req|client|connection|socket|agent)$|^request(Body|Headers|Options)/;
+const CREDENTIAL = /^auth$|authorization|cookie|passw|secret|credential|signature|token$|(api|access|private)[-_]?key/i;
+/** AWS repeats these parts of a request in its errors. */
+const ECHOED_CREDENTIAL = /^(Token-\d+|AWSAccessKeyId|SignatureProvided|CanonicalRequest(Bytes)?)$/;
+const URL_WITH_CREDENTIAL = /^[a-z][\w+.-]*:\/\/([^/@:]*:[^/@]*@|[^#]*[?&]((api[-_]?)?key|access_token|password)=)/i;
+
+/** Returns the fields of a step that has thrown. Never throws. */
+export function failureOf(thrown: unknown): Pick<Step, "state" | "error" | "thrown"> {
+  const failure = { state: "failed", error: toTaskError(thrown) } as const;
+  try {
+    if (!isError(thrown) && lengthAsData("", thrown, MAX_DATA_LENGTH, false) <= MAX_DATA_LENGTH) {
+      return { ...failure, thrown: { value: asJson(thrown) } };
+    }
+    const object = typeof thrown === "object" && thrown !== null ? thrown : {};
+    return { ...failure, thrown: new Copier().thrown(object, failure.error) };
+  } catch {
+    // A getter or a proxy threw.
+    return failure;
+  }
+}
+
+interface Field {
+  readonly key: string | symbol;
+  readonly value: unknown;
+  readonly isHidden: boolean;
+  readonly isAccessor: boolean;
+}
+
+class Copier {
+  #freeLength = MAX_DETAILS_LENGTH;
+  readonly #ancestors = new Set<object>();
+
+  /** Keeps the plain properties where earlier releases read them. */
+  thrown(error: object, texts: TaskError): NonNullable<Step["thrown"]> {
+    const fields = errorFields(error, texts.message);
+    let freeLength = MAX_DATA_LENGTH;
+    const plain = fields
+      .flatMap(({ key, value, isHidden }) =>
+        typeof key !== "string" || key === "cause" || (isHidden && key !== "code")
+          ? []
+          : [{ key, value, length: key.length + lengthAsData(key, value, MAX_DATA_LENGTH, false) }],
+      )
+      .filter(({ length }) => length <= MAX_DATA_LENGTH)
+      .sort((a, b) => a.length - b.length)
+      .filter(({ length }) => (freeLength -= length + 4) >= 0);
+    const properties = asJson(Object.fromEntries(plain.map(({ key, value }) => [key, value])));
+    const rest = fields.filter(({ key }) => !Object.hasOwn(properties, key));
+    return { ...classOf(error), properties, details: this.#details(error, rest) };
+  }
+
+  #details(error: object, fields: readonly Field[]): ObjectCopy {
+    const members: string[] = [];
+    let at = error;
+    for (const _ of classOf(error).subclasses ?? []) {
+      at = Object.getPrototypeOf(at);
+      members.push(...Object.getOwnPropertyNames(at).filter((name) => name !== "constructor"));
+    }
+    const { length } = members.join("','");
+    const fits = length <= MAX_LOST_NAMES_LENGTH && this.#take(length);
+    return { ...this.#object(error, fields, () => true), members: fits ? members : undefined };
+  }
+
+  #object(object: object, fields: readonly Field[], isAllowed: (name: string) => boolean): ObjectCopy {
+    const copied: ObjectCopy["fields"][number][] = [];
+    const lost: string[] = [];
+    let [lostLength, hasSymbols, isIncomplete] = [0, false, false];
+    this.#ancestors.add(object);
+    for (const { key, value, isHidden, isAccessor } of fields.toSorted((a, b) => rankOf(a) - rankOf(b))) {
+      const name = typeof key === "string" ? key : Symbol.keyFor(key);
+      const copy = name !== undefined && !isAccessor && isAllowed(name) ? this.#value(name, value) : null;
+      if (name !== undefined && copy !== null) {
+        copied.push([name, copy, typeof key === "symbol" ? "symbol" : isHidden ? "hidden" : "own"]);
+      } else if (typeof key === "symbol") hasSymbols = true;
+      else if ((lostLength += key.length + 3) <= MAX_LOST_NAMES_LENGTH) lost.push(key);
+      else isIncomplete = true;
+    }
+    this.#ancestors.delete(object);
+    this.#freeLength -= Math.min(lostLength, MAX_LOST_NAMES_LENGTH);
+    return { fields: copied, lost, unnamed: isIncomplete ? "any" : hasSymbols ? "symbols" : undefined };
+  }
+
+  #value(name: string, value: unknown): ValueCopy | null {
+    if (!this.#take(name.length + 24)) return null;
+    if (value === undefined) return ["undefined"];
+    if (REQUEST_FIELD.test(name) || CREDENTIAL.test(name)) return null;
+    const length = lengthAsData(name, value, MAX_DATA_LENGTH, true);
+    if (length <= MAX_DATA_LENGTH && this.#take(length)) return ["json", asJson(value)];
+    if (typeof value === "number") return ["number", String(value)];
+    if (typeof value === "bigint") return this.#take(String(value).length) ? ["bigint", String(value)] : null;
+    if (typeof value !== "object" || value === null) return null;
+    if (this.#ancestors.has(value) || this.#ancestors.size >= MAX_DEPTH) return null;
+    if (Object.getPrototypeOf(value) === Date.prototype) return ["date", String(Number(value))];
+    if (Array.isArray(value)) {
+      if (value.length > MAX_ELEMENTS || !value.every(isError)) return null;
+      const elements = value.map((element) => this.#value("", element));
+      return elements.every((element) => element !== null) ? ["array", elements] : null;
+    }
+    return isError(value) ? this.#error(value) : this.#response(name, value);
+  }
+
+  #error(error: Error): ValueCopy | null {
+    const { name, message } = toTaskError(error);
+    const head = { ...classOf(error), name, message };
+    if (!this.#take(JSON.stringify(head).length)) return null;
+    return ["error", { ...head, details: this.#details(error, errorFields(error, message)) }];
+  }
+
+  #response(name: string, object: object): ValueCopy | null {
+    if (ArrayBuffer.isView(object)) return null;
+    const allowed = isHeaders(name) ? RESPONSE_HEADER : RESPONSE_FIELD;
+    const fields = fieldsOf(object);
+    // `Response` has getters on its prototype.
+    if (Object.prototype.toString.call(object) === "[object Response]") {
+      const { status, statusText, ok } = object as Response;
+      fields.push(...fieldsOf({ status, statusText, ok }));
+    }
+    // Headers that are plain data lose only their credentials.
+    const copy = this.#object(object, fields, (field) => allowed.test(field) || (isHeaders(name) && isPlain(object)));
+    if (copy.fields.length === 0) return null;
+    return ["object", isPlain(object) ? copy : { ...copy, unnamed: "any" }];
+  }
+
+  #take(length: number): boolean {
+    if (length > this.#freeLength) return false;
+    this.#freeLength -= length;
+    return true;
+  }
+}
+
+/** Small values are copied first, because handlers mostly branch on codes. */
+function rankOf({ key, value }: Field): number {
+  if (typeof value === "object" && value !== null) return key === "cause" ? 1 : 2;
+  return typeof value === "string" && value.length > 256 ? 3 : 0;
+}
+
+function fieldsOf(object: object): Field[] {
+  return Reflect.ownKeys(object).map((key) => {
+    const descriptor = Object.getOwnPropertyDescriptor(object, key) ?? {};
+    return { key, value: descriptor.value, isHidden: !descriptor.enumerable, isAccessor: !("value" in descriptor) };
+  });
+}
+
+/** Includes an inherited `code`, and a message that `storedMessage` has shortened. */
+function errorFields(error: object, storedMessage: string): Field[] {
+  const { code, message } = error as { readonly code?: unknown; readonly message?: unknown };
+  const fields = fieldsOf(error).filter(({ key }) => typeof key !== "string" || !(TEXTS.has(key) || key === "code"));
+  if (code !== undefined) fields.push({ key: "code", value: code, isHidden: false, isAccessor: false });
+  if (typeof message === "string" && message !== storedMessage) {
+    fields.push({ key: "message", value: message, isHidden: true, isAccessor: false });
+  }
+  return fields;
+}
+
+function classOf(error: object): { readonly className: string; readonly subclasses: readonly string[] | undefined } {
+  const classes = [...CLASSES, ["QuorateError", QuorateError], ["AggregateError", AggregateError]] as const;
+  const [className = "Error"] = classes.find(([, type]) => error instanceof type) ?? [];
+  const names: string[] = [];
+  for (let at = Object.getPrototypeOf(error); at !== null && !Array.isArray(error); at = Object.getPrototypeOf(at)) {
+    const name = String(at.constructor?.name);
+    const isBase = name === "Object" || name === className || at === QuorateError.prototype;
+    if (isBase || at === NonRetryableError.prototype || names.push(name) === MAX_SUBCLASSES) break;
+  }
+  return { className, subclasses: names.length === 0 ? undefined : names };
+}
+
+/**
+ * Returns about the length of a value as JSON, or more than `maxLength` if it is not plain data or holds a credential.
+ * @param isStrict whether a field's name is enough to make it a credential. An application's own data may use such names.
+ */
+function lengthAsData(name: string, value: unknown, maxLength: number, isStrict: boolean): number {
+  if (typeof value === "string") {
+    const isCredential = (): boolean =>
+      ECHOED_CREDENTIAL.test(name) ||
+      (/(ur[il]|href|dsn|connectionString)$/i.test(name) && URL_WITH_CREDENTIAL.test(value));
+    return value.length > maxLength || isCredential() ? Number.POSITIVE_INFINITY : JSON.stringify(value).length;
+  }
+  if (value === null || typeof value === "boolean" || Number.isFinite(value)) return JSON.stringify(value).length;
+  if (typeof value !== "object" || maxLength < 0) return Number.POSITIVE_INFINITY;
+  if (!isPlain(value) && !Array.isArray(value)) return Number.POSITIVE_INFINITY;
+  let length = 2;
+  for (const [key, field] of Object.entries(value)) {
+    if (field === undefined && !Array.isArray(value)) continue;
+    if (field !== null && (isStrict || isHeaders(name)) && CREDENTIAL.test(key)) return Number.POSITIVE_INFINITY;
+    length += key.length + 4;
+    length += lengthAsData(key, field, maxLength - length, isStrict);
+    if (length > maxLength) break;
+  }
+  return length;
+}
+
+function isHeaders(name: string): boolean {
+  return /headers$/i.test(name);
+}
+
+function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+/** Copies at once, because the handler may change the error before it is stored. */
+function asJson<T>(value: T): T {
+  return JSON.parse(JSON.stringify(value));
+}

@@ -1,0 +1,125 @@
+/**
+ * Keeps a replay that leaves its stored history from doing anything new. It applies with `onChangedPath: "wait"`, and
+ * whenever the handler has seen something else than its first run did: a lost part of an error, or another output of its schema.
+ *
+ * A call that is not stored proves nothing yet, because a crash may have interrupted it. So it is held until the handler has
+ * got all the stored results that it has asked for. If a stored step is still not reached then, the path has changed.
+ */
+import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { reasonOf } from "../../../context/error-message.ts";
+import { snoozeDelayOf } from "../../../context/snooze.ts";
+import { changedPath } from "../state/errors.ts";
+import { PATHS, type Step } from "../state/step-format.ts";
+import type { LostPart } from "./error-replay.ts";
+import type { Replay } from "./replay.ts";
+import type { StepHost, StepRunnerParts } from "./run-parts.ts";
+import { describeStep, warnLostErrorData, warnWaitingForPath } from "./step-warnings.ts";
+
+/** How long a task waits before another handler may try it. */
+export const PATH_RECHECK_MS = 15_000;
+
+export class PathGuard {
+  readonly #parts: StepRunnerParts;
+  readonly #host: StepHost;
+  readonly #replay: Replay;
+  readonly #held: { readonly step: Step | undefined; readonly release: () => void }[] = [];
+  #lostRead: { readonly failed: Step; readonly part: LostPart } | null = null;
+  #isOff = false;
+
+  constructor(parts: StepRunnerParts, host: StepHost, replay: Replay) {
+    this.#parts = parts;
+    this.#host = host;
+    this.#replay = replay;
+  }
+
+  /** Whether new steps and markers must be held. */
+  get isHolding(): boolean {
+    return this.#held.length > 0 || this.#missing !== undefined;
+  }
+
+  /** Calls `release` once the replay has reached its whole history, or the run has ended. */
+  hold(release: () => void, step?: Step): void {
+    this.#held.push({ step, release });
+  }
+
+  onLostRead(failed: Step, part: LostPart): void {
+    if (this.#isOff) return;
+    if (part.isCertain) warnLostErrorData(this.#parts.typeContext, failed, part.path);
+    // The latest read is the most likely cause.
+    this.#lostRead = { failed, part };
+  }
+
+  /** Called when no result is queued. Ends the run if the handler is about to continue on another path. */
+  onDrained(hasLiveWaits: () => boolean): void {
+    const missing = this.#missing;
+    if (missing === undefined) return this.#release();
+    const step = this.#held.find((each) => each.step !== undefined)?.step;
+    if (step !== undefined) this.#leave(`called the ${describeStep(step)}`, missing);
+    else if (hasLiveWaits()) this.#leave("began to wait", missing);
+  }
+
+  /** Called when the handler has ended. Ends the run if that is too early. */
+  onEnd(action: string): void {
+    const missing = this.#missing;
+    if (missing !== undefined) this.#leave(action, missing);
+    this.turnOff();
+  }
+
+  onThrow(thrown: unknown): void {
+    // A snooze commits nothing. By default an error stands, unless another output of the schema may avoid it.
+    if (this.#missing !== undefined && snoozeDelayOf(thrown) === undefined) {
+      if (this.#parts.onChangedPath === "wait") this.onEnd(`threw ${JSON.stringify(reasonOf(thrown))}`);
+      else this.tryOtherInput();
+    }
+    this.turnOff();
+  }
+
+  turnOff(): void {
+    this.#isOff = true;
+    this.#release();
+  }
+
+  /** Ends the run for another one with the other output of the schema. Returns false if there is none to try. */
+  tryOtherInput(): boolean {
+    const marker = this.#host.parsedInput?.otherMarkerOf?.();
+    if (marker === undefined) return false;
+    // Closing the run waits for this write. If it fails, the next run gets here again.
+    this.#parts.log.put(new Map([[PATHS.input, marker]])).catch(() => undefined);
+    const message = "its replay is repeated with another output of the schema";
+    this.#host.postpone(new QuorateError("ABORTED", GrpcStatus.cancelled, message), 0);
+    return true;
+  }
+
+  get #missing(): Step | undefined {
+    const hasDoubt = this.#lostRead !== null || this.#host.parsedInput?.otherMarkerOf !== undefined;
+    return !this.#isOff && (hasDoubt || this.#parts.onChangedPath === "wait") ? this.#replay.missing : undefined;
+  }
+
+  #release(): void {
+    for (const { release } of this.#held.splice(0)) release();
+  }
+
+  #leave(action: string, missing: Step): void {
+    if (this.tryOtherInput()) return;
+    const { typeContext, delivery, onChangedPath } = this.#parts;
+    const problem = `its replay ${action} without reaching the stored ${describeStep(missing)}. ${this.#advice}`;
+    if (onChangedPath === "wait") {
+      warnWaitingForPath(typeContext, delivery.value.id, problem);
+      this.#host.postpone(changedPath(problem), PATH_RECHECK_MS);
+    } else if (this.#lostRead === null) this.turnOff();
+    else this.#host.abort(invalidArgument(`a second branch cannot start: ${problem}. Then retry() the task`));
+  }
+
+  get #advice(): string {
+    if (this.#lostRead === null) {
+      return "Deploy the handler that it ran with, or guard the change with task.patched(); keep the time, random numbers and asynchronous work in steps";
+    }
+    const { failed, part } = this.#lostRead;
+    const loss =
+      part.className === undefined
+        ? `which lacks ${part.path}; decide by the error's name, code or status`
+        : `for which ${part.path} instanceof ${part.className} is false; add that class to the task type's option errors`;
+    return `The handler got a copy of the error of ${JSON.stringify(failed.name)}, ${loss}. If a deploy has changed the steps, guard that with task.patched()`;
+  }
+}
