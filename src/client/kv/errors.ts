@@ -28,11 +28,16 @@ export function notJson(cause: unknown): QuorateError {
   );
 }
 
-export function conflict(attempts: number): QuorateError {
+/** @param compacted how many of the attempts failed because their read revision was compacted */
+export function conflict(attempts: number, compacted = 0): QuorateError {
+  const problem =
+    compacted === 0
+      ? "conflicted with other writes in each"
+      : `did not commit, and outlasted the retained history in ${compacted}`;
   return new QuorateError(
     "CONFLICT",
     GrpcStatus.aborted,
-    `the transaction conflicted with other writes in each of ${attempts} attempts: retry later, or read fewer keys`,
+    `the transaction ${problem} of ${attempts} attempts: retry later, or read fewer keys`,
     { retryable: true },
   );
 }

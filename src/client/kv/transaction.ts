@@ -214,6 +214,7 @@ export async function runTransaction<In, Out, T>(
   using ctx = new OperationContext(clock, options);
   const backoff = new Backoff(random, 2, 200);
   using turns = new TransactionTurns(scope.store);
+  let compacted = 0;
   for (let attempt = 1; attempt <= attempts; attempt++) {
     ctx.throwIfDone();
     const tx = new Transaction(scope, ctx);
@@ -223,8 +224,9 @@ export async function runTransaction<In, Out, T>(
     } catch (error) {
       // Retry if the attempt's read revision has been compacted.
       if (!hasCode(error, "COMPACTED")) throw error;
+      compacted += 1;
     }
     await turns.beforeRetry(attempt < attempts ? tx.updatedKeys : [], backoff.next(), ctx);
   }
-  throw conflict(attempts);
+  throw conflict(attempts, compacted);
 }

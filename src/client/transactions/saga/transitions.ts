@@ -204,7 +204,12 @@ class TransitionBuilder implements TransitionResult {
 
   #tryOrFail(name: string, kind: StepKind, attemptsMade: number, maxAttempts: number): void {
     if (attemptsMade < maxAttempts) return this.#beginStep(name, kind);
-    this.#fail(name, kind, `its process crashed during the last of ${attemptsMade} attempts`, false);
+    this.#fail(
+      name,
+      kind,
+      `its process crashed during the last of ${attemptsMade} attempts, or was closed or lost its session`,
+      false,
+    );
   }
 
   /** The step stays `begun`, so the next owner starts it. */

@@ -40,6 +40,7 @@ import { StepLog } from "../steps/step-log.ts";
 import { joinValue } from "../store/outcome.ts";
 import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import type { Resumer } from "./resumer.ts";
 import { recordReturn } from "./stalls.ts";
@@ -179,6 +180,11 @@ export class ClaimedTask {
 
   get maxAttempts(): number {
     return this.#attempts + (this.isCleaningUp ? CLEANUP_ATTEMPTS : 0);
+  }
+
+  /** Why a task that has no attempt left fails. Valid after `load`. */
+  get exhaustion(): string {
+    return describeExhaustion(this.#history.errors ?? [], this.delivery.attempt - 1, this.maxAttempts);
   }
 
   marker(path: ByteString): ByteString | undefined {

@@ -39,7 +39,7 @@ const RATE_RECHECK_MS = 1_000;
 const HOLDS_RECHECK_MS = 500;
 
 /** Why a claimed task does not run. `locks` are those of its previous run. */
-type Obstacle = "cancelled" | "deadline" | "late" | "crashed" | "locks";
+type Obstacle = "cancelled" | "deadline" | "late" | "exhausted" | "locks";
 
 export class TaskRunner {
   readonly #parts: TaskWorkerParts;
@@ -183,7 +183,7 @@ export class TaskRunner {
     if (!task.isCleaningUp && this.#isCancelled(task)) return "cancelled";
     if (task.remainingMs === 0) return "deadline";
     if (isLate) return "late";
-    if (task.attemptsUsed > task.maxAttempts) return "crashed";
+    if (task.attemptsUsed > task.maxAttempts) return "exhausted";
     return this.#releasing.has(task.delivery.value.id) ? "locks" : null;
   }
 
@@ -202,8 +202,8 @@ export class TaskRunner {
       }
       case "late":
         return await fail(taskTimeout("queue", value.queueMs ?? 0).message, 0);
-      case "crashed":
-        return await fail(`its worker crashed or stalled in each of ${task.attemptsUsed - 1} attempts`, attempt - 1);
+      case "exhausted":
+        return await fail(task.exhaustion, attempt - 1);
       case "locks":
         recordReturn(this.#parts.typeContext, task.delivery, "locks");
         await task.release({ type: "snooze", delayMs: HOLDS_RECHECK_MS });
