@@ -3,10 +3,14 @@ import { createHash } from "node:crypto";
 import type { KeyValue, Quorate } from "../../src/index.ts";
 import { completions } from "./scenarios/completions.ts";
 import { coordination } from "./scenarios/coordination.ts";
+import { encryption } from "./scenarios/encryption.ts";
+import { requests } from "./scenarios/requests.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
+import { stepRecords } from "./scenarios/step-records.ts";
 import { taskFeatures } from "./scenarios/task-features.ts";
 import { transactions } from "./scenarios/transactions.ts";
 import { work } from "./scenarios/work.ts";
+import { workOptions } from "./scenarios/work-options.ts";
 import { workflows } from "./scenarios/workflows.ts";
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
@@ -15,6 +19,10 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...taskFeatures,
   ...workflows,
   completions,
+  ...requests,
+  ...encryption,
+  ...stepRecords,
+  ...workOptions,
   ...work,
 };
 export const ROOT = { name: "root", password: "root password" };

@@ -4,11 +4,13 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import * as api from "../../src/index.ts";
 import { type Contents, readHistory, readKeys, SCENARIOS } from "./contents.ts";
-import { FIXTURES, readJson, unpack } from "./releases.ts";
+import { CURRENT, FIXTURES, importEntryPoint, readJson, unpack } from "./releases.ts";
 
 export const CLIENT = { sessionTtlMs: 60_000 };
 /** Scenarios run concurrently, because several wait for the same leases to expire. */
 export const OPTIONS = { concurrency: true, timeout: 600_000 };
+
+const load = (subpath) => importEntryPoint(CURRENT, subpath);
 
 export function openFixture(release: string, name: string): { directory: string; contents: Contents } {
   const directory = unpack(join(FIXTURES, release, `${name}.tar.gz`));
@@ -32,7 +34,7 @@ export async function resumeAll(
       t.test(name, async () => {
         const steps = SCENARIOS[scenario];
         assert.ok(steps !== undefined, `the recorded scenario "${scenario}" was removed`);
-        await steps.resume({ api, q, name, saved, hasLeases, hasSessions, isBackup });
+        await steps.resume({ api, load, q, name, saved, hasLeases, hasSessions, isBackup });
       }),
     ),
   );

@@ -1,18 +1,22 @@
-/** Workers and clients of 0.3 finish tasks and messages that have optional stored data of later releases. */
+/** Workers and clients of 0.3 and of the latest release finish tasks and messages that have optional stored data. */
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { COMPLETE } from "../../src/client/work/tasks/steps/completions.ts";
 import * as current from "../../src/core.ts";
 import { captureWarnings } from "../arguments/support.ts";
-import { checkOut, importEntryPoint, missingHistory, V0_3 } from "./releases.ts";
+import { checkOut, importEntryPoint, LATEST, missingHistory, V0_3 } from "./releases.ts";
 
 const forever = () => new Promise(() => undefined);
 
-describe("0.3 takes over", { skip: missingHistory(V0_3[0]) }, () => {
+for (const release of [...V0_3, LATEST]) {
+  describe(`${release} takes over`, { skip: missingHistory(release) }, () => takeoverTests(release));
+}
+
+function takeoverTests(release) {
   let released;
   before(async () => {
-    released = await importEntryPoint(checkOut(V0_3[0], ["src", "package.json"]), "./core");
+    released = await importEntryPoint(checkOut(release, ["src", "package.json"]), "./core");
   });
 
   function setUp(t) {
@@ -190,4 +194,4 @@ describe("0.3 takes over", { skip: missingHistory(V0_3[0]) }, () => {
       });
     }
   }
-});
+}

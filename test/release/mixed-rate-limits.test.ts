@@ -2,15 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { testCluster } from "../../src/simulator/testkit/index.ts";
-import { checkOut, importEntryPoint, missingHistory, V0_3 } from "./releases.ts";
+import { checkOut, importEntryPoint, LATEST, missingHistory, V0_3 } from "./releases.ts";
 
 const RATE = { limit: 5, windowMs: 1_000 };
 const CALLS = 55;
-const [RELEASE] = V0_3;
-const MIXED = { skip: missingHistory(RELEASE) };
 
-async function connectReleased(cluster) {
-  const { Quorate } = await importEntryPoint(checkOut(RELEASE, ["src", "package.json"]), "./core");
+async function connectReleased(cluster, release) {
+  const { Quorate } = await importEntryPoint(checkOut(release, ["src", "package.json"]), "./core");
   return new Quorate((await cluster.connect()).store);
 }
 
@@ -22,13 +20,15 @@ function assertRate(times, minimum) {
   for (const [at, time] of times.slice(2 * RATE.limit).entries()) assert.ok(time - times[at] >= RATE.windowMs);
 }
 
-for (const isMixed of [false, true]) {
-  const beside = isMixed ? ", beside a client of 0.3" : "";
+for (const release of [null, ...V0_3, LATEST]) {
+  const isMixed = release !== null;
+  const skip = isMixed && missingHistory(release);
+  const beside = isMixed ? `, beside a client of ${release}` : "";
 
-  test(`a rate limiter comes close to its rate and never exceeds it${beside}`, isMixed ? MIXED : {}, async () => {
+  test(`a rate limiter comes close to its rate and never exceeds it${beside}`, { skip }, async () => {
     await using cluster = await testCluster({ members: 1, clock: "manual" });
     const q = await cluster.connect();
-    const other = await (isMixed ? connectReleased(cluster) : cluster.connect());
+    const other = await (isMixed ? connectReleased(cluster, release) : cluster.connect());
     const times = [];
     const acquireAll = async (client) => {
       while (times.length < CALLS) {
@@ -40,10 +40,10 @@ for (const isMixed of [false, true]) {
     assertRate(times.slice(0, CALLS), 4.5);
   });
 
-  test(`perKey.rate is never exceeded${beside || ", and nearly reached"}`, isMixed ? MIXED : {}, async () => {
+  test(`perKey.rate is never exceeded${beside || ", and nearly reached"}`, { skip }, async () => {
     await using cluster = await testCluster({ members: 1, clock: "manual" });
     const q = await cluster.connect();
-    const other = await (isMixed ? connectReleased(cluster) : cluster.connect());
+    const other = await (isMixed ? connectReleased(cluster, release) : cluster.connect());
     const times = [];
     const types = [q, other].map(({ tasks }) =>
       tasks.define("job", () => times.push(q.store.clock.now()), { perKey: { rate: RATE } }),
@@ -55,7 +55,7 @@ for (const isMixed of [false, true]) {
     await cluster.play(Promise.all(tasks.map((task) => task.result())));
     await cluster.play(Promise.all(workers.map((worker) => worker.drain())));
     // A window that a worker of 0.3 opens does not record its length, so it is left to expire.
-    assertRate(times, isMixed ? 2 : 4.5);
+    assertRate(times, V0_3.includes(release) ? 2 : 4.5);
   });
 }
 

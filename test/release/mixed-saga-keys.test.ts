@@ -4,7 +4,7 @@ import { describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import * as current from "../../src/core.ts";
-import { checkOut, missingHistory, releasesSince } from "./releases.ts";
+import { checkOut, missingHistory, releasesSince, V0_4 } from "./releases.ts";
 
 /** Starts a process whose only step records its key, and then returns or hangs. */
 function define(world, api, keys, { hangs = false, ...options } = {}) {
@@ -42,16 +42,28 @@ for (const release of releasesSince("597440a")) {
       }
     });
 
-    test("it leaves a saga with unique keys to current processes, and reads it once it has ended", async () => {
-      const { world, keys } = await beginAndCrash(current, { uniqueKeys: true });
-      const { orders } = define(world, await load(), keys);
-      await world.advance(60_000);
-      assert.match(keys.join(), /^saga\/order\/1@[\d.]+\/a\/run$/);
-      await assert.rejects(world.runUntil(orders.handle("1").status()), { code: "MALFORMED" });
-      await world.runUntil(define(world, current, keys).orders.handle("1").result());
-      assert.deepEqual(keys, [keys[0], keys[0]]);
-      assert.deepEqual(await world.runUntil(orders.handle("1").result()), { a: 1 });
-    });
+    if (releasesSince(V0_4[0]).includes(release)) {
+      test("it takes over a saga with unique keys", async () => {
+        const { world, keys } = await beginAndCrash(current, { uniqueKeys: true });
+        await world.runUntil(
+          define(world, await load(), keys)
+            .orders.handle("1")
+            .result(),
+        );
+        assert.match(keys.join(), /^(saga\/order\/1@[\d.]+\/a\/run),\1$/);
+      });
+    } else {
+      test("it leaves a saga with unique keys to current processes, and reads it once it has ended", async () => {
+        const { world, keys } = await beginAndCrash(current, { uniqueKeys: true });
+        const { orders } = define(world, await load(), keys);
+        await world.advance(60_000);
+        assert.match(keys.join(), /^saga\/order\/1@[\d.]+\/a\/run$/);
+        await assert.rejects(world.runUntil(orders.handle("1").status()), { code: "MALFORMED" });
+        await world.runUntil(define(world, current, keys).orders.handle("1").result());
+        assert.deepEqual(keys, [keys[0], keys[0]]);
+        assert.deepEqual(await world.runUntil(orders.handle("1").result()), { a: 1 });
+      });
+    }
 
     test("each version's store barrier refuses a step that the other has compensated", async () => {
       const old = await load();

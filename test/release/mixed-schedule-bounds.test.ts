@@ -1,13 +1,14 @@
-/** A released scheduler cannot keep to a schedule's bounds, so it must leave that schedule alone. */
+/** A scheduler before 0.4 cannot keep to a schedule's bounds, so it must leave that schedule alone. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { checkOut, missingHistory, releases } from "./releases.ts";
+import { checkOut, missingHistory, releases, releasesSince, V0_4 } from "./releases.ts";
 
 for (const release of releases()) {
-  test(`a scheduler of ${release} runs only the schedules without bounds`, {
+  const hasBounds = releasesSince(V0_4[0]).includes(release);
+  test(`a scheduler of ${release} ${hasBounds ? "keeps to the bounds" : "runs only the schedules without bounds"}`, {
     skip: missingHistory(release),
   }, async () => {
     const old = await import(pathToFileURL(`${checkOut(release, ["src", "package.json"])}/src/index.ts`).href);
@@ -19,7 +20,7 @@ for (const release of releases()) {
     const stop = new AbortController();
     const running = [oldClient.schedules.run({ signal: stop.signal })];
     await world.advance(5_500);
-    assert.deepEqual([await waiting("bounded"), await waiting("plain")], [0, 5]);
+    assert.deepEqual([await waiting("bounded"), await waiting("plain")], [hasBounds ? 2 : 0, 5]);
     running.push(q.schedules.run({ signal: stop.signal }));
     await world.advance(5_000);
     assert.deepEqual([await waiting("bounded"), await waiting("plain")], [2, 10]);

@@ -35,7 +35,11 @@ test("the view of tasks agrees with status()", { skip: missing(POSTGRES) }, asyn
       const rows = await server.query(`TABLE "${release}".inspect_tasks`);
       assert.ok(rows.length > 0);
       assert.equal(rows.length, kvs.filter(({ key }) => key.includes("//t/")).length);
-      for (const row of rows) await assertAgrees(q, row);
+      for (const row of rows) {
+        // Without the key, the view shows an error's ciphertext, and status() a placeholder.
+        const error = row.error?.replace(/^quorate\.enc:1:(\w+):.*/, '[encrypted with the key "$1"]') ?? null;
+        await assertAgrees(q, { ...row, error });
+      }
     });
   }
 });

@@ -38,7 +38,7 @@ Error.stackTraceLimit = 0;
 
 const checkout = given === undefined ? checkOut(commit) : resolve(given);
 const api = await importEntryPoint<Api>(checkout, ".");
-const codecs = await importEntryPoint(checkout, "./codec");
+const load = (subpath) => importEntryPoint(checkout, subpath);
 const output = temporaryDirectory();
 
 for (const engine of ENGINES) await recordMember(engine);
@@ -97,7 +97,7 @@ async function recordPostgres(): Promise<void> {
   const directory = temporaryDirectory();
   await using stack = new AsyncDisposableStack();
   const server = stack.adopt(await PostgresServer.start(), (started) => started.stop());
-  const q = await (await importEntryPoint(checkout, "./postgres")).connect(server.connectionString, CLIENT);
+  const q = await (await load("./postgres")).connect(server.connectionString, CLIENT);
   const pool = stack.adopt(server.pool({ max: 1 }), (opened) => opened.end());
   const compactedAt = await compact(q);
   const contents = await readContents(q, await writeScenarios(q, "postgres", pool), compactedAt);
@@ -108,8 +108,11 @@ async function recordPostgres(): Promise<void> {
 
 /** Writes the text of each PostgreSQL migration, and their checksums in the format of `sha256sum`. */
 async function recordMigrations(): Promise<void> {
-  const load = (file: string) => import(join(checkout, "src/client/backends/postgres/sql", file));
-  const [{ SCHEMA_VERSION, upgradeSql }, { schemaNamed }] = [await load("migrations.ts"), await load("schema.ts")];
+  const loadSql = (file: string) => import(join(checkout, "src/client/backends/postgres/sql", file));
+  const [{ SCHEMA_VERSION, upgradeSql }, { schemaNamed }] = [
+    await loadSql("migrations.ts"),
+    await loadSql("schema.ts"),
+  ];
   const directory = join(output, "migrations");
   mkdirSync(directory);
   let checksums = "";
@@ -167,7 +170,7 @@ async function writeScenarios(q: Quorate, prefix: string, pool?: Pool): Promise<
   for (const [scenario, steps] of Object.entries(SCENARIOS)) {
     if (steps.needsPostgres === true && pool === undefined) continue;
     const name = `${prefix}-${scenario}`;
-    runs.push({ scenario, name, saved: (await steps.write({ api, codecs, q, name, pool })) ?? "" });
+    runs.push({ scenario, name, saved: (await steps.write({ api, load, q, name, pool })) ?? "" });
   }
   return runs;
 }

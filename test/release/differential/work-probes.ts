@@ -137,6 +137,7 @@ export const WORK: readonly Probe[] = [
   [falsy, (c, codec) => task(c, () => 1, { define: { codec } })],
   [result, (c, value) => task(c, () => value, { define: { codec: c.api.json() } })],
   [falsy, (c, perKey) => task(c, () => 1, { define: { perKey } })],
+  [falsy, (c, onChangedPath) => task(c, () => 1, { define: { onChangedPath } })],
   [flag, (c, eagerStart) => task(c, () => 1, { work: { eagerStart } })],
   [flag, (c, sharedStarts) => task(c, () => 1, { define: { attempts: 1 }, work: { sharedStarts } })],
   [few, (c, capacity) => task(c, () => 1, { work: { capacity } })],

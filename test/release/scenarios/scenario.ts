@@ -1,22 +1,21 @@
 import assert from "node:assert/strict";
 import type { Pool } from "pg";
-import type * as Codecs from "../../../src/client/codec/index.ts";
 import type * as Library from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
 
 export type Api = typeof Library;
 
 export interface Context {
-  /** The release's exports in `write`, and the current exports in `resume`. */
+  /** The exports of the version that `q` belongs to. */
   readonly api: Api;
+  /** Imports another entry point of that version, such as "./codec". */
+  readonly load: <T>(subpath: string) => Promise<T>;
   readonly q: Library.Quorate;
   /** Unique to this run of the scenario. */
   readonly name: string;
 }
 
 export interface WriteContext extends Context {
-  /** The release's `quorate/codec`. */
-  readonly codecs: typeof Codecs;
   /** Connections to the store's database, if that is PostgreSQL. */
   readonly pool?: Pool;
 }
@@ -49,6 +48,13 @@ export const notAgain = (): never => assert.fail("a completed step ran again");
 export const until = (what, check) => eventually(what, check, { withinMs: WAIT.timeoutMs });
 export const untilSuspended = (task) =>
   until("the task is suspended", async () => assert.equal((await task.status()).waitingFor?.length, 1));
+
+/** Submits each ID as its own input, and stops the worker once all are suspended. */
+export async function suspend(type, ids, options = {}) {
+  const worker = type.start();
+  for (const id of ids) await untilSuspended(await type.submit(id, { id, ...options }));
+  await worker.drain();
+}
 
 /** Resolves once `begin` has called `hang`, which never returns. */
 export function untilHanging(begin: (hang: () => Promise<never>) => Promise<unknown>): Promise<void> {

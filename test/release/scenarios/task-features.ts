@@ -1,6 +1,5 @@
 /** State that only 0.2 and later releases write: suspended tasks, task options, codecs and schedule options. */
 import assert from "node:assert/strict";
-import { structured } from "../../../src/client/codec/index.ts";
 import { CENTURY_MS, HOUR_MS, notAgain, type Scenario, until, untilHanging, untilSuspended, WAIT } from "./scenario.ts";
 
 /** Each input names what the workflow waits for between its two steps. */
@@ -109,10 +108,12 @@ export const taskFeatures: Readonly<Record<string, Scenario>> = {
     },
   },
   "task-codec": {
-    async write({ q, name, codecs }) {
-      await q.tasks.type(name, { codec: codecs.structured() }).submit(new Map([[new Date(7), 2n]]), { id: "t" });
+    async write({ q, name, load }) {
+      const { structured } = await load("./codec");
+      await q.tasks.type(name, { codec: structured() }).submit(new Map([[new Date(7), 2n]]), { id: "t" });
     },
-    async resume({ q, name }) {
+    async resume({ q, name, load }) {
+      const { structured } = await load("./codec");
       const type = q.tasks.define(name, (input) => [...input], { codec: structured() });
       await using _worker = type.start();
       assert.deepEqual(await type.handle("t").result(WAIT), [[new Date(7), 2n]]);

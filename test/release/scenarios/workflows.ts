@@ -1,18 +1,11 @@
 /** Task state that only 0.3 and later releases write: streams, continuations, step attempts, markers and chunks. */
 import assert from "node:assert/strict";
-import { CENTURY_MS, collect, HOUR_MS, notAgain, type Scenario, untilSuspended, WAIT } from "./scenario.ts";
+import { CENTURY_MS, collect, HOUR_MS, notAgain, type Scenario, suspend, untilSuspended, WAIT } from "./scenario.ts";
 
 /** Too large for one write. */
 const LARGE = "0123456789".repeat(140_000);
 
 class Declined extends Error {}
-
-/** Submits each ID as its own input, and stops the worker once all are suspended. */
-async function suspend(type, ids, options = {}) {
-  const worker = type.start();
-  for (const id of ids) await untilSuspended(await type.submit(id, { id, ...options }));
-  await worker.drain();
-}
 
 const entriesOf = async (stream) => (await collect(stream)).map(({ offset, value }) => `${offset} ${value}`);
 

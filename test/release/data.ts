@@ -1,0 +1,92 @@
+/**
+ * Checks that the current code opens the data directories, backup and snapshot file of a release, and resumes the
+ * work stored in them.
+ */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import * as api from "../../src/index.ts";
+import { quorate } from "../e2e/command.ts";
+import { READER, ROOT, readKeys, type StoredKey } from "./contents.ts";
+import { assertWhole, CLIENT, OPTIONS, openFixture, resumeAll } from "./fixture.ts";
+import { CURRENT, ENGINES, LATEST } from "./releases.ts";
+import { Server } from "./server.ts";
+
+/** This release has no snapshot files, and its backups omit users and all keys that are attached to a lease. */
+const FIRST_RELEASE = "e0cf9c7";
+/** These releases do not mark the sessions of an embedded member's own process, so a restart cannot free their locks. */
+const UNMARKED_SESSIONS = [FIRST_RELEASE, "597440a"];
+
+async function assertPermissions({ url }: Server): Promise<void> {
+  await using anonymous = await api.connect(url);
+  await assert.rejects(anonymous.kv.get("public/greeting"), { code: "UNAUTHENTICATED" });
+  await using reader = await api.connect(url, { user: READER });
+  assert.equal((await reader.kv.get("public/greeting"))?.value, "hello");
+  await assert.rejects(reader.kv.put("public/greeting", ""), { code: "PERMISSION_DENIED" });
+  await assert.rejects(reader.kv.get("last"), { code: "PERMISSION_DENIED" });
+}
+
+function unleased(keys: readonly StoredKey[]): Record<string, string> {
+  return Object.fromEntries(keys.filter(({ lease }) => lease === "0").map(({ key, valueHash }) => [key, valueHash]));
+}
+
+/** Whether CI's core opens a fixture. It has time for one data directory and the backup of each earlier release. */
+function tierOf(release: string, fixture: string): "core" | "rotation" {
+  return release === LATEST || fixture === "raft" || fixture === "backup" ? "core" : "rotation";
+}
+
+/** Registers a test for each of the release's fixtures in a tier. */
+export function dataTests(release: string, tier: "core" | "rotation"): void {
+  const withFixture = (name, title, check) => {
+    if (tierOf(release, name) === tier) void test(title, OPTIONS, (t) => check(t, openFixture(release, name)));
+  };
+  void describe(`data written by ${release}`, () => {
+    for (const engine of ENGINES) {
+      withFixture(engine, `opens the data directory of a ${engine} member`, async (t, { directory, contents }) => {
+        await using server = await Server.create(join(directory, "data"));
+        await server.start(CURRENT, [`--engine=${engine}`]);
+        await assertPermissions(server);
+        await using q = await api.connect(server.url, { ...CLIENT, user: ROOT });
+        await assertWhole(q, contents);
+        await resumeAll(t, q, contents);
+
+        // The log now has entries of both versions.
+        const { revision } = await q.kv.put("last", "again");
+        const keys = await readKeys(q, revision);
+        await server.start(CURRENT);
+        assert.deepEqual(await readKeys(q, revision), keys);
+      });
+    }
+
+    withFixture("embedded", "opens the data directory of an embedded member", async (t, { directory, contents }) => {
+      await using q = await api.start({ ...CLIENT, dataDir: join(directory, "data") });
+      await assertWhole(q, contents);
+      await resumeAll(t, q, contents, { hasSessions: UNMARKED_SESSIONS.includes(release) });
+    });
+
+    withFixture("backup", "restores a backup", async (t, { directory, contents }) => {
+      await using server = await Server.create();
+      await server.start(CURRENT);
+      await server.cli(CURRENT, "restore", join(directory, "backup.jsonl"));
+      const isComplete = release !== FIRST_RELEASE;
+      if (isComplete) await assertPermissions(server);
+      await using q = await api.connect(server.url, { ...CLIENT, ...(isComplete && { user: ROOT }) });
+      assert.deepEqual(unleased(await readKeys(q, 0)), unleased(contents.keys));
+      await resumeAll(t, q, contents, { hasLeases: isComplete, isBackup: true });
+    });
+
+    if (release === FIRST_RELEASE) return;
+
+    withFixture("snapshot-file", "restores a snapshot file", async (t, { directory, contents }) => {
+      await using server = await Server.create(join(directory, "data"));
+      const flags = [`--data-dir=${server.dataDir}`, `--initial-advertise-peer-urls=${server.peerUrl}`];
+      const restored = await quorate(["snapshot", "restore", join(directory, "snapshot.db"), ...flags]);
+      assert.equal(restored.code, 0, restored.stderr);
+      await server.start(CURRENT);
+      await assertPermissions(server);
+      await using q = await api.connect(server.url, { ...CLIENT, user: ROOT });
+      assert.deepEqual(unleased(await readKeys(q, 0)), unleased(contents.keys));
+      await resumeAll(t, q, contents);
+    });
+  });
+}

@@ -1,0 +1,29 @@
+/** The reverse of `data.test.ts`: the latest release resumes the work that a current client has left at a crash. */
+import { test } from "node:test";
+import * as current from "../../src/index.ts";
+import { CLIENT, OPTIONS } from "./fixture.ts";
+import { CURRENT, checkOut, importEntryPoint, LATEST, missingHistory } from "./releases.ts";
+import { encryption } from "./scenarios/encryption.ts";
+import { requests } from "./scenarios/requests.ts";
+import { stepRecords } from "./scenarios/step-records.ts";
+import { workOptions } from "./scenarios/work-options.ts";
+import { Server } from "./server.ts";
+
+/** These do not need time to pass between `write` and `resume`. */
+const SCENARIOS = Object.entries({ ...requests, ...encryption, ...stepRecords, ...workOptions });
+
+test(`${LATEST} takes over`, { ...OPTIONS, skip: missingHistory(LATEST) }, async (t) => {
+  const checkout = checkOut(LATEST, ["src", "package.json"]);
+  const released = await importEntryPoint(checkout, ".");
+  await using server = await Server.create();
+  await server.start(CURRENT);
+  const takeOver = async (name, scenario) => {
+    const writer = await current.connect(server.url, { sessionTtlMs: 10_000 });
+    const saved = await scenario
+      .write({ api: current, load: (subpath) => importEntryPoint(CURRENT, subpath), q: writer, name })
+      .finally(() => writer.store.close());
+    await using q = await released.connect(server.url, CLIENT);
+    await scenario.resume({ api: released, load: (subpath) => importEntryPoint(checkout, subpath), q, name, saved });
+  };
+  await Promise.all(SCENARIOS.map(([name, scenario]) => t.test(name, () => takeOver(name, scenario))));
+});
