@@ -2,11 +2,22 @@
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { NonRetryableError } from "../../../client/work/non-retryable.ts";
 import type { ChildTaskType, DurableContext } from "../../../client/work/tasks/steps/context.ts";
+import type { WorkflowContext } from "../../../client/work/tasks/steps/workflow-context.ts";
 import { QuorateError } from "../../../errors.ts";
 import type { StepsPlan } from "../plan/steps-plan.ts";
 import type { ClientContext } from "../recipes/client-context.ts";
 import type { FlowInput, FlowResult, HandlerRun, Seen } from "./history.ts";
-import type { CallInstruction, Instruction, ReceiveInstruction, Script, StepInstruction, TypeName } from "./script.ts";
+import type {
+  CallInstruction,
+  Instruction,
+  RaceInstruction,
+  ReceiveInstruction,
+  Script,
+  SleepInstruction,
+  StepInstruction,
+  TryInstruction,
+  TypeName,
+} from "./script.ts";
 
 export const LIMIT_KEY = "k";
 /** The message of an injected error is this, followed by the index of its execution. */
@@ -23,10 +34,10 @@ export function stepsPlanOf({ shared }: ClientContext): StepsPlan {
 export class ScriptRun {
   readonly #ctx: ClientContext;
   readonly #types: FlowTypes;
-  readonly #task: DurableContext;
+  readonly #task: WorkflowContext;
   readonly #run: HandlerRun;
 
-  constructor(ctx: ClientContext, types: FlowTypes, type: TypeName, input: FlowInput, task: DurableContext) {
+  constructor(ctx: ClientContext, types: FlowTypes, type: TypeName, input: FlowInput, task: WorkflowContext) {
     const { root, site, debounced } = input;
     const { runs, timestamp } = ctx.shared.steps;
     const { id, attempt, fence } = task;
@@ -56,20 +67,30 @@ export class ScriptRun {
   }
 
   async #perform(instruction: Instruction): Promise<unknown> {
-    if (instruction.kind === "all") return await Promise.all(instruction.branches.map((one) => this.#sequence(one)));
-    if (instruction.kind === "sleep") return await this.#task.sleep(instruction.name, instruction.ms);
-    const seen = "recovery" in instruction ? await this.#recovering(instruction) : await this.#receive(instruction);
-    return this.#run.observations.push({ label: instruction.label, seen });
+    const { kind } = instruction;
+    if (kind === "all") return await Promise.all(instruction.branches.map((one) => this.#sequence(one)));
+    if (kind === "sleep") return await this.#task.sleep(instruction.name, instruction.ms ?? 0);
+    if (kind === "step") return this.#observe(instruction, await this.#step(instruction));
+    if (kind === "call") return this.#observe(instruction, await this.#call(instruction));
+    if (kind === "receive") return this.#observeMessage(instruction, await this.#receive(instruction), "timeout");
+    if (kind === "race") return await this.#timeLimit(instruction);
+    if (kind === "try") return await this.#recovered(instruction);
+    throw new Error(`this workload cannot run a ${kind}: remove it from the productions in workload-scripts.ts`);
   }
 
-  async #recovering(instruction: StepInstruction | CallInstruction): Promise<Seen> {
+  #observe({ label }: Instruction, seen: Seen): void {
+    this.#run.observations.push({ label, seen });
+  }
+
+  async #recovered({ body, recovery = [] }: TryInstruction): Promise<void> {
+    const [tried] = body as [Instruction];
     try {
-      return await (instruction.kind === "step" ? this.#step(instruction) : this.#call(instruction));
+      await this.#perform(tried);
     } catch (error) {
       const failure = failureOf(error);
-      if (instruction.recovery === null || failure === null || endsRun(this.#task, error)) throw error;
-      await this.#perform(instruction.recovery);
-      return failure;
+      if (failure === null || endsRun(this.#task, error)) throw error;
+      await this.#sequence(recovery);
+      this.#observe(tried, failure);
     }
   }
 
@@ -88,21 +109,30 @@ export class ScriptRun {
     return { kind: "result", execution: result.index };
   }
 
-  async #call({ name, label, type, script, isKeyed }: CallInstruction): Promise<Seen> {
+  async #call({ name, label, type = "flow", script, isKeyed }: CallInstruction): Promise<Seen> {
     const { id, root } = this.#run;
     const input = { script, root, site: { id, label } };
     const result = await this.#task.call(name, this.#types[type], input, isKeyed ? { key: LIMIT_KEY } : {});
     return { kind: "child result", run: result.index };
   }
 
-  async #receive({ kind, label, name, ms }: ReceiveInstruction): Promise<Seen> {
-    const task = this.#task;
+  #receive({ label, name, timeoutMs }: ReceiveInstruction): Promise<unknown> {
     this.#run.reached.set(label, this.#ctx.shared.steps.timestamp());
-    const message = await (kind === "race"
-      ? Promise.race([task.receive<number>(name), task.sleep(name, ms ?? 0)])
-      : task.receive<number>(name, ms === null ? {} : { timeoutMs: ms }));
-    if (typeof message === "number") return { kind: "message", name, message };
-    return { kind: kind === "race" ? "lost race" : "timeout", name };
+    return this.#task.receive(name, timeoutMs === undefined ? {} : { timeoutMs });
+  }
+
+  async #timeLimit({ branches, isImplicit }: RaceInstruction): Promise<void> {
+    const [receive, { name, ms = 0 }] = branches.flat() as [ReceiveInstruction, SleepInstruction];
+    const members = [this.#receive(receive), this.#task.sleep(name, ms)];
+    this.#observeMessage(receive, await (isImplicit ? Promise.race(members) : this.#task.race(members)), "lost race");
+  }
+
+  #observeMessage(receive: ReceiveInstruction, message: unknown, otherwise: "timeout" | "lost race"): void {
+    const { name } = receive;
+    this.#observe(
+      receive,
+      typeof message === "number" ? { kind: "message", name, message } : { kind: otherwise, name },
+    );
   }
 
   #result(index: number): FlowResult {

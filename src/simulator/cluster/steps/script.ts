@@ -1,130 +1,159 @@
 /**
- * Generates the programs that workflows run. A script is a task's input. Its instructions reuse a few names, as loops and
- * concurrent branches do, but each has a unique label, by which the checkers recognize it in every run of the handler.
+ * The grammar of generated workflows. Instructions reuse a few names, as loops and concurrent branches do, but each has
+ * a unique label, by which the checkers recognize it in every run of the handler.
+ *
+ * `script-run.ts` interprets a part of the grammar under store faults, and `test/release/generated/` compiles all of it
+ * to source text. A script stays valid without any of its optional fields, which is how it is shrunk.
  */
-import type { SeededRandom } from "../../../server/consensus/random.ts";
-import { pick } from "../plan/pick.ts";
-import type { StepsPlan } from "../plan/steps-plan.ts";
 
 export const TASK_TYPES = ["flow", "child"] as const;
 export type TypeName = (typeof TASK_TYPES)[number];
-/** The name of the one instruction that `retry({ from })` selects. */
-export const FROM = "from";
 
-interface Named {
+/** Each is a kind of error, and the test by which a handler recognizes it. */
+export const ERROR_KINDS = [
+  "code",
+  "name",
+  "nonRetryable",
+  "listed",
+  "unlisted",
+  "response",
+  "headers",
+  "symbol",
+  "cause",
+  "private",
+  "timeout",
+] as const;
+export type ErrorKind = (typeof ERROR_KINDS)[number];
+
+/** How often something fails before it succeeds. */
+export type Failing = 1 | 2 | "until retry" | "always";
+
+interface Labelled {
   /** Increases in program order. */
   readonly label: number;
+}
+
+interface Named extends Labelled {
   readonly name: string;
 }
 
-export interface StepInstruction extends Named {
-  readonly kind: "step";
-  /** If set, the handler catches the error and runs this step. */
-  readonly recovery: StepInstruction | null;
+/** What the function of a step does. */
+export interface StepWork {
+  readonly ms?: number;
+  readonly fails?: Failing;
+  /** Default: `code`. */
+  readonly error?: ErrorKind;
+  /** It fails only in this iteration of the innermost loop or map. */
+  readonly onlyIn?: number;
+  readonly hasEffect?: boolean;
+  readonly appends?: boolean;
+  /** It adds an effect and a stream entry this long after it has failed. */
+  readonly lateMs?: number;
+  readonly heedsSignal?: boolean;
+  /** It calls `effect` and `append` on the task, not on the step. */
+  readonly isImplicit?: boolean;
+  /** A `queue` runs it in the async context of the previous job, and a `pool` in that of the handler. */
+  readonly limiter?: "queue" | "pool";
 }
 
-export interface CallInstruction extends Named {
-  readonly kind: "call";
-  readonly type: TypeName;
-  readonly isKeyed: boolean;
-  readonly script: Script;
-  readonly recovery: StepInstruction | null;
+export interface StepInstruction extends Named, StepWork {
+  readonly kind: "step";
+  readonly attempts?: number;
+  readonly backoffMs?: number;
+}
+
+export interface SleepInstruction extends Named {
+  readonly kind: "sleep";
+  readonly ms?: number;
 }
 
 export interface ReceiveInstruction extends Named {
-  /** A `race` is a receive without a timeout, in a `Promise.race` with a sleep. */
-  readonly kind: "receive" | "race";
-  readonly ms: number | null;
+  readonly kind: "receive";
+  readonly timeoutMs?: number;
+  /** A client sends a message this long after the handler first gets here. */
+  readonly sentAfterMs?: number;
+}
+
+interface Child extends Named {
+  readonly script: Script;
+  /** Default: `flow`. */
+  readonly type?: TypeName;
+  readonly isKeyed?: boolean;
+}
+
+export interface CallInstruction extends Child {
+  readonly kind: "call";
+}
+
+/** An instruction that is one promise of the task, and so can be a member of `task.race`. */
+export type Awaitable = StepInstruction | SleepInstruction | ReceiveInstruction | CallInstruction;
+
+export interface TryInstruction extends Labelled {
+  readonly kind: "try";
+  readonly body: Script;
+  /** The catch block, for the errors that pass `test`. */
+  readonly recovery?: Script;
+  readonly test?: ErrorKind;
+  /** For the other errors. By default they are rethrown. */
+  readonly otherwise?: Script;
+  /** Whether the error is rethrown after `recovery`. */
+  readonly rethrows?: boolean;
+  readonly finalizer?: Script;
+}
+
+export interface RaceInstruction extends Labelled {
+  readonly kind: "race";
+  readonly branches: readonly Script[];
+  /** It uses `Promise.race`, as does any race with a branch that is not one `Awaitable`. */
+  readonly isImplicit?: boolean;
 }
 
 export type Instruction =
-  | StepInstruction
-  | CallInstruction
-  | ReceiveInstruction
-  | (Named & { readonly kind: "sleep"; readonly ms: number })
-  | { readonly kind: "all"; readonly branches: readonly Script[] };
+  | Awaitable
+  | TryInstruction
+  | RaceInstruction
+  | (Named & { readonly kind: "append" | "publish" | "onCancel" })
+  | (Labelled & { readonly kind: "effect"; readonly isPerAttempt?: boolean })
+  /** The handler itself throws. A replay may not, so nothing may catch this error. */
+  | (Labelled & { readonly kind: "throw"; readonly fails: Failing })
+  /** `body` runs between a request and its answer. */
+  | (Omit<ReceiveInstruction, "kind"> & { readonly kind: "request"; readonly body: Script; readonly refuses?: boolean })
+  | (Child & { readonly kind: "spawn"; readonly body: Script; readonly ending?: "result" | "cancel" })
+  | (Labelled & { readonly kind: "all"; readonly branches: readonly Script[]; readonly settles?: boolean })
+  | (Labelled & { readonly kind: "loop"; readonly count: number; readonly body: Script })
+  | (Labelled & {
+      readonly kind: "retryLoop";
+      readonly count: number;
+      readonly body: Script;
+      readonly test?: ErrorKind;
+    })
+  | (Labelled & {
+      readonly kind: "map";
+      readonly count: number;
+      readonly body: Script;
+      readonly settles?: boolean;
+      /** The concurrency of a limiter around the branches. */
+      readonly limit?: number;
+    })
+  /** `later` awaits `first` after `body`. `ifResult` runs `body` unless `first` gives null, as a timeout does. */
+  | (Labelled & { readonly kind: "later" | "ifResult"; readonly first: Awaitable; readonly body: Script })
+  /** Branches on a field that the type's schema computes. */
+  | (Labelled & { readonly kind: "ifInput"; readonly body: Script; readonly otherwise?: Script });
 
 export type Script = readonly Instruction[];
 
-const NAMES = ["a", "a", "b"];
-const MAX_CALL_DEPTH = 2;
+/** Returns the scripts directly inside an instruction, including that of its child task. */
+export function partsOf(instruction: Instruction): Script[] {
+  const { first, branches = [], script, body, recovery, otherwise, finalizer } = instruction as Parts;
+  return [first && [first], ...branches, script, body, recovery, otherwise, finalizer].filter((part) => !!part);
+}
 
-export class ScriptGenerator {
-  /** The name of each receive in the top-level task. It finishes if it is sent as many messages. */
-  readonly messageNames: string[] = [];
-  /** The label of the instruction named `FROM`. */
-  readonly fromLabel: number;
-  readonly script: Script;
-  readonly #random: SeededRandom;
-  readonly #plan: StepsPlan;
-  #labels = 0;
+interface Parts extends Partial<Record<"script" | "body" | "recovery" | "otherwise" | "finalizer", Script>> {
+  readonly first?: Awaitable;
+  readonly branches?: readonly Script[];
+}
 
-  constructor(random: SeededRandom, plan: StepsPlan) {
-    this.#random = random;
-    this.#plan = plan;
-    const before = this.#sequence(random.below(3), 0, true);
-    this.fromLabel = this.#labels;
-    const from = random.bernoulli(0.7) ? this.#step(FROM) : this.#call(FROM, 0);
-    this.script = [...before, from, ...this.#sequence(1 + random.below(3), 0, true)];
-  }
-
-  /** Returns a script that needs no messages. */
-  unattended(): Script {
-    return this.#sequence(1 + this.#random.below(2), 1, true);
-  }
-
-  #sequence(length: number, depth: number, mayBranch: boolean): Script {
-    return Array.from({ length }, () => this.#instruction(depth, mayBranch));
-  }
-
-  #instruction(depth: number, mayBranch: boolean): Instruction {
-    const random = this.#random;
-    const name = pick(random, NAMES);
-    const kind = pick(random, [
-      ...(["step", "step", "step", "sleep"] as const),
-      ...(depth === 0 ? (["receive", "receive", "receive", "race"] as const) : []),
-      ...(depth < MAX_CALL_DEPTH ? (["call"] as const) : []),
-      ...(mayBranch ? (["all", "all"] as const) : []),
-    ]);
-    const ms = random.below(this.#plan.waitMs);
-    switch (kind) {
-      case "step":
-        return this.#step(name);
-      case "sleep":
-        return { kind, label: this.#labels++, name, ms };
-      case "call":
-        return this.#call(name, depth);
-      case "all": {
-        const isFanOut = depth === 0 && random.bernoulli(0.3);
-        const branch = (): Script =>
-          isFanOut ? [this.#call(name, depth)] : this.#sequence(1 + random.below(2), depth, false);
-        return { kind, branches: Array.from({ length: 2 + random.below(2) }, branch) };
-      }
-      default:
-        this.messageNames.push(name);
-        return { kind, label: this.#labels++, name, ms: kind === "race" || random.bernoulli(0.5) ? ms : null };
-    }
-  }
-
-  #step(name: string): StepInstruction {
-    return { kind: "step", label: this.#labels++, name, recovery: this.#recovery() };
-  }
-
-  #call(name: string, depth: number): CallInstruction {
-    const random = this.#random;
-    return {
-      kind: "call",
-      label: this.#labels++,
-      name,
-      type: pick(random, TASK_TYPES),
-      isKeyed: random.bernoulli(this.#plan.keyed),
-      script: this.#sequence(random.below(3), depth + 1, depth === 0),
-      recovery: this.#recovery(),
-    };
-  }
-
-  #recovery(): StepInstruction | null {
-    if (!this.#random.bernoulli(0.3)) return null;
-    return { kind: "step", label: this.#labels++, name: pick(this.#random, NAMES), recovery: null };
-  }
+/** Returns all instructions at any depth, in program order. */
+export function instructionsIn(script: Script): Instruction[] {
+  return script.flatMap((instruction) => [instruction, ...partsOf(instruction).flatMap(instructionsIn)]);
 }

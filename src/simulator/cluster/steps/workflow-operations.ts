@@ -16,8 +16,9 @@ import {
   type RetryCall,
   type Workflow,
 } from "./history.ts";
-import { FROM, ScriptGenerator, type TypeName } from "./script.ts";
+import type { TypeName } from "./script.ts";
 import { LIMIT_KEY, ScriptRun, stepsPlanOf } from "./script-run.ts";
+import { attendedScript, FROM, unattendedScript } from "./workload-scripts.ts";
 
 const MAX_WORKER_LIFETIME_MS = 8_000;
 const MAX_DRAIN_TIMEOUT_MS = 300;
@@ -66,7 +67,7 @@ export const useWorkflows: Operation = async (ctx) => {
 /** Debounces, purges, schedules or transactionally submits a workflow that finishes without the help of clients. */
 function useUnattended(ctx: ClientContext): Promise<void> {
   const input = (debounced: number | null): FlowInput => {
-    const script = new ScriptGenerator(ctx.random, stepsPlanOf(ctx)).unattended();
+    const script = unattendedScript(ctx.random, stepsPlanOf(ctx));
     return { script, root: null, site: null, debounced };
   };
   return useFeature(ctx, { type: typesOf(ctx).flow, input });
@@ -75,7 +76,7 @@ function useUnattended(ctx: ClientContext): Promise<void> {
 function drawWorkflow(ctx: ClientContext): Workflow {
   const { random, shared } = ctx;
   const plan = stepsPlanOf(ctx);
-  const { script, fromLabel, messageNames } = new ScriptGenerator(random, plan);
+  const { script, fromLabel, messageNames } = attendedScript(random, plan);
   return {
     id: `w${shared.nextNumber("workflow")}`,
     script,

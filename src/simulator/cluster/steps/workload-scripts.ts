@@ -1,0 +1,53 @@
+/** Draws the scripts of `quorate simulate --steps`, from the productions that `script-run.ts` interprets. */
+import type { SeededRandom } from "../../../server/consensus/random.ts";
+import { pick } from "../plan/pick.ts";
+import type { StepsPlan } from "../plan/steps-plan.ts";
+import { instructionsIn, type Script } from "./script.ts";
+import { type Nesting, type Production, ScriptGenerator, TOP } from "./script-generator.ts";
+
+/** The name of the one instruction that `retry({ from })` selects. */
+export const FROM = "from";
+
+const NAMES = ["a", "a", "b"];
+const MAX_CALL_DEPTH = 2;
+
+export interface AttendedScript {
+  readonly script: Script;
+  /** The label of the instruction named `FROM`. */
+  readonly fromLabel: number;
+  /** The name of each receive. The task finishes if it is sent as many messages. */
+  readonly messageNames: readonly string[];
+}
+
+export function attendedScript(random: SeededRandom, plan: StepsPlan): AttendedScript {
+  const generator = generatorFor(random, plan);
+  const before = generator.sequence(random.below(3), TOP);
+  const from = generator.instruction(pick(random, ["step", "step", "call", "recovered"] as const), TOP, FROM);
+  const script = [...before, from, ...generator.sequence(1 + random.below(3), TOP)];
+  return {
+    script,
+    fromLabel: instructionsIn([from]).find(({ kind }) => kind !== "try")?.label ?? from.label,
+    messageNames: instructionsIn(script).flatMap((each) => (each.kind === "receive" ? [each.name] : [])),
+  };
+}
+
+/** Returns a script that needs no messages. */
+export function unattendedScript(random: SeededRandom, plan: StepsPlan): Script {
+  return generatorFor(random, plan).sequence(1 + random.below(2), { ...TOP, calls: 1 });
+}
+
+function generatorFor(random: SeededRandom, { waitMs, keyed }: StepsPlan): ScriptGenerator {
+  const name = (): string => pick(random, NAMES);
+  return new ScriptGenerator(random, { productions, name, waitMs, keyed, implicit: 0.7, work: null });
+}
+
+function productions({ calls, within }: Nesting): Production[] {
+  const mayBranch = calls < MAX_CALL_DEPTH && within.at(-1) !== "all";
+  return [
+    ...(["step", "step", "recovered", "sleep"] as const),
+    ...(calls === 0 ? (["receive", "receive", "receive", "timeLimit"] as const) : []),
+    ...(calls < MAX_CALL_DEPTH ? (["call"] as const) : []),
+    ...(mayBranch ? (["all", "all"] as const) : []),
+    ...(mayBranch && calls === 0 ? (["fanOut"] as const) : []),
+  ];
+}

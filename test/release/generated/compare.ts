@@ -1,0 +1,65 @@
+/** Compares what a program does on two versions of the library. */
+import { type History, positionIn } from "./history.ts";
+import type { Library } from "./library.ts";
+import { check } from "./rules/index.ts";
+import { type RunOptions, runPrograms } from "./runner.ts";
+
+/** How often each version repeats a program that differs, for each jitter. */
+const REPEATS = 5;
+/** The larger one exceeds the time of the few writes by which two versions may differ. */
+const JITTERS_MS = [0, 60];
+
+export interface Version extends Pick<RunOptions, "plant"> {
+  readonly library: Library;
+  readonly history: History;
+}
+
+export interface Comparison {
+  readonly verdict: "same" | "the release broke a rule" | "depends on timing" | "different";
+  readonly differences: readonly string[];
+}
+
+/** A fact is a difference if it holds in every run of one version, and in no run of the other. */
+export async function compare(release: Version, tree: Version): Promise<Comparison> {
+  const [before, after] = [[release.history], [tree.history]];
+  const differences = (): string[] => [
+    ...onlyIn(before, after).map((fact) => `only the release: ${fact}`),
+    ...onlyIn(after, before).map((fact) => `only the tree: ${fact}`),
+  ];
+  if (differences().length === 0) return { verdict: "same", differences: [] };
+  const copies = Array(REPEATS).fill(tree.history.program);
+  for (const jitterMs of [...JITTERS_MS, null]) {
+    if (before.some(isWrong)) return { verdict: "the release broke a rule", differences: [] };
+    if (differences().length === 0) return { verdict: "depends on timing", differences: [] };
+    if (jitterMs === null) break;
+    before.push(...(await runPrograms(release.library, copies, { jitterMs })));
+    after.push(...(await runPrograms(tree.library, copies, { jitterMs, ...(tree.plant && { plant: tree.plant }) })));
+  }
+  return { verdict: "different", differences: differences() };
+}
+
+/** A false warning excuses no difference. A tolerated finding does, because the tree may do better. */
+function isWrong(history: History): boolean {
+  return check(history).some(({ kind }) => !kind.startsWith("path:"));
+}
+
+function onlyIn(these: readonly History[], others: readonly History[]): string[] {
+  const [[first = [], ...rest], excluded] = [these.map(factsOf), others.map(factsOf)];
+  return [...first].filter(
+    (fact) => rest.every((facts) => facts.has(fact)) && !excluded.some((facts) => facts.has(fact)),
+  );
+}
+
+function factsOf({ executions, committed, tasks, runs, failures, messages }: History): Set<string> {
+  return new Set([
+    ...executions.map(({ id }) => `${id} ran`),
+    ...Array.from(committed, ([key, { value }]) => `the effect ${key} is ${value}`),
+    ...failures.map((_, index) => `the task had failure ${index + 1}`),
+    ...messages.flatMap(({ answer }) => (answer === undefined ? [] : [`${answer} answered`])),
+    ...[...tasks].flatMap(([id, { state, entries, published }]) => [
+      `${runs.findLast(({ taskId }) => taskId === id)?.scope} is ${state}`,
+      ...entries.flatMap(({ value }) => (positionIn(value) === value ? [`${value} was appended`] : [])),
+      ...Array.from(published.values(), (value) => `${value} is published`),
+    ]),
+  ]);
+}

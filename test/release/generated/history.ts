@@ -1,0 +1,195 @@
+/**
+ * What one program did, as its handlers and its client saw it. The rules read nothing else.
+ *
+ * A scope is one history of steps: a round of the top-level task, such as `r0`, or a child, such as `r0/4~1` for the
+ * first child of that call. A position is a scope, a label and the iterations of the loops around it: `r0/7.1`.
+ * Times count events.
+ */
+import { type Instruction, instructionsIn, type StepWork } from "../../../src/simulator/cluster/steps/script.ts";
+import type { Program } from "./program.ts";
+
+/** One run of a handler, from the top. */
+export interface Run {
+  readonly time: number;
+  readonly scope: string;
+  readonly taskId: string;
+  end?: { readonly time: number; readonly by: "return" | "continue" | "throw" };
+}
+
+export interface Event {
+  readonly time: number;
+  readonly run: Run;
+  readonly at: string;
+}
+
+/** One call of a step's function. */
+export interface Execution extends Event {
+  /** The position and a count, such as `r0/7.1#2`. It is the step's result, and the value of its effect. */
+  readonly id: string;
+  readonly key: string;
+  readonly attempt: number;
+  readonly work: StepWork;
+  end?: { readonly time: number; readonly isSuccess: boolean };
+}
+
+/** A result that a handler got. It is null for a timeout, a lost race, or a call without a value. */
+export interface Result extends Event {
+  readonly value: string | null;
+}
+
+export interface Decision extends Event {
+  readonly choice: string;
+  /** The message of the error that it is about. */
+  readonly error?: string;
+  isRethrown?: boolean;
+}
+
+export interface Effect extends Event {
+  readonly key: string;
+  readonly value: string;
+  /** Absent if the handler added it. */
+  readonly execution?: Execution;
+}
+
+export interface Message {
+  readonly time: number;
+  /** Also its value. */
+  readonly id: string;
+  readonly name: string;
+  acceptedAt?: number;
+  /** The position that the reply or refusal of a request names. */
+  answer?: string;
+}
+
+export interface Retry {
+  readonly time: number;
+  readonly from: Execution | undefined;
+}
+
+/** A task as a client reads it at the end. */
+export interface FinalTask {
+  readonly state: string;
+  readonly result: unknown;
+  /** The results of the stored steps of its last round. */
+  readonly stored: readonly unknown[];
+  readonly pendingMessages: readonly string[];
+  readonly entries: readonly { readonly value: string; readonly step: string | undefined }[];
+  readonly published: ReadonlyMap<string, string | undefined>;
+}
+
+export const ROOT_ID = "root";
+/** The stream that the functions of steps append to. */
+export const STEP_STREAM = "tokens";
+
+export class History {
+  readonly program: Program;
+  readonly runs: Run[] = [];
+  readonly calls: Event[] = [];
+  readonly executions: Execution[] = [];
+  readonly results: Result[] = [];
+  readonly decisions: Decision[] = [];
+  /** The tests of a stored error that read what its copy cannot have. */
+  readonly lossyReads: Event[] = [];
+  readonly effects: Effect[] = [];
+  readonly messages: Message[] = [];
+  readonly retries: Retry[] = [];
+  readonly refusedRetries: string[] = [];
+  readonly faults: { readonly time: number; readonly kind: string }[] = [];
+  /** Each failure of the top-level task. */
+  readonly failures: { readonly time: number; readonly text: string }[] = [];
+  readonly warnings: { readonly code: string; readonly text: string }[] = [];
+  readonly tasks: Map<string, FinalTask> = new Map();
+  readonly committed: Map<string, { readonly value: string; readonly version: number }> = new Map();
+  /** One line for each event. */
+  readonly trace: string[] = [];
+  readonly #instructions: ReadonlyMap<number, Instruction>;
+
+  constructor(program: Program) {
+    this.program = program;
+    this.#instructions = new Map(instructionsIn(program.script).map((each) => [each.label, each]));
+  }
+
+  /** Adds a line to the trace, and returns its time. */
+  note(line: string): number {
+    return this.trace.push(line);
+  }
+
+  /** Returns undefined for a position with a suffix, such as the answer to a request. */
+  instructionAt(at: string): Instruction | undefined {
+    return this.#instructions.get(Number(/\/(\d+)[\d.]*$/.exec(at)?.[1]));
+  }
+
+  nameAt(at: string): string | undefined {
+    const instruction = this.instructionAt(at);
+    return instruction && "name" in instruction ? instruction.name : undefined;
+  }
+
+  /** Whether `inner` is inside the instruction at `outer`, in the same iterations. */
+  contains(outer: string, inner: string): boolean {
+    const [at = ""] = outer.split(":");
+    const iterations = (position: string): string => position.replace(/^.*\/\d+/, "");
+    const [around, part] = [this.instructionAt(at), this.instructionAt(inner)];
+    return (
+      !!around && !!part && instructionsIn([around]).includes(part) && iterations(inner).startsWith(iterations(at))
+    );
+  }
+
+  ofKind<T extends Event>(events: readonly T[], ...kinds: Instruction["kind"][]): T[] {
+    return events.filter(({ at }) => kinds.some((kind) => kind === this.instructionAt(at)?.kind));
+  }
+
+  execution(id: unknown): Execution | undefined {
+    return this.executions.find((each) => each.id === id);
+  }
+
+  retriesBetween(start: number, end: number): Retry[] {
+    return this.retries.filter(({ time }) => start < time && time < end);
+  }
+
+  /**
+   * Whether a `retry({ from })` between an event and `end` may have discarded it. It must keep the results that the
+   * handler had got before the selected step ended.
+   */
+  mayBeDiscarded({ at, run }: Event, end: number): boolean {
+    return this.retriesBetween(run.time, end).some(({ from }) => {
+      if (from?.run.scope !== run.scope) return false;
+      const endedAt = from.work.error === "timeout" ? from.time : (from.end?.time ?? from.time);
+      return !this.results.some((each) => each.at === at && each.run === from.run && each.time < endedAt);
+    });
+  }
+
+  /** Whether a `retry({ from })` before `end` has selected this execution, or one whose result preceded its first call. */
+  isDiscarded(execution: Execution, end: number): boolean {
+    const calledAt = this.calls.find(({ at }) => at === execution.at)?.time ?? 0;
+    return this.retriesBetween(execution.time, end).some(
+      ({ from }) =>
+        from?.run.scope === execution.run.scope &&
+        (from === execution || this.results.some(({ value, time }) => value === from.id && time < calledAt)),
+    );
+  }
+
+  /** Whether the function of a step ran for a call that the same run made after the event. */
+  isFollowed({ run, time }: Event): boolean {
+    const later = this.ofKind(this.calls, "step").filter((call) => call.run === run && call.time > time);
+    return later.some(({ at }) => this.executions.some((each) => each.run === run && each.at === at));
+  }
+
+  /** Whether this run has completed its task or its round, and so must have committed its effects. */
+  hasCommitted(run: Run): boolean {
+    if (this.runs.findLast(({ scope }) => scope === run.scope) !== run) return false;
+    const hasContinued = run.scope === "r0" && this.runs.some(({ scope }) => scope === "r1");
+    return hasContinued || this.tasks.get(run.taskId)?.state === "done";
+  }
+}
+
+/** Returns the position in the ID of an execution, or in the scope of a child. */
+export function positionIn(id: string): string {
+  return id.replace(/[#~]\d+$/, "");
+}
+
+/** Returns each event with the previous one that has the same key. */
+export function successive<T>(events: readonly T[], keyOf: (event: T) => unknown): (readonly [T, T])[] {
+  return [...Map.groupBy(events, keyOf).values()].flatMap((group) =>
+    group.slice(1).map((later, index) => [group[index] as T, later] as const),
+  );
+}

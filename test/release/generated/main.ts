@@ -1,0 +1,80 @@
+/** The command that checks generated programs. `docs/internals/generated-programs.md` describes it. */
+import { parseArgs } from "node:util";
+import { compare } from "./compare.ts";
+import type { History } from "./history.ts";
+import { type Library, loadLibrary } from "./library.ts";
+import { check } from "./rules/index.ts";
+import { runPrograms } from "./runner.ts";
+import { explain, runSeeds, shrunk } from "./seeds.ts";
+
+const LISTED_SEEDS = 8;
+
+const { values: flags } = parseArgs({
+  options: {
+    seed: { type: "string", default: "0" },
+    seeds: { type: "string", default: "1" },
+    plan: { type: "string" },
+    on: { type: "string" },
+    compare: { type: "string" },
+    shrink: { type: "string" },
+    brief: { type: "boolean" },
+    trace: { type: "boolean" },
+  },
+});
+const [start, count] = [integer("seed", 0), integer("seeds", 1)];
+
+function integer(name: "seed" | "seeds", min: number): number {
+  const value = Number(flags[name]);
+  if (Number.isInteger(value) && value >= min && value < 2 ** 31) return value;
+  console.error(`--${name} is ${JSON.stringify(flags[name])}: use an integer from ${min} to ${2 ** 31 - 1}`);
+  return process.exit(2);
+}
+
+async function* historiesOn(version: Library): AsyncGenerator<[number, History]> {
+  if (flags.plan === undefined) yield* runSeeds(version, start, count);
+  else yield* (await runPrograms(version, [JSON.parse(flags.plan)])).entries();
+}
+
+function print(title: string, history: History): void {
+  console.log(`\n// ${title}\n${explain(history)}`);
+  if (flags.trace) console.log(history.trace.join("\n"));
+}
+
+// The histories have the warnings.
+process.removeAllListeners("warning");
+const library = await loadLibrary(flags.on);
+const release = flags.compare === undefined ? null : await loadLibrary(flags.compare);
+const released = release && historiesOn(release);
+const seedsByRow = new Map<string, number[]>();
+/** The shortest history for each kind of finding that is to be shrunk. */
+const examples = new Map<string, [number, History]>();
+let failed = 0;
+for await (const [seed, history] of historiesOn(library)) {
+  const findings = check(history);
+  const violation = findings.find(({ isTolerated }) => !isTolerated);
+  const rows = new Set(violation ? [`BROKEN ${violation.kind}`] : findings.map(({ kind }) => `tolerated ${kind}`));
+  rows.add(`ended ${history.tasks.get("root")?.state}${history.retries.length > 0 ? " after retry()" : ""}`);
+  const example =
+    flags.shrink === undefined ? violation : findings.find(({ kind }) => kind.includes(flags.shrink ?? ""));
+  if (example && !flags.brief) {
+    const shortest = examples.get(example.kind)?.[1].trace.length ?? Infinity;
+    if (history.trace.length < shortest) examples.set(example.kind, [seed, history]);
+  } else if (count === 1) print(`seed ${seed}`, history);
+  if (release && released) {
+    const [, before] = (await released.next()).value;
+    const { verdict, differences } = await compare({ library: release, history: before }, { library, history });
+    rows.add(`compared: ${verdict}`);
+    if (verdict === "different" && !flags.brief)
+      print(`seed ${seed} on the release; ${differences.join("; ")}`, before);
+  }
+  if (violation || rows.has("compared: different")) failed++;
+  for (const row of rows) seedsByRow.set(row, [...(seedsByRow.get(row) ?? []), seed]);
+  if ((seed - start) % 1_000 === 999) console.error(`${seed - start + 1} programs, ${failed} failed`);
+}
+const { user, system } = process.cpuUsage();
+console.log(`${failed} of ${count} programs failed, in ${Math.round((user + system) / 1e6)} CPU seconds`);
+for (const [row, seeds] of [...seedsByRow].sort(([a], [b]) => a.localeCompare(b))) {
+  console.log(`${String(seeds.length).padStart(6)}  ${row} (${seeds.slice(0, LISTED_SEEDS).join(", ")})`);
+}
+for (const [kind, [seed, history]] of examples) print(`seed ${seed}, shrunk`, await shrunk(library, history, kind));
+process.exitCode = failed > 0 ? 1 : 0;

@@ -1,0 +1,90 @@
+/** The rules about how steps and tasks end. */
+import { executionIn, isInjected } from "../errors.ts";
+import { FINAL_STATES } from "../final-state.ts";
+import { type History, ROOT_ID, successive } from "../history.ts";
+import { broken, type Findings, tolerated } from "./finding.ts";
+
+/** A step and a task use no more attempts than they have, and a handler sees only a step's last error. */
+export function* attempts(history: History): Findings {
+  const limitAt = (at: string): number | undefined => (history.instructionAt(at) as { attempts?: number }).attempts;
+  const retriesBefore = (time: number): number => history.retriesBetween(0, time).length;
+  for (const [key, group] of Map.groupBy(
+    history.executions,
+    ({ at, run }) => `${at} after ${retriesBefore(run.time)} retries`,
+  )) {
+    const limit = limitAt(group[0]?.at ?? "");
+    // An attempt is not counted if its run ends first.
+    const counted = group.filter(({ run, end }) => end && end.time < (run.end?.time ?? Infinity));
+    const isExceeded =
+      counted.length > (limit ?? Infinity) + history.faults.length ||
+      [...Map.groupBy(group, ({ run }) => run).values()].some(({ length }) => length > (limit ?? 1));
+    if (isExceeded) yield broken("a step had too many", key);
+  }
+  for (const { error = "" } of history.decisions) {
+    const failed = history.execution(executionIn(error));
+    if (!failed || failed.work.error === "nonRetryable") continue;
+    if (failed.attempt < (limitAt(failed.at) ?? 1)) yield broken("a step had too few", failed.id);
+  }
+  for (const [key, runs] of Map.groupBy(
+    history.runs,
+    ({ scope, time }) => `${scope} after ${retriesBefore(time)} retries`,
+  )) {
+    // The count starts again with each call that succeeds.
+    const calls = history.calls.filter(({ run }) => runs.includes(run));
+    const others = history.ofKind(calls, "sleep", "receive", "request", "call", "spawn", "append", "publish");
+    const steps = history.executions.filter(({ run, end }) => runs.includes(run) && end?.isSuccess);
+    const limit = (history.program.attempts ?? 1) * (1 + new Set([...others, ...steps].map(({ at }) => at)).size);
+    const thrown = runs.filter(({ end }) => end?.by === "throw");
+    if (history.faults.length === 0 && thrown.length > limit) yield broken("a task had too many", key);
+  }
+}
+
+/** A cancelled task undoes each step that it has started, in reverse order, and starts no other. No other task cleans up. */
+export function* cleanups(history: History): Findings {
+  for (const [id, { state }] of history.tasks) {
+    const executions = history.executions.filter(({ run }) => run.taskId === id);
+    const ran = history.ofKind(executions, "onCancel");
+    if (state !== "cancelled") {
+      if (ran[0] && FINAL_STATES.includes(state)) yield broken("ran without a cancellation", ran[0].id);
+      continue;
+    }
+    const late = history.ofKind(executions, "step").find(({ time }) => time > (ran[0]?.time ?? Infinity));
+    if (late) yield broken("a step started during the cleanup", late.id);
+    const last = history.runs.findLast(({ taskId }) => taskId === id);
+    const registered = history.ofKind(history.calls, "onCancel").filter(({ run }) => run.scope === last?.scope);
+    for (const call of last?.end?.by === "continue" ? [] : registered) {
+      // After a retry, the handler may not get to that call again.
+      const isDue = history.isFollowed(call) && history.retriesBetween(call.time, Infinity).length === 0;
+      if (isDue && !ran.some(({ at }) => at === call.at)) yield broken("skipped", call.at);
+    }
+    for (const [first, next] of successive(ran, ({ run }) => run)) {
+      const order = registered.filter(({ run }) => run === first.run).map(({ at }) => at);
+      if (order.indexOf(first.at) < order.indexOf(next.at))
+        yield broken("out of order", `${first.id} before ${next.id}`);
+    }
+  }
+}
+
+/** Every task ends: with its handler's result, by a cancellation, or with an injected or documented error. */
+export function* outcome(history: History): Findings {
+  const hasFault = (...kinds: string[]): boolean => history.faults.some(({ kind }) => kinds.includes(kind));
+  for (const [id, { state, result }] of history.tasks) {
+    const last = history.runs.findLast(({ taskId }) => taskId === id);
+    if (!FINAL_STATES.includes(state)) yield broken("a task did not end", `${last?.scope} is ${state}`);
+    if (state === "done" && (last?.end?.by !== "return" || result !== last.scope))
+      yield broken("the wrong result", `${last?.scope} gave ${String(result)}`);
+    if (state === "cancelled" && id === ROOT_ID && !hasFault("cancel")) yield broken("cancelled without a request", id);
+  }
+  for (const text of history.refusedRetries) yield tolerated("retry() was refused", text);
+  for (const { time, text } of history.failures) {
+    if (MIXED_UP.test(text) && history.retriesBetween(0, time).length > 0)
+      yield tolerated("a retried task refused to continue", text);
+    else if (isInjected(text) || (CRASHED.test(text) && hasFault("kill", "drain"))) continue;
+    else if (history.lossyReads.some((read) => read.time < time))
+      yield tolerated("failed on what an error's copy has lost", text);
+    else yield broken("an unexpected failure", text);
+  }
+}
+
+const CRASHED = /crash/;
+const MIXED_UP = /would take the stored/;

@@ -1,0 +1,32 @@
+/** The rules that every generated program must keep. `docs/internals/generated-programs.md` lists their exemptions. */
+import type { History } from "../history.ts";
+import { attempts, cleanups, outcome } from "./endings.ts";
+import type { Finding, Findings } from "./finding.ts";
+import { messages, requests } from "./messages.ts";
+import { decisions, identity, once, path } from "./replays.ts";
+import { effects, outputs } from "./writes.ts";
+
+export const RULES: Record<string, (history: History) => Findings> = {
+  once,
+  identity,
+  decisions,
+  effects,
+  outputs,
+  messages,
+  requests,
+  attempts,
+  cleanups,
+  outcome,
+  path,
+};
+
+/** Returns the findings of all rules. Each `kind` begins with the name of its rule. */
+export function check(history: History): Finding[] {
+  return Object.entries(RULES).flatMap(([name, rule]) =>
+    Array.from(rule(history), (finding) => ({ ...finding, kind: `${name}: ${finding.kind}` })),
+  );
+}
+
+export function violationsOf(history: History): Finding[] {
+  return check(history).filter(({ isTolerated }) => !isTolerated);
+}

@@ -1,0 +1,112 @@
+/** The rules that a replay or a retry sees and does what the first run did. */
+import { executionIn, isInjected } from "../errors.ts";
+import { type Decision, type History, positionIn, ROOT_ID, successive } from "../history.ts";
+import { broken, type Findings, tolerated } from "./finding.ts";
+
+/** A step whose result the handler saw runs again if, and only if, `retry({ from })` discards it. */
+export function* once(history: History): Findings {
+  for (const { at, time, id } of history.executions) {
+    const seen = history.results.findLast((each) => each.at === at && each.time < time);
+    if (seen && !history.mayBeDiscarded(seen, time)) yield broken("a finished step ran again", id);
+  }
+  for (const { value, run } of history.results) {
+    const execution = history.execution(value);
+    if (execution && history.isDiscarded(execution, run.time))
+      yield broken("a discarded result was used", execution.id);
+  }
+}
+
+/** A position keeps its key, its child and its result, and shares none of them. */
+export function* identity(history: History): Findings {
+  const { results, executions, runs, calls } = history;
+  for (const { at, value } of history.ofKind(results, "step", "call", "spawn", "race")) {
+    if (positionIn(String(value)) !== at) yield broken("a call got another's result", `${at} got ${value}`);
+    if (history.execution(value)?.end?.isSuccess === false) yield broken("a failed attempt gave a result", `${value}`);
+  }
+  for (const { at, run, time, error = "" } of history.decisions) {
+    const origin = history.execution(executionIn(error));
+    if (origin?.run.scope !== run.scope) continue;
+    const isCalled = calls.some((call) => call.run === run && call.at === origin.at && call.time < time);
+    if (!isCalled || !history.contains(at, origin.at))
+      yield broken("a call got another's error", `${at} caught ${error}`);
+  }
+  for (const [first, next] of successive(results, ({ at }) => at)) {
+    if (first.value === next.value || history.mayBeDiscarded(first, next.time)) continue;
+    yield broken("a result changed", `${first.at} gave ${first.value}, then ${next.value}`);
+  }
+  for (const [first, next] of successive(executions, ({ at }) => at)) {
+    if (first.key !== next.key && !history.mayBeDiscarded(first, next.time)) {
+      yield broken("a key changed", `${first.at} had ${first.key}, then ${next.key}`);
+    }
+    if (
+      first.key === next.key &&
+      history.isDiscarded(first, next.time) &&
+      results.some(({ value }) => value === first.id)
+    ) {
+      yield broken("a discarded step kept its key", next.id);
+    }
+  }
+  for (const [first, next] of successive(executions, ({ key }) => key)) {
+    if (first.at !== next.at) yield broken("two steps shared a key", `${first.id} and ${next.id}`);
+  }
+  const children = runs.filter(({ taskId }) => taskId !== ROOT_ID);
+  for (const [first, next] of successive(children, ({ scope }) => positionIn(scope))) {
+    const call = calls.find(({ at }) => at === positionIn(first.scope));
+    if (first.taskId === next.taskId || (call && history.mayBeDiscarded(call, next.time))) continue;
+    yield broken("a call had two children", next.scope);
+  }
+}
+
+/** A decision never changes once a step has followed it, and no step follows an error of the library's own. */
+export function* decisions(history: History): Findings {
+  const binding = new Map<string, Decision>();
+  for (const next of history.decisions) {
+    const hasConsequence = history.isFollowed(next) || history.hasCommitted(next.run);
+    // The calls of a run that has ended reject, and a handler may catch that.
+    if (next.error !== undefined && !isInjected(next.error) && !isOfChild(next.error)) {
+      if (hasConsequence)
+        yield broken("the handler continued after an error of the library", `${next.at}: ${next.error}`);
+      continue;
+    }
+    const first = binding.get(next.at);
+    if (hasConsequence) binding.set(next.at, next);
+    if (!first || describe(first) === describe(next) || mayChange(history, first, next)) continue;
+    const detail = `${next.at}: ${describe(first)}, then ${describe(next)}`;
+    const isLossy = history.lossyReads.some(({ run, time }) => run === next.run && time < next.time);
+    if (isLossy && !hasConsequence) yield tolerated("a replay stopped at what an error's copy has lost", detail);
+    else if (next.at.endsWith("/input")) yield broken("the input changed", detail);
+    else
+      yield broken(
+        first.error && first.error === next.error ? "the test of an error changed" : "a decision changed",
+        detail,
+      );
+  }
+}
+
+/** An unchanged handler never leaves its stored history. */
+export function* path({ warnings, program }: History): Findings {
+  for (const { code, text } of warnings) {
+    if (code !== "QUORATE_CHANGED_PATH") continue;
+    // The same code reports a schema whose output changes, which these schemas do on purpose.
+    if (!text.includes("its schema") || program.schema === "constant")
+      yield broken("a changed path was reported", text);
+  }
+}
+
+function isOfChild(error: string): boolean {
+  return /^(the )?task \S+:call:.* failed/.test(error);
+}
+
+function describe({ choice, error }: Decision): string {
+  return error === undefined ? choice : `${choice} for ${error}`;
+}
+
+/** `retry()` repeats a step whose error was rethrown, and `from` whatever had not happened before its step. */
+function mayChange(history: History, first: Decision, next: Decision): boolean {
+  if (first.at.endsWith("/input")) return false;
+  return history.retriesBetween(first.time, next.time).some(({ from }) => {
+    if (first.isRethrown) return true;
+    if (from?.run.scope !== first.run.scope) return false;
+    return !history.decisions.some(({ at, run, time }) => at === first.at && run === from.run && time < from.time);
+  });
+}

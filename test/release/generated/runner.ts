@@ -1,0 +1,256 @@
+/**
+ * Runs programs on a test cluster, and returns their histories. Starting a cluster and passing its time cost more than
+ * a program does, so many run at once, each with its own task type and workers. The same arguments give the same histories.
+ */
+import { runInThisContext } from "node:vm";
+import type { Quorate, QuorateError, TaskHandle, WorkflowContext } from "../../../src/index.ts";
+import { SeededRandom } from "../../../src/server/consensus/random.ts";
+import type { TestCluster } from "../../../src/simulator/testkit/index.ts";
+import { defineErrors, executionIn } from "./errors.ts";
+import { readFinalState } from "./final-state.ts";
+import { History, type Message, ROOT_ID } from "./history.ts";
+import type { Library } from "./library.ts";
+import { type Host, type Input, Probe } from "./probe.ts";
+import { type Fault, type Program, SCHEMAS } from "./program.ts";
+import { sourceOf } from "./source.ts";
+
+export interface RunOptions {
+  /** Selects the latencies of the network and the disk. */
+  readonly seed?: number;
+  /** Lengthens each step, and delays each message and fault, by a random time up to this. */
+  readonly jitterMs?: number;
+  /** Replaces the context of each run of a handler, to plant a bug. */
+  readonly plant?: (task: WorkflowContext, history: History) => WorkflowContext;
+}
+
+const SESSION_TTL_MS = 2_000;
+const DRAIN_MS = 100;
+/** After this long without an event, each open receive without a timeout is sent a message. */
+const QUIET_MS = 700;
+/** A task is stuck after this long without an event, and endless after this many events. */
+const STUCK_MS = 40_000;
+const MAX_EVENTS = 20_000;
+
+export async function runPrograms(
+  library: Library,
+  programs: readonly Program[],
+  options: RunOptions = {},
+): Promise<History[]> {
+  await using cluster = await library.testCluster({ members: 1, clock: "manual", seed: options.seed ?? 1 });
+  const shared = {
+    library,
+    cluster,
+    client: await cluster.connect(),
+    random: new SeededRandom(options.seed ?? 1),
+    ...options,
+  };
+  return await cluster.play(
+    Promise.all(programs.map((program, index) => new ProgramRun(shared, program, `p${index}`).finish())),
+  );
+}
+
+interface Shared extends RunOptions {
+  readonly library: Library;
+  readonly cluster: TestCluster;
+  readonly client: Quorate;
+  readonly random: SeededRandom;
+}
+
+class ProgramRun {
+  readonly #shared: Shared;
+  readonly #program: Program;
+  readonly #name: string;
+  readonly #history: History;
+  readonly #handler: (input: Input, task: WorkflowContext, probe: Probe) => Promise<string>;
+  readonly #root: TaskHandle<string>;
+  readonly #workers: { kill(): void; drain(): Promise<unknown> }[] = [];
+  /** Aborted when the program has ended or is stuck. */
+  readonly #ended = new AbortController();
+  /** Messages are sent one at a time, so that their order is known. So are faults. */
+  #sending: Promise<unknown> = Promise.resolve();
+  #injecting: Promise<unknown> = Promise.resolve();
+  #calls = 0;
+
+  constructor(shared: Shared, program: Program, name: string) {
+    this.#shared = shared;
+    this.#program = program;
+    this.#name = name;
+    this.#history = new History(program);
+    this.#handler = runInThisContext(sourceOf(program));
+    this.#root = shared.client.tasks.type<Input, string>(name).handle(ROOT_ID);
+  }
+
+  async finish(): Promise<History> {
+    const { attempts = 1, earlyMessages = [], retries = [] } = this.#program;
+    const history = this.#history;
+    const type = this.#shared.client.tasks.type<Input, string>(this.#name);
+    await type.submit({ round: 0 }, { id: ROOT_ID, attempts });
+    for (const name of earlyMessages) this.#send(name);
+    await this.#sending;
+    await this.#startWorker();
+    void this.#watchProgress();
+    for (const retry of [...retries, null]) {
+      const error = await this.#outcome(this.#root);
+      if (error?.code !== "TASK_FAILED") break;
+      history.failures.push({ time: history.note(`FAILED: ${error.message}`), text: error.message });
+      if (retry !== null && !(await this.#retry(retry.from))) break;
+    }
+    // Children outlive their parent. This loop also visits the runs that are added meanwhile.
+    const awaited = new Set([ROOT_ID]);
+    if (history.ofKind(history.calls, "call", "spawn").length > 0) await this.#sleep(this.#shared.client, QUIET_MS);
+    for (const { taskId } of history.runs) {
+      if (!awaited.has(taskId)) await this.#outcome(type.handle(taskId));
+      awaited.add(taskId);
+    }
+    this.#ended.abort();
+    await Promise.all([this.#sending, this.#injecting]);
+    for (const worker of this.#workers) worker.kill();
+    await readFinalState(this.#shared.client, type, history);
+    return history;
+  }
+
+  #outcome(handle: TaskHandle<string>): Promise<QuorateError | null> {
+    return handle.result({ signal: this.#ended.signal }).then(
+      () => null,
+      (error: QuorateError) => error,
+    );
+  }
+
+  /** Returns false if the retry is refused. */
+  async #retry(label: number | undefined): Promise<boolean> {
+    const history = this.#history;
+    const { steps = [] } = label === undefined ? {} : await this.#root.status({ details: true });
+    const selected = steps
+      .filter(({ kind }) => kind === "step")
+      .map((step) => ({ step, execution: history.execution(step.result ?? executionIn(step.error?.message ?? "")) }))
+      .find(({ execution }) => execution && history.instructionAt(execution.at)?.label === label);
+    const from = selected?.execution;
+    history.retries.push({ time: history.note(`RETRY${from ? ` from ${from.id}` : ""}`), from });
+    try {
+      return await this.#root.retry(selected && { from: selected.step });
+    } catch (error) {
+      const { code, message } = error as QuorateError;
+      if (code !== "INVALID_ARGUMENT") throw error;
+      history.note(`REFUSED: ${message}`);
+      history.retries.pop();
+      history.refusedRetries.push(message);
+      return false;
+    }
+  }
+
+  async #startWorker(): Promise<void> {
+    const { cluster, library, plant } = this.#shared;
+    const { attempts = 1, schema, waitsOnChangedPath } = this.#program;
+    const warn = ({ code, scope }: Record<string, unknown>, text: string): void => {
+      if (scope === "process" || typeof code !== "string" || !code.startsWith("QUORATE_")) return;
+      host.history.note(`WARNING ${code}`);
+      host.history.warnings.push({ code, text });
+    };
+    const logger = { debug: ignore, info: ignore, warn, error: ignore };
+    const q = await cluster.connect({ sessionTtlMs: SESSION_TTL_MS, logger });
+    const errors = defineErrors(library.NonRetryableError);
+    const handler = async (input: Input, given: WorkflowContext): Promise<string> => {
+      const task = plant?.(given, host.history) ?? given;
+      const probe = new Probe(host, input, task);
+      try {
+        return await this.#handler(input, task, probe);
+      } catch (error) {
+        probe.end("throw", (error as Error).message);
+        throw error;
+      }
+    };
+    const validate = (input: unknown): { value: Input } => {
+      const { site, round } = input as Input;
+      const hasRun = this.#history.runs.some(({ scope }) => scope.startsWith(site ? `${site}~` : `r${round}`));
+      return { value: { ...(input as Input), fee: SCHEMAS[schema ?? "constant"][+hasRun] } };
+    };
+    const type = q.tasks.define<Input, string>(this.#name, handler, {
+      attempts,
+      retry: () => 20,
+      errors: errors.declared,
+      ...(schema && { schema: { "~standard": { version: 1, vendor: "generated", validate } } }),
+      ...(waitsOnChangedPath && { onChangedPath: "wait" }),
+    });
+    const host: Host = {
+      history: this.#history,
+      errors,
+      type,
+      sleep: (ms, signal) => this.#sleep(q, ms, signal),
+      onFirstCall: (at) => host.history === this.#history && this.#onFirstCall(at),
+    };
+    const worker = type.start({ concurrency: 8 });
+    worker.on("failed", ignore);
+    this.#workers.push({
+      kill: () => {
+        host.history = new History(this.#program);
+        cluster.program(q).kill();
+      },
+      drain: () => worker.drain({ timeoutMs: DRAIN_MS }).catch(except("TIMEOUT")),
+    });
+  }
+
+  #onFirstCall(at: string): void {
+    const after = (ms: number, act: () => unknown): void =>
+      void this.#sleep(this.#shared.client, ms).then(() => this.#ended.signal.aborted || act());
+    const instruction = this.#history.instructionAt(at);
+    if (instruction && "sentAfterMs" in instruction) after(instruction.sentAfterMs, () => this.#send(instruction.name));
+    this.#calls++;
+    for (const { kind, atCall, delayMs = 0 } of this.#program.faults ?? []) {
+      if (atCall === this.#calls)
+        after(delayMs, () => (this.#injecting = this.#injecting.then(() => this.#inject(kind))));
+    }
+  }
+
+  async #inject(kind: Fault["kind"]): Promise<void> {
+    this.#history.faults.push({ kind, time: this.#history.note(kind.toUpperCase()) });
+    if (kind === "cancel") return void (await this.#root.cancel());
+    await Promise.all([this.#workers.at(-1)?.[kind](), this.#startWorker()]);
+  }
+
+  #send(name: string): void {
+    this.#sending = this.#sending.then(async () => {
+      const id = `m${this.#history.messages.length}`;
+      const message: Message = { id, name, time: this.#history.note(`SEND ${id} to ${name}`) };
+      this.#history.messages.push(message);
+      // A request does not say when it is stored, but a message with its ID does. Its answer is read at the end.
+      if (name.endsWith("?")) this.#root.request(name, id, { id, signal: this.#ended.signal }).catch(ignore);
+      const sent = await this.#root.send(name, id, { id }).catch(except("TASK_FINISHED"));
+      if (sent) message.acceptedAt = this.#history.trace.length + 0.5;
+    });
+  }
+
+  async #watchProgress(): Promise<void> {
+    const history = this.#history;
+    const progress = (): number => history.trace.length - history.messages.length;
+    for (let quietMs = 0; quietMs < STUCK_MS && progress() < MAX_EVENTS; ) {
+      const before = progress();
+      await this.#sleep(this.#shared.client, QUIET_MS);
+      if (this.#ended.signal.aborted) return;
+      quietMs = progress() === before ? quietMs + QUIET_MS : 0;
+      if (quietMs !== QUIET_MS) continue;
+      const last = history.runs.findLast(({ taskId }) => taskId === ROOT_ID);
+      for (const { at, run } of history.ofKind(history.calls, "receive", "request")) {
+        const isOpen = run === last && !history.results.some((each) => each.run === run && each.at === at);
+        if (isOpen && !("timeoutMs" in (history.instructionAt(at) ?? {}))) this.#send(history.nameAt(at) ?? "");
+      }
+    }
+    this.#ended.abort();
+  }
+
+  #sleep({ store }: Quorate, ms: number, signal?: AbortSignal): Promise<void> {
+    const { random, jitterMs = 0 } = this.#shared;
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      signal?.addEventListener("abort", () => reject(signal.reason));
+      store.clock.after(ms + random.fraction() * jitterMs, resolve);
+    });
+  }
+}
+
+function ignore(): void {}
+
+function except(code: string): (error: QuorateError) => undefined {
+  return (error) => {
+    if (error.code !== code) throw error;
+  };
+}
