@@ -109,7 +109,13 @@ export class History {
     this.#instructions = new Map(instructionsIn(program.script).map((each) => [each.label, each]));
   }
 
-  /** Adds a line to the trace, and returns its time. */
+  /** Whether `onChangedPath` holds a task back, because its handler has read what the copy of an error has lost. */
+get waitsForDeploy(): boolean {
+const hasWarned = this.warnings.some(({ code, text }) => code === "QUORATE_CHANGED_PATH" && !text.includes("its schema"));
+return this.program.waitsOnChangedPath === true && this.lossyReads.length > 0 && hasWarned;
+}
+
+/** Adds a line to the trace, and returns its time. */
   note(line: string): number {
     return this.trace.push(line);
   }

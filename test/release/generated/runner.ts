@@ -27,7 +27,7 @@ const SESSION_TTL_MS = 2_000;
 const DRAIN_MS = 100;
 /** After this long without an event, each open receive without a timeout is sent a message. */
 const QUIET_MS = 700;
-/** A task is stuck after this long without an event, and endless after this many events. */
+/** A task is stuck after this long without progress, and endless after this many events. */
 const STUCK_MS = 40_000;
 const MAX_EVENTS = 20_000;
 
@@ -221,18 +221,21 @@ class ProgramRun {
 
   async #watchProgress(): Promise<void> {
     const history = this.#history;
-    const progress = (): number => history.trace.length - history.messages.length;
-    for (let quietMs = 0; quietMs < STUCK_MS && progress() < MAX_EVENTS; ) {
-      const before = progress();
+    const progress = (): number => this.#calls + history.executions.length + history.retries.length;
+let fedAt = -1;
+    for (let quietMs = 0; quietMs < STUCK_MS && history.trace.length < MAX_EVENTS; ) {
+      const [before, events] = [progress(), history.trace.length];
       await this.#sleep(this.#shared.client, QUIET_MS);
       if (this.#ended.signal.aborted) return;
       quietMs = progress() === before ? quietMs + QUIET_MS : 0;
-      if (quietMs !== QUIET_MS) continue;
+      if (quietMs > 2 * SESSION_TTL_MS && history.waitsForDeploy) break;
+if (history.trace.length > events || events === fedAt) continue;
       const last = history.runs.findLast(({ taskId }) => taskId === ROOT_ID);
       for (const { at, run } of history.ofKind(history.calls, "receive", "request")) {
         const isOpen = run === last && !history.results.some((each) => each.run === run && each.at === at);
-        if (isOpen && !("timeoutMs" in (history.instructionAt(at) ?? {}))) this.#send(history.nameAt(at) ?? "");
-      }
+        if (isOpen && !("timeoutMs" in (history.instructionAt(at) ?? {}))) this.#send(history.nameAt(at) ?? ""); }
+await this.#sending;
+fedAt = history.trace.length;
     }
     this.#ended.abort();
   }

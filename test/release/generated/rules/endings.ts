@@ -70,7 +70,10 @@ export function* outcome(history: History): Findings {
   const hasFault = (...kinds: string[]): boolean => history.faults.some(({ kind }) => kinds.includes(kind));
   for (const [id, { state, result }] of history.tasks) {
     const last = history.runs.findLast(({ taskId }) => taskId === id);
-    if (!FINAL_STATES.includes(state)) yield broken("a task did not end", `${last?.scope} is ${state}`);
+    if (!FINAL_STATES.includes(state)) {
+const detail = `${last?.scope} is ${state}`;
+yield history.waitsForDeploy ? tolerated("waits on what an error's copy has lost", detail) : broken("a task did not end", detail);
+}
     if (state === "done" && (last?.end?.by !== "return" || result !== last.scope))
       yield broken("the wrong result", `${last?.scope} gave ${String(result)}`);
     if (state === "cancelled" && id === ROOT_ID && !hasFault("cancel")) yield broken("cancelled without a request", id);
