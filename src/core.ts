@@ -18,6 +18,9 @@ export { Quorate, type QuorateOptions } from "./client/api/quorate.ts";
 export type {
   AnyTaskHandler,
   TaskHandlers,
+  TaskModule,
+  TaskModuleHandler,
+  TaskModuleHandlers,
   TaskWork,
   WorkerModule,
   WorkerProcessOptions,
@@ -242,6 +245,7 @@ export type { ShutdownPolicy } from "./client/work/attempts/life-cycle.ts";
 export type { BatchOptions } from "./client/work/batches/options.ts";
 export type { BatchResults } from "./client/work/batches/results.ts";
 export type { DebounceOptions } from "./client/work/debounce.ts";
+export type { HandlerArgument, UnionHandler } from "./client/work/handler-argument.ts";
 export type { HandlerRetry, RetryFunction } from "./client/work/handler-retry.ts";
 export type * from "./client/work/interfaces.ts";
 export type { MessageFailed } from "./client/work/message-failures.ts";
@@ -254,7 +258,9 @@ export {
   type BatchProcessorOptions,
   type Handled,
   type MessageBatchHandler,
+  type MessageBatchParameter,
   type MessageInBatch,
+  type MockedMessageBatchHandler,
   Processor,
   type ProcessorOptions,
   type Source,
@@ -270,6 +276,7 @@ export {
   type RelayTarget,
   relay,
 } from "./client/work/relay/relay.ts";
+export type { ResultFor, StubResult } from "./client/work/result-aliases.ts";
 export type { ScheduleBounds } from "./client/work/schedules/bounds.ts";
 export type { When } from "./client/work/schedules/calendar.ts";
 export type { TypedScheduleOptions } from "./client/work/schedules/schedule-input.ts";
@@ -288,6 +295,13 @@ export type { RescheduleOptions } from "./client/work/tasks/changes/reschedule.t
 export type { TaskRetryOptions } from "./client/work/tasks/changes/retry.ts";
 export type { StepSelector } from "./client/work/tasks/changes/retry-plan.ts";
 export { TaskHandle } from "./client/work/tasks/handle.ts";
+export type {
+  HandlerParameter,
+  MockedHandler,
+  MockedTaskBatchHandler,
+  RunningTaskHandler,
+  TaskBatchParameter,
+} from "./client/work/tasks/handler-parameter.ts";
 export type { KeyOverride } from "./client/work/tasks/limits/overrides.ts";
 export type { KeyLimitChanges } from "./client/work/tasks/limits/set-limits.ts";
 export type { TaskStages, TaskStagesOptions } from "./client/work/tasks/listing/counts.ts";
@@ -301,9 +315,10 @@ export type { TaskPage, TaskPageOptions } from "./client/work/tasks/listing/page
 export type { TaskPageEntry } from "./client/work/tasks/listing/page-details.ts";
 export type { TaskDetails, TaskHolder, TaskStatus } from "./client/work/tasks/listing/status.ts";
 export type { PendingMessage, TaskStep, TaskTimeline } from "./client/work/tasks/listing/timeline.ts";
+export { isRequestError, type TaskRequestError } from "./client/work/tasks/request-error.ts";
 export type { TaskLog, TaskLogLine } from "./client/work/tasks/state/log-format.ts";
 export type { OutputSource } from "./client/work/tasks/state/output-format.ts";
-export type { Join, StepKind, TaskReference, TaskWait } from "./client/work/tasks/state/record.ts";
+export type { Join, StepKind, TaskPostponement, TaskReference, TaskWait } from "./client/work/tasks/state/record.ts";
 export type { TaskStage, TaskState } from "./client/work/tasks/state/stage.ts";
 export type { AttemptFailure, TaskError } from "./client/work/tasks/state/task-error.ts";
 export type { TaskContext, TaskGuard } from "./client/work/tasks/steps/attempt-context.ts";
@@ -317,6 +332,8 @@ export type {
 export type {
   ChildHandle,
   RaceResult,
+  RunningStep,
+  RunningTask,
   TaskRequest,
   TaskStepAttempt,
   TaskStepOptions,
@@ -371,7 +388,7 @@ export {
 export { TopicMessage } from "./client/work/topics/topic-message.ts";
 export type { WorkerInfo, WorkerListOptions } from "./client/work/workers.ts";
 export type { Clock, Deferral, Random, Scheduled } from "./environment.ts";
-export type { ErrorCode, KnownErrorCode } from "./error-codes.ts";
+export type { BuiltInErrorCode, ErrorCode, KnownErrorCode } from "./error-codes.ts";
 export { GrpcStatus, InvariantViolation, QuorateError, type QuorateErrorOptions } from "./errors.ts";
 export {
   type ByteString,

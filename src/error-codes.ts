@@ -1,4 +1,7 @@
-/** The error codes of version 0.1. `ErrorCode` has the later ones too, and `docs/errors.md` describes all. */
+/**
+ * The error codes of version 0.1. `ErrorCode` has the later ones too, and `docs/errors.md` describes all.
+ * @deprecated Use `BuiltInErrorCode`. This type stays, but gains no codes.
+ */
 export type KnownErrorCode =
   | "ABORTED"
   | "ALREADY_EXISTS"
@@ -146,11 +149,8 @@ export type KnownErrorCode =
   | "WATCH_RANGE_EMPTY"
   | "WRONG_DOWNGRADE_VERSION_FORMAT";
 
-/**
- * The `code` of a `QuorateError`. Editors complete the known codes, and any other string is valid too, because
- * applications and later versions add their own. To catch a typo, write `"FENCED" satisfies KnownErrorCode`.
- */
-export type ErrorCode =
+/** Every error code of this version. Later versions add to it, so do not handle it exhaustively. */
+export type BuiltInErrorCode =
   | KnownErrorCode
   // New codes go here, because a released program may handle `KnownErrorCode` exhaustively.
   | "TASK_FINISHED"
@@ -162,5 +162,10 @@ export type ErrorCode =
   | "PROCESS_DIED"
   | "ENCRYPTION_KEY_MISSING"
   | "DECRYPTION_FAILED"
-  | "NOT_ENCRYPTED"
-  | (string & {});
+  | "NOT_ENCRYPTED";
+
+/**
+ * The `code` of a `QuorateError`. Editors complete the known codes, and any other string is valid too, because
+ * applications and later versions add their own. To catch a typo, write `"FENCED" satisfies BuiltInErrorCode`.
+ */
+export type ErrorCode = BuiltInErrorCode | (string & {});

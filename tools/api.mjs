@@ -38,13 +38,8 @@ const INTERNAL_TYPES = [
   "Staging",
   "ExactlyOnceWriter",
   "OperationContext",
-  "StubResult",
-  "HandlerParameter",
-  "MockedHandler",
-  "MessageBatchParameter",
-  "MockedMessageBatchHandler",
-  "TaskBatchParameter",
-  "MockedTaskBatchHandler",
+  "AddedMethods",
+  "RequestMethods",
   "ExtraContexts",
 ];
 

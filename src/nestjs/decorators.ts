@@ -37,7 +37,7 @@ export type Declaration =
 const declared = new WeakMap<object, Map<string | symbol, readonly Declaration[]>>();
 
 /**
- * Runs the method for each task of a type. It receives the input and a `WorkflowContext`, and returns the task's result.
+ * Runs the method for each task of a type. It receives the input and a `RunningTask`, and returns the task's result.
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function ProcessTask(name: string, options?: ProcessTaskOptions): MethodDecorator {

@@ -78,6 +78,30 @@ export function eraseClasses(entries: Readonly<Record<string, string>>, names: r
   }
 }
 
+/**
+ * Returns a line for each method of an exported class or interface, which exports the method with an inferred type.
+ *
+ * @param entries import specifier to the .d.ts file for it
+ */
+export function exportedMethods(entries: Readonly<Record<string, string>>): string[] {
+  const lines = new Map<string, string>();
+  for (const [specifier, entry] of Object.entries(entries)) {
+    for (const { name, file } of exportsOf(entry)) {
+      const source = readFileSync(file, "utf8");
+      const declared = declarationOf(name).exec(source);
+      if (declared === null || !/class|interface/.test(declared[2] ?? "")) continue;
+      const samples = declared[3]?.replace(/<.*?>/g, "").replace(/[^,]+/g, "any");
+      const type = `import("${specifier}").${name}${samples === undefined ? "" : `<${samples}>`}`;
+      const body = source.slice(declared.index, source.indexOf("\n}", declared.index));
+      for (const [, method] of body.matchAll(/^ {4}(?!constructor|new\b)(\w+)[<(]/gm)) {
+        const key = `${file} ${name} ${method}`;
+        if (!lines.has(key)) lines.set(key, `export const m${lines.size} = (of: ${type}) => of.${method};`);
+      }
+    }
+  }
+  return [...lines.values()];
+}
+
 function exportsOf(entry: string): Exported[] {
   const statements = readFileSync(entry, "utf8").match(/^export .*/gm) ?? [];
   return statements.flatMap((statement) => {

@@ -3,24 +3,27 @@
  *
  * @example
  * ```ts
- * import type { WorkerModule } from "quorate";
+ * import type { TaskModule } from "quorate";
  *
  * export default {
  *   resize: async (file: string) => `${file}.small`,
  *   report: { handler: (year: number) => `report of ${year}`, concurrency: 2, runMs: 60_000 },
- * } satisfies WorkerModule;
+ * } satisfies TaskModule;
  * ```
  */
 
 import type { Logger } from "../../environment.ts";
 import type { BatchOptions } from "../work/batches/options.ts";
+import type { HandlerArgument } from "../work/handler-argument.ts";
 import type { TaskContext } from "../work/tasks/steps/attempt-context.ts";
+import type { RunningTask } from "../work/tasks/steps/workflow-context.ts";
 import type { StandardSchema } from "../work/tasks/store/schema.ts";
 import type { TaskOptions } from "../work/tasks/tasks.ts";
+import type { BatchContext } from "../work/tasks/worker/batch-task.ts";
 import type { TaskWorkerOptions } from "../work/tasks/worker/task-worker.ts";
 import type { Quorate } from "./quorate.ts";
 
-/** A task handler with any input, result and checkpoint type. To use steps, declare its context as `WorkflowContext`. */
+/** A task handler with any input, result and checkpoint type. To use steps, declare its context as `RunningTask`. */
 export type AnyTaskHandler = {
   // A method's parameters are bivariant, so a handler may ask for more, and programs can still call one with a `TaskContext`.
   // oxlint-disable-next-line typescript/no-explicit-any -- only `any` is compatible with every checkpoint type in both directions
@@ -54,5 +57,30 @@ export type TaskHandlers = Readonly<Record<string, AnyTaskHandler | TaskWork>>;
 /**
  * The default export of a worker module: the handlers, or a function that creates them from the client. The function is
  * called before the worker claims any task.
+ * @deprecated Use `TaskModule`. This type stays, but gives a handler without annotations only a `TaskContext`.
  */
 export type WorkerModule = TaskHandlers | ((q: Quorate) => TaskHandlers | Promise<TaskHandlers>);
+
+/** A handler in a `TaskModule`. Its input is `unknown` unless it is annotated. */
+export type TaskModuleHandler = {
+  // A method's parameters are bivariant, so a handler may declare any input.
+  // oxlint-disable-next-line typescript/no-explicit-any -- only `any` is compatible with every checkpoint type in both directions
+  handler(this: void, input: unknown, task: HandlerArgument<RunningTask<any>>): unknown;
+}["handler"];
+
+/** The handlers of a `TaskModule`, keyed by the name of the task type, each alone or with its options. */
+export interface TaskModuleHandlers {
+  readonly [type: string]: // Every member mentions `batch`, so that its absence selects the types of the parameters.
+    | (TaskModuleHandler & { readonly batch?: undefined })
+    | (Omit<TaskWork, "handler" | "batch"> &
+        (
+          | { readonly handler: TaskModuleHandler; readonly batch?: undefined }
+          | { readonly handler: (tasks: never, batch: BatchContext) => unknown; readonly batch: BatchOptions }
+        ));
+}
+
+/**
+ * The default export of a worker module: the handlers, or a function that creates them from the client. The function is
+ * called before the worker claims any task. Each handler receives a `RunningTask`.
+ */
+export type TaskModule = TaskModuleHandlers | ((q: Quorate) => TaskModuleHandlers | Promise<TaskModuleHandlers>);

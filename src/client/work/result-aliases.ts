@@ -8,9 +8,20 @@
  * would get no contextual types.
  */
 
-/** The result of a stub, which may omit the field `Name`. Types that are derived from the method can still read it. */
+/**
+ * The result of a stub, which may omit the field `Name`. Types that are derived from the method can still read it. Only
+ * declaration files need this name.
+ */
 // oxlint-disable-next-line typescript/no-explicit-any -- only `any` lets an optional field be read as if it were required
 export type StubResult<Result, Name extends keyof Result> = Omit<Result, Name> & { readonly [Field in Name]?: any };
+
+/**
+ * A complete `Result` for a call, and a `StubResult` for a stub; see `HandlerArgument` for `Use`. Unlike two overloads, it
+ * leaves the method callable on a union of queues. Only declaration files need this name.
+ */
+export type ResultFor<Result, Name extends keyof Result, Extra, Use extends string> =
+  | (Required<Result> & NoInfer<Extra>)
+  | { readonly call: never; readonly [use: string]: StubResult<Result, Name> }[Use];
 
 export function withAlias<Result extends object, Name extends string, Value>(
   result: Result,

@@ -14,6 +14,7 @@
  *
  * @packageDocumentation
  */
+export { type MockTaskOptions, mockStep, mockTask } from "./mock-contexts.ts";
 export { type TestClusterOptions } from "./options.ts";
 export { type Party, type TestCluster, type TestConnectOptions, testCluster } from "./test-cluster.ts";
 export type { TestMember } from "./test-member.ts";

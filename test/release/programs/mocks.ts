@@ -54,3 +54,10 @@ inferred satisfies TaskDefinition<string, Date | string, Date>;
 mail.work((input) => input);
 // @ts-expect-error The context is still checked.
 mail.work((_, task) => task.missing);
+
+interface AppTask extends TaskContext {
+  readonly tenant: string;
+}
+mail.work((_, task) => (task as AppTask).tenant.length);
+mail.work((_, task) => (task as TaskContext & { tenant: string }).tenant.length);
+tasks.define("a", (_, task) => (task as AppTask).tenant);

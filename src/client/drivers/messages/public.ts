@@ -1,5 +1,5 @@
 /** The exports shared by every message broker's entry point, in addition to its own `connect`. */
-export type { ErrorCode, KnownErrorCode } from "../../../error-codes.ts";
+export type { BuiltInErrorCode, ErrorCode, KnownErrorCode } from "../../../error-codes.ts";
 export { QuorateError } from "../../../errors.ts";
 export type { RetryOptions, RetryPolicy } from "../../connection/retry-policy.ts";
 export type { CallOptions, StoreState } from "../../connection/store.ts";

@@ -20,7 +20,7 @@ import { TxnBatcher } from "../../session/txn-batcher.ts";
 import { BULK, type BulkOptions, changeKeys, commitAll } from "../bulk.ts";
 import { readChunks } from "../chunks.ts";
 import { openReason } from "../message-encryption.ts";
-import { type StubResult, withMessageId } from "../result-aliases.ts";
+import { type ResultFor, withMessageId } from "../result-aliases.ts";
 import { cleanupOps, entryOf } from "./entry.ts";
 import { decodeStored, encodeStored } from "./envelope.ts";
 import { formatGuard } from "./format-version.ts";
@@ -65,13 +65,9 @@ export class DeadLetters<T> {
   }
 
   /** Yields the dead letters, or those after the message ID `after`, oldest first. `value` is null if it cannot be decoded. */
-  list<Result = Required<DeadLetter<T>>>(
+  list<Extra = unknown, Use extends string = "call">(
     options?: ReadOptions & { readonly after?: string },
-  ): AsyncGenerator<NoInfer<Result>, void, undefined>;
-  /** The signature that stubs and mocks must match. */
-  list<_Result>(
-    options?: ReadOptions & { readonly after?: string },
-  ): AsyncGenerator<StubResult<DeadLetter<T>, "messageId">, void, undefined>;
+  ): AsyncGenerator<ResultFor<DeadLetter<T>, "messageId", Extra, Use>, void, undefined>;
   async *list(
     given: ReadOptions & { readonly after?: string } = {},
   ): AsyncGenerator<Required<DeadLetter<T>>, void, undefined> {

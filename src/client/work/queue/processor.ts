@@ -14,7 +14,7 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../context/snooze.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { type Carrier, traceBatch } from "../../telemetry/tracing.ts";
-import { builtIn, type ExtraContexts } from "../added-members.ts";
+import { builtIn } from "../added-members.ts";
 import {
   type Action,
   ANY_ATTEMPT,
@@ -27,6 +27,7 @@ import { BATCH, type BatchOptions, type BatchSettings } from "../batches/options
 import { outcomesOf, warnAboutLate, warnAboutSplit } from "../batches/results.ts";
 import { type Batchable, runBatches } from "../batches/run-batches.ts";
 import { endsDelivery } from "../errors.ts";
+import type { HandlerArgument } from "../handler-argument.ts";
 import { type HandlerRetry, handlerRetry, handlerRetryDelayMs, warnBadDelay } from "../handler-retry.ts";
 import type { MessageFailed, MessageFailures } from "../message-failures.ts";
 import { isNonRetryableError } from "../non-retryable.ts";
@@ -80,12 +81,12 @@ export type MessageInBatch<Message> = Message & {
 /** The handler of `processBatch`. */
 export type MessageBatchHandler<Message> = (messages: readonly MessageInBatch<Message>[]) => unknown;
 
-/** A `MessageBatchHandler` that a mock may call with messages of its own; see `../tasks/handler-parameter.ts`. */
+/** A `MessageBatchHandler` in a call. Only declaration files need this name. */
 export type MessageBatchParameter<Message, Use extends string> = (
-  messages: readonly (MessageInBatch<Message> | ExtraContexts[Use])[],
+  messages: readonly HandlerArgument<MessageInBatch<Message>, Use>[],
 ) => unknown;
 
-/** Like `MockedHandler`. */
+/** A `MessageBatchHandler` that a mock may call with any messages. Only declaration files need this name. */
 // oxlint-disable-next-line typescript/no-explicit-any -- no other default satisfies the constraint and accepts a partial item
 export type MockedMessageBatchHandler<Message> = <Item extends MessageInBatch<Message> = any>(
   messages: readonly NoInfer<Item>[],

@@ -38,13 +38,14 @@ import { type MessageCapabilities, STORE_QUEUE } from "../capabilities.ts";
 import { withUsableDebounce } from "../debounce.ts";
 import { EncryptionMark } from "../encryption-mark.ts";
 import { mismatch } from "../errors.ts";
+import type { UnionHandler } from "../handler-argument.ts";
 import type { MessageQueue } from "../interfaces.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
 import { isCiphertext, rawCodecOf } from "../message-encryption.ts";
 import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount } from "../partition-count.ts";
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
-import { type StubResult, withAlias } from "../result-aliases.ts";
+import { type ResultFor, type StubResult, withAlias } from "../result-aliases.ts";
 import { trackWorker } from "../running-workers.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../workers.ts";
 import type { BulkMessage } from "./bulk-send.ts";
@@ -60,6 +61,7 @@ import {
   type BatchProcessorOptions,
   type MessageBatchHandler,
   type MessageBatchParameter,
+  type MessageInBatch,
   type MockedMessageBatchHandler,
   PROCESSING,
   Processor,
@@ -185,9 +187,10 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * Sends a message.
    * @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `INVALID_ARGUMENT`, `MISMATCH`
    */
-  send<Result = Required<Sent>>(value: In, options?: SendOptions): Promise<NoInfer<Result>>;
-  /** The signature that stubs and mocks must match. */
-  send<_Result>(value: In, options?: SendOptions): Promise<StubResult<Sent, "messageId">>;
+  send<Extra = unknown, Use extends string = "call">(
+    value: In,
+    options?: SendOptions,
+  ): Promise<ResultFor<Sent, "messageId", Extra, Use>>;
   async send(value: In, options?: SendOptions): Promise<Required<Sent>> {
     options = checkOptions("queue.send", options, SEND);
     if (needsSendSpan(this.#destination)) {
@@ -212,9 +215,10 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * Sends messages in batches, but not atomically. If `key` is set, the messages keep their array order, and none is
    * sent after a failure.
    */
-  sendAll<Result = Required<Sent>>(values: readonly In[], options?: SendOptions): Promise<readonly NoInfer<Result>[]>;
-  /** The signature that stubs and mocks must match. */
-  sendAll<_Result>(values: readonly In[], options?: SendOptions): Promise<readonly StubResult<Sent, "messageId">[]>;
+  sendAll<Extra = unknown, Use extends string = "call">(
+    values: readonly In[],
+    options?: SendOptions,
+  ): Promise<readonly ResultFor<Sent, "messageId", Extra, Use>[]>;
   async sendAll(values: readonly In[], options?: SendOptions): Promise<readonly Required<Sent>[]> {
     values = is.listOf(is.anything)(values, "queue.sendAll", "values");
     options = checkOptions("queue.sendAll", options, SEND);
@@ -373,6 +377,13 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     handle: MessageBatchParameter<Delivery<Out>, Use>,
     options?: BatchProcessorOptions,
   ): Processor<Out>;
+  // oxlint-disable typescript/no-explicit-any -- see `UnionHandler`
+  /** The signature for a union of queues. */
+  processBatch<Use extends string = "call">(
+    handle: UnionHandler<MessageBatchParameter<Delivery<unknown>, Use>, readonly MessageInBatch<Delivery<any>>[]>,
+    options?: BatchProcessorOptions,
+  ): Processor<any>;
+  // oxlint-enable typescript/no-explicit-any
   /** The signature that stubs and mocks must match. */
   processBatch<_Use extends string = "call">(
     handle: MockedMessageBatchHandler<Delivery<Out>>,

@@ -12,6 +12,7 @@ import { sharedLeases } from "../../session/ttl-leases.ts";
 import { observeDepth } from "../../telemetry/meter.ts";
 import { taskMetrics } from "../../telemetry/task-metrics.ts";
 import { BATCH, type BatchOptions, batchSettings } from "../batches/options.ts";
+import type { HandlerArgument, UnionHandler } from "../handler-argument.ts";
 import type { ExtraOps } from "../queue/new-message.ts";
 import { Queue } from "../queue/queue.ts";
 import { trackWorker } from "../running-workers.ts";
@@ -26,7 +27,13 @@ import {
   type TaskPurgeOptions,
 } from "./bulk-changes.ts";
 import { TaskHandle } from "./handle.ts";
-import type { HandlerParameter, MockedHandler, WorkflowHandler } from "./handler-parameter.ts";
+import type {
+  HandlerParameter,
+  MockedHandler,
+  MockedTaskBatchHandler,
+  TaskBatchParameter,
+  WorkflowHandler,
+} from "./handler-parameter.ts";
 import { OverrideView } from "./limits/override-view.ts";
 import type { KeyOverride } from "./limits/overrides.ts";
 import { type KeyLimitChanges, readLimits, setLimits } from "./limits/set-limits.ts";
@@ -55,7 +62,7 @@ import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-
 import type { TaskTypeContext } from "./store/type-context.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
 import type { Handler } from "./worker/attempt.ts";
-import type { MockedTaskBatchHandler, TaskBatchHandler, TaskBatchParameter } from "./worker/batch-task.ts";
+import type { TaskBatchHandler, TaskInBatch } from "./worker/batch-task.ts";
 import { attemptRulesOf } from "./worker/claimed-task.ts";
 import { untracedStateCheck } from "./worker/saved-state.ts";
 import { type TaskBatching, TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
@@ -66,10 +73,14 @@ import { type TaskBatching, TaskWorker, type TaskWorkerOptions, WORKER } from ".
  * @typeParam In the submitted input, decoded.
  * @typeParam Out the result.
  * @typeParam State the checkpoint state.
+ * @deprecated Use `RunningTaskHandler`. This type stays.
  */
 export type TaskHandler<In, Out, State = unknown> = (input: In, context: TaskContext<State>) => Promise<Out> | Out;
 
-/** Runs a task, and may use durable steps. Every `TaskHandler` is one. */
+/**
+ * Runs a task, and may use durable steps. Every `TaskHandler` is one.
+ * @deprecated Use `RunningTaskHandler`. This type stays.
+ */
 export type DurableHandler<In, Out, State = unknown> = (
   input: In,
   context: DurableContext<State>,
@@ -211,6 +222,12 @@ export class TaskType<In, Out, Parsed = In> {
     handler: HandlerParameter<Parsed, Out, State, Use>,
     options?: TaskWorkerOptions,
   ): TaskWorker<NoInfer<Out>>;
+  /** The signature for a union of task types. */
+  work<State = unknown, Use extends string = "call">(
+    // No input is a symbol. With `unknown`, a wrong annotation would compile unless `strictFunctionTypes` is on.
+    handler: UnionHandler<HandlerParameter<HandlerArgument<symbol, Use>, Out, State, Use>>,
+    options?: TaskWorkerOptions,
+  ): TaskWorker<NoInfer<Out>>;
   /** The signature that stubs and mocks must match. */
   work<State = unknown, _Use extends string = "call">(
     handler: MockedHandler<Parsed, Out, State>,
@@ -228,6 +245,12 @@ export class TaskType<In, Out, Parsed = In> {
    */
   workBatch<State = unknown, Use extends string = "call">(
     handler: TaskBatchParameter<Parsed, Out, State, Use>,
+    options?: BatchOptions,
+  ): TaskWorker<NoInfer<Out>>;
+  /** The signature for a union of task types. */
+  workBatch<State = unknown, Use extends string = "call">(
+    // oxlint-disable-next-line typescript/no-explicit-any -- see `UnionHandler`
+    handler: UnionHandler<TaskBatchParameter<unknown, Out, State, Use>, readonly TaskInBatch<any, Out, State>[]>,
     options?: BatchOptions,
   ): TaskWorker<NoInfer<Out>>;
   /** The signature that stubs and mocks must match. */

@@ -19,10 +19,12 @@ import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
 import { type BatchOptions, batchSettings } from "../batches/options.ts";
+import type { UnionHandler } from "../handler-argument.ts";
 import {
   BATCH_PROCESSING,
   type MessageBatchHandler,
   type MessageBatchParameter,
+  type MessageInBatch,
   type MockedMessageBatchHandler,
   PROCESSING,
   Processor,
@@ -164,6 +166,16 @@ export class TopicGroup<T> {
     handle: MessageBatchParameter<TopicMessage<T>, Use>,
     options?: TopicBatchOptions,
   ): Processor<T, TopicMessage<T>>;
+  // oxlint-disable typescript/no-explicit-any -- see `UnionHandler`
+  /** The signature for a union of groups. */
+  processBatch<Use extends string = "call">(
+    handle: UnionHandler<
+      MessageBatchParameter<TopicMessage<unknown>, Use>,
+      readonly MessageInBatch<TopicMessage<any>>[]
+    >,
+    options?: TopicBatchOptions,
+  ): Processor<any, TopicMessage<any>>;
+  // oxlint-enable typescript/no-explicit-any
   /** The signature that stubs and mocks must match. */
   processBatch<_Use extends string = "call">(
     handle: MockedMessageBatchHandler<TopicMessage<T>>,

@@ -16,7 +16,10 @@ export interface TaskGuard {
   delete(key: string): Promise<void>;
 }
 
-/** The context passed to a task handler. Its methods can be destructured. */
+/**
+ * The context passed to a task handler. Its methods can be destructured.
+ * @deprecated Use `RunningTask`. This type stays, but gains no members.
+ */
 export interface TaskContext<State = unknown> {
   readonly id: string;
   /** Attempt number, starting at 1. */

@@ -3,7 +3,10 @@
 import type { SubmitOptions } from "../store/options.ts";
 import type { TaskContext } from "./attempt-context.ts";
 
-/** What the function of a step receives. */
+/**
+ * What the function of a step receives.
+ * @deprecated Use `RunningStep`. This type stays, but gains no members.
+ */
 export interface TaskStepContext {
   /** An idempotency key for other services. It is unique to this step, and the same in every attempt and `retry()`. */
   readonly key: string;
@@ -11,7 +14,7 @@ export interface TaskStepContext {
   readonly signal: AbortSignal;
 }
 
-/** Options of `DurableContext.receive`. */
+/** Options of `RunningTask.receive`. */
 export interface TaskReceiveOptions {
   /** How long to wait, in ms from the first time that the handler reaches this call; default: no limit. */
   readonly timeoutMs?: number;
@@ -30,9 +33,10 @@ export interface ChildTaskType<In, Out> {
  * The context passed to a task handler. After a wait or a failure the handler restarts from the top, and finished steps
  * return their stored results. Steps are matched by name, and repeated names by the order of their calls.
  *
- * Race steps and waits with `WorkflowContext.race`. `Promise.race` works on them too, but if a member is an async function
+ * Race steps and waits with `RunningTask.race`. `Promise.race` works on them too, but if a member is an async function
  * or a nested `Promise.all`, the task cannot see what has lost. A losing `receive` can then still take a message, a
  * losing step can run again, and a losing wait can suspend the task during work outside steps, which is then repeated.
+ * @deprecated Use `RunningTask`. This type stays, but gains no members.
  */
 export interface DurableContext<State = unknown> extends TaskContext<State> {
   /**
@@ -46,8 +50,8 @@ export interface DurableContext<State = unknown> extends TaskContext<State> {
    * When the handler returns, the task first stores the steps that it has left running. It does not wait for those that
    * have lost a race or that an async function awaits, but aborts their `signal`.
    *
-   * When a run ends other than by a suspension, its pending and later steps reject. Exceeding a limit fails the task,
-   * whatever the handler catches.
+   * After a suspension or a return, the run's unfinished and later steps stay pending. After any other end, they reject.
+   * Exceeding a limit fails the task, whatever the handler catches.
    * @throws what `run` throws; QuorateError `INVALID_ARGUMENT` inside another step
    */
   step<T>(this: void, name: string, run: (step: TaskStepContext) => T | PromiseLike<T>): Promise<T>;

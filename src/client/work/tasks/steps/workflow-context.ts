@@ -1,7 +1,10 @@
-/** The whole context of a task handler. It extends `DurableContext`, which applications may implement in their tests. */
+/**
+ * The contexts of a task handler and of a step. Applications implement the older types in their tests, so only
+ * `RunningTask` and `RunningStep` may gain members. Add one by extending `AddedMethods<{ name(): Result }>`.
+ */
 
 import type { Encoded } from "../../../kv/codec.ts";
-import type { ExtraContexts } from "../../added-members.ts";
+import type { AddedMethods, HandlerArgument } from "../../handler-argument.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { TaskReference } from "../state/record.ts";
 import type { ChildOptions, ChildTaskType, DurableContext, TaskReceiveOptions, TaskStepContext } from "./context.ts";
@@ -24,13 +27,19 @@ export interface TaskStepOptions {
   readonly recordStart?: boolean;
 }
 
-/** What the function of a step receives, with the number of its attempt. */
+/**
+ * What the function of a step receives, with the number of its attempt.
+ * @deprecated Use `RunningStep`. This type stays, but gains no members.
+ */
 export interface TaskStepAttempt extends TaskStepContext {
   /** Starts at 1, and grows with each retry that the step's own options cause. */
   readonly attempt: number;
 }
 
-/** The whole context of a step. Its methods can be destructured, and called through any limiter, pool or emitter. */
+/**
+ * A step's context with its effects and outputs. Its methods can be destructured, and called through any limiter, pool or emitter.
+ * @deprecated Use `RunningStep`. This type stays, but gains no members.
+ */
 export interface WorkflowStepContext extends TaskStepAttempt {
   /**
    * Adds a write that is stored with this step, and commits with the task's result. It is discarded if this attempt of
@@ -67,13 +76,16 @@ export type RaceResult<Members> = {
   [Name in keyof Members]: { readonly winner: Name; readonly value: Awaited<Members[Name]> };
 }[keyof Members];
 
-/** The context passed to a task handler. Its methods can be destructured. */
+/**
+ * The context passed to a task handler. Its methods can be destructured.
+ * @deprecated Use `RunningTask`. This type stays, but gains no members.
+ */
 export interface WorkflowContext<State = unknown> extends DurableContext<State> {
   /** Runs `run` and stores its result, unless the step has finished before. See `DurableContext.step`. */
   step<T, Use extends string = "call">(
     this: void,
     name: string,
-    run: (step: WorkflowStepContext | ExtraContexts[Use]) => T | PromiseLike<T>,
+    run: (step: HandlerArgument<RunningStep, Use>) => T | PromiseLike<T>,
     options?: TaskStepOptions,
   ): Promise<T>;
   /**
@@ -106,7 +118,7 @@ export interface WorkflowContext<State = unknown> extends DurableContext<State> 
   onCancel<Use extends string = "call">(
     this: void,
     name: string,
-    run: (step: WorkflowStepContext | ExtraContexts[Use]) => unknown,
+    run: (step: HandlerArgument<RunningStep, Use>) => unknown,
     options?: TaskStepOptions,
   ): void;
   /**
@@ -148,8 +160,7 @@ export interface TaskRequest<Value = unknown, Reply = unknown> {
   refuse(this: void, reason: string): Promise<void>;
 }
 
-/** What every task handler receives. It extends `WorkflowContext`, which applications may implement in their tests. */
-export interface WorkflowRequestContext<State = unknown> extends WorkflowContext<State> {
+interface RequestMethods {
   /** Like `receive`, but returns a request whose reply `TaskHandle.request` waits for. */
   receiveRequest<Value = unknown, Reply = unknown>(
     this: void,
@@ -163,3 +174,23 @@ export interface WorkflowRequestContext<State = unknown> extends WorkflowContext
     options: TaskReceiveOptions,
   ): Promise<TaskRequest<Value, Reply> | null>;
 }
+
+/**
+ * A `WorkflowContext` that can receive requests.
+ * @deprecated Use `RunningTask`. This type stays, but gains no members.
+ */
+export interface WorkflowRequestContext<State = unknown> extends WorkflowContext<State>, AddedMethods<RequestMethods> {}
+
+/**
+ * What every task handler receives. Its methods can be destructured. Later versions add members to this type, so do not
+ * implement it: in tests, use `mockTask` from `quorate/testing`.
+ *
+ * @typeParam State the checkpoint state.
+ */
+export interface RunningTask<State = unknown> extends WorkflowRequestContext<State> {}
+
+/**
+ * What the function of every step receives. Its methods can be destructured, and called through any limiter, pool or
+ * emitter. Later versions add members to this type, so do not implement it: in tests, use `mockStep` from `quorate/testing`.
+ */
+export interface RunningStep extends WorkflowStepContext {}

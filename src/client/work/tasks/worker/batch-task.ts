@@ -2,7 +2,7 @@
 
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { SnoozeError } from "../../../context/snooze.ts";
-import { allowAssignment, type ExtraContexts } from "../../added-members.ts";
+import { allowAssignment } from "../../added-members.ts";
 import type { BatchResults } from "../../batches/results.ts";
 import type { TaskContext, TaskGuard } from "../steps/attempt-context.ts";
 import type { WorkflowContext } from "../steps/workflow-context.ts";
@@ -36,19 +36,6 @@ export interface BatchContext {
 /** Runs several tasks at once. If it returns nothing, those that it has not settled are done with the result `null`. */
 export type TaskBatchHandler<In, Out, State = unknown> = (
   tasks: readonly TaskInBatch<In, Out, State>[],
-  batch: BatchContext,
-) => Promise<BatchResults<Out> | void> | BatchResults<Out> | void;
-
-/** A `TaskBatchHandler` that a mock may call with tasks of its own; see `../handler-parameter.ts`. */
-export type TaskBatchParameter<In, Out, State, Use extends string> = (
-  tasks: readonly (TaskInBatch<In, Out, State> | ExtraContexts[Use])[],
-  batch: BatchContext,
-) => Promise<BatchResults<Out> | void> | BatchResults<Out> | void;
-
-/** Like `MockedHandler`. */
-// oxlint-disable-next-line typescript/no-explicit-any -- no other default satisfies the constraint and accepts a partial item
-export type MockedTaskBatchHandler<In, Out, State> = <Task extends TaskInBatch<In, Out, State> = any>(
-  tasks: readonly NoInfer<Task>[],
   batch: BatchContext,
 ) => Promise<BatchResults<Out> | void> | BatchResults<Out> | void;
 

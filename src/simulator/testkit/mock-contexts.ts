@@ -1,0 +1,103 @@
+/** Contexts for unit tests that call a handler or a step's function directly. Nothing is stored, replayed or retried. */
+import type { TaskReceiveOptions } from "../../client/work/tasks/steps/context.ts";
+import type {
+  ChildHandle,
+  RunningStep,
+  RunningTask,
+  TaskRequest,
+  TaskStepOptions,
+} from "../../client/work/tasks/steps/workflow-context.ts";
+import { checkOptions, invalidArgument, type Spec, STRICT } from "../../shared/arguments/check.ts";
+import * as is from "../../shared/arguments/rules.ts";
+
+/** The members to replace in `mockTask`. A method whose result type the handler chooses may resolve to any value. */
+export interface MockTaskOptions<State = unknown>
+  extends Partial<Omit<RunningTask<State>, "step" | "receive" | "receiveRequest" | "call" | "spawn">> {
+  step?(this: void, name: string, run: (step: RunningStep) => unknown, options?: TaskStepOptions): Promise<unknown>;
+  receive?(this: void, name: string, options?: TaskReceiveOptions): Promise<unknown>;
+  receiveRequest?(this: void, name: string, options?: TaskReceiveOptions): Promise<TaskRequest | null>;
+  call?(this: void, ...args: Parameters<RunningTask["call"]>): Promise<unknown>;
+  spawn?(this: void, ...args: Parameters<RunningTask["spawn"]>): Promise<ChildHandle<unknown>>;
+}
+
+/**
+ * Returns a task's context with every member of this version, and with `members` in place of the defaults.
+ *
+ * A step runs its function once, and passes its effects, outputs and log lines to the task's methods. `sleep` returns at
+ * once, `patched` is true, and `checkpoint` sets `state`. `receive`, `receiveRequest`, `call`, `spawn` and `continueWith`
+ * reject unless you replace them. The other writes do nothing.
+ * @throws QuorateError `INVALID_ARGUMENT` for an unknown member
+ * @example
+ * ```ts
+ * const result = await fulfil(order, mockTask({ receive: async () => "approved" }));
+ * ```
+ */
+export function mockTask<State = unknown>(members?: MockTaskOptions<State>): RunningTask<State> {
+  const calls = new Map<string, number>();
+  const task: Required<RunningTask<State>> = {
+    ...sharedDefaults(),
+    id: "task",
+    fence: 1n,
+    state: null,
+    guard: { put: async () => undefined, delete: async () => undefined },
+    dependencies: async () => [],
+    checkpoint: async (state) => void Object.assign(task, { state }),
+    progress: async () => undefined,
+    heartbeat: () => undefined,
+    async step(name, run) {
+      const index = calls.get(name) ?? 0;
+      calls.set(name, index + 1);
+      const { id, signal, effect, publish, append, log } = task;
+      return await run(mockStep({ key: `${id}/${name}/${index}`, signal, effect, publish, append, log }));
+    },
+    sleep: async () => undefined,
+    race: race as RunningTask["race"],
+    onCancel: () => undefined,
+    patched: () => true,
+    receive: withoutDefault("receive"),
+    receiveRequest: withoutDefault("receiveRequest"),
+    call: withoutDefault("call"),
+    spawn: withoutDefault("spawn"),
+    continueWith: withoutDefault("continueWith"),
+  };
+  return replaceMembers("mockTask", task, members);
+}
+
+/**
+ * Returns a step's context with every member of this version, and with `members` in place of the defaults, which do nothing.
+ * @throws QuorateError `INVALID_ARGUMENT` for an unknown member
+ */
+export function mockStep(members?: Partial<RunningStep>): RunningStep {
+  return replaceMembers<Required<RunningStep>>("mockStep", { ...sharedDefaults(), key: "step" }, members);
+}
+
+function sharedDefaults(): Omit<RunningStep, "key"> {
+  return {
+    attempt: 1,
+    signal: new AbortController().signal,
+    effect: () => undefined,
+    publish: async () => undefined,
+    append: async () => undefined,
+    log: () => undefined,
+  };
+}
+
+function replaceMembers<Context extends object>(call: string, context: Context, members: object = {}): Context {
+  const rules = Object.entries(context).map(([name, value]) => [
+    name,
+    typeof value === "function" ? is.callback : is.anything,
+  ]);
+  const spec: Spec<object> = { ...Object.fromEntries(rules), [STRICT]: true };
+  const given = Object.entries(checkOptions(call, members, spec)).filter(([, value]) => value !== undefined);
+  return Object.assign(context, Object.fromEntries(given));
+}
+
+function withoutDefault(method: string): () => Promise<never> {
+  const message = `mockTask: the handler called ${method}(), which has no default: give mockTask({ ${method} }), or run the handler on testCluster()`;
+  return () => Promise.reject(invalidArgument(message));
+}
+
+function race(members: readonly Promise<unknown>[] | Readonly<Record<string, Promise<unknown>>>): Promise<unknown> {
+  if (Array.isArray(members)) return Promise.race(members);
+  return Promise.race(Object.entries(members).map(async ([winner, member]) => ({ winner, value: await member })));
+}
