@@ -60,7 +60,10 @@ export async function readTimeline(
   const data: StepData = isOpen
     ? (await readSteps(readerFor(typeContext, ctx), typeContext.keys.steps(id))).data
     : ((await readArchive(typeContext, id, history, ctx)) ?? new Map());
-  const shown = stepsIn(data, { skipsDamaged: true }).filter(({ state }) => state !== "reset");
+  // A step appears with its first outcome, so not while it only waits for a worker that can run it.
+  const shown = stepsIn(data, { skipsDamaged: true }).filter(
+    ({ state, failures }) => state !== "reset" && (state !== "waiting" || failures !== 0),
+  );
   const steps = await Promise.all(shown.map((step) => describe(typeContext, step, isOpen)));
   const late = isOpen || record.state === "failed" ? [] : await readLateMessages(typeContext, id, ctx);
   const pendingMessages = [...new Map([...pendingIn(data), ...late].map((message) => [message.id, message])).values()];

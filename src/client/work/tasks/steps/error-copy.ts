@@ -36,7 +36,7 @@ const URL_WITH_CREDENTIAL = /^[a-z][\w+.-]*:\/\/([^/@:]*:[^/@]*@|[^#]*[?&]((api[
 export function failureOf(thrown: unknown): Pick<Step, "state" | "error" | "thrown"> {
   const failure = { state: "failed", error: toTaskError(thrown) } as const;
   try {
-    if (!isError(thrown) && lengthAsData("", thrown, MAX_DATA_LENGTH, false) <= MAX_DATA_LENGTH) {
+    if (!isError(thrown) && lengthAsData("", thrown, MAX_DATA_LENGTH, "headers") <= MAX_DATA_LENGTH) {
       return { ...failure, thrown: { value: asJson(thrown) } };
     }
     const object = typeof thrown === "object" && thrown !== null ? thrown : {};
@@ -66,7 +66,7 @@ class Copier {
       .flatMap(({ key, value, isHidden }) =>
         typeof key !== "string" || key === "cause" || (isHidden && key !== "code")
           ? []
-          : [{ key, value, length: key.length + lengthAsData(key, value, MAX_DATA_LENGTH, false) }],
+          : [{ key, value, length: key.length + lengthAsData(key, value, MAX_DATA_LENGTH, "headers") }],
       )
       .filter(({ length }) => length <= MAX_DATA_LENGTH)
       .sort((a, b) => a.length - b.length)
@@ -110,8 +110,11 @@ class Copier {
   #value(name: string, value: unknown): ValueCopy | null {
     if (!this.#take(name.length + 24)) return null;
     if (value === undefined) return ["undefined"];
+    // Handlers test whether a request was made.
+    if (name === "request" && typeof value === "object" && value !== null)
+      return ["object", { fields: [], lost: [], unnamed: "any" }];
     if (REQUEST_FIELD.test(name) || CREDENTIAL.test(name)) return null;
-    const length = lengthAsData(name, value, MAX_DATA_LENGTH, true);
+    const length = lengthAsData(name, value, MAX_DATA_LENGTH, "all");
     if (length <= MAX_DATA_LENGTH && this.#take(length)) return ["json", asJson(value)];
     if (typeof value === "number") return ["number", String(value)];
     if (typeof value === "bigint") return this.#take(String(value).length) ? ["bigint", String(value)] : null;
@@ -142,8 +145,9 @@ class Copier {
       const { status, statusText, ok } = object as Response;
       fields.push(...fieldsOf({ status, statusText, ok }));
     }
-    // Headers that are plain data lose only their credentials.
-    const copy = this.#object(object, fields, (field) => allowed.test(field) || (isHeaders(name) && isPlain(object)));
+    // What is plain data apart from its credentials loses only those.
+    const isData = lengthAsData(name, object, MAX_DATA_LENGTH, "none") <= MAX_DATA_LENGTH;
+    const copy = this.#object(object, fields, (field) => isData || allowed.test(field));
     if (copy.fields.length === 0) return null;
     return ["object", isPlain(object) ? copy : { ...copy, unnamed: "any" }];
   }
@@ -193,9 +197,9 @@ function classOf(error: object): { readonly className: string; readonly subclass
 
 /**
  * Returns about the length of a value as JSON, or more than `maxLength` if it is not plain data or holds a credential.
- * @param isStrict whether a field's name is enough to make it a credential. An application's own data may use such names.
+ * @param suspects the fields whose name is enough to make them a credential. An application's own data may use such names.
  */
-function lengthAsData(name: string, value: unknown, maxLength: number, isStrict: boolean): number {
+function lengthAsData(name: string, value: unknown, maxLength: number, suspects: "all" | "headers" | "none"): number {
   if (typeof value === "string") {
     const isCredential = (): boolean =>
       ECHOED_CREDENTIAL.test(name) ||
@@ -208,9 +212,10 @@ function lengthAsData(name: string, value: unknown, maxLength: number, isStrict:
   let length = 2;
   for (const [key, field] of Object.entries(value)) {
     if (field === undefined && !Array.isArray(value)) continue;
-    if (field !== null && (isStrict || isHeaders(name)) && CREDENTIAL.test(key)) return Number.POSITIVE_INFINITY;
+    if (field !== null && (suspects === "all" || (suspects === "headers" && isHeaders(name))) && CREDENTIAL.test(key))
+      return Number.POSITIVE_INFINITY;
     length += key.length + 4;
-    length += lengthAsData(key, field, maxLength - length, isStrict);
+    length += lengthAsData(key, field, maxLength - length, suspects);
     if (length > maxLength) break;
   }
   return length;

@@ -246,6 +246,16 @@ export class StepRunner {
     return promise;
   }
 
+  /** Tracks a request of the task's context. The store's failure to serve it must not become the error of a running step. */
+  trackRequest(request: Promise<unknown>): void {
+    const onError = (error: unknown): void => {
+      const isStoreError =
+        error instanceof QuorateError && !isRefusal(error) && !hasCode(error, "MALFORMED", "REQUEST_TOO_LARGE");
+      if (isStoreError && this.functions.isAnyRunning && !this.isClosed) this.onError(error);
+    };
+    this.scheduler.track(request.catch(onError));
+  }
+
   /** Returns a promise that rejects when the run has ended. */
   untilEnd(): Promise<never> {
     const promise = this.#newPromise();

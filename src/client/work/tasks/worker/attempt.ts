@@ -261,7 +261,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
 
   /** Keeps the task from being suspended while the handler waits for the store. */
   #tracked<T>(request: Promise<T>): Promise<T> {
-    this.#steps?.scheduler.track(request);
+    this.#steps?.trackRequest(request);
     return request;
   }
 
@@ -422,7 +422,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
     }
     const value = this.#codec.encodeStep(result ?? null, "tx.complete: the result");
     const hasEnded = (): boolean => this.#isOver || this.#task.isCleaningUp;
-    void this.#tracked(transaction.callEnded);
+    this.#steps?.scheduler.track(transaction.callEnded);
     const effects = this.#steps?.functions.effects.forCommit() ?? this.effectList.all;
     return this.#task.completions.stage({ value, effects }, this, hasEnded, transaction);
   }
