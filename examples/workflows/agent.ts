@@ -8,20 +8,24 @@ function model(history: string[]): { tokens: string[]; tool: string | null } {
   return { tokens: ["Result:", `${history.at(-1)}.`], tool: null };
 }
 
-const agent = q.tasks.define("workflows/agent", async (prompt: string, task) => {
-  const history = [prompt];
-  for (;;) {
-    const tool = await task.step("think", async (step) => {
-      const reply = model(history);
-      for (const token of reply.tokens) await step.append("events", { token });
-      return reply.tool;
-    });
-    if (tool === null) return history;
-    await task.append("events", { approve: tool });
-    const isApproved = await task.receive<boolean>("approval", { timeoutMs: 86_400_000 });
-    history.push(isApproved === true ? await task.step(tool, () => `${tool} done`) : `${tool} denied`);
-  }
-});
+const agent = q.tasks.define(
+  "workflows/agent",
+  async (prompt: string, task) => {
+    const history = [prompt];
+    for (;;) {
+      const tool = await task.step("think", async (step) => {
+        const reply = model(history);
+        for (const token of reply.tokens) await step.append("events", { token });
+        return reply.tool;
+      });
+      if (tool === null) return history;
+      await task.append("events", { approve: tool });
+      const isApproved = await task.receive<boolean>("approval", { timeoutMs: 86_400_000 });
+      history.push(isApproved === true ? await task.step(tool, () => `${tool} done`) : `${tool} denied`);
+    }
+  },
+  { onChangedPath: "wait" },
+);
 await using _worker = agent.start();
 
 const handle = await agent.submit("My parcel is lost");

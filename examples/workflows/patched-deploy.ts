@@ -15,7 +15,7 @@ async function after(user: string, task: WorkflowContext): Promise<void> {
   await task.receive("confirmed");
 }
 
-const signup = q.tasks.type<string, void>("workflows/signup");
+const signup = q.tasks.type<string, void>("workflows/signup", { onChangedPath: "wait" });
 const oldWorker = signup.work(before);
 const ada = await signup.submit("ada");
 await ada.published("invited", { until: true });

@@ -2,12 +2,16 @@ import { connect } from "quorate";
 
 await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379");
 
-const order = q.tasks.define("workflows/order", async (item: string, task) => {
-  await task.step("charge", ({ key }) => `payment ${key}`);
-  await task.publish("status", "paid");
-  const courier = await task.receive<string>("collected");
-  await task.publish("status", `${item} shipped with ${courier}`);
-});
+const order = q.tasks.define(
+  "workflows/order",
+  async (item: string, task) => {
+    await task.step("charge", ({ key }) => `payment ${key}`);
+    await task.publish("status", "paid");
+    const courier = await task.receive<string>("collected");
+    await task.publish("status", `${item} shipped with ${courier}`);
+  },
+  { onChangedPath: "wait" },
+);
 await using _worker = order.start();
 const { id } = await order.submit("book");
 

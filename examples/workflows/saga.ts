@@ -27,7 +27,7 @@ const trip = q.tasks.define(
       throw error;
     }
   },
-  { errors: [SoldOut] },
+  { errors: [SoldOut], onChangedPath: "wait" },
 );
 await using _worker = trip.start();
 
