@@ -1,14 +1,14 @@
-import { connect, type WorkflowContext } from "quorate";
+import { connect, type RunningTask } from "quorate";
 
 await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379");
 
-async function before(user: string, task: WorkflowContext): Promise<void> {
+async function before(user: string, task: RunningTask): Promise<void> {
   await task.step("email", () => console.log(`email to ${user}`));
   await task.publish("invited", true);
   await task.receive("confirmed");
 }
 
-async function after(user: string, task: WorkflowContext): Promise<void> {
+async function after(user: string, task: RunningTask): Promise<void> {
   if (task.patched("use sms")) await task.step("sms", () => console.log(`SMS to ${user}`));
   else await task.step("email", () => console.log(`email to ${user}`));
   await task.publish("invited", true);
