@@ -62,8 +62,8 @@ const ALL_PROGRAMS = readdirSync(join(import.meta.dirname, "programs"));
 
 /** The files in programs/ that compile on each release. A later release is checked with all of them. */
 const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
-  e0cf9c7: ["stubs-0.1.ts", "contexts-0.1.ts", "unions-0.1.ts"],
-  "597440a": ["stubs-0.1.ts", "contexts-0.1.ts", "unions-0.1.ts"],
+  e0cf9c7: ["stubs-0.1.ts", "contexts-0.1.ts", "unions-0.1.ts", "casts-0.1.ts"],
+  "597440a": ["stubs-0.1.ts", "contexts-0.1.ts", "unions-0.1.ts", "casts-0.1.ts"],
   ec2a199: ["stubs-0.2.ts", "retry-0.2.ts", "unions-0.1.ts"],
   c2809dd: [...SINCE_0_3, "contexts-0.3.ts", "unions-0.3.ts"],
   "1eaccc7": [...SINCE_0_3, "retry-0.2.ts", "stubs-0.4.ts", "contexts-0.4.ts"],

@@ -11,7 +11,6 @@ declare function stateOf<State>(task: TaskContext<State>): State;
 declare function withTenant<Task extends TaskContext>(task: Task): Task & { tenant: string };
 declare function hasTenant(task: TaskContext): task is TaskContext & { tenant: string };
 
-mail.work((_, task) => (task as LoggedTask).log.info("a"));
 mail.work<Date>((_, task) => void stateOf(task).getTime());
 mail.work((_, task) => {
   const { id, ...rest } = task;
