@@ -38,8 +38,6 @@ const INTERNAL_TYPES = [
   "Staging",
   "ExactlyOnceWriter",
   "OperationContext",
-  "AddedMethods",
-  "RequestMethods",
   "ExtraContexts",
 ];
 

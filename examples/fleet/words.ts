@@ -1,10 +1,10 @@
 import { readFile } from "node:fs/promises";
-import type { TaskContext, WorkerModule } from "quorate";
+import type { RunningTask, TaskModule } from "quorate";
 
 type Counts = Record<string, number>;
 
 /** Counts the words in a file. After a crash, another worker resumes from the last checkpoint. */
-async function count(file: string, context: TaskContext<{ line: number; counts: Counts }>): Promise<Counts> {
+async function count(file: string, context: RunningTask<{ line: number; counts: Counts }>): Promise<Counts> {
   const lines = (await readFile(file, "utf8")).split("\n");
   const { line, counts } = context.state ?? { line: 0, counts: {} };
   for (let at = line; at < lines.length; at++) {
@@ -19,7 +19,7 @@ async function count(file: string, context: TaskContext<{ line: number; counts: 
 }
 
 /** Adds up the counts of all files. */
-async function sum(_: null, context: TaskContext): Promise<Counts> {
+async function sum(_: null, context: RunningTask): Promise<Counts> {
   const counts: Counts = {};
   for (const part of await context.dependencies()) {
     if (part.state !== "done") continue;
@@ -28,6 +28,6 @@ async function sum(_: null, context: TaskContext): Promise<Counts> {
   return counts;
 }
 
-const handlers: WorkerModule = { "fleet/count": { handler: count, concurrency: 2 }, "fleet/sum": sum };
+const handlers: TaskModule = { "fleet/count": { handler: count, concurrency: 2 }, "fleet/sum": sum };
 
 export default handlers;

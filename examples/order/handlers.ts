@@ -1,4 +1,4 @@
-import type { DurableContext, TaskStepContext, WorkerModule } from "quorate";
+import type { RunningStep, RunningTask, TaskModule } from "quorate";
 
 export interface Order {
   readonly item: string;
@@ -9,22 +9,22 @@ export interface Order {
 }
 
 /** A worker can crash after a request and before its step is stored. The key lets the service detect the repeat. */
-async function post(order: Order, path: string, body: string, { key, signal }: TaskStepContext): Promise<string> {
+async function post(order: Order, path: string, body: string, { key, signal }: RunningStep): Promise<string> {
   const headers = { "idempotency-key": key };
   const response = await fetch(`${order.services}/${path}`, { method: "POST", headers, body, signal });
   if (!response.ok) throw new Error(`${path} failed with status ${response.status}`);
   return await response.text();
 }
 
-async function ship(order: Order, task: DurableContext): Promise<string> {
+async function ship(order: Order, task: RunningTask): Promise<string> {
   const label = await task.step("label", (step) => post(order, "label", order.item, step));
   return await task.step("pickup", (step) => post(order, "pickup", label, step));
 }
 
-const handlers: WorkerModule = (q) => {
+const handlers: TaskModule = (q) => {
   const shipping = q.tasks.type<Order, string>("shop/shipping");
 
-  async function fulfil(order: Order, task: DurableContext): Promise<string> {
+  async function fulfil(order: Order, task: RunningTask): Promise<string> {
     const charge = await task.step("charge", (step) => post(order, "charge", order.item, step));
     await task.sleep("cooling-off", order.coolingOffMs);
     const approval = await task.receive<{ by: string }>("approval", { timeoutMs: order.approvalMs });

@@ -128,6 +128,7 @@ export const CONTENTS = [
     label: "Reference",
     items: [
       "docs/reference/api.md",
+      "docs/reference/types.md",
       "docs/reference/task-edge-cases.md",
       "docs/reference/host-process.md",
       "docs/reference/cli.md",
