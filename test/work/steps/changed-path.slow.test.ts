@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
+import { failureOf } from "../../../src/client/work/tasks/steps/error-copy.ts";
+import { attemptOf } from "../../../src/client/work/tasks/worker/handler-context.ts";
 import { snooze } from "../../../src/core.ts";
 import { setUpHandler } from "./handler-fixture.ts";
 
@@ -191,4 +193,60 @@ test("a deploy may add a field to the schema, and a step that uses it", async ()
     schema: schemaOf({ fee: 5 }),
   });
   assert.deepEqual(await outcome(), [5, "done"]);
+});
+
+test("a task keeps only the field that would change its path, and a transient error keeps none", async () => {
+  let isDown = false;
+  const handler = async (input, { step, receive }) => {
+    if (isDown) assert.fail(String((isDown = false)));
+    await step(input.fee ? "charge with fee" : "charge", () => 1).then(() => receive("m"));
+    return await step("pay", () => input);
+  };
+  const { deploy, outcome, warnings } = await begin(handler, { schema: schemaOf({}) }, {});
+  isDown = true;
+  await deploy(handler, { schema: schemaOf({ currency: "EUR", fee: 5 }) });
+  assert.deepEqual(await outcome(), { currency: "EUR" });
+  assert.match(warnings().join(), /another value for input\.fee,/);
+});
+
+test("the trials end for a schema that generates a field name", async () => {
+  let runs = 0;
+  const schema = { "~standard": { version: 1, validate: () => ({ value: { [++runs]: true } }) } };
+  const { deploy, outcome } = await begin(original, { schema });
+  await deploy((input, task) => task.step("new", () => 1).then(() => original(input, task)));
+  assert.equal(await outcome(), "done");
+});
+
+test("a lost read starts no step where the first run had none", async (t) => {
+  const refund = t.mock.fn();
+  const charge = () => Promise.reject(listed({ map: new Map() }));
+  const handler = (_, { step, receive }) =>
+    Promise.all([receive("m"), step("charge", charge).catch(({ map }) => map ?? step("refund", refund))]);
+  const { deploy, outcome } = await begin(handler, { errors: [Listed] });
+  await deploy(handler);
+  assert.match(await outcome(), /"refund".*which an earlier run did not/);
+  assert.equal(refund.mock.callCount(), 0);
+});
+
+test('with "wait", a changed path cannot complete its task in a transaction', async () => {
+  const { deploy, outcome, world, warnings } = await begin(original, WAIT);
+  await deploy((_, task) =>
+    attemptOf(task).complete("wrong", { isCommitted: true, callEnded: Promise.resolve() }).store(),
+  );
+  await world.advance(1_000);
+  assert.match(warnings().join(), /its replay called tx\.complete/);
+  await deploy(original);
+  assert.equal(await outcome(), "done");
+});
+
+test("credentials in URLs, raw headers, commands and configurations are not stored", () => {
+  const error = listed({
+    input: "postgres://app:SECRET@host/db",
+    url: "https://host/?key=SECRET",
+    rawHeaders: ["Set-Cookie", "SECRET"],
+    command: { name: "auth", args: ["SECRET"] },
+    config: { auth: { password: "SECRET" } },
+  });
+  for (const thrown of [error, new Error("", { cause: error })])
+    assert.doesNotMatch(JSON.stringify(failureOf(thrown)), /SECRET/);
 });

@@ -138,3 +138,24 @@ for (const [wait, receive] of Object.entries({
     });
   }
 }
+
+for (const [need, wait] of Object.entries({
+  "its time limit": (task, work) => task.race([work(() => new Promise(() => undefined)), task.sleep("limit", 5_000)]),
+  "a later result": (_, work, token) => work(() => token),
+})) {
+  test(`a repeated step that keeps its position still gets ${need}`, async () => {
+    const { start, run, pause } = setUpHandler();
+    let isBroken = true;
+    const handler = async (_, task) => {
+      const token = (async () => await task.step("token", () => pause(500)))();
+      await task.step("work", () => 1);
+      const work = (rest) => task.step("work", () => (isBroken ? assert.fail("down") : rest()));
+      await wait(task, work, token).finally(() => task.step("release", () => 1));
+      return "done";
+    };
+    const { task } = await start(handler, { attempts: 1 });
+    await assert.rejects(run(task.result()), /down/);
+    isBroken = false;
+    assert.equal(await run(task.retry().then(() => task.result({ timeoutMs: 70_000 }))), "done");
+  });
+}

@@ -118,6 +118,7 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
     }
   }
   data.delete(PATHS.firstStart);
+  data.delete(PATHS.suspendedAt);
   if (data.has(PATHS.cleanups)) data.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
   // Children that have failed are retried with their parent.
   for (const [path, outcome] of data) {

@@ -97,6 +97,8 @@ export const PATHS = {
   patch: (name: string): ByteString => `k/patch/${encodeURIComponent(name)}`,
   /** The last position of the last run that has thrown, if a step has `handlerCalls`. */
   thrownAt: "k/thrown-at",
+  /** The position of the last result before the first suspension after a failure. */
+  suspendedAt: "k/suspended-at",
   /** Says that `branch-check.ts` has refused a retry. */
   mixedUp: "k/mixed-up",
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */

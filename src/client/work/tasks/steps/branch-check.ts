@@ -32,6 +32,8 @@ interface Borrowed {
 export class BranchCheck {
   readonly #triggers: ReadonlyMap<Step, Step>;
   readonly #retriedAt: number;
+  /** The latest result that has led to a step which is not detached. */
+  readonly #lastTrigger: number;
   readonly #nodes = new Map<ByteString, Node>();
   readonly #pending = new Set<Node>();
   readonly #repeatedNames = new Set<string>();
@@ -46,8 +48,15 @@ export class BranchCheck {
   private constructor(steps: readonly Step[]) {
     const detached = steps.filter(({ isDetached }) => isDetached);
     this.#triggers = triggersOf(steps);
+    this.#lastTrigger = Math.max(...steps.map(({ isDetached, after = 0 }) => (isDetached ? 0 : after)));
     this.#retriedAt = detached.at(-1)?.started ?? 0;
     for (const step of detached) if (step.occurrence > 1) this.#repeatedNames.add(nameOf(step));
+  }
+
+  /** Returns the position to reserve for the new result of a repeated step, unless an earlier run has continued without it. */
+  positionFor({ keepsPosition, finished, failedAt = [] }: Step): number | undefined {
+    const position = failedAt.at(-1) ?? 0;
+    return keepsPosition && finished === undefined && this.#lastTrigger <= position ? position : undefined;
   }
 
   onResult(step: Step): void {

@@ -30,7 +30,8 @@ const REQUEST_FIELD = /^_?(config|options|request|req|client|connection|socket|a
 const CREDENTIAL = /^auth$|authorization|cookie|passw|secret|credential|signature|token$|(api|access|private)[-_]?key/i;
 /** AWS repeats these parts of a request in its errors. */
 const ECHOED_CREDENTIAL = /^(Token-\d+|AWSAccessKeyId|SignatureProvided|CanonicalRequest(Bytes)?)$/;
-const URL_WITH_CREDENTIAL = /^[a-z][\w+.-]*:\/\/([^/@:]*:[^/@]*@|[^#]*[?&]((api[-_]?)?key|access_token|password)=)/i;
+const URL_WITH_PASSWORD = /^[a-z][\w+.-]*:\/\/[^/@:]*:[^/@]*@/i;
+const API_KEY_PARAMETER = /^((api[-_]?)?key|access_token|password)$/i;
 
 /** Returns the fields of a step that has thrown. Never throws. */
 export function failureOf(thrown: unknown): Pick<Step, "state" | "error" | "thrown"> {
@@ -201,14 +202,15 @@ function classOf(error: object): { readonly className: string; readonly subclass
  */
 function lengthAsData(name: string, value: unknown, maxLength: number, suspects: "all" | "headers" | "none"): number {
   if (typeof value === "string") {
-    const isCredential = (): boolean =>
-      ECHOED_CREDENTIAL.test(name) ||
-      (/(ur[il]|href|dsn|connectionString)$/i.test(name) && URL_WITH_CREDENTIAL.test(value));
-    return value.length > maxLength || isCredential() ? Number.POSITIVE_INFINITY : JSON.stringify(value).length;
+    return value.length > maxLength || holdsCredential(name, value, suspects === "all")
+      ? Number.POSITIVE_INFINITY
+      : JSON.stringify(value).length;
   }
   if (value === null || typeof value === "boolean" || Number.isFinite(value)) return JSON.stringify(value).length;
   if (typeof value !== "object" || maxLength < 0) return Number.POSITIVE_INFINITY;
   if (!isPlain(value) && !Array.isArray(value)) return Number.POSITIVE_INFINITY;
+  if (isCredentialList(name, value)) return Number.POSITIVE_INFINITY;
+  if (suspects === "headers" && REQUEST_FIELD.test(name)) suspects = "all";
   let length = 2;
   for (const [key, field] of Object.entries(value)) {
     if (field === undefined && !Array.isArray(value)) continue;
@@ -219,6 +221,20 @@ function lengthAsData(name: string, value: unknown, maxLength: number, suspects:
     if (length > maxLength) break;
   }
   return length;
+}
+
+function holdsCredential(name: string, text: string, isSuspect: boolean): boolean {
+  if (ECHOED_CREDENTIAL.test(name) || URL_WITH_PASSWORD.test(text)) return true;
+  const parameters = /^https?:\/\//i.test(text)
+    ? Array.from(text.matchAll(/[?&]([\w-]+)=/g), ([, each = ""]) => each)
+    : [];
+  return parameters.some((each) => API_KEY_PARAMETER.test(each) || (isSuspect && CREDENTIAL.test(each)));
+}
+
+/** Raw headers, and the login command of a Redis client, have their credentials in arrays. */
+function isCredentialList(name: string, value: object): boolean {
+  if (Array.isArray(value)) return isHeaders(name) && value.flat().some((each) => CREDENTIAL.test(String(each)));
+  return name === "command" && /^(auth|hello)$/i.test(String(Reflect.get(value, "name")));
 }
 
 function isHeaders(name: string): boolean {

@@ -24,6 +24,8 @@ type Copy =
   | readonly ["array" | "object", readonly (readonly [string, Copy])[]]
   | readonly ["same" | "undefined" | "other"];
 
+/** Up to this many changes are tried one by one, so that a task still gets those that do not affect its path. */
+const MAX_SINGLE_TRIALS = 8;
 const SAME: Copy = ["same"];
 
 /** The first output as a `Copy`, followed by the output after the latest change of a type. Version 0.3 ignores the latter. */
@@ -32,7 +34,8 @@ type Marker = readonly [kind: Copy[0], content?: unknown, retyped?: Copy, pins?:
 /** The paths whose changes are not applied. Versions before 0.5 ignore them. */
 interface Pins {
   readonly kept: readonly string[];
-  readonly onTrial: readonly string[];
+  /** Which set of further paths is on trial, or `over` if none has followed the history. */
+  readonly trial?: number | "over" | undefined;
 }
 
 /** A part of the input, and what the schema makes of it now. */
@@ -61,6 +64,7 @@ export interface ParsedInput {
   readonly markerOf: (() => ByteString | undefined) | null;
   /** Set if there is another output to try, should this run leave its history. Returns the marker that selects it. */
   readonly otherMarkerOf?: () => ByteString | undefined;
+  readonly isTrial?: true;
 }
 
 /**
@@ -99,7 +103,7 @@ export async function parseOnce(
   }
   const [fresh] = await Promise.allSettled([parsing]);
   const stored: Marker = marker === "" ? SAME : (codec.revive(valueOf({ value: marker }), description) as Marker);
-  const [kind, content = null, retyped, pins = { kept: [], onTrial: [] }] = stored;
+  const [kind, content = null, retyped, pins = { kept: [] }] = stored;
   const outputWith = (pinned: readonly string[]): Differences & { readonly value: unknown } => {
     const restoreFrom = (copy: Copy): ReturnType<typeof outputWith> => {
       const differences: Differences = { pinned: new Set(pinned), changed: [] };
@@ -112,23 +116,29 @@ export async function parseOnce(
       ? restoreFrom(retyped)
       : first;
   };
-  const markerWith = (
-    value: unknown,
-    kept: readonly string[],
-    onTrial: readonly string[] = [],
-  ): ReturnType<typeof toStore> =>
-    toStore(value, (changes) =>
-      kept.length + onTrial.length === 0 ? [kind, content, changes] : [kind, content, changes, { kept, onTrial }],
-    );
-  const { value, changed, kept = pins.kept[0] } = outputWith(pins.kept);
+  const markerWith = (value: unknown, next: Pins): ReturnType<typeof toStore> =>
+    toStore(value, (changes) => [kind, content, changes, next]);
+  const { kept: pinned, trial } = pins;
+  const { value, changed, kept } = outputWith(pinned);
   if (kept !== undefined) warnInputKept(typeContext, kept);
-  if (changed.length === 0) return { value, markerOf: null };
-  const pinned = [...pins.kept, ...changed];
-  const earlier = outputWith(pinned).value;
-  const accept = markerWith(value, pins.kept);
-  if (pins.onTrial.length === 0)
-    return { value, markerOf: accept, otherMarkerOf: markerWith(earlier, pins.kept, changed) };
-  return { value: earlier, markerOf: markerWith(earlier, pinned), otherMarkerOf: accept };
+  if (changed.length === 0 && trial === undefined) return { value, markerOf: null };
+  const markerOf = markerWith(value, { kept: pinned });
+  if (changed.length === 0 || trial === "over") return { value, markerOf };
+  const singles = changed.length > 1 && changed.length <= MAX_SINGLE_TRIALS ? changed.map((path) => [path]) : [];
+  const next = trial === undefined ? 0 : trial + 1;
+  const otherMarkerOf =
+    next > singles.length
+      ? markerWith(value, { kept: pinned, trial: "over" })
+      : markerWith(outputWith([...pinned, ...changed]).value, { kept: pinned, trial: next });
+  if (trial === undefined) return { value, markerOf, otherMarkerOf };
+  const tried = [...pinned, ...(singles[trial] ?? changed)];
+  const earlier = outputWith(tried).value;
+  const pin = markerWith(earlier, { kept: tried });
+  const confirm = (): ByteString | undefined => {
+    warnInputKept(typeContext, tried.join(", "));
+    return pin();
+  };
+  return { value: earlier, markerOf: confirm, otherMarkerOf, isTrial: true };
 }
 
 function containerOf(value: unknown): "array" | "object" | null {

@@ -10,7 +10,7 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { changedPath } from "../state/errors.ts";
-import { PATHS, type Step } from "../state/step-format.ts";
+import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
 import type { LostPart } from "./error-replay.ts";
 import type { Replay } from "./replay.ts";
 import type { StepHost, StepRunnerParts } from "./run-parts.ts";
@@ -50,16 +50,25 @@ export class PathGuard {
     this.#lostRead = { failed, part };
   }
 
+  /** Ends the run if a lost read leads to a step where an earlier run, which was then suspended, had none. */
+  onUnknownCall(identity: StepIdentity): void {
+    if (this.#lostRead === null || this.#isOff) return;
+    if (this.#replay.lastResult > Number(this.#parts.log.data.get(PATHS.suspendedAt) ?? 0)) return;
+    this.#stop(`its replay called the ${describeStep(identity)}, which an earlier run did not`);
+  }
+
   /** Called when no result is queued. Ends the run if the handler is about to continue on another path. */
   onDrained(hasLiveWaits: () => boolean): void {
     const missing = this.#missing;
     if (missing === undefined) return this.#release();
     const step = this.#held.find((each) => each.step !== undefined)?.step;
-    if (step !== undefined) this.#leave(`called the ${describeStep(step)}`, missing);
-    else if (hasLiveWaits()) this.#leave("began to wait", missing);
+    if (step !== undefined) return this.#leave(`called the ${describeStep(step)}`, missing);
+    // By default, a stored wait may continue beside a branch that is only slow.
+    const isStrict = this.#parts.onChangedPath === "wait" || this.#host.parsedInput?.otherMarkerOf !== undefined;
+    if (isStrict && hasLiveWaits()) this.#leave("began to wait", missing);
   }
 
-  /** Called when the handler has ended. Ends the run if that is too early. */
+  /** Called when the handler has its result. Ends the run if that is too early. */
   onEnd(action: string): void {
     const missing = this.#missing;
     if (missing !== undefined) this.#leave(action, missing);
@@ -67,10 +76,11 @@ export class PathGuard {
   }
 
   onThrow(thrown: unknown): void {
-    // A snooze commits nothing. By default an error stands, unless another output of the schema may avoid it.
-    if (this.#missing !== undefined && snoozeDelayOf(thrown) === undefined) {
-      if (this.#parts.onChangedPath === "wait") this.onEnd(`threw ${JSON.stringify(reasonOf(thrown))}`);
-      else this.tryOtherInput();
+    // A snooze commits nothing. An error may be transient, so it can end a trial of the schema's output, but starts none.
+    const missing = snoozeDelayOf(thrown) === undefined ? this.#missing : undefined;
+    if (missing !== undefined && this.#host.parsedInput?.isTrial === true) this.tryOtherInput();
+    else if (missing !== undefined && this.#parts.onChangedPath === "wait") {
+      this.#stop(describeExit(`threw ${JSON.stringify(reasonOf(thrown))}`, missing));
     }
     this.turnOff();
   }
@@ -101,9 +111,12 @@ export class PathGuard {
   }
 
   #leave(action: string, missing: Step): void {
-    if (this.tryOtherInput()) return;
+    if (!this.tryOtherInput()) this.#stop(describeExit(action, missing));
+  }
+
+  #stop(exit: string): void {
     const { typeContext, delivery, onChangedPath } = this.#parts;
-    const problem = `its replay ${action} without reaching the stored ${describeStep(missing)}. ${this.#advice}`;
+    const problem = `${exit}. ${this.#advice}`;
     if (onChangedPath === "wait") {
       warnWaitingForPath(typeContext, delivery.value.id, problem);
       this.#host.postpone(changedPath(problem), PATH_RECHECK_MS);
@@ -122,4 +135,8 @@ export class PathGuard {
         : `for which ${part.path} instanceof ${part.className} is false; add that class to the task type's option errors`;
     return `The handler got a copy of the error of ${JSON.stringify(failed.name)}, ${loss}. If a deploy has changed the steps, guard that with task.patched()`;
   }
+}
+
+function describeExit(action: string, missing: Step): string {
+  return `its replay ${action} without reaching the stored ${describeStep(missing)}`;
 }

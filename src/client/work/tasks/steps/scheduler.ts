@@ -16,6 +16,8 @@ import { type Ending, endingsOf, MessageIndex, type OpenWait } from "./waits.ts"
 const MAX_TIMER_MS = 60_000;
 /** A step's backoff of up to this length is not worth a suspension. */
 const SHORT_BACKOFF_MS = 1_000;
+/** A step may depend on a result that its reservation holds back. */
+const MAX_RESERVATION_MS = 60_000;
 
 export interface Wait extends OpenWait {
   readonly call: Call;
@@ -65,6 +67,7 @@ export class Scheduler {
   readonly #results: Result[] = [];
   /** See `reserve`. */
   readonly #reserved = new Map<Call, number>();
+  #reservationTimer: Scheduled | null = null;
   /** See `admit`. */
   readonly #admissions: (() => void)[] = [];
   readonly #activities = new Set<Promise<unknown>>();
@@ -125,9 +128,15 @@ export class Scheduler {
     this.perform(preparing.then((hand) => (result.hand = hand)));
   }
 
-  /** Gives the coming result of `call` an earlier position. Until it is there, no later result is handed over. */
+  /**
+   * Gives the coming result of `call` an earlier position. Until it is there, no later result is handed over, and the task is
+   * not suspended. A sleep or receive that can end cancels the reservation, because it may be the step's time limit.
+   */
   reserve(call: Call, position: number): void {
+    const { clock, timeoutMs } = this.#parts;
     this.#reserved.set(call, position);
+    this.#reservationTimer?.cancel();
+    this.#reservationTimer = clock.after(Math.min(MAX_RESERVATION_MS, timeoutMs / 2), () => this.#dropReservations());
   }
 
   takeReserved(call: Call): number | undefined {
@@ -136,7 +145,7 @@ export class Scheduler {
     return position;
   }
 
-  dropReservations(): void {
+  #dropReservations(): void {
     for (const call of this.#reserved.keys()) this.takeReserved(call);
   }
 
@@ -221,6 +230,7 @@ export class Scheduler {
   /** Hands over no more results. */
   stop(): void {
     this.#isStopped = true;
+    this.#reservationTimer?.cancel();
     this.#timer?.cancel();
     this.#admitAll();
   }
@@ -312,7 +322,10 @@ export class Scheduler {
     this.#hasChanged = false;
     this.#nextDueAt = NEVER;
     // A result that is held back may decide that another wait has lost a race.
-    const waits = [...this.#waits].filter(({ call }) => this.#reserved.size === 0 || this.#reserved.has(call));
+    const isHeld = ({ call }: Wait): boolean => this.#reserved.size > 0 && !this.#reserved.has(call);
+    const waits = [...this.#waits].filter(
+      (wait) => !isHeld(wait) || wait.step.kind === "sleep" || wait.step.kind === "receive",
+    );
     if (waits.length === 0) return;
     const { log } = this.#parts;
     const [now, isIdle] = [this.#now, this.#isIdle];
@@ -321,6 +334,7 @@ export class Scheduler {
       needsInbox({ kind }) && (isStale || (dueAt <= now && dueAt > this.#readAt));
     if (waits.some(needsRead)) return this.perform(this.#readInbox());
     const endings = endingsOf(waits, log, this.#messageIndex, { now, readAt: this.#readAt, isIdle });
+    if (endings.some(([wait]) => isHeld(wait))) return this.#dropReservations();
     for (const [wait, ending] of endings) {
       this.#waits.delete(wait);
       wait.end(ending);
@@ -337,6 +351,7 @@ export class Scheduler {
   }
 
   #isWorthSuspending(waits: readonly Wait[], now: number): boolean {
+    if (this.#reserved.size > 0) return false;
     const shortMs = Math.min(SHORT_BACKOFF_MS, this.#parts.timeoutMs / 2);
     if (waits.some(({ step: { kind, dueAt = NEVER } }) => kind === "step" && dueAt - now <= shortMs)) return false;
     return this.#parts.isFinishing() || waits.some(({ call }) => call.promise.isAwaited);

@@ -172,6 +172,14 @@ export class StepResults {
     return Promise.all(writes);
   }
 
+  /** Stores the caught failures, and that the handler has made every call to which they lead. Returns null if that is done. */
+  prepareSuspension(lastResult: number): Promise<unknown> | null {
+    const { log } = this.#parts;
+    if (!this.hasCaughtFailure && this.#lastFailure <= Number(log.data.get(PATHS.suspendedAt) ?? 0)) return null;
+    const position = String(Math.max(lastResult, this.#lastFailure));
+    return Promise.all([this.storeFailures(), log.put(new Map([[PATHS.suspendedAt, position]]))]);
+  }
+
   /** Whether nothing in the store would show that the handler has continued past a failure, if `step` never finished. */
   followsFailure({ kind, failures }: Step): boolean {
     return kind === "step" && failures === undefined && this.#lastFailure > this.#lastStoredStart;

@@ -81,11 +81,12 @@ export class StepRunner {
       isFinishing: () => this.isFinishing,
       suspensionDelayMs: () => suspensionDelayMs(log, this.#calls),
       prepareSuspension: () =>
-        (this.#state === "running" || this.isFinishing) && this.results.hasCaughtFailure
-          ? this.results.storeFailures()
-          : null,
+        this.#state === "running" || this.isFinishing ? this.results.prepareSuspension(this.replay.lastResult) : null,
       onSuspend: (waits, isCertain) => this.#suspend(waits, isCertain),
-      onDrained: (hasLiveWaits) => this.guard.onDrained(hasLiveWaits),
+      onDrained: (hasLiveWaits) => {
+        this.guard.onDrained(hasLiveWaits);
+        if (host.parsedInput?.isTrial === true && !this.guard.isHolding) this.#markInput();
+      },
       onIdle: () => this.#onIdle?.(),
       onError: (error) => this.onError(error),
     });
@@ -273,14 +274,14 @@ export class StepRunner {
   }
 
   #markInput(): void {
+    if (this.isClosed) return;
+    if (this.guard.isHolding) return this.guard.hold(() => this.#markInput());
     const marker = this.host.takeInputMarker();
     if (marker !== undefined) this.mark(PATHS.input, marker);
   }
 
   #newPromise(): StepPromise<unknown> {
     const promise: StepPromise<unknown> = new StepPromise(() => {
-      // A step's function may be waiting for a result that is held back for it.
-      if (this.#branches !== null && this.functions.scope !== undefined) this.scheduler.dropReservations();
       this.pending.onInterest(promise);
       this.scheduler.onInterest(promise);
     });
@@ -315,7 +316,7 @@ export class StepRunner {
     this.pending.add(promise);
     const taken = this.#state === "running" ? this.#branches?.onCall(identity, found, call) : undefined;
     if (taken !== undefined) return this.#refuseRetry(taken);
-    const position = found?.keepsPosition && found.finished === undefined ? found.failedAt?.at(-1) : undefined;
+    const position = found && this.#branches?.positionFor(found);
     if (position !== undefined && this.#state === "running") this.scheduler.reserve(call, position);
     if (stored?.finished !== undefined) {
       this.functions.effects.restore(stored);
@@ -325,7 +326,8 @@ export class StepRunner {
       if (stored !== undefined) actions.onStored?.(stored);
     } else if (stored === undefined) {
       const start = this.#begin(name, found === undefined);
-      if (start === null) return;
+      if (found === undefined) this.guard.onUnknownCall(identity);
+      if (start === null || this.isClosed) return;
       const { generation, failedAt, firstStarted, keepsPosition, firstMessage } = found ?? {};
       const kept = { generation, startedIn: generation, failedAt, firstStarted, keepsPosition, firstMessage };
       const step = {

@@ -1,7 +1,7 @@
 /** Warns about handlers that work, but probably not as intended. Each warning appears once per task type. */
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../../context/error-message.ts";
-import { MAX_CHUNKED_BYTES, type Step } from "../state/step-format.ts";
+import { MAX_CHUNKED_BYTES, type Step, type StepIdentity } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 function warn({ type, store }: TaskTypeContext, code: string, topic: string, problem: string): void {
@@ -10,7 +10,7 @@ function warn({ type, store }: TaskTypeContext, code: string, topic: string, pro
   });
 }
 
-export function describeStep({ kind, name, occurrence }: Step): string {
+export function describeStep({ kind, name, occurrence }: StepIdentity): string {
   return `${kind} ${JSON.stringify(name)} (occurrence ${occurrence})`;
 }
 

@@ -420,6 +420,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
         "tx.complete: a task cannot be completed inside a step; pass the argument of the step's function",
       );
     }
+    this.#steps?.guard.onEnd("called tx.complete()");
     const value = this.#codec.encodeStep(result ?? null, "tx.complete: the result");
     const hasEnded = (): boolean => this.#isOver || this.#task.isCleaningUp;
     this.#steps?.scheduler.track(transaction.callEnded);
