@@ -5,6 +5,9 @@
  *
  * If the suspended handler continues, its task is resumed with a stored delay. A run that has made the same number of
  * calls then stays on its worker for that long, which lets the work finish.
+ *
+ * A suspension aborts the signal, and a library that was given it ends the handler too, at once or much later. So the
+ * warning comes from the run that stays: its signal is not aborted, and only work outside steps can make it continue.
  */
 
 import { logOf } from "../../../../shared/arguments/warning.ts";
@@ -28,7 +31,32 @@ export interface SuspensionPoint {
   readonly timeoutMs: number;
 }
 
-export function suspensionDelayMs(log: StepLog, calls: number): number {
+interface Run {
+  readonly parts: StepRunnerParts;
+  readonly scheduler: { readonly round: number; readonly isBusy: boolean };
+  readonly isClosed: boolean;
+  onLateWork: (() => void) | null;
+}
+
+/** Returns how long an idle handler stays on its worker, in ms, and warns if it continues by itself in that time. */
+export function delaySuspension(run: Run, calls: number): number {
+  const { parts, scheduler } = run;
+  const [delayMs, idleRound] = [suspensionDelayMs(parts.log, calls), scheduler.round];
+  if (delayMs === 0) return 0;
+  run.onLateWork = () => {
+    if (!run.isClosed && !scheduler.isBusy && scheduler.round === idleRound) warnOutsideStep(parts);
+  };
+  return delayMs;
+}
+
+function warnOutsideStep({ typeContext: { store, type } }: StepRunnerParts): void {
+  logOf(store.clock).warnOnce(
+    `task ${JSON.stringify(type)}: its handler continued after the task was suspended, so it runs again and repeats that work; put all work that overlaps a wait into task.step(), and race waits with task.race()`,
+    "QUORATE_WORK_OUTSIDE_STEP",
+  );
+}
+
+function suspensionDelayMs(log: StepLog, calls: number): number {
   return Number(log.data.get(PATHS.delay(log.run, calls)) ?? 0);
 }
 
@@ -45,14 +73,12 @@ export function watchSuspension(run: StepRunnerParts, { calls, isCertain, timeou
     isReported = true;
     // The handler has reacted to its signal. That may have interrupted work, or only ended a listener.
     if (isAborting && (isCertain || usedDelayMs > 0)) return;
-    logOf(clock).warnOnce(
-      `task ${JSON.stringify(type)}: its handler continued after the task was suspended, so it runs again and repeats that work; put all work that overlaps a wait into task.step(), and race waits with task.race()`,
-      "QUORATE_WORK_OUTSIDE_STEP",
-    );
     const workMs = usedDelayMs + clock.now() - suspendedAt;
     const delayMs = isAborting
       ? Math.min(MIN_DELAY_MS, timeoutMs / 2)
       : Math.min(MAX_DELAY_MS, Math.max(MIN_DELAY_MS, 2 * workMs));
+    // The next run is the last that stays, and the work may outlast it.
+    if (delayMs === MAX_DELAY_MS) warnOutsideStep(run);
     if (delayMs <= usedDelayMs) return;
     resume(run, calls, Math.ceil(delayMs)).catch((error: unknown) =>
       warnIfLasting(clock, `task type ${JSON.stringify(type)}`, "resume a task that was suspended too early", error),

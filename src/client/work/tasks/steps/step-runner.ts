@@ -12,7 +12,7 @@ import type { StepKind } from "../state/record.ts";
 import { PATHS, type Step, stepName } from "../state/step-format.ts";
 import { isCipherError } from "../store/task-cipher.ts";
 import { BranchCheck, mixedUp } from "./branch-check.ts";
-import { suspensionDelayMs, watchSuspension } from "./late-work.ts";
+import { delaySuspension, watchSuspension } from "./late-work.ts";
 import { OutputCalls } from "./output-calls.ts";
 import { PathGuard } from "./path-guard.ts";
 import { PendingCalls } from "./pending-calls.ts";
@@ -79,7 +79,7 @@ export class StepRunner {
       resumedAt,
       timeoutMs: host.timeoutMs,
       isFinishing: () => this.isFinishing,
-      suspensionDelayMs: () => suspensionDelayMs(log, this.#calls),
+      suspensionDelayMs: () => delaySuspension(this, this.#calls),
       prepareSuspension: () =>
         this.#state === "running" || this.isFinishing ? this.results.prepareSuspension(this.replay.lastResult) : null,
       onSuspend: (waits, isCertain) => this.#suspend(waits, isCertain),
