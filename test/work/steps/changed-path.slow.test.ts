@@ -107,6 +107,11 @@ for (const [part, thrown, isExpected] of [
     listed({ response: new Response("", { status: 402 }) }),
     (error) => error.response.status === 402,
   ],
+  [
+    "a header about retries",
+    listed({ response: new Response("", { headers: { "retry-after": "1" } }) }),
+    ({ response }) => response.headers.get("Retry-After") === "1",
+  ],
   ["a date and a bigint", listed({ at: new Date(5), id: 5n }), ({ at, id }) => at.getTime() === 5 && id === 5n],
   [
     "a cause's class and data",
@@ -132,6 +137,11 @@ for (const [part, thrown, isExpected] of [
     "error.response.config",
     listed({ response: { status: 1, config: new Map() } }),
     ({ response }) => ({ ...response }).config,
+  ],
+  [
+    'error.headers.get("x-own")',
+    listed({ headers: new Headers({ "x-own": "1" }) }),
+    ({ headers }) => headers.has("x-own"),
   ],
   ["error.status", listed(), (error) => error.status === 402],
   ["error.message", new Error(`${"x".repeat(5_000)}end`), ({ message }) => message.endsWith("end")],

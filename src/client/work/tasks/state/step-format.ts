@@ -204,7 +204,7 @@ export type ValueCopy =
   | readonly ["undefined"]
   | readonly ["number" | "bigint" | "date", string]
   | readonly ["array", readonly ValueCopy[]]
-  | readonly ["object", ObjectCopy]
+  | readonly ["object" | "headers", ObjectCopy]
   | readonly ["error", ErrorCopy & Pick<TaskError, "name" | "message">];
 
 export type StoredEffects = Pick<Step, "effects" | "sharedEffects" | "handlerCalls">;

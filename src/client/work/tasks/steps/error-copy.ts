@@ -139,12 +139,17 @@ class Copier {
 
   #response(name: string, object: object): ValueCopy | null {
     if (ArrayBuffer.isView(object)) return null;
+    const tag = Object.prototype.toString.call(object);
+    if (tag === "[object Headers]") {
+      const headers = fieldsOf(Object.fromEntries(object as Headers));
+      return ["headers", this.#object(object, headers, (header) => RESPONSE_HEADER.test(header))];
+    }
     const allowed = isHeaders(name) ? RESPONSE_HEADER : RESPONSE_FIELD;
     const fields = fieldsOf(object);
     // `Response` has getters on its prototype.
-    if (Object.prototype.toString.call(object) === "[object Response]") {
-      const { status, statusText, ok } = object as Response;
-      fields.push(...fieldsOf({ status, statusText, ok }));
+    if (tag === "[object Response]") {
+      const { status, statusText, ok, headers } = object as Response;
+      fields.push(...fieldsOf({ status, statusText, ok, headers }));
     }
     // What is plain data apart from its credentials loses only those.
     const isData = lengthAsData(name, object, MAX_DATA_LENGTH, "none") <= MAX_DATA_LENGTH;

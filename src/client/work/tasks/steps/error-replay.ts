@@ -115,6 +115,8 @@ class Reviver {
         return copy[1].map((element, at) => this.#value(`${path}[${at}]`, element, Object(texts)[at]));
       case "error":
         return this.error(path, { ...Object(texts), name: copy[1].name, message: copy[1].message }, copy[1]);
+      case "headers":
+        return this.#headers(path, copy[1]);
       case "object": {
         const object = {};
         this.#fill(path, object, copy[1], null);
@@ -122,6 +124,20 @@ class Reviver {
         return object;
       }
     }
+  }
+
+  #headers(path: string, { fields, lost, unnamed }: ObjectCopy): Headers {
+    const headers = new Headers(fields.map(([name, [, value]]): [string, string] => [name, String(value)]));
+    for (const method of ["get", "has"] as const) {
+      const read = headers[method].bind(headers);
+      const watched = (name: string): unknown => {
+        const [value, isCertain] = [read(name), lost.includes(name.toLowerCase())];
+        if (isCertain || (!value && unnamed === "any")) this.#report({ path: `${path}.get("${name}")`, isCertain });
+        return value;
+      };
+      define(headers, method, watched, false);
+    }
+    return headers;
   }
 
   /** A getter or method of the class throws on the copy if it needs a private field. */
