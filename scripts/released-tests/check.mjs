@@ -1,11 +1,11 @@
-// Runs the released version of each test of public behaviour that has since been edited or deleted, against the working tree.
+// Runs the released version of each test that has since been edited or deleted, against the working tree.
 // CONTRIBUTING.md describes the rules.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
 import { runJob } from "../tests/jobs.mjs";
 import { Checkout } from "./checkout.mjs";
-import { link } from "./link.mjs";
+import { copyOnInternals, link } from "./link.mjs";
 import { bridgesOf, REWORDED, SEQUENTIAL, tiersOf } from "./scope.mjs";
 import { selectTests } from "./select.mjs";
 import { replaceNodes } from "./syntax.mjs";
@@ -25,26 +25,31 @@ export function prepare(directories, root, bridges) {
   const releases = new Map(Array.from(directories, ([release, directory]) => [release, new Checkout(directory)]));
   const [newest] = releases.keys();
   const selections = selectTests(releases, tree, bridges);
-  const tiers = tiersOf(selections, newest);
+  const tiers = tiersOf(selections, [...releases.keys()]);
+  const onInternals =
+    selections.some(({ usesInternals }) => usesInternals) && copyOnInternals(releases.get(newest), tree);
   for (const [release, checkout] of releases) link(checkout, tree, bridgesOf(release, bridges));
-  return selections.map(({ release, checkout, path, others }, at) => {
+  return selections.map(({ release, checkout, path, others, usesInternals }, at) => {
+    const directory = usesInternals ? onInternals : checkout.root;
     const module = checkout.module(path);
     const replacements = [
       ...(SEQUENTIAL.test(path) ? [] : others.map((node) => [node, ";"])),
       ...(REWORDED.includes(release) ? withoutWording(module) : []),
     ];
-    writeFileSync(join(checkout.root, path), replaceNodes(module.text, replacements));
+    writeFileSync(join(directory, path), replaceNodes(module.text, replacements));
     const env = path.startsWith("test/behaviour/") && release !== newest ? { QUORATE_TEST_TARGET: "embedded" } : {};
     // Without an installed package, these are reported as skipped. In CI mode they would not load.
     if (path.startsWith("test/frameworks/") && process.env.QUORATE_TEST_PACKAGE === undefined) env.CI = "";
-    return { release, path, directory: checkout.root, tier: tiers[at], env };
+    return { release, path, directory, usesInternals, tier: tiers[at], env };
   });
 }
 
-/** Returns a line for each exception that gives no reason, or whose file has no test to run. */
-export function invalidExceptions(files, exceptions) {
+/** Returns a line for each exception that gives no reason, or whose file has no test to run in a release that is not `omitted`. */
+export function invalidExceptions(files, exceptions, omitted = []) {
   return exceptions.flatMap((exception) => {
-    const unused = Object.keys(exception.tests).filter((id) => !files.some((file) => idOf(file) === id));
+    const unused = Object.keys(exception.tests).filter(
+      (id) => !omitted.includes(id.split(":")[0]) && !files.some((file) => idOf(file) === id),
+    );
     const problems = unused.map((id) => `stale exception: no test of ${id} is selected; remove it from ${EXCEPTIONS}`);
     if (REASONS.filter((kind) => exception[kind]?.trim()).length === 1) return problems;
     return [...problems, `the exception for ${inspect(exception.tests)} needs one of ${REASONS.join(", ")}`];
@@ -57,11 +62,12 @@ export function idOf({ release, path }) {
 }
 
 /**
- * Runs a prepared file. A failure of the file itself, such as an import that cannot be resolved, has no exception.
+ * Runs a prepared file. A failure of the file itself, such as an import that cannot be resolved, has no exception, unless
+ * the file tests internals.
  * @returns {Promise<{ problems: string[], passed: number, skipped: string[] }>}
  */
 export async function runFile(prepared, exceptions, signal) {
-  const { directory, path, env } = prepared;
+  const { directory, path, env, usesInternals } = prepared;
   const file = join(directory, path);
   const excepted = exceptions.flatMap(({ tests, ...rest }) =>
     (tests[idOf(prepared)] ?? []).map((title) => ({ title, ...rest })),
@@ -83,7 +89,7 @@ export async function runFile(prepared, exceptions, signal) {
   const matches = (title, name) => (title instanceof RegExp ? title.test(name) : title === name);
   const output = [...dataOf("test:stderr"), ...dataOf("test:diagnostic")].map(({ message }) => message.trimEnd());
   const problems = failed
-    .filter(({ name }) => name === file || !excepted.some(({ title }) => matches(title, name)))
+    .filter(({ name }) => (name === file && !usesInternals) || !excepted.some(({ title }) => matches(title, name)))
     .map(({ name, details: { error } }) =>
       name === file
         ? `the file failed: ${error.message}\n${output.join("\n")}`

@@ -1,8 +1,11 @@
 // Makes a release's checkout use the working tree. Each value that its package exports is replaced with the tree's, and so is
 // the `quorate` command. Tests, helpers and other internals stay as released, so moving the tree's files breaks nothing.
-import { rmSync, symlinkSync, writeFileSync } from "node:fs";
+// For tests of internals, `copyOnInternals` replaces every module of the product.
+import { cpSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { temporaryDirectory } from "../../test/release/releases.ts";
+import { isTestCode } from "./checkout.mjs";
 import { declaredBy, replaceNodes, shapeOf } from "./syntax.mjs";
 
 /**
@@ -16,10 +19,49 @@ export function link(release, tree, bridges) {
     const targets = new Map(own.map(({ from, to }) => [from.name, to]));
     writeFileSync(join(release.root, path), redirect(release.module(path), targets, tree.root));
   }
-  for (const path of ["bin", "src/cli/main.ts"].filter(() => release.paths.has("src/cli/main.ts"))) {
-    rmSync(join(release.root, path), { recursive: true });
-    symlinkSync(join(tree.root, path), join(release.root, path));
+  for (const path of commandOf(release)) replaceWithLink(release.root, tree, path);
+}
+
+/** Returns the directory of a copy of the release in which only the test code is as released. Call it before `link`. */
+export function copyOnInternals(release, tree) {
+  const root = temporaryDirectory();
+  cpSync(release.root, root, { recursive: true });
+  for (const path of release.paths) {
+    if (isTestCode(path) || !path.endsWith(".ts")) continue;
+    const exists = tree.paths.has(path);
+    const names = exists && tree.text(path) === release.text(path) ? [] : [...release.module(path).exports.keys()];
+    const moved = names.filter((name) => !exists || tree.declarationOf(path, name) === undefined);
+    if (exists && moved.length === 0) {
+      replaceWithLink(root, tree, path);
+    } else {
+      const others = exists ? [`export * from ${urlOf(tree.root, path)};`] : [];
+      writeFileSync(join(root, path), [...others, ...moved.map((name) => exportOfMoved(tree, name))].join("\n"));
+    }
   }
+  for (const path of commandOf(release)) replaceWithLink(root, tree, path);
+  return root;
+}
+
+/** An internal that is gone fails only the tests that use it. */
+function exportOfMoved(tree, name) {
+  const paths = tree.modulesDeclaring(name, /^src\//);
+  if (paths.length === 1) return `export { ${name} } from ${urlOf(tree.root, paths[0])};`;
+  const problem = `${name} has left its module, and ${paths.length} others declare it`;
+  const remedy = "if no result or default has changed, list the test in test/release/exceptions.ts";
+  return `export function ${name}() { throw new Error("${problem}: ${remedy}"); }`;
+}
+
+function commandOf(release) {
+  return release.paths.has("src/cli/main.ts") ? ["bin", "src/cli/main.ts"] : [];
+}
+
+function replaceWithLink(root, tree, path) {
+  rmSync(join(root, path), { recursive: true });
+  symlinkSync(join(tree.root, path), join(root, path));
+}
+
+function urlOf(root, path) {
+  return JSON.stringify(pathToFileURL(join(root, path)));
 }
 
 function publicLinks(release, tree) {
@@ -55,7 +97,7 @@ function redirect({ text, body, declarations, exports, effects }, targets, root)
     return names.length > 0 && names.every((name) => targets.has(name) || !used.has(name));
   });
   const imports = Array.from(targets, ([name, to]) => {
-    const url = JSON.stringify(pathToFileURL(join(root, to.path)));
+    const url = urlOf(root, to.path);
     return `import { ${to.name} as ${name} } from ${url};\nexport { ${name} };\n`;
   });
   return `${replaceNodes(

@@ -1,13 +1,17 @@
-// Says which released tests count as tests of public behaviour, and which of them CI's core runs.
+// Says which released tests are checked, which count as tests of public behaviour, and which CI's core runs.
 
-/** Tests of the server's internals, of the simulator and of the repository. `examples.test.ts` runs released examples. */
-const NOT_PUBLIC = [
-  /^src\/(server|shared|simulator\/(cluster|virtual))\//,
-  /^test\/(examples|fuzz|mutation|release|simulation|storage|support|transport)\//,
+/**
+ * Tests of the simulator and of the repository. `examples.test.ts` runs released examples. List no folder of the library or
+ * the server here: a test of any internal can be the only one that asserts a default.
+ */
+const OUT_OF_SCOPE = [
+  /^src\/simulator\/(cluster|virtual)\//,
+  /^test\/(examples|fuzz|mutation|release|support)\//,
+  /^test\/simulation\/(?!partition-latency)/,
   // Tests of pages of the manual. `flag-defaults.test.ts` compares the defaults in the configuration reference.
   /\/(errors-page|serve\/reference)\.test\./,
-  // The server and the simulator in the layout of e0cf9c7.
-  /^src\/(consensus|grpc|keyspace|node|replica|sim|storage|transport|virtual|wire)\//,
+  // The simulator in the layout of e0cf9c7.
+  /^src\/(sim|virtual)\//,
 ];
 
 /** Exports that tests of internals use too. */
@@ -33,21 +37,20 @@ export const BRIDGES = [
 
 /** Files that start clusters, outside servers or many processes, or that search at length. */
 const SLOW = [
-  /^test\/(backends|chaos|conformance|e2e|etcd|frameworks|interop|operations|store|transactions)\//,
+  /^test\/(backends|chaos|conformance|e2e|etcd|frameworks|interop|operations|storage|store|transactions|transport)\//,
   /^test\/template\/(cli|escaping|haproxy|nginx)\./,
   /^test\/dashboard\/(commands|frameworks)\./,
   /\b(browser|swarm|processes|sql-barrier|exhaustion)(\.integration)?\.test\./,
 ];
-
-/** Files that take several CPU seconds. The core has no time for their versions of 0.1, of which nearly every test is selected. */
-const MODERATE =
-  /^test\/(arguments|behaviour|coordinator|dashboard|discovery|embedded|files|telemetry|template)\/|(cost|faults|placement)\.test\./;
 
 /** Files whose tests use what earlier ones have stored in a shared cluster, and which therefore run whole. */
 export const SEQUENTIAL = /^test\/(conformance|interop|store)\//;
 
 /** The releases before every message was reworded. Wording is not promised, so their tests do not compare it. */
 export const REWORDED = ["e0cf9c7", "597440a"];
+
+/** The core runs tests of this many releases, so that it does not grow with each new one. */
+export const RELEASES_IN_CORE = 2;
 
 /** One edit of a common helper selects hundreds of files. The core runs this many, and the rotation the others. */
 const HELPER_FILES_IN_CORE = 20;
@@ -57,7 +60,8 @@ const HELPER_FILES_IN_CORE = 20;
  * @param {import("./select.mjs").Selection[]} selections
  * @returns {("core" | "rotation" | "manual")[]}
  */
-export function tiersOf(selections, newest) {
+export function tiersOf(selections, newestFirst) {
+  const [newest] = newestFirst;
   let helperFiles = 0;
   return selections.map(({ release, path, isEdited }) => {
     const isSlow = SLOW.some((pattern) => pattern.test(path));
@@ -66,9 +70,8 @@ export function tiersOf(selections, newest) {
       const isCore = isEdited || (!isSlow && helperFiles++ < HELPER_FILES_IN_CORE);
       return isCore ? "core" : "rotation";
     }
-    const isReworded = REWORDED.includes(release);
-    if (isSlow) return isEdited && !isReworded ? "rotation" : "manual";
-    return isEdited && !(isReworded && MODERATE.test(path)) ? "core" : "rotation";
+    if (isSlow) return isEdited && !REWORDED.includes(release) ? "rotation" : "manual";
+    return isEdited && newestFirst.indexOf(release) < RELEASES_IN_CORE ? "core" : "rotation";
   });
 }
 
@@ -77,7 +80,7 @@ export function bridgesOf(release, bridges) {
 }
 
 export function isInScope(path) {
-  return /\.test\.(ts|mjs)$/.test(path) && !NOT_PUBLIC.some((pattern) => pattern.test(path));
+  return /\.test\.(ts|mjs)$/.test(path) && !OUT_OF_SCOPE.some((pattern) => pattern.test(path));
 }
 
 /** Whether a test, or a helper of it, uses an export of the package, a bridge, a source file's path or a child process. */

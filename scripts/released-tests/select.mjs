@@ -1,4 +1,4 @@
-// Selects the released tests of public behaviour that the working tree no longer has unchanged.
+// Selects the released tests that the working tree no longer has unchanged.
 import { testsOf } from "./fingerprints.mjs";
 import { bridgesOf, isInScope, isPublic } from "./scope.mjs";
 
@@ -9,15 +9,18 @@ import { bridgesOf, isInScope, isPublic } from "./scope.mjs";
  * @property {string} path
  * @property {object[]} others the statements of the file's other tests
  * @property {boolean} isEdited false if only helpers in other files have changed
+ * @property {boolean} usesInternals whether it must run on the tree's internals, and not only on its exports
  */
 
 /**
- * A test that several releases share is selected from the newest.
+ * A test that several releases share is selected from the newest. Tests of internals are selected only from the newest
+ * release, because older ones were checked when it was made.
  * @param {Map<string, import("./checkout.mjs").Checkout>} releases the newest first
  * @returns {Selection[]}
  */
 export function selectTests(releases, tree, bridges) {
   const filesOf = (checkout) => [...checkout.paths].filter(isInScope).map((path) => [path, testsOf(checkout, path)]);
+  const [newest] = releases.keys();
   const known = new Set();
   const remember = (files) => {
     for (const { own, whole } of files.flatMap(([, tests]) => tests)) known.add(`own ${own}`).add(whole);
@@ -28,10 +31,13 @@ export function selectTests(releases, tree, bridges) {
     const linked = [...checkout.publicExports(), ...bridgesOf(release, bridges)].map(({ name }) => name);
     const selections = files.flatMap(([path, tests]) => {
       if (tests.length === 0) throw new Error(`found no test in ${release}:${path}: extend testsOf() for its syntax`);
-      const chosen = tests.filter(({ whole, uses }) => !known.has(whole) && isPublic(uses, linked));
+      const isInternal = ({ uses }) => !isPublic(uses, linked);
+      const chosen = tests.filter((test) => !known.has(test.whole) && (release === newest || !isInternal(test)));
       const others = tests.filter((test) => !chosen.includes(test)).map(({ node }) => node);
       const isEdited = chosen.some(({ own }) => !known.has(`own ${own}`));
-      return chosen.length === 0 ? [] : [{ release, checkout, path, others, isEdited }];
+      // A unit test can use an export in passing, and assert on an internal.
+      const usesInternals = release === newest && (chosen.some(isInternal) || (isEdited && path.startsWith("src/")));
+      return chosen.length === 0 ? [] : [{ release, checkout, path, others, isEdited, usesInternals }];
     });
     remember(files);
     return selections;

@@ -1,13 +1,12 @@
 // Registers the check of this repository's releases as tests, one for each released file.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { EXCEPTIONS } from "../../test/release/exceptions.ts";
 import { CURRENT, checkOut, missingHistory, releases } from "../../test/release/releases.ts";
 import { idOf, invalidExceptions, prepare, runFile } from "./check.mjs";
-import { BRIDGES } from "./scope.mjs";
+import { BRIDGES, RELEASES_IN_CORE } from "./scope.mjs";
 
 /** Registers the files of a tier, or one of `parts` shares of them. `QUORATE_RELEASED` selects from every tier instead. */
 export function releasedTests(tier, part = 1, parts = 1) {
@@ -18,15 +17,17 @@ export function releasedTests(tier, part = 1, parts = 1) {
     return;
   }
   process.env.NODE_COMPILE_CACHE ??= join(CURRENT, "node_modules", ".cache", "compile");
-  const files = prepare(checkOutReleases(), CURRENT, BRIDGES);
   const pattern = process.env.QUORATE_RELEASED;
+  const newestFirst = releases().reverse();
+  const omitted = tier === "core" && !pattern ? newestFirst.splice(RELEASES_IN_CORE) : [];
+  const files = prepare(checkOutReleases(newestFirst), CURRENT, BRIDGES);
   const chosen = files.filter((file) =>
     pattern ? new RegExp(pattern).test(`${file.tier} ${idOf(file)}`) : file.tier === tier,
   );
   assert.ok(!pattern || chosen.length > 0, `QUORATE_RELEASED=${pattern} matches no file with an edited test`);
 
   test("each exception has a reason and a selected file", () =>
-    assert.deepEqual(invalidExceptions(files, EXCEPTIONS), []));
+    assert.deepEqual(invalidExceptions(files, EXCEPTIONS, omitted), []));
   describe("released tests pass on the working tree", { concurrency: 2, timeout: Number.POSITIVE_INFINITY }, () => {
     for (const file of chosen.filter((_, at) => at % parts === part - 1)) {
       test(idOf(file), async (t) => {
@@ -39,9 +40,7 @@ export function releasedTests(tier, part = 1, parts = 1) {
   });
 }
 
-function checkOutReleases() {
-  const commitsOf = (release) => Number(execFileSync("git", ["-C", CURRENT, "rev-list", "--count", release]));
-  const newestFirst = releases().sort((a, b) => commitsOf(b) - commitsOf(a));
+function checkOutReleases(newestFirst) {
   const directories = new Map(newestFirst.map((release) => [release, checkOut(release)]));
   for (const directory of directories.values()) {
     symlinkSync(join(CURRENT, "tools", "node_modules"), join(directory, "tools", "node_modules"));

@@ -20,16 +20,21 @@ async function problemsOf(t, release, tree, exceptions = []) {
   return problems.join("\n");
 }
 
+/** Returns two checkouts of a release, without its other test files. */
+function withOneTest(release, path) {
+  return [1, 2].map(() => {
+    const root = checkOut(release, ["package.json", "bin", "src", dirname(path)]);
+    for (const file of globSync("{src,test}/**/*.test.ts", { cwd: root })) if (file !== path) rmSync(join(root, file));
+    return root;
+  });
+}
+
 test("a changed default of Quorate fails, although its edited test passes", {
   skip: missingHistory("c2809dd"),
 }, async (t) => {
   const path = "test/work/eager-start.test.ts";
   const title = "a worker starts no task eagerly by default";
-  const [release, tree] = [1, 2].map(() => {
-    const root = checkOut("c2809dd", ["package.json", "bin", "src", "test/work"]);
-    for (const file of globSync("{src,test}/**/*.test.ts", { cwd: root })) if (file !== path) rmSync(join(root, file));
-    return root;
-  });
+  const [release, tree] = withOneTest("c2809dd", path);
   edit(tree, "src/client/work/tasks/task-type.ts", "options.eagerStart === true", "options.eagerStart !== false");
   edit(tree, path, "world.worker(undefined, {})", "world.worker(undefined, { eagerStart: false })");
 
@@ -41,6 +46,15 @@ test("a changed default of Quorate fails, although its edited test passes", {
   });
   assert.match(edited.stdout, /pass 1\n.* fail 0\n/);
   assert.match(await problemsOf(t, release, tree), new RegExp(`^"${title}" failed: AssertionError`));
+});
+
+test("a changed default of start() fails, although only a test of the server's internals asserts it", {
+  skip: missingHistory("1eaccc7"),
+}, async (t) => {
+  const path = "src/server/member/thread/options.test.ts";
+  const [release, tree] = withOneTest("1eaccc7", path);
+  for (const file of [path, path.replace(".test", "")]) edit(tree, file, '"quorate-cluster"', '"changed"');
+  assert.match(await problemsOf(t, release, tree), /^"a single member opens no listeners.* failed: .*'changed'/s);
 });
 
 const TEST = "src/retry.test.ts";
@@ -99,6 +113,39 @@ for (const [how, hide] of Object.entries({
     assert.match(await problemsOf(t, project(), tree), /^"default" failed: .*6 !== 3/s);
   });
 }
+
+const INTERNAL = { "src/index.ts": "export function start() {}" };
+
+for (const [what, path, setUp] of [
+  ["a test of the server", "src/server/retry.test.ts", ""],
+  ["a test of shared code", "src/shared/retry.test.ts", ""],
+  ["a test of the storage", "test/storage/retry.test.ts", ""],
+  ["a unit test that also uses an export", "src/client/retry.test.ts", "start();"],
+]) {
+  test(`${what} guards the default of an internal`, async (t) => {
+    const text = PROJECT[TEST].replace("./testing", "../../src/testing");
+    const release = project({ ...INTERNAL, [path]: `import { start } from "../../src/index.ts"; ${setUp} ${text}` });
+    rmSync(join(release, TEST));
+    const tree = project({ ...INTERNAL, ...CHANGED, [TEST]: "" });
+    assert.match(await problemsOf(t, release, tree), /^"default" failed: .*6 !== 3/s);
+  });
+}
+
+test("an internal may move, but removing it needs an exception", async (t) => {
+  const check = (files, exceptions) =>
+    problemsOf(t, project(INTERNAL), project({ ...INTERNAL, [TEST]: "", "src/retry.ts": "", ...files }), exceptions);
+  assert.equal(await check({ "src/moved.ts": PROJECT["src/retry.ts"] }), "");
+  assert.match(await check({}), /attempts has left its module/);
+  assert.equal(await check({}, [{ unpromised: "An unused internal.", tests: { [`1.0:${TEST}`]: ["default"] } }]), "");
+});
+
+test("the core runs the edited tests of the two newest releases, and those of earlier ones rotate", () => {
+  const releases = [4, 3, 2].map((n) => [`${n}.0`, project({ [TEST]: PROJECT[TEST].replace("[1]", `[${n}]`) })]);
+  assert.deepEqual(
+    prepare(new Map(releases), project(), []).map(({ tier }) => tier),
+    ["core", "core", "rotation"],
+  );
+});
 
 test("comments, types, titles, variable names, file names and added tests select nothing", () => {
   const tree = project({ [TEST]: PROJECT[TEST].replaceAll("actual", "count") });
