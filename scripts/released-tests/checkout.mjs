@@ -22,7 +22,7 @@ export class Checkout {
       .filter((entry) => entry.isFile())
       .map(({ parentPath, name }) => relative(root, join(parentPath, name)).replaceAll(sep, "/"));
     this.paths = new Set(files.sort((a, b) => a.localeCompare(b)));
-    this.#byName = Map.groupBy(files.filter(isTestCode), (path) => posix.basename(path));
+    this.#byName = Map.groupBy(files, (path) => posix.basename(path));
   }
 
   text(path) {
@@ -44,9 +44,13 @@ export class Checkout {
 
   /** Returns the test programs and data that a string in a file may name, by its last part. */
   filesNamed(path, string) {
-    const candidates = this.#byName.get(string.slice(string.lastIndexOf("/") + 1)) ?? [];
+    const named = this.#byName.get(string.slice(string.lastIndexOf("/") + 1)) ?? [];
+    const candidates = named.filter(isTestCode);
     const isNear = (file) => file.startsWith(`${posix.dirname(path)}/`) || file === posix.join(path, "..", string);
-    return candidates.some(isNear) ? candidates.filter(isNear) : candidates;
+    if (candidates.some(isNear)) return candidates.filter(isNear);
+    if (candidates.length === named.length) return candidates;
+    // The product has a file of this name too, such as "index.ts", so the folder must match.
+    return candidates.filter((file) => string.endsWith(file.split("/").slice(-2).join("/")));
   }
 
   /**

@@ -23,6 +23,16 @@ type Exception = Reason & {
 export const EXCEPTIONS: readonly Exception[] = [
   {
     corrected:
+      "Work that a failed step had left running committed effects and wrote under the next step. A limiter's job in " +
+      "that context cannot be told from it, and now gets a warning.",
+    tests: {
+      "1eaccc7:test/work/steps/limiters.slow.test.ts": [
+        "a step that calls the task's methods in the context of a failed step loses nothing",
+      ],
+    },
+  },
+  {
+    corrected:
       "A suspension at once released every lock in the handler's async context, even in another caller's critical " +
       "section. A lock from acquire() now gets one session TTL to end, and these tests wait half as long.",
     tests: {

@@ -155,6 +155,12 @@ test("comments, types, titles, variable names, file names and added tests select
   assert.deepEqual(prepare(new Map([["1.0", project()]]), tree, []), []);
 });
 
+test("a new helper does not select the tests that name a product file of the same name", () => {
+  const files = { "test/a/entry.test.ts": 'test("loads", () => import("../../src/index.ts"));' };
+  const tree = project({ ...files, "test/b/index.ts": "export const rules = [];" });
+  assert.deepEqual(prepare(new Map([["1.0", project(files)]]), tree, []), []);
+});
+
 test("an exception needs a reason and a test that fails", async (t) => {
   const tests = { [`1.0:${TEST}`]: ["default"] };
   const check = (files, corrected) => problemsOf(t, project(), project(files), [{ corrected, tests }]);
