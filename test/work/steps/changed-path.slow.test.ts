@@ -112,6 +112,7 @@ for (const [part, thrown, isExpected] of [
     listed({ response: new Response("", { headers: { "retry-after": "1" } }) }),
     ({ response }) => response.headers.get("Retry-After") === "1",
   ],
+  ["the text", listed({ toString: () => "Error: no" }), (error) => String(error) === "Error: no"],
   ["a date and a bigint", listed({ at: new Date(5), id: 5n }), ({ at, id }) => at.getTime() === 5 && id === 5n],
   [
     "a cause's class and data",
@@ -259,4 +260,9 @@ test("credentials in URLs, raw headers, commands and configurations are not stor
   });
   for (const thrown of [error, new Error("", { cause: error })])
     assert.doesNotMatch(JSON.stringify(failureOf(thrown)), /SECRET/);
+});
+
+test("earlier releases still find the data beside a credential", () => {
+  const { thrown } = failureOf(listed({ raw: { code: "declined", headers: { "set-cookie": "SECRET", via: "a" } } }));
+  assert.deepEqual(thrown.properties, { raw: { code: "declined", headers: { via: "a" } } });
 });

@@ -50,7 +50,7 @@ const CASES = {
       load("axios").isAxiosError(error),
       error.response.status,
       error.response.data.error.code,
-      error.response.headers["retry-after"],
+      error.response.headers.get("Retry-After"),
     ],
     expected: [true, 402, "card_declined", "0"],
   }),

@@ -1,7 +1,11 @@
 /** The errors with which a check ends. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { WorkflowOutcome } from "./types.ts";
-import type { Run } from "./workflow-run.ts";
+
+export interface Unfinished {
+  readonly state: "unfinished";
+  readonly reason: string;
+}
 
 export function differs(when: string, difference: string, remedy: string): QuorateError {
   return new QuorateError(
@@ -12,7 +16,10 @@ export function differs(when: string, difference: string, remedy: string): Quora
 }
 
 /** @throws QuorateError `TIMEOUT` if the run is unfinished */
-export function requireEnd<Out>({ outcome }: Run<Out>, subject: string): WorkflowOutcome<Out> {
+export function requireEnd<Out>(
+  { outcome }: { readonly outcome: WorkflowOutcome<Out> | Unfinished },
+  subject: string,
+): WorkflowOutcome<Out> {
   if (outcome.state !== "unfinished") return outcome;
   throw new QuorateError(
     "TIMEOUT",

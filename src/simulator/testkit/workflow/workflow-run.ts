@@ -11,6 +11,7 @@ import { invalid } from "../options.ts";
 import type { TestCluster } from "../test-cluster.ts";
 import type { Plan, Trace } from "./trace.ts";
 import type { DefineWorkflow, WorkflowCheckOptions, WorkflowOutcome } from "./types.ts";
+import { differs, type Unfinished } from "./verdicts.ts";
 
 const SESSION_TTL_MS = 2_000;
 const CONCURRENCY = 16;
@@ -33,7 +34,7 @@ const VARIED_SHIFT_MS = 61_001;
 type Task = TaskDetails<unknown> & { readonly id: string; readonly type: string };
 
 export interface Ending<Out> {
-  readonly outcome: WorkflowOutcome<Out> | { readonly state: "unfinished"; readonly reason: string };
+  readonly outcome: WorkflowOutcome<Out> | Unfinished;
   /** The type of a task whose last attempt the crash has used. */
   readonly exhausted?: string | undefined;
   /** Why each task has failed, including children. */
@@ -58,6 +59,8 @@ export class WorkflowRun<In, Out> {
   readonly #settings: RunSettings<In, Out>;
   readonly #clients: Quorate[] = [];
   readonly #sleeps = new Set<{ readonly dueAt: number; readonly wake: () => void }>();
+  /** The types with `onChangedPath: "wait"`. */
+  readonly #waitingTypes = new Set<string>();
   #shiftMs = 0;
 
   constructor(cluster: TestCluster, trace: Trace, settings: RunSettings<In, Out>) {
@@ -91,6 +94,17 @@ export class WorkflowRun<In, Out> {
     for (let strides = 0; ; strides++) {
       if (worker.isDead) ({ worker } = await this.#connect("worker", deploy !== undefined));
       const tasks = await cluster.play(tasksOf(types));
+      const stopped = tasks.find(
+        (task) => task.postponed?.code === "CHANGED_PATH" && this.#waitingTypes.has(task.type),
+      );
+      if (stopped !== undefined) {
+        const when = deploy === undefined ? "in a replay" : "after a deploy";
+        throw differs(
+          when,
+          `a task of ${JSON.stringify(stopped.type)} waits on a changed path`,
+          `Reason: ${stopped.postponed?.message}`,
+        );
+      }
       const exhausted = tasks.find(
         (task) => task.state === "failed" && task.reason.startsWith("its worker crashed"),
       )?.type;
@@ -187,6 +201,7 @@ export class WorkflowRun<In, Out> {
       const start = (): void => void work(traced, { concurrency, replace: true }).on("failed", () => undefined);
       worker.starts.push(start);
       types.push(type);
+      if (options?.onChangedPath === "wait") this.#waitingTypes.add(name);
       if (role === "worker") start();
       type.work = () => {
         throw invalid(`checkWorkflow starts the workers of ${JSON.stringify(name)} itself; only define the type`);

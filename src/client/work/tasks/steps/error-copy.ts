@@ -59,7 +59,7 @@ class Copier {
   #freeLength = MAX_DETAILS_LENGTH;
   readonly #ancestors = new Set<object>();
 
-  /** Keeps the plain properties where earlier releases read them. */
+  /** Keeps the plain properties where earlier releases read them, also those that have lost a credential. */
   thrown(error: object, texts: TaskError): NonNullable<Step["thrown"]> {
     const fields = errorFields(error, texts.message);
     let freeLength = MAX_DATA_LENGTH;
@@ -74,7 +74,13 @@ class Copier {
       .filter(({ length }) => (freeLength -= length + 4) >= 0);
     const properties = asJson(Object.fromEntries(plain.map(({ key, value }) => [key, value])));
     const rest = fields.filter(({ key }) => !Object.hasOwn(properties, key));
-    return { ...classOf(error), properties, details: this.#details(error, rest) };
+    const details = this.#details(error, rest);
+    for (const [name, copy, kind] of details.fields) {
+      const wasData =
+        kind === "own" && name !== "cause" && copy[0] === "object" && isData(name, Reflect.get(error, name));
+      if (wasData && (freeLength -= JSON.stringify(dataOf(copy)).length) >= 0) properties[name] = dataOf(copy);
+    }
+    return { ...classOf(error), properties, details };
   }
 
   #details(error: object, fields: readonly Field[]): ObjectCopy {
@@ -152,9 +158,9 @@ class Copier {
       fields.push(...fieldsOf({ status, statusText, ok, headers }));
     }
     // What is plain data apart from its credentials loses only those.
-    const isData = lengthAsData(name, object, MAX_DATA_LENGTH, "none") <= MAX_DATA_LENGTH;
-    const copy = this.#object(object, fields, (field) => isData || allowed.test(field));
-    if (copy.fields.length === 0) return null;
+    const isAllAllowed = isData(name, object);
+    const copy = this.#object(object, fields, (field) => isAllAllowed || allowed.test(field));
+    if (copy.fields.length === 0 && !isAllAllowed) return null;
     return ["object", isPlain(object) ? copy : { ...copy, unnamed: "any" }];
   }
 
@@ -240,6 +246,16 @@ function holdsCredential(name: string, text: string, isSuspect: boolean): boolea
 function isCredentialList(name: string, value: object): boolean {
   if (Array.isArray(value)) return isHeaders(name) && value.flat().some((each) => CREDENTIAL.test(String(each)));
   return name === "command" && /^(auth|hello)$/i.test(String(Reflect.get(value, "name")));
+}
+
+function isData(name: string, value: unknown): boolean {
+  return lengthAsData(name, value, MAX_DATA_LENGTH, "none") <= MAX_DATA_LENGTH;
+}
+
+function dataOf(copy: ValueCopy): unknown {
+  return copy[0] === "object"
+    ? Object.fromEntries(copy[1].fields.map(([name, field]) => [name, dataOf(field)]))
+    : copy[1];
 }
 
 function isHeaders(name: string): boolean {

@@ -90,6 +90,8 @@ class Reviver {
       define(target, kind === "symbol" ? Symbol.for(name) : name, value, kind !== "hidden");
     }
     for (const name of lost) {
+      // Such as an own `toString`, without which the error could not even be printed.
+      if (name in Object.prototype) continue;
       // A message or a list of errors exists in a shortened form.
       const shortened: unknown = Object.getOwnPropertyDescriptor(target, name)?.value;
       defineGetter(target, name, texts === null, () => {
@@ -120,6 +122,10 @@ class Reviver {
       case "object": {
         const object = {};
         this.#fill(path, object, copy[1], null);
+        // The headers of axios have both properties and this method.
+        if (path.endsWith(".headers") && copy[1].unnamed === "any") {
+          define(object, "get", (name: string) => Reflect.get(object, name.toLowerCase()), false);
+        }
         this.#watchUnnamed(path, object, copy[1].unnamed, undefined, undefined);
         return object;
       }
