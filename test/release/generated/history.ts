@@ -63,7 +63,10 @@ export interface Message {
 
 export interface Retry {
   readonly time: number;
-  readonly from: Execution | undefined;
+  /** The execution that `from` selects. What its run had seen before `time` must be kept. */
+  readonly from: { readonly run: Run; readonly time: number; readonly id?: string } | undefined;
+  /** Whether it is the retry that the task's failure has recommended. */
+  readonly isAdvised?: boolean;
 }
 
 /** A task as a client reads it at the end. */
@@ -93,7 +96,7 @@ export class History {
   readonly effects: Effect[] = [];
   readonly messages: Message[] = [];
   readonly retries: Retry[] = [];
-  readonly refusedRetries: string[] = [];
+  readonly refusedRetries: { readonly text: string; readonly isAdvised: boolean }[] = [];
   readonly faults: { readonly time: number; readonly kind: string }[] = [];
   /** Each failure of the top-level task. */
   readonly failures: { readonly time: number; readonly text: string }[] = [];
@@ -110,12 +113,14 @@ export class History {
   }
 
   /** Whether `onChangedPath` holds a task back, because its handler has read what the copy of an error has lost. */
-get waitsForDeploy(): boolean {
-const hasWarned = this.warnings.some(({ code, text }) => code === "QUORATE_CHANGED_PATH" && !text.includes("its schema"));
-return this.program.waitsOnChangedPath === true && this.lossyReads.length > 0 && hasWarned;
-}
+  get waitsForDeploy(): boolean {
+    const hasWarned = this.warnings.some(
+      ({ code, text }) => code === "QUORATE_CHANGED_PATH" && !text.includes("its schema"),
+    );
+    return this.program.waitsOnChangedPath === true && this.lossyReads.length > 0 && hasWarned;
+  }
 
-/** Adds a line to the trace, and returns its time. */
+  /** Adds a line to the trace, and returns its time. */
   note(line: string): number {
     return this.trace.push(line);
   }
@@ -159,8 +164,8 @@ return this.program.waitsOnChangedPath === true && this.lossyReads.length > 0 &&
   mayBeDiscarded({ at, run }: Event, end: number): boolean {
     return this.retriesBetween(run.time, end).some(({ from }) => {
       if (from?.run.scope !== run.scope) return false;
-      const endedAt = from.work.error === "timeout" ? from.time : (from.end?.time ?? from.time);
-      return !this.results.some((each) => each.at === at && each.run === from.run && each.time < endedAt);
+
+      return !this.results.some((each) => each.at === at && each.run === from.run && each.time < from.time);
     });
   }
 
@@ -170,7 +175,7 @@ return this.program.waitsOnChangedPath === true && this.lossyReads.length > 0 &&
     return this.retriesBetween(execution.time, end).some(
       ({ from }) =>
         from?.run.scope === execution.run.scope &&
-        (from === execution || this.results.some(({ value, time }) => value === from.id && time < calledAt)),
+        (from.id === execution.id || this.results.some(({ value, time }) => value === from.id && time < calledAt)),
     );
   }
 

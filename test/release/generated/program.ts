@@ -52,6 +52,29 @@ const STRUCTURES: readonly Weights[] = [
   { map: 1, all: 1, try: 4, finally: 4, retryLoop: 1, race: 1, later: 1 },
 ];
 const SMALL_STRUCTURES: Weights = { recovered: 1, timeLimit: 1, ifResult: 2, request: 1, call: 1 };
+/** By depth. Half of the programs concentrate on one kind of interaction. */
+const THEMES: readonly (readonly Weights[])[] = [
+  [],
+  [],
+  [],
+  [],
+  [
+    { map: 50, all: 25 },
+    { finally: 20, try: 15 },
+  ],
+  [
+    { finally: 30, try: 30 },
+    { map: 12, all: 12, later: 5 },
+  ],
+  [
+    { loop: 40, timeLimit: 10, ifResult: 10 },
+    { ifResult: 15, timeLimit: 10, request: 6 },
+  ],
+  [
+    { later: 25, all: 20, race: 15 },
+    { effect: 12, append: 4, publish: 4 },
+  ],
+];
 const NOT_IN_CHILDREN = new Set(["receive", "timeLimit", "ifResult", "request", "spawn", "fanOut"]);
 
 /** Even seeds use only the explicit forms, for which the library guesses nothing. */
@@ -88,6 +111,7 @@ export function programOf(seed: number): Program {
 }
 
 function drawScript(random: SeededRandom, traits: Record<"isImplicit" | "hasSchema" | "isCancelled", boolean>): Script {
+  const theme = pick(random, THEMES);
   const productions = ({ calls, within }: Nesting): Production[] => {
     const weights: Weights = {
       ...LEAVES,
@@ -97,7 +121,8 @@ function drawScript(random: SeededRandom, traits: Record<"isImplicit" | "hasSche
         ifInput: traits.hasSchema ? 3 : 0,
         branchRace: +traits.isImplicit,
       }),
-      ...(within.join() === "loop" && { ifResult: 12 }),
+
+      ...theme[within.length],
       ...(within.length === 2 && { recovered: 1, call: 1 }),
       onCancel: traits.isCancelled ? 6 : +(within.length === 0),
       throw: within.every((kind) => kind === "later" || kind === "call") ? 2 : 0,

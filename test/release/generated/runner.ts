@@ -3,15 +3,16 @@
  * a program does, so many run at once, each with its own task type and workers. The same arguments give the same histories.
  */
 import { runInThisContext } from "node:vm";
-import type { Quorate, QuorateError, TaskHandle, WorkflowContext } from "../../../src/index.ts";
+import type { Logger, Quorate, QuorateError, TaskHandle, WorkflowContext } from "../../../src/index.ts";
 import { SeededRandom } from "../../../src/server/consensus/random.ts";
 import type { TestCluster } from "../../../src/simulator/testkit/index.ts";
-import { defineErrors, executionIn } from "./errors.ts";
+import { defineErrors } from "./errors.ts";
 import { readFinalState } from "./final-state.ts";
 import { History, type Message, ROOT_ID } from "./history.ts";
 import type { Library } from "./library.ts";
 import { type Host, type Input, Probe } from "./probe.ts";
 import { type Fault, type Program, SCHEMAS } from "./program.ts";
+import { retryTask } from "./retries.ts";
 import { sourceOf } from "./source.ts";
 
 export interface RunOptions {
@@ -89,11 +90,11 @@ class ProgramRun {
     await this.#sending;
     await this.#startWorker();
     void this.#watchProgress();
-    for (const retry of [...retries, null]) {
+    for (const planned = [...retries]; ; ) {
       const error = await this.#outcome(this.#root);
       if (error?.code !== "TASK_FAILED") break;
       history.failures.push({ time: history.note(`FAILED: ${error.message}`), text: error.message });
-      if (retry !== null && !(await this.#retry(retry.from))) break;
+      if (!(await retryTask(this.#root, history, error.message, planned))) break;
     }
     // Children outlive their parent. This loop also visits the runs that are added meanwhile.
     const awaited = new Set([ROOT_ID]);
@@ -116,37 +117,10 @@ class ProgramRun {
     );
   }
 
-  /** Returns false if the retry is refused. */
-  async #retry(label: number | undefined): Promise<boolean> {
-    const history = this.#history;
-    const { steps = [] } = label === undefined ? {} : await this.#root.status({ details: true });
-    const selected = steps
-      .filter(({ kind }) => kind === "step")
-      .map((step) => ({ step, execution: history.execution(step.result ?? executionIn(step.error?.message ?? "")) }))
-      .find(({ execution }) => execution && history.instructionAt(execution.at)?.label === label);
-    const from = selected?.execution;
-    history.retries.push({ time: history.note(`RETRY${from ? ` from ${from.id}` : ""}`), from });
-    try {
-      return await this.#root.retry(selected && { from: selected.step });
-    } catch (error) {
-      const { code, message } = error as QuorateError;
-      if (code !== "INVALID_ARGUMENT") throw error;
-      history.note(`REFUSED: ${message}`);
-      history.retries.pop();
-      history.refusedRetries.push(message);
-      return false;
-    }
-  }
-
   async #startWorker(): Promise<void> {
     const { cluster, library, plant } = this.#shared;
     const { attempts = 1, schema, waitsOnChangedPath } = this.#program;
-    const warn = ({ code, scope }: Record<string, unknown>, text: string): void => {
-      if (scope === "process" || typeof code !== "string" || !code.startsWith("QUORATE_")) return;
-      host.history.note(`WARNING ${code}`);
-      host.history.warnings.push({ code, text });
-    };
-    const logger = { debug: ignore, info: ignore, warn, error: ignore };
+    const logger = loggerFor(this.#history);
     const q = await cluster.connect({ sessionTtlMs: SESSION_TTL_MS, logger });
     const errors = defineErrors(library.NonRetryableError);
     const handler = async (input: Input, given: WorkflowContext): Promise<string> => {
@@ -183,6 +157,8 @@ class ProgramRun {
     this.#workers.push({
       kill: () => {
         host.history = new History(this.#program);
+        // The library keeps the logger of a client that was never closed.
+        logger.warn = ignore;
         cluster.program(q).kill();
       },
       drain: () => worker.drain({ timeoutMs: DRAIN_MS }).catch(except("TIMEOUT")),
@@ -222,20 +198,21 @@ class ProgramRun {
   async #watchProgress(): Promise<void> {
     const history = this.#history;
     const progress = (): number => this.#calls + history.executions.length + history.retries.length;
-let fedAt = -1;
+    let fedAt = -1;
     for (let quietMs = 0; quietMs < STUCK_MS && history.trace.length < MAX_EVENTS; ) {
       const [before, events] = [progress(), history.trace.length];
       await this.#sleep(this.#shared.client, QUIET_MS);
       if (this.#ended.signal.aborted) return;
       quietMs = progress() === before ? quietMs + QUIET_MS : 0;
       if (quietMs > 2 * SESSION_TTL_MS && history.waitsForDeploy) break;
-if (history.trace.length > events || events === fedAt) continue;
+      if (history.trace.length > events || events === fedAt) continue;
       const last = history.runs.findLast(({ taskId }) => taskId === ROOT_ID);
       for (const { at, run } of history.ofKind(history.calls, "receive", "request")) {
         const isOpen = run === last && !history.results.some((each) => each.run === run && each.at === at);
-        if (isOpen && !("timeoutMs" in (history.instructionAt(at) ?? {}))) this.#send(history.nameAt(at) ?? ""); }
-await this.#sending;
-fedAt = history.trace.length;
+        if (isOpen && !("timeoutMs" in (history.instructionAt(at) ?? {}))) this.#send(history.nameAt(at) ?? "");
+      }
+      await this.#sending;
+      fedAt = history.trace.length;
     }
     this.#ended.abort();
   }
@@ -248,6 +225,15 @@ fedAt = history.trace.length;
       store.clock.after(ms + random.fraction() * jitterMs, resolve);
     });
   }
+}
+
+function loggerFor(history: History): Logger {
+  const warn: Logger["warn"] = ({ code, scope }, text) => {
+    if (scope === "process" || typeof code !== "string" || !code.startsWith("QUORATE_")) return;
+    history.note(`WARNING ${code}`);
+    history.warnings.push({ code, text });
+  };
+  return { debug: ignore, info: ignore, warn, error: ignore };
 }
 
 function ignore(): void {}

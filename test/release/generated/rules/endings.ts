@@ -71,17 +71,22 @@ export function* outcome(history: History): Findings {
   for (const [id, { state, result }] of history.tasks) {
     const last = history.runs.findLast(({ taskId }) => taskId === id);
     if (!FINAL_STATES.includes(state)) {
-const detail = `${last?.scope} is ${state}`;
-yield history.waitsForDeploy ? tolerated("waits on what an error's copy has lost", detail) : broken("a task did not end", detail);
-}
+      const detail = `${last?.scope} is ${state}`;
+      yield history.waitsForDeploy
+        ? tolerated("waits on what an error's copy has lost", detail)
+        : broken("a task did not end", detail);
+    }
     if (state === "done" && (last?.end?.by !== "return" || result !== last.scope))
       yield broken("the wrong result", `${last?.scope} gave ${String(result)}`);
     if (state === "cancelled" && id === ROOT_ID && !hasFault("cancel")) yield broken("cancelled without a request", id);
   }
-  for (const text of history.refusedRetries) yield tolerated("retry() was refused", text);
+  for (const { text, isAdvised } of history.refusedRetries) {
+    yield isAdvised ? broken("the recommended retry was refused", text) : tolerated("retry() was refused", text);
+  }
   for (const { time, text } of history.failures) {
-    if (MIXED_UP.test(text) && history.retriesBetween(0, time).length > 0)
-      yield tolerated("a retried task refused to continue", text);
+    const retry = history.retriesBetween(0, time).at(-1);
+    if (MIXED_UP.test(text) && retry?.isAdvised) yield broken("the recommended retry was refused", text);
+    else if (MIXED_UP.test(text) && retry) yield tolerated("a retried task refused to continue", text);
     else if (isInjected(text) || (CRASHED.test(text) && hasFault("kill", "drain"))) continue;
     else if (history.lossyReads.some((read) => read.time < time))
       yield tolerated("failed on what an error's copy has lost", text);

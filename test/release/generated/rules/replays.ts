@@ -85,7 +85,7 @@ export function* decisions(history: History): Findings {
 
 /** An unchanged handler never leaves its stored history. */
 export function* path({ warnings, program, waitsForDeploy }: History): Findings {
-if (waitsForDeploy) return;
+  if (waitsForDeploy) return;
   for (const { code, text } of warnings) {
     if (code !== "QUORATE_CHANGED_PATH") continue;
     // The same code reports a schema whose output changes, which these schemas do on purpose.

@@ -1,0 +1,55 @@
+/** Retries the failed task of a program, as an operator would. */
+import type { QuorateError, TaskHandle, TaskRetryOptions } from "../../../src/index.ts";
+import { executionIn } from "./errors.ts";
+import { type History, type Retry, ROOT_ID } from "./history.ts";
+
+const ADVICE = /retry\(\{ from: (\{.*?\}) \}\)/;
+
+type Choice = Omit<Retry, "time"> & { readonly options?: TaskRetryOptions };
+
+/** Follows the failure's advice, or else takes the next planned retry. Returns whether the task runs again. */
+export async function retryTask(
+  root: TaskHandle<string>,
+  history: History,
+  failure: string,
+  planned: { readonly from?: number }[],
+): Promise<boolean> {
+  const advice = advised(history, failure);
+  if (advice === null && planned.length === 0) return false;
+  const { options, ...retry } = advice ?? (await fromLabel(root, history, planned.shift()?.from));
+  history.retries.push({
+    ...retry,
+    time: history.note(`RETRY${retry.from ? ` from ${retry.from.id ?? "the advised step"}` : ""}`),
+  });
+  try {
+    return await root.retry(options);
+  } catch (error) {
+    const { code, message } = error as QuorateError;
+    if (code !== "INVALID_ARGUMENT") throw error;
+    history.note(`REFUSED: ${message}`);
+    history.retries.pop();
+    history.refusedRetries.push({ text: message, isAdvised: advice !== null });
+    return false;
+  }
+}
+
+function advised({ retries, runs, executions }: History, failure: string): Choice | null {
+  const [selector, previous] = [ADVICE.exec(failure)?.[1], retries.at(-1)];
+  const run = runs.findLast(({ taskId, time }) => taskId === ROOT_ID && time < (previous?.time ?? 0));
+  if (selector === undefined || run === undefined || previous?.isAdvised) return null;
+  // The advised step has failed, so it did not end before the first one that failed began.
+  const first = executions.find(({ end }) => end?.isSuccess !== true);
+  const from = JSON.parse(selector);
+  return { isAdvised: true, options: { from }, from: { run, time: from.kind === "step" ? (first?.time ?? 0) : 0 } };
+}
+
+async function fromLabel(root: TaskHandle<string>, history: History, label: number | undefined): Promise<Choice> {
+  const { steps = [] } = label === undefined ? {} : await root.status({ details: true });
+  for (const step of steps.filter(({ kind }) => kind === "step")) {
+    const execution = history.execution(step.result ?? executionIn(step.error?.message ?? ""));
+    if (!execution || history.instructionAt(execution.at)?.label !== label) continue;
+    const { id, run, time, end } = execution;
+    return { options: { from: step }, from: { id, run, time: end?.time ?? time } };
+  }
+  return { from: undefined };
+}
