@@ -13,7 +13,7 @@ describe("a step waits", { concurrency: true }, () => {
     ["while its module does not load", BROKEN, (call) => call, {}],
     ["even if its function catches the error", BROKEN, (call) => call.catch(() => "caught"), {}],
     ["if it times out before it has a child", SLOW, (call) => call, { timeoutMs: 3_000 }],
-  ]) {
+  ] as const) {
     test(title, async (t) => {
       const repaired = newPath();
       const source = `import fs from "node:fs"; ${loading(JSON.stringify(repaired))} export default (_, step) => step.attempt;`;

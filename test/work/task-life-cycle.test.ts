@@ -42,7 +42,7 @@ const CASES = {
   deadline: { options: { deadlineMs: 100 }, expected: "failed 1" },
   cancel: { act: ({ handle }) => handle.cancel(), expected: "cancelled 1" },
   handOver: {
-    async first(task, { pause }) {
+    first: async (task, { pause }) => {
       await task.step("a", () => pause(1_500));
       await task.step("b", never);
     },

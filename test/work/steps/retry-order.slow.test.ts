@@ -71,7 +71,7 @@ for (const [shape, body, expected] of [
     ["ship ada"],
   ],
   ["a limiter", (step, _, limit = pLimit(2)) => settled((item) => limit(() => copy(step, item))), []],
-]) {
+] as const) {
   test(`a retry repeats only the failed step of a handler with ${shape}`, async () => {
     const { retry, warnings } = await failOnce(body);
     assert.deepEqual([await retry(), warnings()], [["copy ada", ...expected], []]);

@@ -25,8 +25,14 @@ const CHILD_STATUS: Readonly<Record<string, GrpcStatus | undefined>> = {
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 /** The runtime and Quorate look for these on any error. */
 const PROBED = new Set<PropertyKey>([
-  ...["then", "toJSON", "code", "cause", "errors"],
-  ...[Symbol.toPrimitive, Symbol.toStringTag, Symbol.iterator],
+  "then",
+  "toJSON",
+  "code",
+  "cause",
+  "errors",
+  Symbol.toPrimitive,
+  Symbol.toStringTag,
+  Symbol.iterator,
 ]);
 
 export function errorOf(step: Step, classes: ErrorClasses, onLostRead: (part: LostPart) => void): unknown {
