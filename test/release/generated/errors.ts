@@ -8,7 +8,7 @@ export const ERROR_TESTS: Record<ErrorKind, string> = {
   listed: "error instanceof t.errors.Listed",
   unlisted: "error instanceof t.errors.Unlisted",
   response: "error.response?.status === 402",
-  headers: 'error.response?.headers?.get("retry-after") === "1"',
+  headers: 'error.response?.headers?.get("x-own") === "1"',
   symbol: 'error[Symbol.for("generated.mark")] === true',
   cause: "error.cause?.status === 503",
   private: "error.hasStatus?.(429) === true",
@@ -31,7 +31,7 @@ export function defineErrors(NonRetryableError: ErrorClass): Errors {
   class Listed extends Error {}
   class Unlisted extends Error {}
   class ResponseHeaders {
-    readonly #values = new Map([["retry-after", "1"]]);
+    readonly #values = new Map([["x-own", "1"]]);
     get(name: string): string | undefined {
       return this.#values.get(name);
     }

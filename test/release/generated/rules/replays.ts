@@ -1,4 +1,5 @@
 /** The rules that a replay or a retry sees and does what the first run did. */
+import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
 import { executionIn, isInjected } from "../errors.ts";
 import { type Decision, type History, positionIn, ROOT_ID, successive } from "../history.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
@@ -74,6 +75,8 @@ export function* decisions(history: History): Findings {
     const detail = `${next.at}: ${describe(first)}, then ${describe(next)}`;
     const isLossy = history.lossyReads.some(({ run, time }) => run === next.run && time < next.time);
     if (isLossy && !hasConsequence) yield tolerated("a replay stopped at what an error's copy has lost", detail);
+    else if (isLossy && isOnlyWarned(history, next))
+      yield tolerated("a lost part of an error changed a catch without steps, with a warning", detail);
     else if (next.at.endsWith("/input")) yield broken("the input changed", detail);
     else
       yield broken(
@@ -92,6 +95,19 @@ export function* path({ warnings, program, waitsForDeploy }: History): Findings 
     if (!text.includes("its schema") || program.schema === "constant")
       yield broken("a changed path was reported", text);
   }
+}
+
+/** If no branch of a catch has run a step, the library cannot tell its test from a logger that reads the same. */
+function isOnlyWarned(history: History, { at }: Decision): boolean {
+  const instruction = history.instructionAt(at);
+  if (instruction?.kind !== "try" || !history.warnings.some(({ text }) => text.includes("a replay has read")))
+    return false;
+  const branches = new Set<unknown>(
+    instructionsIn([...(instruction.recovery ?? []), ...(instruction.otherwise ?? [])]),
+  );
+  return !history.executions.some(
+    (each) => history.contains(at, each.at) && branches.has(history.instructionAt(each.at)),
+  );
 }
 
 function isOfChild(error: string): boolean {
