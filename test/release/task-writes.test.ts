@@ -5,9 +5,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { checkOut, missingHistory, releases } from "./releases.ts";
+import { checkOut, LATEST, missingHistory } from "./releases.ts";
 
-const RELEASE = releases().at(-1);
 const HOUR_MS = 3_600_000;
 const fail = (message) => Promise.reject(Object.assign(new Error(message), { stack: undefined }));
 
@@ -124,6 +123,9 @@ function current(write) {
     .replace(/\b\d{12,13}\b/g, "0")
     .replace(/(\/\/a\/\S+ )\+1$/, "$10.0")
     .replace(/,"r":0|,"s":1/g, "")
+    // Steps have this optional field since 0.5, which also changes their sizes in an archive.
+    .replace(/,"after":\d+/g, "")
+    .replace(/(?<=\/\/archive\/\w+\/|"stepBytes":)\d+|\d+(?= \{"run":)/g, "0")
     .replace(/x{100,}/g, (run) => `<${run.length} bytes>`);
   const [, head, json] = /^(put \S+\/\/(?:t|n\/\w+|g\/j)\/\S+ (?:leased )?)(.*)$/.exec(masked) ?? [];
   if (json === undefined) return masked;
@@ -140,9 +142,11 @@ function current(write) {
   );
 }
 
+let checkout;
 for (const [name, scenario] of Object.entries(SCENARIOS)) {
-  test(`${name}: the same writes as ${RELEASE}`, { skip: missingHistory(RELEASE) }, async () => {
-    const released = await writesOf(checkOut(RELEASE, ["src", "package.json"]), scenario);
+  test(`${name}: the same writes as ${LATEST}`, { skip: missingHistory(LATEST) }, async () => {
+    checkout ??= checkOut(LATEST, ["src", "package.json"]);
+    const released = await writesOf(checkout, scenario);
     assert.ok(released.length >= 10);
     assert.deepEqual(await writesOf(new URL("../..", import.meta.url).pathname, scenario), released);
   });

@@ -52,6 +52,8 @@ export const flag: Kind = fc.constant([
 
 export const falsy: Kind = fc.constant([...ABSENT, ...FALSY]);
 
+export const oneOf = (...choices: string[]): Kind => fc.constant([...ABSENT, ...choices.map((given) => edge(given))]);
+
 /** Edge cases of a string argument. They include numbers, because database IDs are often numeric. */
 export const text: Kind = fc
   .tuple(fc.string({ unit: "grapheme", minLength: 1, maxLength: 5 }), fc.integer({ min: 1, max: 999 }))
