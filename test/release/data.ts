@@ -30,9 +30,9 @@ function unleased(keys: readonly StoredKey[]): Record<string, string> {
   return Object.fromEntries(keys.filter(({ lease }) => lease === "0").map(({ key, valueHash }) => [key, valueHash]));
 }
 
-/** Whether CI's core opens a fixture. It has time for one data directory and the backup of each earlier release. */
+/** Whether CI's core opens a fixture. It has time for one data directory of each earlier release. */
 function tierOf(release: string, fixture: string): "core" | "rotation" {
-  return release === LATEST || fixture === "raft" || fixture === "backup" ? "core" : "rotation";
+  return release === LATEST || fixture === "raft" ? "core" : "rotation";
 }
 
 /** Registers a test for each of the release's fixtures in a tier. */
