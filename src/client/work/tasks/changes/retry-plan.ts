@@ -3,6 +3,7 @@ import { invalidArgument, type Rule } from "../../../../shared/arguments/check.t
 import * as is from "../../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { encodeCleanups } from "../state/cleanup-marker.ts";
+import { renewGeneration } from "../state/generations.ts";
 import type { StepKind, TaskReference } from "../state/record.ts";
 import { requestOf, withoutReply } from "../state/request-format.ts";
 import {
@@ -117,6 +118,7 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
       put(state === "waiting" && child !== undefined ? { restoredFrom: step.restoredFrom ?? "waiting" } : {});
     }
   }
+  if (first !== undefined) renewGeneration(data, stored, end);
   data.delete(PATHS.firstStart);
   data.delete(PATHS.suspendedAt);
   if (data.has(PATHS.cleanups)) data.set(PATHS.cleanups, encodeCleanups({ count: 0 }));

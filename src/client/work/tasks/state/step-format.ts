@@ -99,6 +99,8 @@ export const PATHS = {
   thrownAt: "k/thrown-at",
   /** The position of the last result before the first suspension after a failure. */
   suspendedAt: "k/suspended-at",
+  /** See `generations.ts`. */
+  generations: "k/generations",
   /** Says that `branch-check.ts` has refused a retry. */
   mixedUp: "k/mixed-up",
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */

@@ -38,6 +38,7 @@ export class BranchCheck {
   readonly #pending = new Set<Node>();
   readonly #repeatedNames = new Set<string>();
   readonly #borrowed = new Map<string, Borrowed>();
+  readonly #passed = new Set<Step>();
   #current: Node | undefined;
 
   /** Returns null unless a retry has kept steps that followed the repeated one. */
@@ -72,7 +73,8 @@ export class BranchCheck {
     const name = nameOf(identity);
     const borrowed = this.#borrowed.get(name);
     if (borrowed !== undefined && descends(this.#current, this.#nodes.get(borrowed.owner))) return borrowed.step;
-    if (found?.isDetached === true && this.#isOfOtherBranch(found)) return found;
+    // An output with a digest has been matched by its value.
+    if (found?.isDetached === true && found.digest === undefined && this.#isOfOtherBranch(found)) return found;
     if (identity.occurrence > 1) this.#repeatedNames.add(name);
     const node = { name, call, parent: this.#current, hasNewFailure: false };
     this.#nodes.set(PATHS.step(identity), node);
@@ -80,28 +82,57 @@ export class BranchCheck {
     return undefined;
   }
 
-  #isOfOtherBranch(step: Step): boolean {
-    const current = this.#current;
+  /** Keeps an output that a call of another branch has passed over, because its value differs. */
+  onPassed(step: Step): void {
+    if (step.isDetached === true && !this.#isOfThisBranch(step)) this.#passed.add(step);
+  }
+
+  takePassed(matches: (step: Step) => boolean): Step | undefined {
+    const step = [...this.#passed].find(matches);
+    if (step !== undefined) this.#passed.delete(step);
+    return step;
+  }
+
+  #isOfThisBranch(step: Step): boolean {
+    return descends(this.#current, this.#originOf(step).owner);
+  }
+
+  /** Follows the stored chain of a step back to the first call that this run has made too. */
+  #originOf(step: Step): {
+    readonly skipped: Step[];
+    readonly reached: Step | undefined;
+    readonly owner: Node | undefined;
+  } {
     // The steps of a `catch` block are skipped if the repeated step succeeds.
     const skipped: Step[] = [];
     let reached = this.#triggers.get(step);
     for (; reached !== undefined && !this.#nodes.has(PATHS.step(reached)); reached = this.#triggers.get(reached)) {
       skipped.push(reached);
     }
-    const owner = reached && this.#nodes.get(PATHS.step(reached));
+    return { skipped, reached, owner: reached && this.#nodes.get(PATHS.step(reached)) };
+  }
+
+  #isOfOtherBranch(step: Step): boolean {
+    const current = this.#current;
+    const { skipped, reached, owner } = this.#originOf(step);
     if (reached === undefined || owner === undefined || current === undefined) return false;
     // The step belongs to a later round of a loop.
     if (skipped.some((each) => nameOf(each) === owner.name)) return true;
     if (descends(current, owner)) {
       if (skipped[0] !== undefined) this.#borrowed.set(nameOf(step), { step, owner: PATHS.step(skipped[0]) });
-      return false;
+      // A later round has failed now, and may have a `catch` block of its own.
+      const since = current.hasNewFailure ? [...chainOf(current)] : [];
+      return since.slice(0, since.indexOf(owner)).some(({ name }) => name === owner.name);
     }
     if ([...this.#pending].some((each) => each.call.promise.isAwaited && descends(each, owner))) {
       this.#borrowed.set(nameOf(step), { step, owner: PATHS.step(reached) });
-      return this.#repeatedNames.has(current.name) || this.#repeatedNames.has(nameOf(step));
+      return (
+        [current.name, owner.name, nameOf(step)].some((name) => this.#repeatedNames.has(name)) ||
+        shareName(current, owner)
+      );
     }
-    // Its branch has ended, so this call follows a join, unless another branch has now failed at the same step.
-    return current.hasNewFailure && current.name === owner.name;
+    // Its branch has ended, so this call follows a join, unless a similar branch has now failed.
+    return current.hasNewFailure && shareName(current, owner);
   }
 }
 
@@ -109,8 +140,21 @@ export function mixedUp(taken: Step, steps: readonly Step[]): QuorateError {
   const repeated = steps.flatMap((step) => (step.failedAt ?? []).map((position) => ({ step, position })));
   const { kind, name, occurrence } = repeated.sort((a, b) => a.position - b.position)[0]?.step ?? taken;
   return invalidArgument(
-    `after retry(), another call would take the stored ${describeStep(taken)}, because calls that share a name now come in another order. Use retry({ from: ${JSON.stringify({ name, occurrence, kind })} }), which repeats that step with its key, and those that started after its failure with new keys. For new tasks, put the item in the names of its steps`,
+    `after retry(), another call would take the stored ${describeStep(taken)}, because calls that share a name now come in another order. If another step has just failed, fix that and retry() again. Otherwise use retry({ from: ${JSON.stringify({ name, occurrence, kind })} }), which repeats that step with its key, and those that started after its failure with new keys. For new tasks, put the item in the names of its steps`,
   );
+}
+
+/** Whether two chains have had a name in common since they parted, as the branches of one `map` do. */
+function shareName(first: Node, second: Node): boolean {
+  const [own, other] = [chainOf(first), chainOf(second)];
+  const names = new Set([...own].filter((node) => !other.has(node)).map(({ name }) => name));
+  return [...other].some((node) => !own.has(node) && names.has(node.name));
+}
+
+function chainOf(node: Node): Set<Node> {
+  const chain = new Set<Node>();
+  for (let at: Node | undefined = node; at !== undefined; at = at.parent) chain.add(at);
+  return chain;
 }
 
 function descends(node: Node | undefined, ancestor: Node | undefined): boolean {

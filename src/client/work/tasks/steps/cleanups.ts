@@ -4,6 +4,7 @@
  * there, the cancellation waits for another handler: an unknown step may repeat an effect, and its result cannot be made up.
  */
 import { reasonOf } from "../../../context/error-message.ts";
+import { isNonRetryableError } from "../../non-retryable.ts";
 import { endsWithin } from "../../shutdown.ts";
 import { decodeCleanups, encodeCleanups } from "../state/cleanup-marker.ts";
 import { changedPath } from "../state/errors.ts";
@@ -64,6 +65,8 @@ export class Cleanups {
     const isComplete = (): boolean => this.#registered.length >= Math.max(1, count);
     const replayed = runner.replayOnly(isComplete);
     const ended = new Promise((resolve) => resolve(handler())).catch((error: unknown) => {
+      const givesUp = isNonRetryableError(error) && !runner.isStoredFailure(error);
+      if (!givesUp && runner.guard.distrustsErrors && this.#blockedBefore(startedAfter) !== undefined) return;
       if (!isComplete() || this.#blockedBefore(startedAfter) !== undefined) throw error;
     });
     await Promise.race([replayed, ended]);

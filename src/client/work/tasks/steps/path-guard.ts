@@ -25,6 +25,8 @@ export class PathGuard {
   readonly #replay: Replay;
   readonly #held: { readonly step: Step | undefined; readonly release: () => void }[] = [];
   #lostRead: { readonly failed: Step; readonly part: LostPart } | null = null;
+  /** The positions of the results after which the handler has read a lost part. */
+  readonly #lostAt = new Set<number>();
   #isOff = false;
 
   constructor(parts: StepRunnerParts, host: StepHost, replay: Replay) {
@@ -44,17 +46,31 @@ export class PathGuard {
   }
 
   onLostRead(failed: Step, part: LostPart): void {
-    if (this.#isOff) return;
-    if (part.isCertain) warnLostErrorData(this.#parts.typeContext, failed, part.path);
+    this.#lostAt.add(this.#replay.lastResult);
+    if (part.isCertain && !this.#isOff) warnLostErrorData(this.#parts.typeContext, failed, part.path);
     // The latest read is the most likely cause.
     this.#lostRead = { failed, part };
   }
 
-  /** Ends the run if a lost read leads to a step where an earlier run, which was then suspended, had none. */
-  onUnknownCall(identity: StepIdentity): void {
+  /** After a lost read, ends the run at a call that shows a second branch even if no stored step is missing in the end. */
+  onCall(identity: StepIdentity, found: Step | undefined): void {
     if (this.#lostRead === null || this.#isOff) return;
-    if (this.#replay.lastResult > Number(this.#parts.log.data.get(PATHS.suspendedAt) ?? 0)) return;
-    this.#stop(`its replay called the ${describeStep(identity)}, which an earlier run did not`);
+    const { lastResult } = this.#replay;
+    if (found === undefined) {
+      // A run that was suspended had made every call up to there.
+      if (lastResult > Number(this.#parts.log.data.get(PATHS.suspendedAt) ?? 0)) return;
+      return this.#stop(`its replay called the ${describeStep(identity)}, which an earlier run did not`);
+    }
+    const { after = lastResult, isDetached, checksum } = found;
+    if (after === lastResult || isDetached === true || checksum !== undefined) return;
+    if (this.#lostAt.has(after) || this.#lostAt.has(lastResult)) {
+      this.#stop(`its replay called the ${describeStep(identity)} from another branch than an earlier run did`);
+    }
+  }
+
+  /** Whether an error before the end of the history counts as a changed path. */
+  get distrustsErrors(): boolean {
+    return this.#lostRead !== null || this.#parts.onChangedPath === "wait";
   }
 
   /** Called when no result is queued. Ends the run if the handler is about to continue on another path. */

@@ -2,6 +2,7 @@
 import type { QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { generationAfter } from "../state/generations.ts";
 import type { StepKind } from "../state/record.ts";
 import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
 import { descendantsOf, triggersOf } from "../state/step-order.ts";
@@ -90,6 +91,15 @@ export class Replay {
     if (found !== undefined) this.#expected.delete(found);
     if (found !== undefined && found.finished === undefined) this.#remaining.delete(found);
     return { identity, found };
+  }
+
+  /** Returns what a step that starts now takes from the history, and from its own record without an outcome. */
+  originOf(kind: StepKind, found: Step | undefined): Partial<Step> {
+    const { failedAt, firstStarted, keepsPosition, firstMessage } = found ?? {};
+    const after = this.lastResult;
+    const generation =
+      found === undefined && kind === "step" ? generationAfter(this.#parts.log.data, after) : found?.generation;
+    return { generation, startedIn: generation, after, failedAt, firstStarted, keepsPosition, firstMessage };
   }
 
   /** Leaves out steps that the handler does not call. */

@@ -288,13 +288,21 @@ export class StepRunner {
     return promise;
   }
 
+  #find(kind: StepKind, name: string, actions: Actions): ReturnType<Replay["match"]> {
+    const passed = this.#branches?.takePassed((step) => step.name === name && actions.isOtherCall?.(step) === false);
+    if (passed !== undefined) return { identity: passed, found: passed };
+    let match = this.replay.match(kind, name, actions.takeOccurrence?.());
+    while (match.found !== undefined && actions.isOtherCall?.(match.found) === true) {
+      this.replay.ignore((step) => step === match.found);
+      this.#branches?.onPassed(match.found);
+      match = this.replay.match(kind, name);
+    }
+    return match;
+  }
+
   #match(kind: StepKind, name: string, actions: Actions, promise: StepPromise<unknown>): void {
     const { typeContext } = this.parts;
-    let { identity, found } = this.replay.match(kind, name, actions.takeOccurrence?.());
-    while (found !== undefined && actions.isOtherCall?.(found) === true) {
-      this.replay.ignore((step) => step === found);
-      ({ identity, found } = this.replay.match(kind, name));
-    }
+    const { identity, found } = this.#find(kind, name, actions);
     this.#calls += 1;
     const stored = found?.state === "reset" ? undefined : found;
     // A stored wait ignores its duration.
@@ -314,6 +322,8 @@ export class StepRunner {
     if (kind === "receive") this.#overtakeReceives(name, call);
     this.host.heartbeat();
     this.pending.add(promise);
+    this.guard.onCall(identity, found);
+    if (this.isClosed) return;
     const taken = this.#state === "running" ? this.#branches?.onCall(identity, found, call) : undefined;
     if (taken !== undefined) return this.#refuseRetry(taken);
     const position = found && this.#branches?.positionFor(found);
@@ -326,19 +336,12 @@ export class StepRunner {
       if (stored !== undefined) actions.onStored?.(stored);
     } else if (stored === undefined) {
       const start = this.#begin(name, found === undefined);
-      if (found === undefined) this.guard.onUnknownCall(identity);
-      if (start === null || this.isClosed) return;
-      const { generation, failedAt, firstStarted, keepsPosition, firstMessage } = found ?? {};
-      const kept = { generation, startedIn: generation, failedAt, firstStarted, keepsPosition, firstMessage };
-      const step = {
-        ...identity,
-        state: "waiting",
-        ...kept,
-        ...start,
-        after: this.replay.lastResult,
-        value: "",
-      } as const;
-      this.#start(step, call, actions);
+      if (start === null) return;
+      this.#start(
+        { ...identity, state: "waiting", ...this.replay.originOf(kind, found), ...start, value: "" },
+        call,
+        actions,
+      );
     } else if (stored.restoredFrom !== undefined || kind === "step") {
       this.#start(stored, call, actions);
     } else {

@@ -1,0 +1,37 @@
+/**
+ * The idempotency keys of steps that are not stored when `retry({ from })` discards their predecessors. Such a step may have
+ * run before a crash. If parallel branches share names, its key could now go to the step of another branch.
+ */
+import { decodeJson } from "../../../kv/codec.ts";
+import { encodeJson } from "./record.ts";
+import { PATHS, type Step, type StepData } from "./step-format.ts";
+
+/** One for each retry, oldest first. */
+type Entry = readonly [position: number, generation: number];
+
+/** Gives new keys to the steps that follow `position`, if steps of one name have overlapped. */
+export function renewGeneration(data: StepData, steps: readonly Step[], position: number): void {
+  const entries = entriesIn(data);
+  if (entries.length === 0 && !hasParallelNames(steps)) return;
+  const last = Math.max(entries.at(-1)?.[1] ?? 0, ...steps.map(({ generation = 0 }) => generation));
+  data.set(PATHS.generations, encodeJson([...entries.filter(([from]) => from < position), [position, last + 1]]));
+}
+
+/** Returns the generation of a new step to which the result at `after` has led. */
+export function generationAfter(data: StepData, after: number): number | undefined {
+  return entriesIn(data).findLast(([position]) => position <= after)?.[1];
+}
+
+function entriesIn(data: StepData): readonly Entry[] {
+  const stored = data.get(PATHS.generations);
+  return stored === undefined ? [] : (decodeJson(PATHS.generations, stored) as Entry[]);
+}
+
+function hasParallelNames(steps: readonly Step[]): boolean {
+  const ends = new Map<string, number>();
+  for (const { name, started, finished = Number.POSITIVE_INFINITY } of steps) {
+    if (started < (ends.get(name) ?? 0)) return true;
+    ends.set(name, finished);
+  }
+  return false;
+}
