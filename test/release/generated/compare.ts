@@ -1,8 +1,10 @@
 /** Compares what a program does on two versions of the library. */
 import { type History, positionIn } from "./history.ts";
 import type { Library } from "./library.ts";
+import type { Program } from "./program.ts";
 import { check } from "./rules/index.ts";
 import { type RunOptions, runPrograms } from "./runner.ts";
+import { shrink } from "./shrink.ts";
 
 /** How often each version repeats a program that differs, for each jitter. */
 const REPEATS = 5;
@@ -22,10 +24,7 @@ export interface Comparison {
 /** A fact is a difference if it holds in every run of one version, and in no run of the other. */
 export async function compare(release: Version, tree: Version): Promise<Comparison> {
   const [before, after] = [[release.history], [tree.history]];
-  const differences = (): string[] => [
-    ...onlyIn(before, after).map((fact) => `only the release: ${fact}`),
-    ...onlyIn(after, before).map((fact) => `only the tree: ${fact}`),
-  ];
+  const differences = (): string[] => differencesOf(before, after);
   if (differences().length === 0) return { verdict: "same", differences: [] };
   const copies = Array(REPEATS).fill(tree.history.program);
   for (const jitterMs of [...JITTERS_MS, null]) {
@@ -36,6 +35,31 @@ export async function compare(release: Version, tree: Version): Promise<Comparis
     after.push(...(await runPrograms(tree.library, copies, { jitterMs, ...(tree.plant && { plant: tree.plant }) })));
   }
   return { verdict: "different", differences: differences() };
+}
+
+/** Returns a smaller program that differs, as it runs on the tree. It tries only one timing. */
+export async function shrunkDifference(
+  release: Library,
+  { library, history }: Version,
+): Promise<{ history: History; differences: string[] }> {
+  let smallest = { history, differences: [] as string[] };
+  const differs = async (program: Program): Promise<boolean> => {
+    const [before, after] = [await runPrograms(release, [program]), await runPrograms(library, [program])];
+    const differences = before.some(isWrong) ? [] : differencesOf(before, after);
+    if (differences.length > 0) smallest = { history: after[0] as History, differences };
+    return differences.length > 0;
+  };
+  if (await differs(history.program)) await shrink(history.program, differs);
+  return smallest;
+}
+
+function differencesOf(before: readonly History[], after: readonly History[]): string[] {
+  // The rule on effects tolerates and counts these.
+  const warned = after.flatMap((history) => history.effects.filter(({ execution }) => history.isAmbiguous(execution)));
+  return [
+    ...onlyIn(before, after).map((fact) => `only the release: ${fact}`),
+    ...onlyIn(after, before).map((fact) => `only the tree: ${fact}`),
+  ].filter((fact) => !warned.some(({ key }) => fact.includes(`the effect ${key} is`)));
 }
 
 /** A false warning excuses no difference. A tolerated finding does, because the tree may do better. */

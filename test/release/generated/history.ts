@@ -153,6 +153,12 @@ export class History {
     return this.executions.find((each) => each.id === id);
   }
 
+  /** Whether it calls `task.effect` through a limiter, and a worker has warned that such a caller is uncertain. */
+  isAmbiguous(execution: Execution | undefined): boolean {
+    const { isImplicit = false, limiter } = execution?.work ?? {};
+    return isImplicit && limiter !== undefined && this.warnings.some(({ code }) => code === "QUORATE_AMBIGUOUS_CALLER");
+  }
+
   retriesBetween(start: number, end: number): Retry[] {
     return this.retries.filter(({ time }) => start < time && time < end);
   }

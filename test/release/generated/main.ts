@@ -1,6 +1,6 @@
 /** The command that checks generated programs. `docs/internals/generated-programs.md` describes it. */
 import { parseArgs } from "node:util";
-import { compare } from "./compare.ts";
+import { compare, shrunkDifference } from "./compare.ts";
 import type { History } from "./history.ts";
 import { type Library, loadLibrary } from "./library.ts";
 import { check } from "./rules/index.ts";
@@ -62,10 +62,12 @@ for await (const [seed, history] of historiesOn(library)) {
   } else if (count === 1) print(`seed ${seed}`, history);
   if (release && released) {
     const [, before] = (await released.next()).value;
-    const { verdict, differences } = await compare({ library: release, history: before }, { library, history });
+    const { verdict } = await compare({ library: release, history: before }, { library, history });
     rows.add(`compared: ${verdict}`);
-    if (verdict === "different" && !flags.brief)
-      print(`seed ${seed} on the release; ${differences.join("; ")}`, before);
+    if (verdict === "different" && !flags.brief) {
+      const smallest = await shrunkDifference(release, { library, history });
+      print(`seed ${seed}, shrunk; ${smallest.differences.join("; ")}`, smallest.history);
+    }
   }
   if (violation || rows.has("compared: different")) failed++;
   for (const row of rows) seedsByRow.set(row, [...(seedsByRow.get(row) ?? []), seed]);

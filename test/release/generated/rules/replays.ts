@@ -58,7 +58,7 @@ export function* identity(history: History): Findings {
   }
 }
 
-/** A decision never changes once a step has followed it, and no step follows an error of the library's own. */
+/** A decision never changes once a step or a suspension has followed it, and no step follows an error of the library's own. */
 export function* decisions(history: History): Findings {
   const binding = new Map<string, Decision>();
   for (const next of history.decisions) {
@@ -70,7 +70,7 @@ export function* decisions(history: History): Findings {
       continue;
     }
     const first = binding.get(next.at);
-    if (hasConsequence) binding.set(next.at, next);
+    if (hasConsequence || (!first && precedesSuspension(history, next))) binding.set(next.at, next);
     if (!first || describe(first) === describe(next) || mayChange(history, first, next)) continue;
     const detail = `${next.at}: ${describe(first)}, then ${describe(next)}`;
     const isLossy = history.lossyReads.some(({ run, time }) => run === next.run && time < next.time);
@@ -108,6 +108,16 @@ function isOnlyWarned(history: History, { at }: Decision): boolean {
   return !history.executions.some(
     (each) => history.contains(at, each.at) && branches.has(history.instructionAt(each.at)),
   );
+}
+
+/** Only a suspension or a fault ends a run without the handler noticing. */
+function precedesSuspension(history: History, { run, time }: Decision): boolean {
+  const nextRun = history.runs.find((each) => each.scope === run.scope && each.time > time);
+  if (run.end || history.faults.some((fault) => fault.time > run.time && fault.time < (nextRun?.time ?? Infinity)))
+    return false;
+  return history
+    .ofKind(history.calls, "sleep", "receive", "request", "call")
+    .some((call) => call.run === run && call.time > time);
 }
 
 function isOfChild(error: string): boolean {

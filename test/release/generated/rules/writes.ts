@@ -5,9 +5,8 @@ import { broken, type Finding, type Findings, tolerated } from "./finding.ts";
 
 /** An effect commits once, if and only if its owner does: a step that succeeded, or the run that completed the task. */
 export function* effects(history: History): Findings {
-  const hasWarned = history.warnings.some(({ code }) => code === "QUORATE_AMBIGUOUS_CALLER");
   const report = (kind: string, { key, value, execution }: Effect): Finding =>
-    hasWarned && execution?.work.isImplicit && execution.work.limiter
+    history.isAmbiguous(execution)
       ? tolerated("task.effect through a limiter was misattributed, with a warning", `${kind}: ${key}`)
       : broken(kind, `${key} = ${value}`);
   for (const [key, { value, version }] of history.committed) {
