@@ -20,7 +20,7 @@ const MAX_JOB_SECONDS = 15 * 60;
 export const CORE = [
   SLOW,
   "test/release/{data,differential,edited-tests,planted-change,postgres-data,surface,types}.test.ts",
-  "test/release/{flag-defaults,member-defaults,mixed-scenarios}.test.ts",
+  "test/release/{flag-defaults,generated-programs,member-defaults,mixed-scenarios}.test.ts",
   "{behaviour,behaviour-postgres}",
   "test/simulation/{partition-latency,recipes,seeds,steps,three-phase,work}.test.ts",
 ];
