@@ -100,7 +100,7 @@ export class History {
   readonly faults: { readonly time: number; readonly kind: string }[] = [];
   /** Each failure of the top-level task. */
   readonly failures: { readonly time: number; readonly text: string }[] = [];
-  readonly warnings: { readonly code: string; readonly text: string }[] = [];
+  readonly warnings: { readonly time: number; readonly code: string; readonly text: string }[] = [];
   readonly tasks: Map<string, FinalTask> = new Map();
   readonly committed: Map<string, { readonly value: string; readonly version: number }> = new Map();
   /** One line for each event. */

@@ -230,8 +230,7 @@ class ProgramRun {
 function loggerFor(history: History): Logger {
   const warn: Logger["warn"] = ({ code, scope }, text) => {
     if (scope === "process" || typeof code !== "string" || !code.startsWith("QUORATE_")) return;
-    history.note(`WARNING ${code}`);
-    history.warnings.push({ code, text });
+    history.warnings.push({ code, text, time: history.note(`WARNING ${code}`) });
   };
   return { debug: ignore, info: ignore, warn, error: ignore };
 }

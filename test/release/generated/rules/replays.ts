@@ -87,13 +87,14 @@ export function* decisions(history: History): Findings {
 }
 
 /** An unchanged handler never leaves its stored history. */
-export function* path({ warnings, program, waitsForDeploy }: History): Findings {
-  if (waitsForDeploy) return;
-  for (const { code, text } of warnings) {
+export function* path({ warnings, program, lossyReads }: History): Findings {
+  for (const { code, text, time } of warnings) {
     if (code !== "QUORATE_CHANGED_PATH") continue;
     // The same code reports a schema whose output changes, which these schemas do on purpose.
-    if (!text.includes("its schema") || program.schema === "constant")
-      yield broken("a changed path was reported", text);
+    if (text.includes("its schema") && program.schema !== "constant") continue;
+    yield lossyReads.some((read) => read.time < time)
+      ? tolerated("changed by what an error's copy has lost", text)
+      : broken("a changed path was reported", text);
   }
 }
 
