@@ -159,3 +159,28 @@ for (const [need, wait] of Object.entries({
     assert.equal(await run(task.retry().then(() => task.result({ timeoutMs: 70_000 }))), "done");
   });
 }
+
+test("each branch gets its own message again, although the branches now ask in another order", async () => {
+  for (const nameOf of [() => "draft", (item) => `draft ${item}`]) {
+    const { start, run, world, pause } = setUpHandler();
+    let slow = "ada";
+    const handler = async (_, { step, receive }) => {
+      await step("plan", () => 1);
+      const approvals = await each((item) =>
+        step(nameOf(item), () => pause(item === slow ? 100 : 10)).then(() => receive("approval")),
+      );
+      return slow === "ada" ? assert.fail("a bug") : [...approvals, await receive("end")];
+    };
+    const { task } = await start(handler, { attempts: 1 });
+    await world.advance(500);
+    for (const [name, value] of [
+      ["end", 1],
+      ["approval", "bob"],
+      ["approval", "ada"],
+    ])
+      await run(task.send(name, value));
+    await assert.rejects(run(task.result()), /a bug/);
+    slow = "bob";
+    assert.deepEqual(await run(task.retry({ from: "plan" }).then(() => task.result())), ["ada", "bob", 1]);
+  }
+});

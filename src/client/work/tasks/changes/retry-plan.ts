@@ -2,6 +2,7 @@
 import { invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { bindToBranches } from "../state/branch-messages.ts";
 import { encodeCleanups } from "../state/cleanup-marker.ts";
 import { renewGeneration } from "../state/generations.ts";
 import type { StepKind, TaskReference } from "../state/record.ts";
@@ -74,22 +75,29 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
   const isDiscarded = (step: Step): boolean => (step === first ? !hasFailed(step) : firstStartOf(step) > end);
   const lastStart = stored.findLast(({ isLateStart }) => !isLateStart)?.started ?? 0;
   const kept = stored.filter((step) => !isDiscarded(step));
+  const cancelled = new Set(kept.flatMap(({ cancels }) => cancels ?? []));
+  const isLast = ({ finished = 0, child }: Step): boolean => finished > lastStart && !cancelled.has(child?.id ?? "");
   const repeated = new Set(
-    kept.filter(
-      (step) => hasFailed(step) && (step === first || step.isFatal === true || (step.finished ?? 0) > lastStart),
-    ),
+    kept.filter((step) => hasFailed(step) && (step === first || step.isFatal === true || isLast(step))),
   );
   const orderOf = orderAfter(repeated, kept);
   const orphans = unfinishedChildren(steps.filter(isDiscarded), data);
   const lastReceives = new Map(stored.filter(({ kind }) => kind === "receive").map((step) => [step.name, step]));
   const sent = totalsOf(data.get(PATHS.totals)).messages;
-  for (const step of stored) {
-    const { kind, name, state, child, message, value } = step;
+  const firstMessageFor = (step: Step): number | undefined => {
+    const { kind, name, state } = step;
     const receivesAgain =
       kind === "receive" && state !== "reset" && (isDiscarded(step) || (state === "waiting" && first !== undefined));
-    const firstMessage = receivesAgain
+    return receivesAgain
       ? firstMessageOf(step, step === first, lastReceives.get(name) ?? step, sent)
       : step.firstMessage;
+  };
+  const received = 1 + Math.max(-1, ...stored.map(({ message }) => (message ? PATHS.numberOf(message.path) : -1)));
+  const bound = bindToBranches(data, first === undefined ? [] : stored, (step) => firstMessageFor(step) ?? received);
+  for (const step of stored) {
+    const { kind, state, child, message, value } = step;
+    // A branch that gets here for the first time must not take the message of another.
+    const firstMessage = bound.has(step) && isDiscarded(step) ? sent : firstMessageFor(step);
     const put = (changes: Partial<Step>): void =>
       void data.set(
         PATHS.step(step),

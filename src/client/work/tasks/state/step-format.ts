@@ -101,6 +101,8 @@ export const PATHS = {
   suspendedAt: "k/suspended-at",
   /** See `generations.ts`. */
   generations: "k/generations",
+  /** See `branch-messages.ts`. */
+  branch: (first: StepIdentity): ByteString => `k/branch/${idOf(first)}`,
   /** Says that `branch-check.ts` has refused a retry. */
   mixedUp: "k/mixed-up",
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */
@@ -155,6 +157,8 @@ export interface Step extends StepIdentity {
   /** How many messages the task had been sent when this receive began. */
   readonly seen?: number | undefined;
   readonly child?: TaskReference | undefined;
+  /** The ID of the child that this step cancels. */
+  readonly cancels?: string | undefined;
   /** The message that it received, without the value. */
   readonly message?: (Omit<Message, "value"> & { readonly path: ByteString }) | undefined;
   readonly error?: TaskError | undefined;

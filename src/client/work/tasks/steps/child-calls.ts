@@ -104,7 +104,9 @@ function handleOf(
         throw error;
       }
     };
-    const start: Actions["start"] = (step, call) => runAttempts(runner, step, call, { run, attempts: 1 });
+    const cancels = method === "cancel" ? child.id : undefined;
+    const start: Actions["start"] = (step, call) =>
+      runAttempts(runner, { ...step, cancels }, call, { run, attempts: 1 });
     return runner.call("step", name, { check: () => undefined, start }, method) as Promise<void>;
   };
   return {

@@ -89,9 +89,11 @@ async function tryStart(parent: Parent, step: Step, submission: Submission): Pro
         : { state: "failed", error: notStoredError(child.id, stored) };
     return { step, ending: { fields, consumed: [] } };
   }
+  const isCancelledByHandler =
+    record?.state === "cancelled" && log.loaded.some(({ cancels, state }) => cancels === child.id && state === "done");
   // The child may have succeeded and expired, so only a further retry replaces it.
-  if (record === null && restoredFrom === "waiting") {
-    const { error } = childOutcome(child.id, null, 0);
+  if ((record === null || isCancelledByHandler) && restoredFrom === "waiting") {
+    const { error } = childOutcome(child.id, record, 0);
     return { step, ending: { fields: { state: "failed", error }, consumed: [] } };
   }
   if (record === null || record.state === "cancelled") {

@@ -52,19 +52,21 @@ export class PathGuard {
     this.#lostRead = { failed, part };
   }
 
-  /** After a lost read, ends the run at a call that shows a second branch even if no stored step is missing in the end. */
-  onCall(identity: StepIdentity, found: Step | undefined): void {
+  /** Ends the run if a lost read leads to a step where an earlier run, which was then suspended, had none. */
+  onUnknownCall(identity: StepIdentity): void {
+    if (this.#lostRead === null || this.#isOff) return;
+    if (this.#replay.lastResult > Number(this.#parts.log.data.get(PATHS.suspendedAt) ?? 0)) return;
+    this.#stop(`its replay called the ${describeStep(identity)}, which an earlier run did not`);
+  }
+
+  /** Ends the run if a lost read moves a stored step to another branch, where it would no longer be missing. */
+  onStoredCall(found: Step): void {
     if (this.#lostRead === null || this.#isOff) return;
     const { lastResult } = this.#replay;
-    if (found === undefined) {
-      // A run that was suspended had made every call up to there.
-      if (lastResult > Number(this.#parts.log.data.get(PATHS.suspendedAt) ?? 0)) return;
-      return this.#stop(`its replay called the ${describeStep(identity)}, which an earlier run did not`);
-    }
     const { after = lastResult, isDetached, checksum } = found;
     if (after === lastResult || isDetached === true || checksum !== undefined) return;
     if (this.#lostAt.has(after) || this.#lostAt.has(lastResult)) {
-      this.#stop(`its replay called the ${describeStep(identity)} from another branch than an earlier run did`);
+      this.#stop(`its replay called the ${describeStep(found)} from another branch than an earlier run did`);
     }
   }
 

@@ -2,6 +2,7 @@
 import type { QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { BranchMessages } from "../state/branch-messages.ts";
 import { generationAfter } from "../state/generations.ts";
 import type { StepKind } from "../state/record.ts";
 import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
@@ -27,6 +28,9 @@ export class Replay {
   lastResult = 0;
   /** How many calls the handler has made since. */
   #callsSince = 0;
+  readonly #branchMessages: BranchMessages;
+  /** What that has given for the last call. */
+  #firstMessage: number | undefined;
   /** The last result that the handler has got, if it was stored by an earlier run. */
   #lastReplayed: Step | null = null;
   #hasMovedOn = false;
@@ -35,6 +39,7 @@ export class Replay {
   constructor(parts: StepRunnerParts) {
     const { loaded } = parts.log;
     this.#parts = parts;
+    this.#branchMessages = new BranchMessages(parts.log.data);
     this.#uncalled = new Map(loaded.map((step) => [PATHS.step(step), step]));
     this.#remaining = new Set(loaded.filter(({ state }) => state !== "reset"));
     this.#interrupted = new Set(loaded.filter((step) => step.state === "reset" && step.startedIn === step.generation));
@@ -88,6 +93,7 @@ export class Replay {
     const found = this.#uncalled.get(path);
     this.#uncalled.delete(path);
     this.#callsSince += 1;
+    this.#firstMessage = this.#branchMessages.onCall(identity);
     if (found !== undefined) this.#expected.delete(found);
     if (found !== undefined && found.finished === undefined) this.#remaining.delete(found);
     return { identity, found };
@@ -95,7 +101,8 @@ export class Replay {
 
   /** Returns what a step that starts now takes from the history, and from its own record without an outcome. */
   originOf(kind: StepKind, found: Step | undefined): Partial<Step> {
-    const { failedAt, firstStarted, keepsPosition, firstMessage } = found ?? {};
+    const { failedAt, firstStarted, keepsPosition } = found ?? {};
+    const firstMessage = this.#firstMessage ?? found?.firstMessage;
     const after = this.lastResult;
     const generation =
       found === undefined && kind === "step" ? generationAfter(this.#parts.log.data, after) : found?.generation;
@@ -111,6 +118,7 @@ export class Replay {
 
   /** Called just before the handler gets a result. */
   onResult(step: Step): void {
+    this.#branchMessages.onResult(step);
     [this.lastResult, this.#callsSince] = [step.finished ?? 0, 0];
     this.#lastReplayed = this.#remaining.delete(step) ? step : null;
     if (this.#lastReplayed === null) this.moveOn();

@@ -95,7 +95,11 @@ export class StepEffects {
     const own = this.#owned.filter(({ owner }) => owner === step);
     const shared = this.#shared.filter((each) => each.candidates.includes(step) && this.#has(each));
     return {
-      effects: own.length === 0 ? undefined : own.map(({ effect }) => effect),
+      // If another step has added it, that one may run again.
+      effects:
+        own.length === 0
+          ? undefined
+          : own.map(({ effect, isContested }) => (isContested ? [effect[0], effect[1], true] : effect)),
       sharedEffects: shared.length === 0 ? undefined : shared.map(({ effect }) => effect),
       handlerCalls: shared.some(({ call }) => call !== null) ? shared.map(({ call }) => call) : undefined,
     };

@@ -322,7 +322,7 @@ export class StepRunner {
     if (kind === "receive") this.#overtakeReceives(name, call);
     this.host.heartbeat();
     this.pending.add(promise);
-    this.guard.onCall(identity, found);
+    if (found !== undefined) this.guard.onStoredCall(found);
     if (this.isClosed) return;
     const taken = this.#state === "running" ? this.#branches?.onCall(identity, found, call) : undefined;
     if (taken !== undefined) return this.#refuseRetry(taken);
@@ -336,7 +336,8 @@ export class StepRunner {
       if (stored !== undefined) actions.onStored?.(stored);
     } else if (stored === undefined) {
       const start = this.#begin(name, found === undefined);
-      if (start === null) return;
+      if (found === undefined) this.guard.onUnknownCall(identity);
+      if (start === null || this.isClosed) return;
       this.#start(
         { ...identity, state: "waiting", ...this.replay.originOf(kind, found), ...start, value: "" },
         call,
