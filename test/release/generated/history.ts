@@ -112,12 +112,13 @@ export class History {
     this.#instructions = new Map(instructionsIn(program.script).map((each) => [each.label, each]));
   }
 
-  /** Whether `onChangedPath` holds a task back, because its handler has read what the copy of an error has lost. */
+  /** Whether `onChangedPath` or a cleanup holds a task back, because its handler has read what the copy of an error has lost. */
   get waitsForDeploy(): boolean {
     const hasWarned = this.warnings.some(
       ({ code, text }) => code === "QUORATE_CHANGED_PATH" && !text.includes("its schema"),
     );
-    return this.program.waitsOnChangedPath === true && this.lossyReads.length > 0 && hasWarned;
+    const isCleanupBlocked = this.warnings.some(({ code }) => code === "QUORATE_CLEANUP_BLOCKED");
+    return this.lossyReads.length > 0 && (isCleanupBlocked || (this.program.waitsOnChangedPath === true && hasWarned));
   }
 
   /** Adds a line to the trace, and returns its time. */
@@ -168,9 +169,10 @@ export class History {
    * handler had got before the selected step ended.
    */
   mayBeDiscarded({ at, run }: Event, end: number): boolean {
-    return this.retriesBetween(run.time, end).some(({ from }) => {
+    return this.retriesBetween(run.time, end).some(({ from, time }) => {
       if (from?.run.scope !== run.scope) return false;
-
+      // What an earlier retry has repeated since then has started after the selected step.
+      if (this.mayBeDiscarded({ at, run: from.run, time: from.time }, time)) return true;
       return !this.results.some((each) => each.at === at && each.run === from.run && each.time < from.time);
     });
   }

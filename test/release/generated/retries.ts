@@ -49,7 +49,12 @@ async function fromLabel(root: TaskHandle<string>, history: History, label: numb
     const execution = history.execution(step.result ?? executionIn(step.error?.message ?? ""));
     if (!execution || history.instructionAt(execution.at)?.label !== label) continue;
     const { id, run, time, end } = execution;
-    return { options: { from: step }, from: { id, run, time: end?.time ?? time } };
+    // For a step that never finished, `from` counts from its start.
+    const calledAt = history.calls.find(({ at }) => at === execution.at)?.time ?? 0;
+    return {
+      options: { from: step },
+      from: { id, run, time: step.finishedAt === undefined ? calledAt : (end?.time ?? time) },
+    };
   }
   return { from: undefined };
 }

@@ -169,17 +169,17 @@ test("each branch gets its own message again, although the branches now ask in a
       const approvals = await each((item) =>
         step(nameOf(item), () => pause(item === slow ? 100 : 10)).then(() => receive("approval")),
       );
-      return slow === "ada" ? assert.fail("a bug") : [...approvals, await receive("end")];
+      return slow === "ada" ? assert.fail(`got ${approvals.join()}`) : [...approvals, await receive("end")];
     };
     const { task } = await start(handler, { attempts: 1 });
     await world.advance(500);
     for (const [name, value] of [
       ["end", 1],
-      ["approval", "bob"],
       ["approval", "ada"],
+      ["approval", "bob"],
     ])
       await run(task.send(name, value));
-    await assert.rejects(run(task.result()), /a bug/);
+    await assert.rejects(run(task.result()), /got ada,bob/);
     slow = "bob";
     assert.deepEqual(await run(task.retry({ from: "plan" }).then(() => task.result())), ["ada", "bob", 1]);
   }

@@ -1,6 +1,7 @@
 /** The rules about messages and requests, which only the top-level task receives. */
-import { type History, ROOT_ID, successive } from "../history.ts";
-import { broken, type Findings } from "./finding.ts";
+import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
+import { type Event, type History, ROOT_ID, successive } from "../history.ts";
+import { broken, type Findings, tolerated } from "./finding.ts";
 
 /** A message is taken once and in order, or stays pending. It never moves to a wait that had ended before it was sent. */
 export function* messages(history: History): Findings {
@@ -16,7 +17,10 @@ export function* messages(history: History): Findings {
       const ended = results.findLast(({ at, time }) => at === taking.at && time < message.time);
       // A retry opens the wait again, for the messages that are sent from then on.
       if (ended && history.retriesBetween(ended.time, message.acceptedAt ?? Infinity).length === 0) {
-        yield broken("moved to a wait that had ended", `${message.id} to ${taking.at}`);
+        const detail = `${message.id} to ${taking.at}`;
+        yield isOnlyCandidate(history, ended, message.name, taking.time)
+          ? tolerated("a late message went to the loser of a race that a retry had reopened", detail)
+          : broken("moved to a wait that had ended", detail);
       }
       if (pending.includes(message.id) && !history.mayBeDiscarded(taking, Infinity))
         yield broken("taken, but still pending", message.id);
@@ -62,4 +66,16 @@ export function* requests(history: History): Findings {
     if (answer !== undefined && !possible.some(({ at }) => at === answer))
       yield broken("the wrong answer", `${id} got ${answer}`);
   }
+}
+
+/** The loser of a race may be awaited again, so it keeps a message that no later receive can be waiting for. */
+function isOnlyCandidate(history: History, ended: Event, name: string, takenAt: number): boolean {
+  const retry = history.retriesBetween(ended.time, takenAt).find(({ from }) => from);
+  const receives = history.ofKind(history.calls, "receive", "request");
+  const last = receives.findLast(({ at, time }) => history.nameAt(at) === name && time < (retry?.time ?? 0));
+  const member = history.instructionAt(ended.at);
+  const isInRace = instructionsIn(history.program.script).some(
+    (each) => each.kind === "race" && instructionsIn([each]).some((inner) => inner === member),
+  );
+  return last?.at === ended.at && isInRace;
 }
