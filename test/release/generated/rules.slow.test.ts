@@ -41,7 +41,7 @@ const changes = (method, change) => (task, history) => ({
 const skips = (method) => () => ({ [method]: () => undefined });
 
 /** The finding, the plan, and the members of the context that have the bug. */
-const PLANTED = [
+const PLANTED: [string, object, (task, history) => object][] = [
   ["once: a finished step ran again", { script: [step(), pause()] }, forgetsSteps],
   ["once: a discarded result was used", retriedFrom(), changes("step", (_, { executions }) => executions[0].id)],
   [
