@@ -74,7 +74,13 @@ for (const [shape, body, expected] of [
 ] as const) {
   test(`a retry repeats only the failed step of a handler with ${shape}`, async () => {
     const { retry, warnings } = await failOnce(body);
-    assert.deepEqual([await retry(), warnings()], [["copy ada", ...expected], []]);
+    assert.deepEqual(await retry(), ["copy ada", ...expected]);
+    // Only that handler does not reach the step that followed the failure.
+    const codes = shape.startsWith("a catch block") ? [] : ["QUORATE_STEP_REUSED"];
+    assert.deepEqual(
+      warnings().map((warning) => warning.split(" ")[0]),
+      codes,
+    );
   });
 }
 

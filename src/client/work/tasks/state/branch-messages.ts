@@ -53,7 +53,7 @@ function groupsOf(steps: readonly Step[]): Branch[][] {
   const together = new Map<number, Branch[]>();
   const branches = new Map<Step | undefined, Branch | undefined>();
   for (const step of steps) {
-    if (step.after === undefined || step.kind === "receive") continue;
+    if (step.after === undefined) continue;
     const group = together.get(step.after) ?? [];
     together.set(step.after, group);
     group.push({ first: step, steps: [] });

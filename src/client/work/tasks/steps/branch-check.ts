@@ -82,6 +82,13 @@ export class BranchCheck {
     return undefined;
   }
 
+  /** Whether a step has followed a failure, and is now called after that step's success. It may then be another call. */
+  followsOtherOutcome(step: Step): boolean {
+    if (step.isDetached !== true || step.finished === undefined || step.digest !== undefined) return false;
+    const { reached, owner } = this.#originOf(step);
+    return reached?.failedAt !== undefined && owner?.hasNewFailure === false;
+  }
+
   /** Keeps an output that a call of another branch has passed over, because its value differs. */
   onPassed(step: Step): void {
     if (step.isDetached === true && !this.#isOfThisBranch(step)) this.#passed.add(step);

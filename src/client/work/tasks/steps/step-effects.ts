@@ -43,6 +43,7 @@ export class StepEffects {
   readonly #unrepeated = new Map<ByteString, Omit<Shared, "candidates">>();
   #lastCall = { point: "", number: 0 };
   #hasStoredHandlerCalls = false;
+  #hasFailedStep = false;
   #isClosed = false;
 
   constructor(parts: StepRunnerParts, list: Effects, replay: Replay, running: ReadonlySet<StepScope>) {
@@ -71,7 +72,8 @@ export class StepEffects {
     const candidates = [...this.#running];
     if (caller.is === "step") return this.add(caller.step, key, value, candidates.length > 1);
     const isUncertain = candidates.length > 0 || scope !== undefined;
-    if (caller.is === "unknown" && isUncertain) {
+    // What a failed step has left running can reach the handler's context too.
+    if (isUncertain && (caller.is === "unknown" || this.#hasFailedStep)) {
       this.#warn(key, candidates.length > 0 ? "commits even if its step fails" : "is not stored with a step");
     }
     const isRepeated = this.#unrepeated.delete(byteStringOf(key, "a key"));
@@ -107,6 +109,7 @@ export class StepEffects {
 
   /** Discards the effects of a step that has ended, except those that it stores. */
   end(step: StepScope, { effects = [], sharedEffects = [], handlerCalls }: StoredEffects): void {
+    this.#hasFailedStep ||= step.state !== "done";
     const keys = new Set([...effects, ...sharedEffects].map(([key]) => key));
     this.#hasStoredHandlerCalls ||= handlerCalls !== undefined;
     this.#shared = this.#shared.filter(({ effect }) => !keys.has(effect[0]));

@@ -22,6 +22,7 @@ import { Scheduler } from "./scheduler.ts";
 import { StepFunctions } from "./step-functions.ts";
 import { type Finish, StepResults } from "./step-results.ts";
 import {
+  warnKeptStep,
   warnNestedCall,
   warnNotRetried,
   warnNullMessage,
@@ -326,6 +327,7 @@ export class StepRunner {
     if (this.isClosed) return;
     const taken = this.#state === "running" ? this.#branches?.onCall(identity, found, call) : undefined;
     if (taken !== undefined) return this.#refuseRetry(taken);
+    if (found !== undefined && this.#branches?.followsOtherOutcome(found)) warnKeptStep(typeContext, found);
     const position = found && this.#branches?.positionFor(found);
     if (position !== undefined && this.#state === "running") this.scheduler.reserve(call, position);
     if (stored?.finished !== undefined) {

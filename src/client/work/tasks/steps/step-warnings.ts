@@ -19,6 +19,11 @@ export function warnDroppedEffect(typeContext: TaskTypeContext, key: string, ste
   warn(typeContext, "QUORATE_EFFECT_DROPPED", "dropped effect", problem);
 }
 
+export function warnKeptStep(typeContext: TaskTypeContext, kept: Step): void {
+  const problem = `after retry(), the ${describeStep(kept)} does not run, because a step of that name ran after the failure. That is right for a finally block. If it was another call, as in a catch block, give the two different names, and use retry({ from }) for failed tasks`;
+  warn(typeContext, "QUORATE_STEP_REUSED", "kept step", problem);
+}
+
 export function warnNestedCall(typeContext: TaskTypeContext, { message }: Error): void {
   warn(typeContext, "QUORATE_STEP_ERROR", "nested call", message);
 }
