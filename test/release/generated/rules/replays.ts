@@ -61,6 +61,8 @@ export function* identity(history: History): Findings {
 /** A decision never changes once a step or a suspension has followed it, and no step follows an error of the library's own. */
 export function* decisions(history: History): Findings {
   const binding = new Map<string, Decision>();
+  /** The errors whose test has changed with a warning. That also changes whether they reach an outer decision. */
+  const warned = new Set<string>();
   for (const next of history.decisions) {
     const hasConsequence = history.isFollowed(next) || history.hasCommitted(next.run);
     // The calls of a run that has ended reject, and a handler may catch that.
@@ -75,9 +77,10 @@ export function* decisions(history: History): Findings {
     const detail = `${next.at}: ${describe(first)}, then ${describe(next)}`;
     const isLossy = history.lossyReads.some(({ run, time }) => run === next.run && time < next.time);
     if (isLossy && !hasConsequence) yield tolerated("a replay stopped at what an error's copy has lost", detail);
-    else if (isLossy && isOnlyWarned(history, next))
+    else if (isLossy && isOnlyWarned(history, next, warned.has(next.error ?? ""))) {
+      if (next.error !== undefined) warned.add(next.error);
       yield tolerated("a lost part of an error changed a catch without steps, with a warning", detail);
-    else if (next.at.endsWith("/input")) yield broken("the input changed", detail);
+    } else if (next.at.endsWith("/input")) yield broken("the input changed", detail);
     else
       yield broken(
         first.error && first.error === next.error ? "the test of an error changed" : "a decision changed",
@@ -99,10 +102,10 @@ export function* path({ warnings, program, lossyReads }: History): Findings {
 }
 
 /** If no branch of a catch has run a step, the library cannot tell its test from a logger that reads the same. */
-function isOnlyWarned(history: History, { at }: Decision): boolean {
+function isOnlyWarned(history: History, { at }: Decision, isConsequence: boolean): boolean {
   const instruction = history.instructionAt(at);
-  if (instruction?.kind !== "try" || !history.warnings.some(({ text }) => text.includes("a replay has read")))
-    return false;
+  if (instruction?.kind !== "try") return isConsequence;
+  if (!history.warnings.some(({ text }) => /a replay has read|is not declared/.test(text))) return false;
   const branches = new Set<unknown>(
     instructionsIn([...(instruction.recovery ?? []), ...(instruction.otherwise ?? [])]),
   );

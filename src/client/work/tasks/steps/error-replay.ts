@@ -165,7 +165,7 @@ class Reviver {
           try {
             return member.apply(error, values);
           } catch (thrown) {
-            this.#report({ path: `${path}.${name}`, isCertain: false });
+            this.#report({ path: `${path}.${name}`, isCertain: true });
             throw thrown;
           }
         };

@@ -43,6 +43,9 @@ export class StepEffects {
   readonly #unrepeated = new Map<ByteString, Omit<Shared, "candidates">>();
   #lastCall = { point: "", number: 0 };
   #hasStoredHandlerCalls = false;
+  /** These two also hold the effects that are stored. */
+  readonly #contested = new Map<string, Effect>();
+  readonly #allShared = new Map<string, Shared>();
   #hasFailedStep = false;
   #isClosed = false;
 
@@ -62,7 +65,15 @@ export class StepEffects {
     }
     if (owner.state === "abandoned") warnDroppedEffect(this.#parts.typeContext, key, owner.source.step);
     if (owner.state !== "running" || this.#isClosed) return;
-    this.#owned.push({ effect: this.#list.add(key, value), owner, isContested });
+    // A failed attempt may have added it in the context of another step.
+    const earlier = this.#hasFailedStep ? this.#contested.get(key) : undefined;
+    if (earlier !== undefined) {
+      this.#list.remove([earlier]);
+      this.#owned = this.#owned.filter(({ effect }) => effect !== earlier);
+    }
+    const effect = this.#list.add(key, value);
+    this.#owned.push({ effect, owner, isContested });
+    if (isContested) this.#contested.set(key, effect);
   }
 
   /** Implements `task.effect`. */
@@ -80,6 +91,7 @@ export class StepEffects {
     const call = caller.is === "handler" ? this.#numberHandlerCall() : null;
     const effect = this.#list.add(key, value, isUncertain || isRepeated);
     if (candidates.length === 0) return;
+    this.#allShared.set(key, { effect, candidates, call });
     this.#shared = [...this.#shared.filter((each) => this.#has(each)), { effect, candidates, call }];
   }
 
@@ -147,9 +159,9 @@ export class StepEffects {
   forCommit(): readonly Effect[] {
     for (const { effect, owner } of this.#owned)
       warnDroppedEffect(this.#parts.typeContext, keyOf(effect), owner.source.step);
-    for (const each of this.#shared) {
-      if (this.#has(each))
-        this.#warn(keyOf(each.effect), "counts as the handler's, although the steps beside it did not succeed");
+    for (const each of this.#allShared.values()) {
+      if (this.#has(each) && each.candidates.some(({ state }) => state !== "done"))
+        this.#warn(keyOf(each.effect), "counts as the handler's, although a step beside it did not succeed");
     }
     for (const each of this.#unrepeated.values()) {
       const outcome = this.#has(each) ? "counts as a step's" : "was discarded with an earlier run of the handler";
