@@ -77,5 +77,6 @@ function isOnlyCandidate(history: History, ended: Event, name: string, takenAt: 
   const isInRace = instructionsIn(history.program.script).some(
     (each) => each.kind === "race" && instructionsIn([each]).some((inner) => inner === member),
   );
-  return last?.at === ended.at && isInRace;
+  const isWithLast = receives.some(({ at, run, time }) => at === last?.at && run === ended.run && time < ended.time);
+  return isWithLast && isInRace;
 }

@@ -65,8 +65,14 @@ export function* decisions(history: History): Findings {
   const warned = new Set<string>();
   for (const next of history.decisions) {
     const hasConsequence = history.isFollowed(next) || history.hasCommitted(next.run);
+    // A test that needs a private field throws in a replay, instead of changing its result.
+    if (
+      next.error?.includes("private member") &&
+      history.warnings.some(({ text }) => text.includes("a replay has read"))
+    )
+      warned.add(next.error);
     // The calls of a run that has ended reject, and a handler may catch that.
-    if (next.error !== undefined && !isInjected(next.error) && !isOfChild(next.error)) {
+    if (next.error !== undefined && !warned.has(next.error) && !isInjected(next.error) && !isOfChild(next.error)) {
       if (hasConsequence)
         yield broken("the handler continued after an error of the library", `${next.at}: ${next.error}`);
       continue;

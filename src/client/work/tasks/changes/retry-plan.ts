@@ -109,7 +109,8 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
       // A step without an outcome may have run, and so have used its key.
       else if (kind === "step") put({ ...UNFINISHED, ...UNORDERED, generation });
     } else if (isDiscarded(step)) {
-      put({ ...UNFINISHED, ...UNORDERED, state: "reset", generation });
+      // Its shared effects stay only for a warning.
+      put({ ...UNFINISHED, ...UNORDERED, state: "reset", generation, sharedEffects: step.sharedEffects });
       for (const path of chunkPathsOf(step)) data.delete(path);
       // The selected step waits for a new message. The later ones receive theirs again.
       if (message !== undefined && step !== first) {

@@ -121,7 +121,8 @@ export class PathGuard {
 
   get #missing(): Step | undefined {
     const hasDoubt = this.#lostRead !== null || this.#host.parsedInput?.otherMarkerOf !== undefined;
-    return !this.#isOff && (hasDoubt || this.#parts.onChangedPath === "wait") ? this.#replay.missing : undefined;
+    if (this.#isOff || (!hasDoubt && this.#parts.onChangedPath !== "wait")) return undefined;
+    return this.#replay.missing ?? (this.#lostRead === null ? undefined : this.#replay.followerOf(this.#lostAt));
   }
 
   #release(): void {

@@ -134,10 +134,18 @@ export class Replay {
     if (skipped !== undefined) warnChangedPath(this.#parts.typeContext, this.#parts.delivery.value.id, skipped);
   }
 
+  /** Returns a step that one of these results has led to, and that the handler has not called, even a detached one. */
+  followerOf(positions: ReadonlySet<number>): Step | undefined {
+    for (const step of this.#uncalled.values())
+      if (positions.has(step.after ?? -1) && step.checksum === undefined) return step;
+    return undefined;
+  }
+
   /** Returns the first stored step after this position that the handler has not called. */
   skippedAfter(position: number): Step | undefined {
-    return [...this.#expected].find(
-      (step) => !step.isLateStart && step.checksum === undefined && step.started > position,
+    return (
+      [...this.#expected].find((step) => !step.isLateStart && step.checksum === undefined && step.started > position) ??
+      this.followerOf(new Set([position]))
     );
   }
 

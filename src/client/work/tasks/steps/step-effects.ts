@@ -150,6 +150,12 @@ export class StepEffects {
     if (effects !== undefined) this.#list.restore(effects);
   }
 
+  /** A shared effect of a step that `retry({ from })` has discarded may belong to a step that was kept. */
+  onDiscarded({ sharedEffects = [], name }: Step): void {
+    for (const effect of sharedEffects)
+      this.#warn(keyOf(effect), `was discarded by a retry with the step ${JSON.stringify(name)}`);
+  }
+
   /** Whether a later run must know that this one has thrown. */
   get dependsOnRun(): boolean {
     return this.#hasStoredHandlerCalls;

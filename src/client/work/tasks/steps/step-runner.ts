@@ -203,7 +203,10 @@ export class StepRunner {
     const failed = this.results.storedFailure(thrown);
     const { typeContext } = this.parts;
     // An earlier run has continued past that error, so a retry must not undo it.
-    const wasHandled = failed !== undefined && this.replay.skippedAfter(failed.finished ?? 0) !== undefined;
+    const wasHandled =
+      failed !== undefined &&
+      failed.keepsPosition !== true &&
+      this.replay.skippedAfter(failed.finished ?? 0) !== undefined;
     if (failed?.kind === "step") {
       const plain = typeContext.codec.cipher.readStep(failed);
       if (wasHandled) warnUncaughtCopy(typeContext, plain);
@@ -337,6 +340,7 @@ export class StepRunner {
     } else if (this.#state === "replaying") {
       if (stored !== undefined) actions.onStored?.(stored);
     } else if (stored === undefined) {
+      if (found !== undefined) this.functions.effects.onDiscarded(found);
       const start = this.#begin(name, found === undefined);
       if (found === undefined) this.guard.onUnknownCall(identity);
       if (start === null || this.isClosed) return;
