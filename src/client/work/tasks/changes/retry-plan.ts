@@ -109,8 +109,17 @@ export function prepareRetry(id: string, data: StepData, from: StepSelector | un
       // A step without an outcome may have run, and so have used its key.
       else if (kind === "step") put({ ...UNFINISHED, ...UNORDERED, generation });
     } else if (isDiscarded(step)) {
-      // Its shared effects stay only for a warning.
-      put({ ...UNFINISHED, ...UNORDERED, state: "reset", generation, sharedEffects: step.sharedEffects });
+      // The effects whose caller is uncertain stay only for a warning.
+      const guessed = [...(step.effects ?? []), ...(step.sharedEffects ?? [])].filter(
+        ([, , isReplaceable]) => isReplaceable,
+      );
+      put({
+        ...UNFINISHED,
+        ...UNORDERED,
+        state: "reset",
+        generation,
+        sharedEffects: guessed.length > 0 ? guessed : undefined,
+      });
       for (const path of chunkPathsOf(step)) data.delete(path);
       // The selected step waits for a new message. The later ones receive theirs again.
       if (message !== undefined && step !== first) {
@@ -159,10 +168,11 @@ function orderAfter(repeated: ReadonlySet<Step>, kept: readonly Step[]): (step: 
     (others.length === 0 ? repeatedNames.has(step.name) : others.some(({ name }) => followerNames.has(name)));
   return (step) => ({
     // Other branches repeat their own outputs, even if the values differ.
-    ...(firstStartOf(step) > firstFailure && {
-      isDetached: true,
-      ...(!followers.has(step) && !step.isDetached && { digest: undefined }),
-    }),
+    ...(step.started > firstFailure &&
+      step.finished !== firstFailure && {
+        isDetached: true,
+        ...(!followers.has(step) && !step.isDetached && { digest: undefined }),
+      }),
     ...(repeated.has(step) && { keepsPosition: undefined }),
     ...(followed.has(step) && {
       failedAt: [...new Set([...(step.failedAt ?? []), step.finished ?? 0])],

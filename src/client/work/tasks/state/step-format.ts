@@ -103,6 +103,8 @@ export const PATHS = {
   generations: "k/generations",
   /** See `branch-messages.ts`. */
   branch: (first: StepIdentity): ByteString => `k/branch/${idOf(first)}`,
+  /** Says that a replay has tested the error at this position without its class, which later ones must then not guess. */
+  lostClass: (position: number): ByteString => `k/lost-class/${position}`,
   /** Says that `branch-check.ts` has refused a retry. */
   mixedUp: "k/mixed-up",
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */

@@ -35,13 +35,23 @@ const PROBED = new Set<PropertyKey>([
   Symbol.iterator,
 ]);
 
-export function errorOf(step: Step, classes: ErrorClasses, onLostRead: (part: LostPart) => void): unknown {
+export function errorOf(
+  step: Step,
+  classes: ErrorClasses,
+  guessesClass: boolean,
+  onLostRead: (part: LostPart) => void,
+): unknown {
   const { error = { name: "Error", message: "" }, thrown, child } = step;
   if (thrown !== undefined && "value" in thrown) return thrown.value;
   let isBuilt = false;
   const report = (part: LostPart): void => void (isBuilt && onLostRead(part));
   // The first run gets the same copy of a child's error.
-  const copy = new Reviver(classes, report, child === undefined).error("error", error, thrown ?? {}, step);
+  const copy = new Reviver(classes, report, child === undefined).error(
+    "error",
+    error,
+    thrown ?? {},
+    guessesClass ? step : undefined,
+  );
   isBuilt = true;
   return copy;
 }
@@ -57,7 +67,7 @@ class Reviver {
     this.#hasOriginal = hasOriginal;
   }
 
-  /** @param step set for the thrown error itself */
+  /** @param step set if a class that the worker has seen may stand in for one that is not declared */
   error(path: string, { message, cause, errors, ...texts }: TaskError, copy: Partial<ErrorCopy>, step?: Step): Error {
     const { className = texts.name, properties = {}, subclasses = [], details } = copy;
     const error = construct(className, subclasses, message, texts);

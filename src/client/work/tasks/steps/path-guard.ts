@@ -23,13 +23,16 @@ export class PathGuard {
   readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
   readonly #replay: Replay;
+  readonly #mark: (path: string) => void;
+  readonly #marked = new Set<string>();
   readonly #held: { readonly step: Step | undefined; readonly release: () => void }[] = [];
   #lostRead: { readonly failed: Step; readonly part: LostPart } | null = null;
   /** The positions of the results after which the handler has read a lost part. */
   readonly #lostAt = new Set<number>();
   #isOff = false;
 
-  constructor(parts: StepRunnerParts, host: StepHost, replay: Replay) {
+  constructor(parts: StepRunnerParts, host: StepHost, replay: Replay, mark: (path: string) => void) {
+    this.#mark = mark;
     this.#parts = parts;
     this.#host = host;
     this.#replay = replay;
@@ -50,6 +53,10 @@ export class PathGuard {
     if (part.isCertain && !this.#isOff) warnLostErrorData(this.#parts.typeContext, failed, part.path);
     // The latest read is the most likely cause.
     this.#lostRead = { failed, part };
+    const path = PATHS.lostClass(failed.finished ?? 0);
+    if (part.className === undefined || part.path !== "error" || this.#isOff) return;
+    if (!this.#marked.has(path) && !this.#parts.log.data.has(path)) this.#mark(path);
+    this.#marked.add(path);
   }
 
   /** Ends the run if a lost read leads to a step where an earlier run, which was then suspended, had none. */

@@ -43,9 +43,8 @@ export class StepEffects {
   readonly #unrepeated = new Map<ByteString, Omit<Shared, "candidates">>();
   #lastCall = { point: "", number: 0 };
   #hasStoredHandlerCalls = false;
-  /** These two also hold the effects that are stored. */
-  readonly #contested = new Map<string, Effect>();
-  readonly #allShared = new Map<string, Shared>();
+  /** The contested and shared effects of this run by key, stored or not. */
+  readonly #guessed = new Map<string, Omit<Shared, "call">>();
   #hasFailedStep = false;
   #isClosed = false;
 
@@ -66,14 +65,14 @@ export class StepEffects {
     if (owner.state === "abandoned") warnDroppedEffect(this.#parts.typeContext, key, owner.source.step);
     if (owner.state !== "running" || this.#isClosed) return;
     // A failed attempt may have added it in the context of another step.
-    const earlier = this.#hasFailedStep ? this.#contested.get(key) : undefined;
+    const earlier = this.#hasFailedStep ? this.#guessed.get(key)?.effect : undefined;
     if (earlier !== undefined) {
       this.#list.remove([earlier]);
       this.#owned = this.#owned.filter(({ effect }) => effect !== earlier);
     }
     const effect = this.#list.add(key, value);
     this.#owned.push({ effect, owner, isContested });
-    if (isContested) this.#contested.set(key, effect);
+    if (isContested) this.#guessed.set(key, { effect, candidates: [...this.#running] });
   }
 
   /** Implements `task.effect`. */
@@ -91,7 +90,7 @@ export class StepEffects {
     const call = caller.is === "handler" ? this.#numberHandlerCall() : null;
     const effect = this.#list.add(key, value, isUncertain || isRepeated);
     if (candidates.length === 0) return;
-    this.#allShared.set(key, { effect, candidates, call });
+    this.#guessed.set(key, { effect, candidates });
     this.#shared = [...this.#shared.filter((each) => this.#has(each)), { effect, candidates, call }];
   }
 
@@ -150,7 +149,7 @@ export class StepEffects {
     if (effects !== undefined) this.#list.restore(effects);
   }
 
-  /** A shared effect of a step that `retry({ from })` has discarded may belong to a step that was kept. */
+  /** A guessed effect of a step that `retry({ from })` has discarded may belong to a step that was kept. */
   onDiscarded({ sharedEffects = [], name }: Step): void {
     for (const effect of sharedEffects)
       this.#warn(keyOf(effect), `was discarded by a retry with the step ${JSON.stringify(name)}`);
@@ -165,9 +164,10 @@ export class StepEffects {
   forCommit(): readonly Effect[] {
     for (const { effect, owner } of this.#owned)
       warnDroppedEffect(this.#parts.typeContext, keyOf(effect), owner.source.step);
-    for (const each of this.#allShared.values()) {
+    for (const each of this.#guessed.values()) {
+      if (this.#owned.some(({ effect }) => effect === each.effect)) continue;
       if (this.#has(each) && each.candidates.some(({ state }) => state !== "done"))
-        this.#warn(keyOf(each.effect), "counts as the handler's, although a step beside it did not succeed");
+        this.#warn(keyOf(each.effect), "commits although a step beside it did not succeed");
     }
     for (const each of this.#unrepeated.values()) {
       const outcome = this.#has(each) ? "counts as a step's" : "was discarded with an earlier run of the handler";

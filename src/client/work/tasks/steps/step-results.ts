@@ -282,7 +282,8 @@ export class StepResults {
       return this.#hand(step, call, () => call.promise.fulfil(call.present ? call.present(value, step) : value));
     }
     const plain = this.#parts.typeContext.codec.cipher.readStep(step);
-    const error = errorOf(plain, this.#parts.errorClasses, (part) => this.#guard.onLostRead(plain, part));
+    const guessesClass = !this.#parts.log.data.has(PATHS.lostClass(step.finished ?? 0));
+    const error = errorOf(plain, this.#parts.errorClasses, guessesClass, (part) => this.#guard.onLostRead(plain, part));
     this.#storedFailures.set(error, step);
     return this.#hand(step, call, () => call.promise.fail(error));
   }

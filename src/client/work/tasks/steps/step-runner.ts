@@ -72,7 +72,7 @@ export class StepRunner {
     this.parts = parts;
     this.host = host;
     this.replay = new Replay(parts);
-    this.guard = new PathGuard(parts, host, this.replay);
+    this.guard = new PathGuard(parts, host, this.replay, (path) => this.mark(path, ""));
     this.#branches = BranchCheck.of(log.loaded);
     this.scheduler = new Scheduler({
       clock: typeContext.store.clock,
