@@ -1,7 +1,7 @@
 /** The rules that a replay or a retry sees and does what the first run did. */
 import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
 import { executionIn, isInjected } from "../errors.ts";
-import { type Decision, type History, positionIn, ROOT_ID, successive } from "../history.ts";
+import { type Decision, type Event, type History, positionIn, ROOT_ID, successive } from "../history.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 
 /** A step whose result the handler saw runs again if, and only if, `retry({ from })` discards it. */
@@ -20,8 +20,10 @@ export function* once(history: History): Findings {
 /** A position keeps its key, its child and its result, and shares none of them. */
 export function* identity(history: History): Findings {
   const { results, executions, runs, calls } = history;
-  for (const { at, value } of history.ofKind(results, "step", "call", "spawn", "race")) {
-    if (positionIn(String(value)) !== at) yield broken("a call got another's result", `${at} got ${value}`);
+  for (const result of history.ofKind(results, "step", "call", "spawn", "race")) {
+    const { at, value } = result;
+    if (positionIn(String(value)) !== at)
+      yield (wasStopped(history, result) ? tolerated : broken)("a call got another's result", `${at} got ${value}`);
     if (history.execution(value)?.end?.isSuccess === false) yield broken("a failed attempt gave a result", `${value}`);
   }
   for (const { at, run, time, error = "" } of history.decisions) {
@@ -105,6 +107,12 @@ export function* path({ warnings, program, lossyReads }: History): Findings {
       ? tolerated("changed by what an error's copy has lost", text)
       : broken("a changed path was reported", text);
   }
+}
+
+/** Whether the run had read what an error's copy has lost, and neither ran a step nor committed after the event. */
+function wasStopped(history: History, event: Event): boolean {
+  const isLossy = history.lossyReads.some(({ run, time }) => run === event.run && time < event.time);
+  return isLossy && !history.isFollowed(event) && !history.hasCommitted(event.run);
 }
 
 /** If no branch of a catch has run a step, the library cannot tell its test from a logger that reads the same. */

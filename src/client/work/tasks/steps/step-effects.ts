@@ -133,6 +133,7 @@ export class StepEffects {
         this.#warn(keyOf(effect), `depends on the step ${JSON.stringify(owner.source.step)}`);
     }
     this.#owned = this.#owned.filter(({ owner }) => owner !== step);
+    if (this.#hasFailedStep) this.#warnOfCandidates(({ state }) => state === "failed" || state === "timedOut");
   }
 
   /** Adds the effects of a stored step. */
@@ -164,11 +165,7 @@ export class StepEffects {
   forCommit(): readonly Effect[] {
     for (const { effect, owner } of this.#owned)
       warnDroppedEffect(this.#parts.typeContext, keyOf(effect), owner.source.step);
-    for (const each of this.#guessed.values()) {
-      if (this.#owned.some(({ effect }) => effect === each.effect)) continue;
-      if (this.#has(each) && each.candidates.some(({ state }) => state !== "done"))
-        this.#warn(keyOf(each.effect), "commits although a step beside it did not succeed");
-    }
+    this.#warnOfCandidates(({ state }) => state !== "done");
     for (const each of this.#unrepeated.values()) {
       const outcome = this.#has(each) ? "counts as a step's" : "was discarded with an earlier run of the handler";
       this.#warn(keyOf(each.effect), outcome);
@@ -187,6 +184,15 @@ export class StepEffects {
 
   #has({ effect }: { readonly effect: Effect }): boolean {
     return this.#list.all.includes(effect);
+  }
+
+  /** Reports the kept effects that a step without a result may have added. */
+  #warnOfCandidates(lacksResult: (step: StepScope) => boolean): void {
+    for (const each of this.#guessed.values()) {
+      const isKept = this.#has(each) && !this.#owned.some(({ effect }) => effect === each.effect);
+      if (isKept && each.candidates.some(lacksResult))
+        this.#warn(keyOf(each.effect), "is kept although a step beside it did not succeed");
+    }
   }
 
   #warnDiscarded(key: string, { source }: StepScope): void {
