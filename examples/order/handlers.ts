@@ -34,7 +34,10 @@ const handlers: TaskModule = (q) => {
     return `${pickup}, approved by ${approval.by}`;
   }
 
-  return { "shop/order": fulfil, "shop/shipping": ship };
+  return {
+    "shop/order": { handler: fulfil, onChangedPath: "wait" },
+    "shop/shipping": { handler: ship, onChangedPath: "wait" },
+  };
 };
 
 export default handlers;

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import pLimit from "p-limit";
 import { setUpHandler } from "./handler-fixture.ts";
+import { storedUnder } from "./store-faults.ts";
 
 /**
  * Runs a task in which "copy ada" fails once. `step(name, item)` checks that it gets its own result. Each retry ends with a
@@ -189,4 +190,28 @@ test("each branch gets its own message again, although the branches now ask in a
     slow = "bob";
     assert.deepEqual(await run(task.retry({ from: "plan" }).then(() => task.result())), ["ada", "bob", 1]);
   }
+});
+
+test("a continuation drops the markers of retries and errors", async () => {
+  const { start, run, world, name } = setUpHandler();
+  let isBroken = true;
+  const handler = async (isNext, { step, receive, continueWith }) => {
+    if (isNext) return await receive("never");
+    await step("plan", () => 1);
+    await each(() => step("ask", () => assert.fail()).catch(() => receive("approval", { timeoutMs: 2_000 })));
+    return isBroken ? assert.fail("a bug") : continueWith(true);
+  };
+  const { task } = await start(handler, { attempts: 1 });
+  const markers = () =>
+    storedUnder(world, `task/${name}//steps/`)
+      .filter(({ key }) => !key.includes("/s/"))
+      .map(({ key }) => key)
+      .join();
+  await assert.rejects(run(task.result()), /a bug/);
+  isBroken = false;
+  await run(task.retry({ from: "plan" }));
+  await world.advance(1_000);
+  assert.match(markers(), /branch.*generations.*suspended-at/);
+  await world.advance(3_000);
+  assert.equal(markers(), "");
 });

@@ -10,6 +10,7 @@
  *     in/c/<child ID>        the outcome of a child, until its step has finished
  *     k/<name>               a marker: what later runs of the handler must know, besides the steps
  *     w/<run>:<calls>        how long to delay a suspension; see `late-work.ts`
+ *     w/<name>               a marker that refers to steps; every release deletes it with them at a continuation
  *     x/<number>             a result that holds if an SQL transaction commits; see `completions.ts`
  *     z/<child ID>           that child's result, if it is large; read only on demand
  *     z/<child ID>/…         its chunks (`../large-value.ts`); they stay when its step finishes with the head as its value
@@ -96,17 +97,17 @@ export const PATHS = {
     `${PATHS.allChildren}${encodeURIComponent(type)}/${encodeURIComponent(run)}`,
   patch: (name: string): ByteString => `k/patch/${encodeURIComponent(name)}`,
   /** The last position of the last run that has thrown, if a step has `handlerCalls`. */
-  thrownAt: "k/thrown-at",
+  thrownAt: "w/thrown-at",
   /** The position of the last result before the first suspension after a failure. */
-  suspendedAt: "k/suspended-at",
+  suspendedAt: "w/suspended-at",
   /** See `generations.ts`. */
-  generations: "k/generations",
+  generations: "w/generations",
   /** See `branch-messages.ts`. */
-  branch: (first: StepIdentity): ByteString => `k/branch/${idOf(first)}`,
+  branch: (first: StepIdentity): ByteString => `w/branch/${idOf(first)}`,
   /** Says that a replay has tested the error at this position without its class, which later ones must then not guess. */
-  lostClass: (position: number): ByteString => `k/lost-class/${position}`,
+  lostClass: (position: number): ByteString => `w/lost-class/${position}`,
   /** Says that `branch-check.ts` has refused a retry. */
-  mixedUp: "k/mixed-up",
+  mixedUp: "w/mixed-up",
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */
   firstStart: "first-start",
   delays: "w/",
