@@ -1,5 +1,6 @@
 // Registers the check of this repository's releases as tests, one for each released file.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
@@ -31,13 +32,24 @@ export function releasedTests(tier, part = 1, parts = 1) {
   describe("released tests pass on the working tree", { concurrency: 2, timeout: Number.POSITIVE_INFINITY }, () => {
     for (const file of chosen.filter((_, at) => at % parts === part - 1)) {
       test(idOf(file), async (t) => {
-        const { problems, passed, skipped } = await runFile(file, EXCEPTIONS, t.signal);
+        const { problems, passed, skipped } = await runWithServers(file, t.signal);
         t.diagnostic(`${passed} passed`);
         if (problems.length > 0) throw new Error(problems.join("\n\n"));
         if (skipped.length > 0) t.skip(skipped.join("; "));
       });
     }
   });
+}
+
+/** The tests of early releases only name a missing Debian package, so CI installs it and runs the file again. */
+async function runWithServers(file, signal) {
+  for (const installed = new Set(); ; ) {
+    const result = await runFile(file, EXCEPTIONS, signal);
+    const packages = /is missing: apt-get install (\w[\w .+-]*)$/m.exec(result.problems.join("\n"))?.[1];
+    if (packages === undefined || installed.has(packages) || process.env.QUORATE_TEST_APT !== "1") return result;
+    installed.add(packages);
+    execFileSync(join(CURRENT, "test/support/install-debian.sh"), packages.split(" "), { stdio: ["ignore", 2, 2] });
+  }
 }
 
 function checkOutReleases(newestFirst) {
