@@ -2,7 +2,7 @@
  * Checks the messages that each run of a handler receives. A run starts from the top, so it sees all that its task has
  * received so far. A message that is lost and not overtaken leaves its workflow waiting, which fails the liveness check.
  */
-import { acknowledgedAt, type FlowMessage, type HandlerRun } from "../../steps/history.ts";
+import { acknowledgedAt, type FlowMessage, type HandlerRun, type Workflow } from "../../steps/history.ts";
 import { runText, type StepsChecker } from "./workflow-view.ts";
 
 export const messages: StepsChecker = {
@@ -15,14 +15,14 @@ export const messages: StepsChecker = {
       for (const [label, reached] of runs.flatMap((run) => [...run.reached])) {
         firstReached.set(label, Math.min(reached.order, firstReached.get(label) ?? reached.order));
       }
-      for (const run of runs) yield* checkRun(run, workflow.messages, firstReached);
+      for (const run of runs) yield* checkRun(run, workflow, firstReached);
     }
   },
 };
 
 function* checkRun(
   run: HandlerRun,
-  sent: readonly FlowMessage[],
+  { messages: sent, retries }: Workflow,
   firstReached: ReadonlyMap<number, number>,
 ): Iterable<string> {
   const unreceived = new Set(sent);
@@ -42,9 +42,23 @@ function* checkRun(
     } else if (!unreceived.delete(message)) {
       yield `${subject} received message ${seen.message} a second time`;
     } else {
-      const earlier = skipped(seen.name, effective.invoked.order);
+      const earlier = [...unreceived].find(
+        (other) =>
+          other.name === seen.name &&
+          acknowledgedAt(other) < effective.invoked.order &&
+          !mayOvertake(message, other, retries),
+      );
       if (earlier !== undefined)
         yield `${subject} received message ${seen.message} before the earlier ${earlier.number}`;
     }
   }
+}
+
+/** `retry({ from })` keeps the older messages for their own receives, so an earlier receive can only take a newer one. */
+function mayOvertake(newer: FlowMessage, older: FlowMessage, retries: Workflow["retries"]): boolean {
+  const sentAt = older.sends[0]?.invoked.order ?? 0;
+  return [...retries].some(
+    ({ hasFrom, invoked, returned }) =>
+      hasFrom && (returned === null || sentAt < returned.order) && invoked.order < acknowledgedAt(newer),
+  );
 }
