@@ -6,11 +6,13 @@ const MAX_EXAMPLES = 10;
 
 export class ImportContext {
   readonly #maxBytes: number;
+  readonly #remedy: string;
   readonly #findings = new Map<string, { readonly examples: string[]; more: number }>();
   #bytes = 0;
 
-  constructor(maxBytes: number) {
+  constructor(maxBytes: number, keepsHistory: boolean) {
     this.#maxBytes = maxBytes;
+    this.#remedy = keepsHistory ? "compact etcd" : "delete keys, compact etcd";
   }
 
   /** Accounts for memory that the import retains, or releases if `bytes` is negative. V8 would abort without a remedy. */
@@ -18,7 +20,7 @@ export class ImportContext {
     this.#bytes += bytes;
     if (this.#bytes > this.#maxBytes)
       throw usageError(
-        `its data needs more than the ${formatByteSize(this.#maxBytes)} of memory that this process can use for it; give it more memory (see --max-old-space-size, if NODE_OPTIONS sets it), or compact etcd and save a new snapshot`,
+        `its data needs more than the ${formatByteSize(this.#maxBytes)} of memory that this process can use for it; give it more memory (see --max-old-space-size, if NODE_OPTIONS sets it), or ${this.#remedy} and save a new snapshot`,
       );
   }
 

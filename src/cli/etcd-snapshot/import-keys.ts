@@ -21,10 +21,29 @@ export interface KeyImport {
   readonly leases: Leases;
   /** If false, values are checked and then replaced by empty ones. */
   readonly keepValues: boolean;
+  /** If false, the history is checked, and the state is compacted at its revision. */
+  readonly keepHistory: boolean;
+  /** Returns the entries again. */
+  readonly reread: () => Iterable<Entry>;
 }
 
 export function importKeys(entries: Iterable<Entry>, options: KeyImport, context: ImportContext): MvccInitialState {
-  const { compactRevision, leases, keepValues } = options;
+  const { leases, keepValues, keepHistory, reread } = options;
+  // Only the end of the history shows which values are live. A drained queue once had far more of them.
+  const defersValues = keepValues && !keepHistory;
+  const state = replay(entries, { ...options, keepValues: keepValues && !defersValues }, context);
+  if (defersValues) fillValues(state.tree, reread(), context);
+  return { ...state, liveBytes: attachLeases(state.tree, leases, context) };
+}
+
+function replay(
+  entries: Iterable<Entry>,
+  options: KeyImport,
+  context: ImportContext,
+): Omit<MvccInitialState, "liveBytes"> {
+  const { compactRevision, leases, keepValues, keepHistory } = options;
+  const historyStart = keepHistory ? compactRevision : Number.POSITIVE_INFINITY;
+  let changesAtCompaction = 0;
   const tree = new Tree();
   const changes: KeyRecord[] = [];
   // A compaction can remove the newest change, so the store's revision is at least the compacted one.
@@ -41,22 +60,36 @@ export function importKeys(entries: Iterable<Entry>, options: KeyImport, context
     const head = tree.get(change.key) ?? null;
     const key = head?.key ?? change.key;
     // An unfinished compaction has left superseded versions behind. A finished one has left gaps in its own revision.
-    const older = isCompacted ? null : head;
-    const sub = modRevision === compactRevision ? changes.length : revision.sub;
+    const dropsOlder = modRevision <= historyStart;
+    const older = dropsOlder ? null : head;
+    const sub = modRevision === compactRevision ? changesAtCompaction++ : revision.sub;
     const value = keepValues ? change.value : "";
     const lease = leases.get(change.lease)?.id ?? change.lease;
     const record = deleted
       ? makeTombstone(key, modRevision, sub, older)
       : makeRecord(key, change.createRevision, modRevision, change.version, value, lease, sub, false, older);
 
-    if (isCompacted && head !== null && head.modRevision < compactRevision) context.retain(-recordBytes(head));
-    if (!deleted || modRevision >= compactRevision) context.retain(recordBytes(record));
-    if (isCompacted && deleted) tree.delete(key);
+    if (dropsOlder && head !== null && head.modRevision < historyStart) context.retain(-recordBytes(head));
+    if (!deleted || modRevision >= historyStart) context.retain(recordBytes(record));
+    if (dropsOlder && deleted) tree.delete(key);
     else tree.set(record);
-    if (modRevision >= compactRevision) changes.push(record);
+    if (modRevision >= historyStart) changes.push(record);
   }
-  const liveBytes = attachLeases(tree, leases, context);
-  return { tree, revision: checked(last.modRevision), compactRevision, changes, liveBytes };
+  const revision = checked(last.modRevision);
+  return { tree, revision, compactRevision: keepHistory ? compactRevision : revision, changes };
+}
+
+/** Gives the live keys their values. Nothing has read their records yet. */
+function fillValues(tree: Tree, entries: Iterable<Entry>, context: ImportContext): void {
+  for (const entry of entries) {
+    const revision = decodeRevision(entry.key);
+    if (revision.deleted || entry.value.length === 0) continue;
+    const { key, value } = decodeChange(revision, entry.value);
+    const record = tree.get(key);
+    if (record?.modRevision !== revision.modRevision) continue;
+    context.retain(value.length - record.value.length);
+    Object.assign(record, { value });
+  }
 }
 
 function decodeChange({ modRevision, sub, deleted }: Revision, bytes: Buffer): KeyValue {

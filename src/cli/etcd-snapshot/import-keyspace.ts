@@ -24,6 +24,8 @@ export interface ImportOptions {
   readonly maxBytes: number;
   /** If false, the keyspace has empty values, and is good only for counting. */
   readonly keepValues: boolean;
+  /** If false, the keyspace is compacted at its revision, and its values need a second call of `buckets`. Default: true. */
+  readonly keepHistory?: boolean;
 }
 
 export interface Imported {
@@ -35,9 +37,9 @@ export interface Imported {
 
 export function importKeyspace(
   reader: Pick<BoltReader, "buckets">,
-  { sha256, maxBytes, keepValues }: ImportOptions,
+  { sha256, maxBytes, keepValues, keepHistory = true }: ImportOptions,
 ): Imported {
-  const context = new ImportContext(maxBytes);
+  const context = new ImportContext(maxBytes, keepHistory);
   const bucket = findBuckets(reader, context);
   const { version, compactRevision } = readMeta(bucket("meta"));
   reportCorruption(bucket("alarm"), context);
@@ -47,7 +49,8 @@ export function importKeyspace(
     context.retain(LEASE_BYTES);
     leases.restore(decodeLease(entry));
   }
-  const mvcc = importKeys(bucket("key"), { compactRevision, leases, keepValues }, context);
+  const reread = (): Iterable<Entry> => new Map(reader.buckets()).get("key") ?? [];
+  const mvcc = importKeys(bucket("key"), { compactRevision, leases, keepValues, keepHistory, reread }, context);
   const keyspace = new Keyspace({}, { mvcc, leases, auth, alarms: new Alarms(), members: new Members() });
   return { keyspace, version, warnings: context.warnings() };
 }

@@ -30,6 +30,11 @@ export interface ReadOptions {
   readonly warn: (message: string) => void;
 }
 
+export interface LoadOptions extends ReadOptions {
+  /** If false, the keyspace is compacted at its revision, and the history needs no memory. Default: true. */
+  readonly keepHistory?: boolean;
+}
+
 interface VerifiedFile {
   readonly sha256: Buffer;
   /** The size of the pages. */
@@ -46,14 +51,14 @@ export function isEtcdSnapshot(path: string): boolean {
   }
 }
 
-export function loadEtcdSnapshot(path: string, options: ReadOptions): Imported & { readonly sha256: Buffer } {
+export function loadEtcdSnapshot(path: string, options: LoadOptions): Imported & { readonly sha256: Buffer } {
   return withVerifiedFile(path, options, (file) => ({ ...load(file, true, options), sha256: file.sha256 }));
 }
 
-/** Makes the checks of a restore, but keeps no values in memory. */
+/** Makes the checks of a restore, but keeps no values or history in memory. */
 export function etcdSnapshotStatus(path: string, options: ReadOptions): SnapshotStatus {
   return withVerifiedFile(path, options, (file) => {
-    const { keyspace, version } = load(file, false, options);
+    const { keyspace, version } = load(file, false, { ...options, keepHistory: false });
     const hash = contentHash(file.pass("hashing"));
     return { hash, revision: keyspace.revision, keys: keyspace.keyCount, size: file.size, version };
   });
@@ -83,8 +88,13 @@ export function contentHash(reader: BoltReader): number {
   return crc.value;
 }
 
-function load({ sha256, pass }: VerifiedFile, keepValues: boolean, { warn }: ReadOptions): Imported {
-  const imported = importKeyspace(pass("reading"), { sha256, keepValues, maxBytes: keyspaceBudget() });
+function load(
+  { sha256, pass }: VerifiedFile,
+  keepValues: boolean,
+  { warn, keepHistory = true }: LoadOptions,
+): Imported {
+  const reader: Pick<BoltReader, "buckets"> = { buckets: () => pass("reading").buckets() };
+  const imported = importKeyspace(reader, { sha256, keepValues, keepHistory, maxBytes: keyspaceBudget() });
   for (const warning of imported.warnings) warn(warning);
   return imported;
 }
