@@ -6,6 +6,7 @@ import type { Logger } from "../../environment.ts";
 import { AlarmType } from "../state-machine/alarms.ts";
 import { clusterCommand } from "../state-machine/command.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
+import { RevisionSamples } from "./revision-samples.ts";
 
 /** A policy for compacting old revisions automatically, in addition to the history budget. */
 export type AutoCompaction =
@@ -26,19 +27,17 @@ export interface CompactorOptions {
 
 /** The NOSPACE alarm is cleared when live data falls below this fraction of the quota. */
 const ALARM_CLEAR_FRACTION = 0.95;
-/** Number of (time, revision) samples taken per retention period in periodic mode. */
-const SAMPLES_PER_RETENTION = 10;
 const REVISION_MODE_INTERVAL_MS = 300_000;
 const CHECK_INTERVAL_MS = 1_000;
 
 export class Compactor {
+  /** Null unless the mode is periodic. Every member records samples, so that elections do not delay compaction. */
+  readonly samples: RevisionSamples | null;
   readonly #options: CompactorOptions;
   readonly #propose: (command: Uint8Array) => void;
   readonly #logger: Logger;
   /** True if the warning that the quota is reached has been logged, and the condition has not cleared since. */
   #loggedQuotaReached = false;
-  /** Samples of the revision over time, oldest first. */
-  #samples: { at: number; revision: number }[] = [];
   #lastRevisionModeRunAt = Number.NEGATIVE_INFINITY;
   #proposedRevision = -1;
   #dueAt = 0;
@@ -47,6 +46,8 @@ export class Compactor {
     this.#options = options;
     this.#propose = propose;
     this.#logger = logger;
+    const policy = options.autoCompaction;
+    this.samples = policy.mode === "periodic" ? new RevisionSamples(policy.retentionMs) : null;
   }
 
   /**
@@ -67,11 +68,8 @@ export class Compactor {
     this.#checkQuota(keyspace);
   }
 
-  /**
-   * Called when this member loses leadership. Discards the samples, so that it does not act on them if it leads again.
-   */
+  /** Called when this member loses leadership, and with it any compaction that it has proposed. */
   demote(): void {
-    this.#samples = [];
     this.#proposedRevision = -1;
   }
 
@@ -113,16 +111,8 @@ export class Compactor {
         if (now - this.#lastRevisionModeRunAt < REVISION_MODE_INTERVAL_MS) return null;
         this.#lastRevisionModeRunAt = now;
         return revision - policy.retention;
-      case "periodic": {
-        const last = this.#samples.at(-1);
-        if (last === undefined || now - last.at >= policy.retentionMs / SAMPLES_PER_RETENTION)
-          this.#samples.push({ at: now, revision });
-        let due: number | null = null;
-        while (this.#samples[0] !== undefined && now - this.#samples[0].at >= policy.retentionMs) {
-          due = this.#samples.shift()?.revision ?? null;
-        }
-        return due;
-      }
+      case "periodic":
+        return this.samples?.expiredRevision(now) ?? null;
     }
   }
 }

@@ -6,6 +6,7 @@ import type { Replica } from "./interface.ts";
 import { LogTrimmer, retainedIndexHandler } from "./log-trimmer.ts";
 import type { ReplicaOptions } from "./options.ts";
 import type { Operation, PeerRpc, RpcHandler } from "./peer-rpc.ts";
+import { SampleFetcher, samplesHandler } from "./sample-fetcher.ts";
 
 export interface MaintenancePorts {
   readonly rpc: () => PeerRpc;
@@ -21,6 +22,7 @@ export class Maintenance {
   readonly #replica: Replica;
   readonly #isLeader: () => boolean;
   readonly #compactor: Compactor;
+  readonly #sampleFetcher: SampleFetcher | null;
 
   constructor(replica: Replica, options: ReplicaOptions, { rpc, step, leaderEpoch }: MaintenancePorts) {
     this.#replica = replica;
@@ -31,11 +33,15 @@ export class Maintenance {
       options.environment.logger,
     );
     this.trimmer = new LogTrimmer(options, rpc, step);
-    this.handlers = [retainedIndexHandler(options.engine)];
+    const { samples } = this.#compactor;
+    this.#sampleFetcher = samples === null ? null : new SampleFetcher(samples, options, rpc);
+    this.handlers = [retainedIndexHandler(options.engine), samplesHandler(samples, options.environment.clock)];
   }
 
   tick(now: number): void {
     this.trimmer.tick(now);
+    this.#compactor.samples?.record(now, this.#replica.keyspace.revision);
+    this.#sampleFetcher?.tick(now);
     if (this.#isLeader()) this.#compactor.tick(now, this.#replica.keyspace);
   }
 

@@ -24,6 +24,7 @@ export const Operation = {
   changeMembership: 3,
   retainedIndex: 5,
   leaseReport: 7,
+  revisionSamples: 8,
 } as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 
