@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { stat, writeFile } from "node:fs/promises";
 import { etcdDataProblem } from "../../server/member/etcd-directory.ts";
+import { clusterCommand } from "../../server/state-machine/command.ts";
 import type { Keyspace } from "../../server/state-machine/keyspace.ts";
 import { RECORD_OVERHEAD_BYTES } from "../../server/state-machine/record.ts";
 import { formatByteSize } from "../../shared/wire/byte-size.ts";
@@ -41,6 +42,7 @@ export async function exportSnapshot(path: string, output: string, options: Expo
   const keyspace = await progress.during(`reading ${path}`, loadSnapshot(file));
   const hashes = await progress.during("hashing passwords", exportPasswords(keyspace.auth, passwords, warn));
 
+  clearCheckpoints(keyspace);
   const bolt = boltFile(exportKeyspace(keyspace, hashes));
   await replaceFile(output, {
     mode: 0o600,
@@ -52,6 +54,18 @@ export async function exportSnapshot(path: string, output: string, options: Expo
       `${output} has ${formatByteSize(bolt.size)}: start etcd with a higher --quota-backend-bytes, or it refuses writes`,
     );
   return keyspace;
+}
+
+/**
+ * Unless its own lease checkpoints are enabled, etcd never clears one: it reports the full TTL for each renewal, but
+ * extends the lease only by the checkpointed time.
+ */
+function clearCheckpoints(keyspace: Keyspace): void {
+  for (const { id, remainingTtl } of keyspace.leases.list()) {
+    if (remainingTtl === 0) continue;
+    const result = keyspace.apply(clusterCommand({ type: "leaseCheckpoint", checkpoints: [{ id, remainingTtl: 0 }] }));
+    if (result.type === "error") throw result.error;
+  }
 }
 
 /** An existing file may be etcd's database, or the only snapshot from before a migration. `mktemp` creates an empty one. */

@@ -10,7 +10,6 @@ import {
   Maintenance,
 } from "../../../src/shared/wire/gen/etcdserverpb/maintenance_pb.ts";
 import { ETCD_RELEASES, ETCD_VERSIONS, type EtcdVersion } from "../../support/etcd-releases.ts";
-import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { ALL_KEYS, type RawClient } from "./client.ts";
 import { Deployment, KEEP_REVISION, snapshotTool } from "./deployment.ts";
@@ -128,27 +127,6 @@ describe("a snapshot keeps", { skip, timeout: 1_500_000 }, () => {
       await admin.put(`leased/${ID}`, "", ID);
     }
     await assertMoves(source);
-  });
-
-  // etcd's own first checkpoint takes five minutes, so this one comes from Quorate.
-  test("a lease's checkpoint", async () => {
-    await using original = await Deployment.start("raft");
-    await (await original.admin()).call(Lease.method.leaseGrant, { ID: 1n, TTL: 3_600n });
-    const remaining = async (cluster: Deployment): Promise<bigint> =>
-      (await (await cluster.admin()).call(Lease.method.leaseTimeToLive, { ID: 1n })).TTL;
-    const hasAged = async (cluster: Deployment) => assert.ok((await remaining(cluster)) <= 3_590n);
-    const soon = { withinMs: 30_000, everyMs: 500 };
-    await eventually("the lease ages", async () => assert.ok((await remaining(original)) < 3_587n), soon);
-    const { server } = original.member();
-    process.kill(server.pid as number, "SIGTERM");
-    await eventually("the member writes a checkpoint and stops", () => assert.ok(!server.isRunning), soon);
-    await original.restart();
-
-    await using etcd = await Deployment.start("3.7", { snapshot: (await original.export()).snapshot });
-    await hasAged(etcd);
-    await using quorate = await Deployment.start("raft", { snapshot: await etcd.save(), restoreFlags: KEEP_REVISION });
-    await hasAged(quorate);
-    assert.deepEqual(await observe(quorate), await observe(original));
   });
 
   test("the data of a full etcd, but not its NOSPACE alarm", async () => {
