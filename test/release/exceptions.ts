@@ -23,6 +23,12 @@ type Exception = Reason & {
 export const EXCEPTIONS: readonly Exception[] = [
   {
     corrected:
+      "An exported lease kept its checkpoint, which etcd does not clear by default. The lease then expired earlier " +
+      "than each renewal had reported.",
+    tests: { "1eaccc7:test/etcd/snapshots/edge-cases.soak.test.ts": ["a lease's checkpoint"] },
+  },
+  {
+    corrected:
       "Work that a failed step had left running committed effects and wrote under the next step. A limiter's job in " +
       "that context cannot be told from it, and now gets a warning.",
     tests: {
