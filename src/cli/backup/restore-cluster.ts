@@ -12,6 +12,7 @@ import { callError, oneLine, usageError } from "../failure.ts";
 import { hexId } from "../format/table.ts";
 import { type Admin, nullOn } from "./admin.ts";
 import { type BackupMetadata, formatCount, type SavedKey } from "./format.ts";
+import { onInterruption } from "./interruption.ts";
 import { restore, warnAbout } from "./restore.ts";
 import { automaticRevision, checkedRevision, raiseRevision } from "./revision.ts";
 import { restoreUsers } from "./users.ts";
@@ -37,11 +38,22 @@ export async function restoreCluster(
 ): Promise<{ keys: number; users: number; roles: number }> {
   const { store, warn } = target;
   const { merge = false, users = !merge } = flags;
+  const openness =
+    backup.authEnabled && users ? ", and authentication is restored last, so it may be open to every client" : "";
+  const incomplete = `the cluster lacks some or all of the backup${openness}`;
+  using _interruption = onInterruption((signal) =>
+    warn(
+      `interrupted by ${signal}: ${incomplete}. Keep clients stopped, and run it again with --merge${users ? " --users" : ""}`,
+    ),
+  );
   const revision = await revisionFor(target, backup, flags);
   if (!merge) await requireNewCluster(target);
   if (revision !== 0) await raiseRevision(target, revision, !merge || flags.revision !== undefined);
 
-  const result = await restore(store, saved, { overwrite: merge, leases: backup.leases });
+  const result = await restore(store, saved, { overwrite: merge, leases: backup.leases }).catch((error: unknown) => {
+    if (openness !== "") warn(incomplete);
+    throw error;
+  });
   const { keys } = result;
   warnAbout(result, warn);
 
@@ -84,9 +96,14 @@ async function requireNewCluster({ client, store }: Target): Promise<void> {
     if (missing === undefined) break;
     const member = `member ${hexId(missing.ID)} at ${missing.peerURLs.join(",")}`;
     if (attempt === MEMBER_LIST_ATTEMPTS)
-      throw usageError(`${member} has not started yet: start it with an empty data directory, or remove it`);
+      throw usageError(
+        `${member} has not started yet: start it with an empty data directory and keep its old one, or remove the member`,
+      );
     await sleep(RETRY_MS);
   }
   const keys = await Kv.on(store).count({ prefix: "" });
-  if (keys > 0) throw usageError(`the cluster has ${formatCount(keys)}: restore into an empty cluster, or use --merge`);
+  if (keys > 0)
+    throw usageError(
+      `the cluster has ${formatCount(keys)}: restore into an empty cluster, or use --merge. To finish an interrupted restore, with its users and authentication, use --merge --users`,
+    );
 }

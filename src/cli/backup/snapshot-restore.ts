@@ -1,6 +1,6 @@
 /** Builds one member's data directory from a snapshot file. The same file and flags give every member the same state. */
 import { createHash, createHmac, randomBytes } from "node:crypto";
-import type { ClusterId } from "../../environment.ts";
+import type { ClusterId, Environment } from "../../environment.ts";
 import { engines } from "../../server/consensus/engines.ts";
 import { DEFAULT_ENGINE, type InitialCluster, newCluster } from "../../server/member/bootstrap.ts";
 import { chooseEngine, formatEngineChoice } from "../../server/member/choose-engine.ts";
@@ -19,7 +19,7 @@ import { incompleteWarning } from "./incomplete.ts";
 import { Progress } from "./progress.ts";
 import { defaultRevision, olderRestoreWarning } from "./revision.ts";
 import { loadSnapshot, type SnapshotFile, verifySnapshot } from "./snapshot-reader.ts";
-import { populate, requireEmpty } from "./staging.ts";
+import { populate } from "./staging.ts";
 
 const BUMP_FLAGS = "--mark-compacted and --bump-revision";
 /** Covers a week at 1,500 writes a second. */
@@ -35,7 +35,7 @@ export interface SnapshotRestoreOptions extends Omit<IdentifyOptions, "initialCl
 
 type Options = SnapshotRestoreOptions & { readonly progress: Progress };
 
-interface Restorable {
+export interface Restorable {
   readonly keyspace: Keyspace;
   readonly sha256: Buffer;
   /** The revision of the restored cluster. */
@@ -47,39 +47,40 @@ export interface RestoredMember extends InitialCluster {
   readonly keys: number;
 }
 
-export async function restoreSnapshot(path: string, options: SnapshotRestoreOptions): Promise<RestoredMember> {
-  const {
-    name,
-    dataDir,
-    initialCluster,
-    initialAdvertisePeerUrls,
-    initialClusterToken,
-    progress = new Progress(),
-  } = options;
-  const environment = nodeEnvironment();
+export function restoreSnapshot(path: string, options: SnapshotRestoreOptions): Promise<RestoredMember> {
+  const settings = { ...options, progress: options.progress ?? new Progress() };
+  return restoreMember(nodeEnvironment(), settings, async () =>
+    isEtcdSnapshot(path) ? readEtcdSnapshot(path, settings) : await readOwnSnapshot(path, settings),
+  );
+}
+
+/** Builds the data directory from the snapshot that `read` returns. */
+export async function restoreMember(
+  environment: Environment,
+  options: Options,
+  read: () => Promise<Restorable>,
+): Promise<RestoredMember> {
+  const { name, dataDir, initialCluster, initialAdvertisePeerUrls, initialClusterToken, progress } = options;
   const choice = chooseEngine(engines, options, DEFAULT_ENGINE, initialCluster.length);
   const engine = formatEngineChoice(choice);
   const cluster = newCluster(initialCluster, name, initialAdvertisePeerUrls, initialClusterToken, engine);
-  const target = { directory: dataDir, flag: "--data-dir" };
-  await requireEmpty(environment.disk, target);
-  const read = isEtcdSnapshot(path) ? readEtcdSnapshot : readOwnSnapshot;
-  const { keyspace, sha256, revision } = await read(path, { ...options, progress });
-  if (revision > keyspace.revision) {
-    const result = keyspace.apply(clusterCommand({ type: "bumpRevision", revision }));
-    if (result.type === "error") throw result.error;
-  }
-  const clusterId = restoredClusterId(cluster.clusterId, sha256, revision);
-  const identity = { clusterId, memberId: cluster.self.id, engine };
-  // Members that are restored separately need the same token secret, but two clusters from one file must not share it.
-  const salt = initialCluster.length === 1 ? randomBytes(32) : clusterId.toString();
-  const secret = createHmac("sha256", keyspace.auth.secret).update(salt).digest("base64url");
-  const state = { members: cluster.members };
-  const seed = { engine: choice.kind, keyspace, position: { index: 1, epoch: 1 }, state, secret };
-  const written = populate(environment.disk, target, (staging) =>
-    seedStorage(environment, staging, { identity }, async () => seed),
-  );
-  await progress.during(`writing ${dataDir}`, written);
-  return { ...cluster, clusterId, revision, keys: keyspace.keyCount };
+  const write = async (staging: string, { keyspace, sha256, revision }: Restorable): Promise<RestoredMember> => {
+    if (revision > keyspace.revision) {
+      const result = keyspace.apply(clusterCommand({ type: "bumpRevision", revision }));
+      if (result.type === "error") throw result.error;
+    }
+    const clusterId = restoredClusterId(cluster.clusterId, sha256, revision);
+    const identity = { clusterId, memberId: cluster.self.id, engine };
+    // Members that are restored separately need the same token secret, but two clusters from one file must not share it.
+    const salt = initialCluster.length === 1 ? randomBytes(32) : clusterId.toString();
+    const secret = createHmac("sha256", keyspace.auth.secret).update(salt).digest("base64url");
+    const state = { members: cluster.members };
+    const seed = { engine: choice.kind, keyspace, position: { index: 1, epoch: 1 }, state, secret };
+    const written = seedStorage(environment, staging, { identity }, async () => seed);
+    await progress.during(`writing ${dataDir}`, written);
+    return { ...cluster, clusterId, revision, keys: keyspace.keyCount };
+  };
+  return await populate(environment.disk, { directory: dataDir, flag: "--data-dir" }, { read, write });
 }
 
 async function readOwnSnapshot(path: string, options: Options): Promise<Restorable> {
@@ -92,7 +93,12 @@ async function readOwnSnapshot(path: string, options: Options): Promise<Restorab
 
 function readEtcdSnapshot(path: string, options: Options): Restorable {
   const { skipHashCheck = false, progress, warn, initialCluster } = options;
-  const { keyspace, sha256 } = loadEtcdSnapshot(path, { skipHashCheck, progress, warn });
+  const { keyspace, sha256 } = loadEtcdSnapshot(path, {
+    skipHashCheck,
+    progress,
+    warn,
+    keepHistory: options.bumpRevision === 0,
+  });
   const revision = requestedRevision(keyspace, options) ?? automaticEtcdRevision(keyspace.revision, options);
   const { liveBytes, historyBytes } = keyspace;
   if (liveBytes > DEFAULT_QUOTA_BYTES)

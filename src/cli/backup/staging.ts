@@ -1,21 +1,23 @@
 /**
- * Creates a data directory in stages, so that an interrupted command never leaves a partial one that a member would
- * open.
+ * Creates a data directory in stages, so that an interrupted command never leaves a partial or empty one that a member
+ * would open.
  */
-import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Disk } from "../../environment.ts";
-import { isMissing } from "../../server/persistence/errors.ts";
 import { identityName } from "../../server/persistence/identity.ts";
+import { isIgnoredName, lockDirectory, logName, snapshotsName } from "../../server/persistence/open-storage.ts";
 import {
-  isIgnoredName,
-  lockDirectory,
-  logName,
-  snapshotsName,
+  hasStagedIdentity,
+  listIfPresent,
+  removeFailureNote,
   stagingName,
-} from "../../server/persistence/open-storage.ts";
+  writeFailureNote,
+} from "../../server/persistence/restore-traces.ts";
 import { tailName } from "../../server/persistence/tail.ts";
 import { oneLine, usageError } from "../failure.ts";
+
+/** The entries that are moved into place before the identity file. */
+const DATA_NAMES: readonly string[] = [snapshotsName, logName, tailName];
 
 export interface Target {
   readonly directory: string;
@@ -23,39 +25,84 @@ export interface Target {
   readonly flag: string;
 }
 
-export async function requireEmpty(disk: Disk, { directory, flag }: Target): Promise<void> {
-  const names = await disk.list(directory).catch((error: unknown): string[] => {
-    if (isMissing(error)) return [];
-    throw usageError(`${flag}: ${oneLine(error)}`);
-  });
-  const found = names.find((name) => !isIgnoredName(name) && name !== stagingName);
-  if (found !== undefined)
-    throw usageError(
-      `${flag} ${directory} is not empty (it contains ${found}): move it aside, or choose another directory`,
-    );
+export interface Stages<Input, Result> {
+  /** Reads and checks the input. If it throws, the target is left as it was. */
+  read(): Promise<Input>;
+  write(staging: string, input: Input): Promise<Result>;
 }
 
 /**
- * Calls `write` with a staging directory, then moves the files into the target directory. The staging directory is
- * inside the target, because the target may be a mount point, which cannot be renamed. Until the identity file is in
- * place, a member refuses to start there.
+ * Writes into a staging directory, then moves the files into the target directory. The staging directory is inside the
+ * target, because the target may be a mount point, which cannot be renamed. It exists from before the input is read,
+ * and a member refuses to start there until the identity file is in place.
  */
-export async function populate<T>(disk: Disk, target: Target, write: (staging: string) => Promise<T>): Promise<T> {
+export async function populate<Input, Result>(
+  disk: Disk,
+  target: Target,
+  stages: Stages<Input, Result>,
+): Promise<Result> {
   const { directory } = target;
   const staging = join(directory, stagingName);
-  const clear = (): Promise<void> => rm(staging, { recursive: true, force: true });
+  const isNew = (await requireEmpty(disk, target)) === null;
   const lock = await lockDirectory(disk, directory);
   try {
-    await requireEmpty(disk, target);
-    await clear();
-    const result = await write(staging);
-    for (const name of [snapshotsName, logName, tailName, identityName]) {
+    const isRepeat = (await requireEmpty(disk, target))?.includes(stagingName) === true;
+    await disk.makeDirectory(staging);
+    await disk.syncDirectory(directory);
+    const input = await stages.read().catch(async (error: unknown) => {
+      if (!isRepeat) await disk.remove(staging);
+      if (isNew && (await disk.list(directory)).every(isIgnoredName)) await disk.remove(directory);
+      throw error;
+    });
+    if (isRepeat) await discardAttempt(disk, directory, staging);
+    const result = await stages.write(staging, input);
+    for (const name of [...DATA_NAMES, identityName]) {
       await disk.rename(join(staging, name), join(directory, name));
       await disk.syncDirectory(directory);
     }
-    await clear();
+    await disk.remove(staging);
+    await removeFailureNote(disk, directory);
     return result;
   } finally {
     await lock.release();
   }
+}
+
+/** Runs a command that creates `directory`. If it fails and leaves no data, a member that bootstraps there says so. */
+export async function notingFailure<T>(disk: Disk, directory: string, command: () => Promise<T>): Promise<T> {
+  try {
+    return await command();
+  } catch (error) {
+    try {
+      if (((await listIfPresent(disk, directory)) ?? []).every(isIgnoredName))
+        await writeFailureNote(disk, directory, `${new Date().toISOString()}: ${oneLine(error)}`);
+    } catch {
+      // The location is not writable. The command's own error is the one to report.
+    }
+    throw error;
+  }
+}
+
+/** Returns the target's entries, or null if it does not exist. The files of an interrupted attempt are allowed. */
+async function requireEmpty(disk: Disk, { directory, flag }: Target): Promise<string[] | null> {
+  const names = await listIfPresent(disk, directory).catch((error: unknown) => {
+    throw usageError(`${flag}: ${oneLine(error)}`);
+  });
+  if (names === null) return null;
+  if (names.includes(identityName))
+    throw usageError(
+      `${flag} ${directory} is not empty (it contains ${identityName}): it holds a member's data, which may be the only copy. If this command has already created it, start the member; otherwise choose another directory`,
+    );
+  const leftovers = [stagingName, ...((await hasStagedIdentity(disk, directory)) ? DATA_NAMES : [])];
+  const found = names.find((name) => !isIgnoredName(name) && !leftovers.includes(name));
+  if (found === undefined) return names;
+  throw usageError(`${flag} ${directory} is not empty (it contains ${found}): choose another directory`);
+}
+
+/** Removes the moved files first, because only the staged identity shows that no member has used them. */
+async function discardAttempt(disk: Disk, directory: string, staging: string): Promise<void> {
+  for (const name of DATA_NAMES) await disk.remove(join(directory, name));
+  await disk.syncDirectory(directory);
+  for (const name of await disk.list(staging)) await disk.remove(join(staging, name));
+  await disk.syncDirectory(staging);
 }

@@ -135,33 +135,45 @@ function addRestore(group: Command, terminal: Terminal): void {
     .option("--initial-memory-map-size <bytes>", "ignored: Quorate maps no files");
   setHelp(
     command,
-    "Create one member's data directory from a snapshot. Run it for each member, with the same file and cluster flags.",
+    "Create one member's data directory from a snapshot. Run it for each member, with the same file and cluster flags. Without --initial-cluster, the directory is a complete single-member cluster.",
     [
+      "quorate snapshot restore quorate.db --data-dir /var/lib/quorate --name m1 --initial-advertise-peer-urls http://10.0.0.1:2380 \\",
+      "  --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380",
       "quorate snapshot restore /var/backups/quorate.db --data-dir /var/lib/quorate",
       "quorate snapshot restore etcd.db --bump-revision 0 --data-dir /var/lib/quorate",
     ],
   );
-  command.action(
-    async (path: string, { bumpRevision, markCompacted = false, skipHashCheck = false, walDir }: RestoreFlags) => {
-      if (bumpRevision !== undefined && bumpRevision > 0 !== markCompacted)
-        throw usageError(`--bump-revision is ${bumpRevision}: ${markCompacted ? "remove" : "add"} --mark-compacted`);
-      const config = (await import("../serve/config.ts")).serveConfig(settings);
-      // This can restart the process, which would repeat earlier warnings.
-      (await import("../serve/heap.ts")).raiseHeapLimit();
-      if (walDir) warn(terminal, `--wal-dir ${JSON.stringify(walDir)} is ignored: the log is in the data directory`);
-      warnOfIgnoredVariables(terminal, settings);
-      const { restoreSnapshot } = await import("../backup/snapshot-restore.ts");
-      const { members, keys, revision, clusterId } = await restoreSnapshot(path, {
-        ...config,
-        bumpRevision,
-        skipHashCheck,
-        ...reporting(terminal),
-      });
-      for (const { id, peerUrls } of members) terminal.out(`added member ${hexId(id)} at ${peerUrls.join(",")}\n`);
-      terminal.out(
-        `restored ${formatCount(keys)} to ${config.dataDir}: cluster ${hexId(clusterId)}, revision ${revision}\n`,
-      );
-    },
+  command.action(async (path: string, flags: RestoreFlags) => {
+    const { notingFailure } = await import("../backup/staging.ts");
+    const { nodeDisk } = await import("../../shared/node/disk.ts");
+    const { dataDirOf } = await import("../serve/config.ts");
+    await notingFailure(nodeDisk, dataDirOf(settings), () => restore(terminal, path, settings, flags));
+  });
+}
+
+async function restore(
+  terminal: Terminal,
+  path: string,
+  settings: ReadonlyMap<string, Setting>,
+  { bumpRevision, markCompacted = false, skipHashCheck = false, walDir }: RestoreFlags,
+): Promise<void> {
+  if (bumpRevision !== undefined && bumpRevision > 0 !== markCompacted)
+    throw usageError(`--bump-revision is ${bumpRevision}: ${markCompacted ? "remove" : "add"} --mark-compacted`);
+  const config = (await import("../serve/config.ts")).serveConfig(settings);
+  // This can restart the process, which would repeat earlier warnings.
+  (await import("../serve/heap.ts")).raiseHeapLimit();
+  if (walDir) warn(terminal, `--wal-dir ${JSON.stringify(walDir)} is ignored: the log is in the data directory`);
+  warnOfIgnoredVariables(terminal, settings);
+  const { restoreSnapshot } = await import("../backup/snapshot-restore.ts");
+  const { members, keys, revision, clusterId } = await restoreSnapshot(path, {
+    ...config,
+    bumpRevision,
+    skipHashCheck,
+    ...reporting(terminal),
+  });
+  for (const { id, peerUrls } of members) terminal.out(`added member ${hexId(id)} at ${peerUrls.join(",")}\n`);
+  terminal.out(
+    `restored ${formatCount(keys)} to ${config.dataDir}: cluster ${hexId(clusterId)}, revision ${revision}\n`,
   );
 }
 

@@ -1,14 +1,15 @@
 import { existsSync, realpathSync } from "node:fs";
 import { basename, dirname, join, resolve, sep } from "node:path";
+import type { Disk } from "../../environment.ts";
 import { engines } from "../../server/consensus/engines.ts";
 import { refuseEtcdData } from "../../server/member/etcd-directory.ts";
-import { rebuild } from "../../server/member/repair/rebuild.ts";
-import { salvage } from "../../server/member/repair/salvage.ts";
+import { type Rebuilt, rebuild } from "../../server/member/repair/rebuild.ts";
+import { type Salvaged, salvage } from "../../server/member/repair/salvage.ts";
 import { writeMember } from "../../server/member/repair/write-member.ts";
 import { corrupt } from "../../server/persistence/errors.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
 import { defaultRevision } from "../backup/revision.ts";
-import { populate, requireEmpty } from "../backup/staging.ts";
+import { notingFailure, populate } from "../backup/staging.ts";
 import { usageError } from "../failure.ts";
 import { findingLines, resultLines } from "./report.ts";
 
@@ -25,14 +26,37 @@ export interface RepairOptions {
  * nothing was applied
  */
 export async function repair(directories: readonly string[], options: RepairOptions): Promise<boolean> {
-  const { output, skipMissing, print } = options;
+  const { output, print } = options;
   const environment = nodeEnvironment();
   const target = { directory: output, flag: "--output" };
   const inputs = distinctInputs(directories, output);
-  await requireEmpty(environment.disk, target);
+  const { disk } = environment;
+  const { repaired, rebuilt } = await notingFailure(disk, output, () =>
+    populate(disk, target, {
+      read: () => readInputs(disk, inputs, options),
+      write: async (staging, input) => ({
+        ...input,
+        repaired: await writeMember(environment, staging, input.salvaged, input.rebuilt, safeRevision),
+      }),
+    }),
+  );
+  for (const line of resultLines(output, repaired, rebuilt)) print(line);
+  return rebuilt.isComplete;
+}
+
+function safeRevision(revision: number): number {
+  const now = Date.now();
+  return defaultRevision({ revision, savedAt: now }, now, null);
+}
+
+async function readInputs(
+  disk: Disk,
+  inputs: readonly string[],
+  { skipMissing, print }: RepairOptions,
+): Promise<{ readonly salvaged: Salvaged; readonly rebuilt: Rebuilt }> {
   for (const input of inputs) refuseEtcdData(input);
 
-  const salvaged = await salvage(environment.disk, engines, inputs);
+  const salvaged = await salvage(disk, engines, inputs);
   const rebuilt = rebuild(salvaged, { skipMissing });
   for (const line of findingLines(salvaged, rebuilt, skipMissing)) print(line);
   if (rebuilt.applied === 0) {
@@ -42,13 +66,7 @@ export async function repair(directories: readonly string[], options: RepairOpti
     );
   }
 
-  const now = Date.now();
-  const safeRevision = (revision: number): number => defaultRevision({ revision, savedAt: now }, now, null);
-  const repaired = await populate(environment.disk, target, (staging) =>
-    writeMember(environment, staging, salvaged, rebuilt, safeRevision),
-  );
-  for (const line of resultLines(output, repaired, rebuilt)) print(line);
-  return rebuilt.isComplete;
+  return { salvaged, rebuilt };
 }
 
 /** Removes duplicate directories, whose locks would conflict, and checks that the output is not inside any input. */

@@ -12,6 +12,7 @@ import type { EngineOptions, Genesis } from "../consensus/engine.ts";
 import type { Engines } from "../consensus/engines.ts";
 import type { Checksum } from "../peers/checksum.ts";
 import { createTransport } from "../peers/links.ts";
+import { reportEmptyBootstrap } from "../persistence/restore-traces.ts";
 import type { Storage, StorageEvents } from "../persistence/storage.ts";
 import { loadKeyspace } from "../replica/applier.ts";
 import type { SilenceOptions } from "../replica/options.ts";
@@ -20,6 +21,7 @@ import { recoveredMembers } from "../replica/recovered-members.ts";
 import { GroupReplica } from "../replica/replica.ts";
 import { COMMAND_FORMAT } from "../state-machine/command.ts";
 import { Keyspace } from "../state-machine/keyspace.ts";
+import type { ClusterDescription } from "./bootstrap.ts";
 import { BootstrapId } from "./bootstrap-id.ts";
 import { type EngineChoice, parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
 import { encodeDescription } from "./cluster-description.ts";
@@ -39,6 +41,8 @@ import { reportUntilRepaired } from "./repair/repair-status.ts";
 import { openRepairable, trackRepairability } from "./repair/repairability.ts";
 import type { RunningServer, StartOptions } from "./server.ts";
 import { checkpointLeases, shutDown, stopReplica, transferLeadershipIfLeader } from "./shutdown.ts";
+import { reportRepeatedRestore } from "./split/repeated-restore.ts";
+import { SplitDetector } from "./split/split-detector.ts";
 import { unconfirmedLog } from "./unconfirmed-log.ts";
 
 /** The dependencies that `assemble` needs in addition to the member's options. */
@@ -142,6 +146,7 @@ async function build(
   const group = storage.group(GROUP);
   const { snapshot } = group.recovered;
   const keyspace = snapshot === null ? new Keyspace() : await loadKeyspace(group, snapshot);
+  await reportRepeatedRestore(environment, storage.identity, group.recovered, keyspace.members);
   const bootstrapId = await BootstrapId.load(environment, options.dataDir, keyspace);
   cleanups.push(() => bootstrapId.stop());
 
@@ -159,6 +164,21 @@ async function build(
     const error = new QuorateError("REMOVED", GrpcStatus.failedPrecondition, `${message}; ${advice}`);
     clock.after(REMOVAL_GRACE_MS, () => fail(error));
   };
+  const describe = (): ClusterDescription => ({
+    clusterId,
+    engine: storage.identity.engine,
+    members: replica?.expectedMembers() ?? [],
+    removed: replica?.keyspace.members.removed() ?? [],
+    responder: {
+      id: memberId,
+      commandFormat: COMMAND_FORMAT,
+      bootstrapId: bootstrapId.value,
+      appliedIndex: replica?.status().engine.applied ?? 0,
+      state: { revision: (replica?.keyspace ?? keyspace).revision, peerUrls: options.initialAdvertisePeerUrls.join() },
+    },
+  });
+  const splitDetector = new SplitDetector({ environment, member: options, describe, failed: fail });
+  cleanups.push(async () => splitDetector.stop());
   const transport = await createTransport({
     environment,
     identity: storage.identity,
@@ -169,24 +189,13 @@ async function build(
     advertisedAddresses: options.initialAdvertisePeerUrls.map(peerAddress),
     otherAddresses: otherUrls(options).map(peerAddress),
     limits: { maxFrameBytes: Math.max(MIN_FRAME_LIMIT_BYTES, 4 * (options.maxRequestBytes ?? 0)), ...tuning.links },
-    describe: () =>
-      encodeDescription({
-        clusterId,
-        engine: storage.identity.engine,
-        members: replica?.expectedMembers() ?? [],
-        removed: replica?.keyspace.members.removed() ?? [],
-        responder: {
-          id: memberId,
-          commandFormat: COMMAND_FORMAT,
-          bootstrapId: bootstrapId.value,
-          appliedIndex: replica?.status().engine.applied ?? 0,
-        },
-      }),
+    describe: () => encodeDescription(describe()),
     isRemoved: (id) => replica?.keyspace.members.wasRemoved(id) ?? keyspace.members.wasRemoved(id),
     events: {
       frame: (from, _group, kind, payload) => replica?.frame(from, kind, payload),
       linkUp: (peer) => replica?.linkUp(peer),
       linkLost: (peer) => replica?.linkLost(peer),
+      conflict: () => splitDetector.check(),
       removed: (by) => onRemoved(` (reported by member ${by.toString(16)})`),
     },
   });
@@ -273,6 +282,7 @@ async function build(
   });
   running.start();
   joinTransport?.start();
+  splitDetector.start(running);
 
   const server = await openServer({
     replica: running,
@@ -301,6 +311,7 @@ async function build(
 
   const stop = async (stopOptions: StopOptions = {}): Promise<void> => {
     monitor?.stop();
+    splitDetector.stop();
     stopPublishing();
     stopReporting();
     await checkpointLeases(running.leasing, clock);
@@ -346,6 +357,7 @@ async function openBootstrappedStorage(
   const used = state !== null || snapshot !== null || entries.length > 0 || untrusted;
   if (used || genesis === null) return storage;
   await storage.close();
+  await reportEmptyBootstrap(environment.disk, environment.logger, directory);
   await writeGenesis(genesis, open, environment.clock, directory);
   return await open(events);
 }

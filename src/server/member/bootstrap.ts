@@ -41,6 +41,8 @@ export interface Responder {
   /** The cluster's bootstrap ID, or 0n if the member did not know it at `appliedIndex`. */
   readonly bootstrapId: bigint;
   readonly appliedIndex: number;
+  /** The applied revision, and the advertised peer URLs joined by commas. Missing before 0.5. */
+  readonly state?: { readonly revision: number; readonly peerUrls: string };
 }
 
 function configError(message: string): QuorateError {
@@ -113,7 +115,7 @@ export function existingCluster(
   name: string,
   advertised: readonly string[],
 ): InitialCluster {
-  const self = description.members.find((member) => isSameSet(member.peerUrls, advertised));
+  const self = memberAt(description, advertised);
   if (self === undefined) {
     const known = description.members.map(({ peerUrls }) => peerUrls.join(",")).join(" ");
     throw configError(
@@ -122,7 +124,7 @@ export function existingCluster(
   }
   if (self.name !== "") {
     throw configError(
-      `member ${self.id.toString(16)} (${self.name}) with these peer URLs has run before, but this data directory is empty: a member that lost its data needs a new ID; run: quorate member remove ${self.id.toString(16)}, then add it again`,
+      `member ${self.id.toString(16)} (${self.name}) with these peer URLs has run before, but this data directory is empty: ${replacementAdvice(self.id)}`,
     );
   }
   return { clusterId: description.clusterId, self, members: description.members };
@@ -141,7 +143,7 @@ export function refuseIfBootstrapped(description: ClusterDescription, cluster: I
   throw configError(
     removed
       ? `member ${id} was removed from this cluster; run quorate member add, then start it with --initial-cluster-state existing`
-      : `member ${id} (${cluster.self.name}) has already been bootstrapped, but ${dataDir} is empty: a member that lost its data needs a new ID; run: quorate member remove ${id}, then add it again`,
+      : `member ${id} (${cluster.self.name}) has already been bootstrapped, but ${dataDir} is empty: ${replacementAdvice(cluster.self.id)}`,
   );
 }
 
@@ -154,7 +156,7 @@ export function refuseIfBootstrapped(description: ClusterDescription, cluster: I
  */
 export function refuseIfOtherClusterRuns(description: ClusterDescription, { clusterId, self }: InitialCluster): void {
   if (description.clusterId === clusterId || description.members.every(({ name }) => name === "")) return;
-  const existing = description.members.find(({ peerUrls }) => isSameSet(peerUrls, self.peerUrls));
+  const existing = memberAt(description, self.peerUrls);
   const other = `cluster ${description.clusterId.toString(16)} is already running at the --initial-cluster addresses`;
   const urls = self.peerUrls.join(",");
   if (existing === undefined) {
@@ -167,6 +169,14 @@ export function refuseIfOtherClusterRuns(description: ClusterDescription, { clus
       ? `${other} and is waiting for the member at ${urls}: start it with --initial-cluster-state existing`
       : `${other} and was bootstrapped with a different --initial-cluster, --initial-cluster-token or --engine: use the original values (${existing.name} at ${urls} is a member of it)`,
   );
+}
+
+export function memberAt({ members }: ClusterDescription, urls: readonly string[]): Member | undefined {
+  return members.find(({ peerUrls }) => isSameSet(peerUrls, urls));
+}
+
+export function replacementAdvice(id: MemberId): string {
+  return `a member that lost its data needs a new ID; run: quorate member remove ${id.toString(16)}, then add it again. If a majority has lost its data, keep the remaining directories and see "Disaster recovery" in docs/backup.md`;
 }
 
 function isSameSet(a: readonly string[], b: readonly string[]): boolean {

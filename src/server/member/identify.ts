@@ -9,6 +9,7 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { Genesis } from "../consensus/engine.ts";
 import type { EngineKind, Engines } from "../consensus/engines.ts";
 import { readIdentityFile } from "../persistence/identity.ts";
+import { refuseUnfinishedRestore } from "../persistence/restore-traces.ts";
 import type { StorageIdentity } from "../persistence/storage.ts";
 import { encodeMemberContext } from "../state-machine/members.ts";
 import {
@@ -16,12 +17,15 @@ import {
   existingCluster,
   type InitialCluster,
   type InitialMember,
+  memberAt,
   newCluster,
   refuseIfBootstrapped,
   refuseIfOtherClusterRuns,
 } from "./bootstrap.ts";
 import { chooseEngine, formatEngineChoice, parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
-import { otherUrls, queryPeers } from "./query-peers.ts";
+import { otherUrls, type PeerResponse, queryPeers } from "./query-peers.ts";
+import { refuseIfRestored } from "./split/diagnosis.ts";
+import { originOf } from "./split/origin.ts";
 
 export interface IdentifyOptions {
   readonly name: string;
@@ -58,6 +62,9 @@ export async function identify(
 ): Promise<Identity> {
   const stored = await readIdentityFile(environment.disk, options.dataDir);
   if (stored === "missing") {
+    // The storage reports a directory that cannot be listed.
+    const names = await environment.disk.list(options.dataDir).catch(() => []);
+    await refuseUnfinishedRestore(environment.disk, options.dataDir, names);
     return options.initialClusterState === "new"
       ? await bootstrap(options, engines, environment)
       : await join(options, engines, environment);
@@ -75,9 +82,11 @@ async function bootstrap(options: IdentifyOptions, engines: Engines, environment
   const choice = chooseEngine(engines, options, DEFAULT_ENGINE, options.initialCluster.length);
   const engine = formatEngineChoice(choice);
   const cluster = initialClusterOf(options, engine);
-  for (const description of await queryPeers(options, environment)) {
-    refuseIfBootstrapped(description, cluster, options.dataDir);
-    refuseIfOtherClusterRuns(description, cluster);
+  const peers = await queryPeers(options, environment);
+  for (const peer of peers) refuseIfRestored(peer, cluster, options.dataDir);
+  for (const peer of peers) {
+    refuseIfBootstrapped(peer, cluster, options.dataDir);
+    refuseIfOtherClusterRuns(peer, cluster);
   }
   const knownPeers = cluster.members.filter(({ id }) => id !== cluster.self.id);
   const storage = { clusterId: cluster.clusterId, memberId: cluster.self.id, engine };
@@ -114,10 +123,18 @@ function genesisOf(engine: EngineKind, cluster: InitialCluster): Genesis {
   );
 }
 
+/** If several clusters respond, prefers one that is waiting for this member, and among those a restored one. */
+function clusterToJoin(peers: readonly PeerResponse[], options: IdentifyOptions): PeerResponse | undefined {
+  const waiting = peers
+    .filter((peer) => peer === peers.find(({ clusterId }) => clusterId === peer.clusterId))
+    .filter((peer) => memberAt(peer, options.initialAdvertisePeerUrls)?.name === "");
+  return waiting.find((peer) => originOf(peer) === "restored") ?? waiting[0] ?? peers[0];
+}
+
 async function join(options: IdentifyOptions, engines: Engines, environment: Environment): Promise<Identity> {
   const { clock, logger } = environment;
   for (let attempt = 1; attempt <= JOIN_ATTEMPTS; attempt++) {
-    const [description] = await queryPeers(options, environment);
+    const description = clusterToJoin(await queryPeers(options, environment), options);
     if (description !== undefined) {
       const cluster = existingCluster(description, options.name, options.initialAdvertisePeerUrls);
       const others = cluster.members.filter(({ id }) => id !== cluster.self.id);

@@ -13,6 +13,11 @@ export interface PeerQueryOptions {
   readonly initialCluster: readonly InitialMember[];
 }
 
+export interface PeerResponse extends ClusterDescription {
+  /** The peer URL that was queried. */
+  readonly url: string;
+}
+
 const QUERY_TIMEOUT_MS = 2_000;
 
 /**
@@ -23,11 +28,12 @@ const QUERY_TIMEOUT_MS = 2_000;
 export async function queryPeers(
   options: PeerQueryOptions,
   environment: Pick<Environment, "network" | "clock" | "random" | "logger">,
-): Promise<ClusterDescription[]> {
+): Promise<PeerResponse[]> {
   const responses = await Promise.all(
     otherUrls(options).map(async (url) => {
       try {
-        return decodeDescription(await queryCluster(environment, peerAddress(url), QUERY_TIMEOUT_MS));
+        const description = decodeDescription(await queryCluster(environment, peerAddress(url), QUERY_TIMEOUT_MS));
+        return description && { ...description, url };
       } catch (error) {
         if (error instanceof QuorateError && error.code === "CONFIG") throw error;
         environment.logger.debug({ url, error: String(error) }, `${url} did not respond: ${String(error)}`);
@@ -36,7 +42,7 @@ export async function queryPeers(
     }),
   );
   return responses
-    .filter((response): response is ClusterDescription => response !== null && response.members.length > 0)
+    .filter((response): response is PeerResponse => response !== null && response.members.length > 0)
     .sort((a, b) => b.members.length - a.members.length);
 }
 

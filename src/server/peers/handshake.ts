@@ -142,7 +142,7 @@ export function decodeBootstrapId(bytes: Uint8Array): bigint | null {
 /** Returns an error message if the two bootstrap IDs conflict, or null if they are equal or either is unknown. */
 export function bootstrapConflict(theirs: bigint, ours: bigint): string | null {
   if (theirs === 0n || ours === 0n || theirs === ours) return null;
-  return `wrong cluster: bootstrap ID ${idText(theirs)} offered, this member has ${idText(ours)}; two clusters were bootstrapped with the same URLs and token. Stop the member with the unwanted data and start it with an empty data directory`;
+  return `wrong cluster: bootstrap ID ${idText(theirs)} offered, this member has ${idText(ours)}; two clusters were bootstrapped, restored or forced with the same URLs and token. Keep both data directories until you know which has your data`;
 }
 
 export function encodeHandshakeResponse(response: HandshakeResponse, checksum: Checksum): Uint8Array {
@@ -213,7 +213,7 @@ export function respondToHello(hello: Hello, local: LocalIdentity): HandshakeRes
     return refusal(
       local,
       HandshakeCode.wrongCluster,
-      `wrong cluster: ${theirs} requested, this is ${ours}; members were bootstrapped with different --initial-cluster, token or --engine, or one has another cluster's data directory`,
+      `wrong cluster: ${theirs} requested, this is ${ours}; members were bootstrapped with different --initial-cluster, token or --engine, were not all restored from one snapshot, or one has another cluster's data directory. Keep both directories until you know which has your data`,
     );
   }
   if (hello.nonce === local.nonce) {
@@ -257,6 +257,14 @@ export function validateResponse(response: HandshakeResponse, local: LocalIdenti
 export function reportsRemoval(response: HandshakeResponse, local: LocalIdentity, expected: MemberId): boolean {
   return (
     response.code === HandshakeCode.removed && response.clusterId === local.clusterId && response.memberId === expected
+  );
+}
+
+/** Returns true if the response comes from another cluster, or from another process with this member's ID. */
+export function reportsConflict(response: HandshakeResponse, local: LocalIdentity): boolean {
+  return (
+    response.code === HandshakeCode.wrongCluster ||
+    (response.memberId === local.memberId && response.nonce !== local.nonce)
   );
 }
 

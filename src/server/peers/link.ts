@@ -17,6 +17,7 @@ import {
   type HandshakeResponse,
   idText,
   PROTOCOL_VERSION,
+  reportsConflict,
   reportsRemoval,
   validateResponse,
 } from "./handshake.ts";
@@ -71,6 +72,8 @@ export interface LinkEvents {
   lost(peer: MemberId, reason: Error): void;
   /** The peer reported that this member was removed from the cluster. The link keeps retrying. */
   removed(by: MemberId): void;
+  /** See `TransportEvents.conflict`. */
+  conflict(): void;
 }
 
 /**
@@ -343,6 +346,7 @@ export class Link {
     const removed = response !== null && reportsRemoval(response, this.#context.identity, id);
     this.#fail(this.#refused(address, problem));
     if (removed) this.#events.removed(id);
+    if (response !== null && reportsConflict(response, this.#context.identity)) this.#events.conflict();
   }
 
   /** Enters the "up" state. Returns the handler for further incoming data, which must consist of pongs. */

@@ -198,6 +198,7 @@ class Links implements PeerTransport {
   readonly #linkEvents: LinkEvents = {
     up: (peer) => this.#events.linkUp(peer),
     lost: (peer, reason) => this.#events.linkLost(peer, reason),
+    conflict: () => this.#events.conflict?.(),
     removed: (by) => this.#events.removed?.(by),
   };
 

@@ -52,6 +52,8 @@ export interface TransportEvents {
    * removed.
    */
   removed?(by: MemberId): void;
+  /** Called for each handshake response from another cluster, or from another process with this member's ID. */
+  conflict?(): void;
 }
 
 export interface LinkStatus {

@@ -14,6 +14,7 @@ import {
 } from "./identity.ts";
 import { type RecoveredGroup, type RecoveredLog, recoverLog } from "./recover.ts";
 import { defaultReusePolicy, type ReusePolicy, removeRecycled } from "./recycled-segments.ts";
+import { failureNoteName, refuseUnfinishedRestore } from "./restore-traces.ts";
 import { resyncTail } from "./resync-tail.ts";
 import { sequenceOf } from "./segment.ts";
 import { setAside, setCopyAside } from "./set-aside.ts";
@@ -29,8 +30,6 @@ const maxSegmentBytes = 256 * 1024 * 1024;
 
 export const logName = "log";
 export const snapshotsName = "snapshots";
-/** The staging directory in which `snapshot restore` and `repair` write their files before moving them into place. */
-export const stagingName = "quorate-restore.tmp";
 /** Entries that an interrupted initialization may leave in a directory that has no identity yet. */
 const unfinishedNames: readonly string[] = [newIdentityName, tailName, logName, snapshotsName];
 
@@ -39,7 +38,7 @@ const unfinishedNames: readonly string[] = [newIdentityName, tailName, logName, 
  * certificates of --auto-tls.
  */
 export function isIgnoredName(name: string): boolean {
-  return name.startsWith("lock-") || name === "lost+found" || name === "fixtures";
+  return name.startsWith("lock-") || name === "lost+found" || name === "fixtures" || name === failureNoteName;
 }
 
 export interface StorageOptions {
@@ -286,10 +285,7 @@ async function loadOrCreateIdentity(
   const stored = await readIdentityFile(disk, directory);
   if (stored !== "missing" && stored !== "damaged") return checkIdentity(directory, expected, stored);
   const names = (await disk.list(directory)).filter((name) => !isIgnoredName(name));
-  if (stored === "missing" && names.includes(stagingName))
-    throw wrongDirectory(
-      `${directory} holds an unfinished restore or repair: empty it and run quorate snapshot restore or quorate repair again`,
-    );
+  await refuseUnfinishedRestore(disk, directory, names);
   if (storedTail !== null && (stored === "damaged" || (await isUsed(disk, directory)))) {
     const identity = checkIdentity(directory, expected, storedTail.identity);
     logger.warn({ directory }, `the file ${identityName} is ${stored}: restored it from its second copy`);
@@ -322,7 +318,7 @@ async function loadOrCreateIdentity(
 function checkIdentity(directory: string, expected: StorageIdentity | null, stored: StorageIdentity): StorageIdentity {
   if (expected === null || sameIdentity(expected, stored)) return stored;
   throw wrongDirectory(
-    `${directory} belongs to ${describeIdentity(stored)}; this is ${describeIdentity(expected)}. Use this member's own data directory, or an empty one`,
+    `${directory} belongs to ${describeIdentity(stored)}; this is ${describeIdentity(expected)}. Keep it, and use this member's own data directory or a new one`,
   );
 }
 
