@@ -18,6 +18,7 @@ import {
 
 /**
  * Creates a jump consistent hash over the nodes **in the order given**. Add and remove nodes only at the end.
+ * The keys of a removed node spread over all others, regardless of their order in `preference()` and `replicas()`.
  * @throws QuorateError `INVALID_ARGUMENT` for invalid nodes, including any with a weight other than 1
  */
 export function jump(nodes: readonly PlacementNode[]): Placement {

@@ -29,7 +29,8 @@ export interface Placement {
   locate(key: PlacementKey): PlacementNode | null;
   /**
    * Yields every node once, in failover order, starting with the key's owner. For `ring` and `rendezvous`, each later
-   * node is the one that would own the key if the earlier ones were removed.
+   * node is the one that would own the key if the earlier ones were removed. For `jump` it is not: removing a node
+   * can move its keys to any other.
    */
   preference(key: PlacementKey): Iterable<PlacementNode>;
 }

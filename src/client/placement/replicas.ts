@@ -5,7 +5,8 @@ const replicaCount = is.integer(1);
 
 /**
  * Chooses distinct nodes for a key's replicas, using every zone before repeating one. A node without a zone counts as
- * its own zone. The first node is the one that `locate` returns.
+ * its own zone. The first node is the one that `locate` returns. With `jump` or with zones, the node that owns
+ * the key after the first is removed may not be among them.
  * @returns fewer than `count` nodes only if the placement has fewer
  */
 export function replicas(placement: Placement, key: PlacementKey, count: number): PlacementNode[] {
