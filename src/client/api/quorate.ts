@@ -49,6 +49,7 @@ import { type Codec, type Encoded, plain } from "../kv/codec.ts";
 import { Kv } from "../kv/kv.ts";
 import { listNames } from "../kv/list-names.ts";
 import { setDefaultTimeout } from "../session/cluster-context.ts";
+import { HolderCallbacks } from "../session/holder-callbacks.ts";
 import { DEFAULT_TTL_MS, Session, type SessionOptions } from "../session/session.ts";
 import { SharedSession } from "../session/shared-session.ts";
 import { SharedState } from "../session/shared-state.ts";
@@ -132,6 +133,7 @@ export class Quorate implements AsyncDisposable {
   readonly services: Services;
   /** The distributed transaction coordinator. Use `transaction()` to run a transaction. */
   readonly transactions: Transactions;
+  readonly #callbacks: HolderCallbacks;
   readonly #session: SharedSession;
   readonly #writers: SharedSession;
 
@@ -142,7 +144,12 @@ export class Quorate implements AsyncDisposable {
     setDefaultTimeout(store, defaultTimeoutMs);
     this.capabilities = storeCapabilities(sessionTtlMs ?? DEFAULT_TTL_MS);
     this.kv = Kv.on(store);
-    this.#session = new SharedSession(store, sessionTtlMs === undefined ? {} : { ttlMs: sessionTtlMs });
+    this.#callbacks = new HolderCallbacks(store.clock);
+    this.#session = new SharedSession(
+      store,
+      sessionTtlMs === undefined ? {} : { ttlMs: sessionTtlMs },
+      this.#callbacks,
+    );
     this.#writers = new SharedSession(store, { ttlMs: WRITER_TTL_MS });
     store.databaseServer?.activity.onIdle(() => this.#writers.closeIfUnused());
     this.tasks = new Tasks(this.#session, this.#writers);
@@ -335,13 +342,16 @@ export class Quorate implements AsyncDisposable {
 
   /**
    * Gives running task and message handlers up to 2 s, then aborts them and hands their work back without using an
-   * attempt; a last attempt fails. Saga steps get the same time, and then fail their attempt. Then releases everything held
+   * attempt; a last attempt fails. Saga steps get the same time, and then fail their attempt. The callbacks of
+   * `run()` and `keepLeading()` are aborted, and may return within the same 2 s. Then releases everything held
    * through shared sessions, and closes the store.
    */
   async close(options?: CallOptions): Promise<void> {
     options = checkOptions("q.close", options, is.CALL);
+    this.#callbacks.announce();
     await Promise.all([shutDownConsumers(this.#session, options), shutDownSagas(this.#session, options)]);
     await this.transactions.close(options);
+    if (!this.#callbacks.isIdle) options = await this.#callbacks.drain(options);
     await Promise.all([this.#session.close(options), this.#writers.close(options)]);
     logOf(this.store.clock).close();
     await this.store.close();

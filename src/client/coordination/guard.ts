@@ -32,6 +32,7 @@ import type { Key, Keys } from "../kv/key-range.ts";
 import { isCreatedAt } from "../kv/requests.ts";
 import type { TxnBuilder, TxnOutcome } from "../kv/txn-builder.ts";
 import { fenced } from "../session/errors.ts";
+import { canGuard } from "../session/holder-callbacks.ts";
 import type { Hold } from "./hold.ts";
 
 const PUT: Spec<CallOptions & { lease: unknown }> = { ...is.CALL, ...LEASE };
@@ -108,7 +109,7 @@ export class Guard<In = Encoded, Out = string> {
     success: readonly RequestOp[],
     { signal, timeoutMs }: CallOptions = {},
   ): Promise<{ readonly revision: number; readonly result: TxnResult }> {
-    for (const hold of this.#holds) hold.assertHeld();
+    for (const hold of this.#holds) if (!canGuard(hold)) hold.assertHeld();
     const compare = this.#holds.map(({ key, fence }) => isCreatedAt(key, Number(fence)));
     const result = await this.#scope.store.txn(
       { compare, success, failure: [] },

@@ -6,6 +6,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { beginAcquisition } from "../context/guesses/acquisitions.ts";
 import { type EndSignal, hasCode, OperationContext } from "../context/operation-context.ts";
+import type { HolderCallbacks } from "../session/holder-callbacks.ts";
 import { released } from "./errors.ts";
 import type { HeldLock, HoldOptions } from "./held-lock.ts";
 import { trackHold } from "./own-holds.ts";
@@ -20,6 +21,8 @@ export interface HoldSource {
    * still valid.
    */
   readonly lease: EndSignal & { check(): boolean };
+  /** Those of the client whose `close()` releases the hold. */
+  readonly callbacks: HolderCallbacks | undefined;
   /** Releases the resource on the server. Called at most once, after `signal` was aborted. */
   drop(): Promise<void>;
   report(event: HoldEvent, state: HoldState): void;
@@ -29,9 +32,14 @@ export interface HoldSource {
 const DISPOSE_TIMEOUT_MS = 5_000;
 
 /** Finds the state of a hold without adding a member to the public classes. */
-const stateBySignal = new WeakMap<AbortSignal, HoldState>();
+const stateByHold = new WeakMap<object, HoldState>();
+
+export function stateOf(hold: object): HoldState | undefined {
+  return stateByHold.get(hold);
+}
 
 export class HoldState {
+  readonly hold: object;
   readonly #source: HoldSource;
   readonly #untrack: () => void;
   readonly #unsubscribe: () => void;
@@ -41,13 +49,17 @@ export class HoldState {
   /** Creates the error that explains why the hold ended. Null while the resource is held. */
   #createReason: (() => QuorateError) | null = null;
   #deletion: Promise<void> | null = null;
+  /** Whether the hold has been released or lost. An interrupted hold has ended, but still awaits one of these. */
+  #isGone = false;
 
   constructor(hold: object, source: HoldSource) {
     this.#untrack = trackHold(source.clock, source.what, hold);
+    this.hold = hold;
     this.#source = source;
+    stateByHold.set(hold, this);
     source.report("acquired", this);
     this.#unsubscribe = source.lease.onEnd((reason) => {
-      this.#markEnded(() => reason);
+      this.#markGone(() => reason);
       source.report(hasCode(reason, "SESSION_CLOSED") ? "released" : "lost", this);
     });
   }
@@ -64,7 +76,6 @@ export class HoldState {
     this.#source.lease.check();
     if (this.#controller === null) {
       this.#controller = new AbortController();
-      stateBySignal.set(this.#controller.signal, this);
       if (this.#createReason !== null) this.#controller.abort(this.reason);
     }
     return this.#controller.signal;
@@ -92,14 +103,37 @@ export class HoldState {
 
   /** Ends the hold locally, then releases the resource on the server. */
   giveUp(createReason: () => QuorateError): Promise<void> {
-    if (this.#createReason === null) {
+    if (!this.#isGone) {
       this.#unsubscribe();
       // An abort listener may call `release` reentrantly during this call.
-      this.#markEnded(createReason);
+      this.#markGone(createReason);
       this.#source.report("released", this);
     }
     this.#deletion ??= this.#source.drop();
     return this.#deletion;
+  }
+
+  /** Ends when the client that will release the hold begins to close. */
+  get clientOpen(): EndSignal | undefined {
+    return this.#source.callbacks?.open;
+  }
+
+  /**
+   * Makes a closing client wait for the release, which follows the callback that the caller is about to run.
+   * @throws QuorateError `SESSION_CLOSED` if the client has already interrupted its callbacks
+   */
+  beginCallback(): void {
+    if (!this.#isGone) this.#source.callbacks?.add(this);
+  }
+
+  interrupt(reason: QuorateError): void {
+    if (this.#source.lease.check()) this.#markEnded(() => reason);
+  }
+
+  #markGone(createReason: () => QuorateError): void {
+    this.#isGone = true;
+    this.#source.callbacks?.delete(this);
+    this.#markEnded(createReason);
   }
 
   #markEnded(createReason: () => QuorateError): void {
@@ -120,7 +154,7 @@ export function startAcquisition({ detached }: HoldOptions): AssignHold {
     if (hold !== null)
       acquisition?.grant(
         hold,
-        [...(parts ?? [hold])].flatMap(({ signal }) => stateBySignal.get(signal) ?? []),
+        [...(parts ?? [hold])].flatMap((part) => stateOf(part) ?? []),
       );
     return hold;
   };

@@ -20,10 +20,12 @@ import type { ByteString } from "../../shared/wire/kv.ts";
 import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { runCallbackOf } from "../context/guesses/acquisitions.ts";
+import { sessionClosed } from "../session/errors.ts";
 import { addToLossReport } from "../session/loss-report.ts";
 import type { Session } from "../session/session.ts";
+import { holderCallbacksOf } from "../session/shared-session.ts";
 import type { HeldLock } from "./held-lock.ts";
-import { dispose, HoldState } from "./hold-state.ts";
+import { dispose, HoldState, stateOf } from "./hold-state.ts";
 import { runAsHolder } from "./own-holds.ts";
 
 /** The key of a holder or waiter, with the session that owns it and its create revision. */
@@ -58,6 +60,8 @@ export class Hold implements HeldLock {
     drop: () => Promise<void> = () => session.writes.discard(key, revision),
   ) {
     session.assertHeld();
+    const callbacks = holderCallbacksOf(session);
+    if (callbacks?.isInterrupted === true) throw sessionClosed(session.id);
     assert(revision > 0, `${what} is held with the invalid fencing token ${revision}`);
     this.what = what;
     this.key = key;
@@ -68,6 +72,7 @@ export class Hold implements HeldLock {
       what,
       clock: store.clock,
       lease: session,
+      callbacks,
       drop: async () => await drop(),
       report: (event, state) => {
         // A holder that has blocked the event loop may release before anything has noticed the loss.
@@ -126,6 +131,7 @@ export class Hold implements HeldLock {
  */
 export async function whileHeld<H extends HeldLock, T>(hold: H, use: (hold: H) => Promise<T>): Promise<T> {
   try {
+    stateOf(hold)?.beginCallback();
     const result = await runAsHolder([hold], () => runCallbackOf(hold, () => use(hold)));
     hold.assertHeld();
     return result;

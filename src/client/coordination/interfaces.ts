@@ -150,7 +150,10 @@ export interface CoordinationClient extends AsyncDisposable {
   lock(name: string, options?: DistributedLockOptions): DistributedLock;
   /** Returns a leader election. */
   election(name: string, options?: DistributedElectionOptions): DistributedElection;
-  /** Cancels waiting calls, releases everything held, and disconnects. */
+  /**
+   * Aborts the callbacks of `run()` and `keepLeading()`, and gives them up to 2 s to return. Then cancels waiting calls,
+   * releases everything held, and disconnects.
+   */
   close(options?: CallOptions): Promise<void>;
 }
 

@@ -1,6 +1,6 @@
 /** Implements the campaign loop of `keepLeading` for every kind of election and every backend. */
 import type { Clock, Random } from "../../environment.ts";
-import { isError, QuorateError } from "../../errors.ts";
+import { isError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
@@ -9,6 +9,8 @@ import type { CallOptions } from "../connection/store.ts";
 import { outsideHoldScope } from "../context/hold-scope.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import type { HeldLock } from "./held-lock.ts";
+import { stateOf } from "./hold-state.ts";
+import { type FailedTerm, handleLeaderError } from "./leader-errors.ts";
 import { runAsHolder } from "./own-holds.ts";
 
 /**
@@ -53,7 +55,7 @@ async function campaignLoop<L extends Term>(
       if (ctx.isDone || hasCode(error, "CLOSED", "SESSION_CLOSED")) return;
       if (!canCampaignAfter(error)) throw error;
     }
-    if (leadership !== null && (await runTerm(leadership, lead, ctx.signal)) === "finished") return;
+    if (leadership !== null && (await runTerm(host.clock, leadership, lead, ctx.signal)) === "finished") return;
     await ctx.sleep(backoff.next()).catch(() => undefined);
   }
 }
@@ -70,25 +72,41 @@ function canCampaignAfter(error: unknown): boolean {
 
 /** Runs one term. Resigns only after `lead` has settled, so that a successor does not overlap with a graceful stop. */
 async function runTerm<L extends Term>(
+  clock: Clock,
   term: L,
   lead: LeaderWork<L>,
   stop: AbortSignal,
 ): Promise<"finished" | "interrupted"> {
   await using leadership = term;
-  const { challenged } = leadership;
-  const signal = AbortSignal.any([leadership.signal, stop, ...(challenged === undefined ? [] : [challenged])]);
-  const isInterrupted = (): boolean => !leadership.held || signal.aborted;
+  const { what, challenged } = leadership;
+  const hold = stateOf(leadership);
+  const closing = new AbortController();
+  const unsubscribe = hold?.clientOpen?.onEnd((reason) => closing.abort(reason));
+  const signal = AbortSignal.any([
+    leadership.signal,
+    stop,
+    closing.signal,
+    ...(challenged === undefined ? [] : [challenged]),
+  ]);
+  const state = (): FailedTerm["state"] => {
+    if (leadership.held && !signal.aborted) return "leading";
+    // The reason is that of the first event, so a loss remains a loss if the callback then resigns.
+    const isStopped = signal.reason === stop.reason || hasCode(signal.reason, "RELEASED", "SESSION_CLOSED");
+    return isStopped ? "stopped" : "lost";
+  };
   try {
-    if (!isInterrupted()) await runAsHolder([leadership], () => lead(leadership, signal));
-    return isInterrupted() ? "interrupted" : "finished";
+    if (state() === "leading") {
+      hold?.beginCallback();
+      await runAsHolder([leadership], () => lead(leadership, signal));
+    }
+    if (state() === "leading") return "finished";
   } catch (error) {
-    // A guarded write or `proclaim` can discover the loss before the signal does.
-    if (hasCode(error, "FENCED", "EVICTED")) return "interrupted";
-    if (isInterrupted() && isInterruption(error, signal)) return "interrupted";
-    throw error;
+    handleLeaderError(clock, { what, signal, state: state() }, error);
+  } finally {
+    unsubscribe?.();
   }
-}
-
-function isInterruption(error: unknown, signal: AbortSignal): boolean {
-  return error === signal.reason || error instanceof QuorateError || (isError(error) && error.name === "AbortError");
+  if (!closing.signal.aborted) return "interrupted";
+  // Task handlers may depend on the leadership. The closing client ends it when they have finished.
+  if (leadership.held) await new Promise((resolve) => leadership.signal.addEventListener("abort", resolve));
+  return "finished";
 }

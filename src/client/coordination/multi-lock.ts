@@ -25,7 +25,7 @@ import { timeLockWait } from "../telemetry/lock-wait.ts";
 import { Acquirer } from "./acquirer.ts";
 import type { HoldOptions } from "./held-lock.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
-import { type AssignHold, startAcquisition } from "./hold-state.ts";
+import { type AssignHold, startAcquisition, stateOf } from "./hold-state.ts";
 import { ACQUIRE, HOLD, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { monitorOwnHolds, runAsHolder } from "./own-holds.ts";
 import { WaitQueue } from "./wait-queue.ts";
@@ -147,6 +147,7 @@ export class MultiLock {
     is.callback(use, "multiLock.run", "use");
     options = checkOptions("multiLock.run", options, ACQUIRE);
     await using locks = await this.acquire(options);
+    for (const lock of locks.locks.values()) stateOf(lock)?.beginCallback();
     const result = await runAsHolder(locks.locks.values(), () => runCallbackOf(locks, () => use(locks)));
     locks.assertHeld();
     return result;

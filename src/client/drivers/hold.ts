@@ -1,6 +1,7 @@
 import type { CallOptions } from "../connection/store.ts";
 import { dispose, HoldState } from "../coordination/hold-state.ts";
 import type { HeldLock } from "../coordination/interfaces.ts";
+import { clientClosed } from "../session/errors.ts";
 import { reportLostLock } from "../session/loss-report.ts";
 import { countLostSessions } from "../telemetry/meter.ts";
 import type { Granted } from "./acquisition.ts";
@@ -23,6 +24,7 @@ export class BackendHold implements HeldLock {
     drop: () => Promise<void> = () => acquisition.release(),
   ) {
     acquisition.assertNotLost();
+    if (runtime.callbacks.isInterrupted) throw clientClosed();
     const { description } = acquisition;
     this.what = description;
     this.fence = fence;
@@ -32,6 +34,7 @@ export class BackendHold implements HeldLock {
       what: description,
       clock: runtime.clock,
       lease: acquisition,
+      callbacks: runtime.callbacks,
       drop,
       report(event, state): void {
         countLostSessions(runtime.backend.capabilities.backend, event === "lost" ? 1 : 0);

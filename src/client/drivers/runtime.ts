@@ -7,6 +7,7 @@ import { hasCode, isRetryable, OperationContext, tryOnceIfZeroTimeout } from "..
 import { outcomeUnknown } from "../coordination/errors.ts";
 import { HolderLookup } from "../coordination/holder-lookup.ts";
 import { clientClosed } from "../session/errors.ts";
+import { HolderCallbacks } from "../session/holder-callbacks.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import { REVOKE_TIMEOUT_MS } from "../session/session.ts";
 import { retryChannel } from "./diagnostics.ts";
@@ -29,7 +30,8 @@ export class Runtime {
   readonly progress: ProgressMonitor;
   readonly holders: HolderLookup;
   readonly queue: LocalQueue = new LocalQueue();
-  /** Ends when `close` is called. */
+  readonly callbacks: HolderCallbacks;
+  /** Ends when `close` stops waiting for `callbacks`. */
   readonly open: Lifetime = new Lifetime();
   /** Ends when `close` stops waiting for releases. */
   readonly connected: Lifetime = new Lifetime();
@@ -47,6 +49,7 @@ export class Runtime {
     this.clock = clock;
     this.random = random;
     this.holders = new HolderLookup(clock);
+    this.callbacks = new HolderCallbacks(clock);
     this.progress = backend.progress;
     this.progress.pingWith((ctx) => backend.ping(ctx));
     this.#idPrefix = hex(random.uint64(), 16) + hex(random.uint32() >>> 16, 4);
@@ -179,12 +182,13 @@ export class Runtime {
   }
 
   /** Closes the client. Never rejects: claims that cannot be released in time expire on the server. */
-  close(options: CallOptions): Promise<void> {
+  async close(options: CallOptions): Promise<void> {
+    if (!this.callbacks.isIdle) options = await this.callbacks.drain(options);
     // Ending `open` runs abort listeners, which may call `close` reentrantly.
     this.open.end(clientClosed());
     this.progress.close();
     this.#closing ??= this.awaited(this.#disconnect(options));
-    return this.#closing;
+    await this.#closing;
   }
 
   async #disconnect(options: CallOptions): Promise<void> {

@@ -11,6 +11,7 @@ import { isRetryable, type OperationContext } from "../context/operation-context
 import { byKey, readKeys } from "../kv/multi-read.ts";
 import { comparison, getOp, isAbsent, isCreatedAt, prefixEnd, putOp, rangeRequest } from "../kv/requests.ts";
 import { fenced } from "../session/errors.ts";
+import { canGuard } from "../session/holder-callbacks.ts";
 import type { Session } from "../session/session.ts";
 import { conflict } from "./errors.ts";
 import {
@@ -50,7 +51,7 @@ export interface Snapshot {
  * @throws QuorateError `FENCED`
  */
 export function assertLocksHeld({ lock }: FileWriteOptions): void {
-  for (const one of locksOf(lock)) if (!one.held) throw fenced(one.what);
+  for (const one of locksOf(lock)) if (!canGuard(one)) throw fenced(one.what);
 }
 
 function isHeld({ key, fence, session }: FileLock): Compare[] {

@@ -11,6 +11,7 @@ import { libraryKeysOf } from "../../shared/wire/session-keys.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { clientClosed } from "./errors.ts";
+import type { HolderCallbacks } from "./holder-callbacks.ts";
 import { DEFAULT_TTL_MS, REVOKE_TIMEOUT_MS, Session, type SessionOptions, type SessionSource } from "./session.ts";
 
 /** A session for a lock's own TTL is closed after it has been unused for one to two of these intervals. */
@@ -23,19 +24,28 @@ interface TtlSession {
   timer?: Scheduled;
 }
 
+const callbacksBySession = new WeakMap<Session, HolderCallbacks>();
+
+/** Returns the callbacks of the client whose `close()` revokes `session`. A dedicated session has no such client. */
+export function holderCallbacksOf(session: Session): HolderCallbacks | undefined {
+  return callbacksBySession.get(session);
+}
+
 export class SharedSession implements SessionSource, AsyncDisposable {
   readonly store: Store;
   readonly replaces = true;
   readonly #options: SessionOptions;
+  readonly #callbacks: HolderCallbacks | undefined;
   /** By TTL in whole seconds, which is what the store grants. */
   readonly #byTtl = new Map<number, TtlSession>();
   #session: Session | null = null;
   #opening: Promise<Session> | null = null;
   #closed = false;
 
-  constructor(store: Store, options: SessionOptions = {}) {
+  constructor(store: Store, options: SessionOptions = {}, callbacks?: HolderCallbacks) {
     this.store = store;
     this.#options = options;
+    this.#callbacks = callbacks;
   }
 
   async current(options?: CallOptions): Promise<Session> {
@@ -89,7 +99,7 @@ export class SharedSession implements SessionSource, AsyncDisposable {
     if (this.#closed) throw clientClosed();
     let entry = this.#byTtl.get(seconds);
     if (entry === undefined) {
-      entry = { shared: new SharedSession(this.store, { ttlMs: seconds * 1_000 }), wasUsed: true };
+      entry = { shared: new SharedSession(this.store, { ttlMs: seconds * 1_000 }, this.#callbacks), wasUsed: true };
       this.#byTtl.set(seconds, entry);
       this.#closeWhenIdle(seconds, entry);
     }
@@ -119,6 +129,7 @@ export class SharedSession implements SessionSource, AsyncDisposable {
   async #open(): Promise<Session> {
     const session = await Session.open(this.store, this.#options);
     this.#session = session;
+    if (this.#callbacks !== undefined) callbacksBySession.set(session, this.#callbacks);
     if (this.#closed) {
       await session.close();
       throw clientClosed();

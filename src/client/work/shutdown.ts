@@ -10,16 +10,12 @@ import type { Clock } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { graceMsOf, SHORT_GRACE_MS } from "../context/grace.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { REVOKE_TIMEOUT_MS, type SessionSource } from "../session/session.ts";
 import { builtIn } from "./added-members.ts";
 import type { Policy, ShutdownEvent } from "./attempts/life-cycle.ts";
 import type { MessageFailures } from "./message-failures.ts";
-
-/** Lets a handler end that has itself caused the close. */
-export const SHORT_GRACE_MS = 100;
-/** For a handler that cannot be stopped or repeated. */
-export const LONG_GRACE_MS = 2_000;
 
 /** Why a last attempt fails that has outlasted the grace period. */
 export const CLOSED_IN_LAST_ATTEMPT = "its client was closed during its last attempt, which may have had its effect";
@@ -70,7 +66,7 @@ export async function shutDownConsumers(sessions: SessionSource, options: CallOp
   );
   const stopped = Promise.allSettled(consumers.map((consumer) => consumer.stop()));
   const { timeoutMs } = options;
-  const [startedAt, graceMs] = [clock.now(), Math.min(LONG_GRACE_MS, (timeoutMs ?? Number.POSITIVE_INFINITY) / 2)];
+  const [startedAt, graceMs] = [clock.now(), graceMsOf(options)];
   const stopsBy = (ms: number): Promise<boolean> =>
     endsWithin(clock, stopped, { ...options, timeoutMs: Math.max(0, startedAt + ms - clock.now()) });
   if (await stopsBy(Math.min(SHORT_GRACE_MS, graceMs))) return;

@@ -8,6 +8,7 @@ import { messageOf } from "../../context/error-message.ts";
 import { Hold } from "../../coordination/hold.ts";
 import { MultiHold } from "../../coordination/multi-lock.ts";
 import { fenced } from "../../session/errors.ts";
+import { canGuard } from "../../session/holder-callbacks.ts";
 import { builtIn } from "../../work/added-members.ts";
 import { Delivery } from "../../work/queue/delivery.ts";
 import { Attempt } from "../../work/tasks/worker/attempt.ts";
@@ -111,7 +112,7 @@ export class GuardedKeys {
   }
 
   assertHeld(): void {
-    const lost = this.#keys.find(({ held }) => !held);
+    const lost = this.#keys.find((key) => !canGuard(key));
     if (lost !== undefined) throw fenced(lost.what);
   }
 

@@ -7,12 +7,13 @@
 
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { LONG_GRACE_MS, SHORT_GRACE_MS } from "../../context/grace.ts";
 import type { Policy, ShutdownEvent } from "../../work/attempts/life-cycle.ts";
 import type { MessageConsumer } from "../../work/interfaces.ts";
 import type { MessageFailures } from "../../work/message-failures.ts";
 import type { ReceiveOptions } from "../../work/queue/consumer.ts";
 import { ReceiveBuffer } from "../../work/receive-buffer.ts";
-import { endsWithin, interruptAll, LONG_GRACE_MS, SHORT_GRACE_MS } from "../../work/shutdown.ts";
+import { endsWithin, interruptAll } from "../../work/shutdown.ts";
 import { InFlightList } from "./in-flight-list.ts";
 import type { BrokerMessage } from "./message.ts";
 

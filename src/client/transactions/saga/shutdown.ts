@@ -2,12 +2,10 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { graceMsOf } from "../../context/grace.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { REVOKE_TIMEOUT_MS, type SessionSource } from "../../session/session.ts";
 import type { SagaRunner } from "./saga-runner.ts";
-
-/** How long running steps may continue, as for the last attempt of a task. */
-const GRACE_MS = 2_000;
 
 const runners = new WeakMap<SessionSource, Set<SagaRunner>>();
 
@@ -36,7 +34,7 @@ export async function shutDownSagas(sessions: SessionSource, options: CallOption
     );
   };
   const { timeoutMs } = options;
-  const graceMs = Math.min(GRACE_MS, (timeoutMs ?? Number.POSITIVE_INFINITY) / 2);
+  const graceMs = graceMsOf(options);
   if (await stopsWithin(graceMs)) return;
   for (const runner of open) runner.interrupt(reason);
   const writes = (): number => open.reduce((sum, runner) => sum + runner.writes, 0);
