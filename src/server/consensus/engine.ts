@@ -85,6 +85,8 @@ export interface EngineOptions {
    * (common/pacing.ts). Default: 0.
    */
   readonly maxSendDelayMs?: number;
+  /** Adds the commit index to every write that is issued after it has advanced. It causes no write. Default: false. */
+  readonly savesCommit?: boolean;
   /**
    * Multi-Paxos only: the number of members that must persist an entry to commit it (Flexible Paxos). A smaller quorum
    * speeds up writes, but an election then needs all but `phase2` - 1 voters, and at least a majority. Must be the same
@@ -106,6 +108,8 @@ export interface EngineStart {
    * committed after this start. The engine persists the flag, so later starts need not set it again.
    */
   readonly untrusted: boolean;
+  /** An index up to which these entries are known to be committed, if the owner has stored one outside `state`. */
+  readonly commit?: number;
 }
 
 /** An input to `Engine.step`, whose `now` is in milliseconds of a monotonic clock and must never decrease. */

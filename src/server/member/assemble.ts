@@ -43,6 +43,7 @@ import type { RunningServer, StartOptions } from "./server.ts";
 import { checkpointLeases, shutDown, stopReplica, transferLeadershipIfLeader } from "./shutdown.ts";
 import { reportRepeatedRestore } from "./split/repeated-restore.ts";
 import { SplitDetector } from "./split/split-detector.ts";
+import { Startup } from "./startup.ts";
 import { unconfirmedLog } from "./unconfirmed-log.ts";
 
 /** The dependencies that `assemble` needs in addition to the member's options. */
@@ -214,7 +215,10 @@ async function build(
   cleanups.push(async () => joinTransport?.stop());
 
   const settings = engineOptions(options, choice, tuning, memberId, environment);
-  const engine = choice.kind.create(settings, group.recovered, clock.now());
+  const { electionTimeoutMs } = settings;
+  const callTimeoutMs = tuning.callTimeoutMs + 2 * electionTimeoutMs;
+  const commit = storage.commitHint?.commit ?? 0;
+  const engine = choice.kind.create(settings, { ...group.recovered, commit }, clock.now());
   const quotaBytes = options.quotaBackendBytes || DEFAULT_QUOTA_BYTES;
   const running = new GroupReplica({
     environment,
@@ -243,7 +247,7 @@ async function build(
     },
     strictReconfigCheck: options.strictReconfigCheck ?? true,
     maxLearners: options.maxLearners,
-    callTimeoutMs: tuning.callTimeoutMs + 2 * (options.electionMs ?? 1_000),
+    callTimeoutMs,
     tickMs: tuning.tickMs,
     ticksWhileIdle: tuning.ticksWhileIdle,
     heartbeatMs: settings.heartbeatIntervalMs,
@@ -257,6 +261,7 @@ async function build(
     diskBytes: () => storage.bytes,
     events: {
       failed: fail,
+      committed: (index, durableIndex) => storage.recordCommit(index, durableIndex),
       removed: () => onRemoved(""),
     },
   });
@@ -264,6 +269,15 @@ async function build(
   if (isDiskFull) running.diskFull(true);
   const unconfirmedState = unconfirmedLog(running, group, clock);
   cleanups.push(() => stopReplica(running, storage));
+  const startup = new Startup({
+    replica: running,
+    storage,
+    recovered: group.recovered,
+    clock,
+    logger,
+    electionTimeoutMs,
+  });
+  cleanups.push(async () => startup.stop());
   const attributes = { name: options.name, clientUrls: options.advertiseClientUrls };
   bootstrapId.start({ replica: running, transport, attributes });
   trackRepairability(running, storage);
@@ -293,11 +307,13 @@ async function build(
       member: options,
       surveyPeers: () => surveyPeers(running, environment),
       unconfirmedState,
+      startup,
+      callTimeoutMs,
       diskProblem: async () => monitor?.problem ?? (await checkStall()),
       quotaBytes,
       maxPendingBytes: tuning.maxPendingBytes,
       keyReserveBytes: tuning.keyReserveBytes,
-      electionTimeoutMs: options.electionMs ?? 1_000,
+      electionTimeoutMs,
       ...(options.maxRequestBytes === undefined ? {} : { maxRequestBytes: options.maxRequestBytes }),
       ...(options.maxTxnOps === undefined ? {} : { maxTxnOps: options.maxTxnOps }),
       ...(options.maxConcurrentStreams === undefined ? {} : { maxConcurrentStreams: options.maxConcurrentStreams }),
@@ -312,6 +328,7 @@ async function build(
   const stop = async (stopOptions: StopOptions = {}): Promise<void> => {
     monitor?.stop();
     splitDetector.stop();
+    startup.stop();
     stopPublishing();
     stopReporting();
     await checkpointLeases(running.leasing, clock);
@@ -417,6 +434,7 @@ function engineOptions(
     maxInflightBytes: tuning.maxInflightBytes,
     maxUncommittedBytes: tuning.maxUncommittedBytes,
     priority: options.priority ?? 0,
+    savesCommit: true,
     maxSendDelayMs: tuning.commitNoticeMs,
     flexibleQuorum: phase2Quorum === null ? null : { phase2: phase2Quorum },
   };

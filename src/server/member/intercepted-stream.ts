@@ -108,6 +108,7 @@ export class InterceptedStream implements BidiCall, Linked<InterceptedStream> {
 
   /** Buffers the client's input, for a service that is started later. Flow control bounds the buffer. */
   hold(): void {
+    if (this.#held !== null) return;
     this.#held = [];
     this.#call.onMessage((message) => {
       if (this.#held === null) return this.#onMessage?.(message);

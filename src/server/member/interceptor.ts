@@ -2,6 +2,7 @@
  * The interceptor that every call passes through before it reaches a service. It decides whether this member serves the
  * call, checks the client's access and records metrics.
  *
+ * - A call waits until the member's start has reached a stage in which it can answer (startup.ts).
  * - A learner serves only calls that tolerate stale data: serializable ranges, status, snapshots and health checks.
  * - A call with `hasleader: true` is refused immediately while no leader is known. Streams with this metadata end after
  *   three election timeouts without a leader, so that the client can switch to a member that is not partitioned.
@@ -24,11 +25,13 @@ import type { BidiCall, Call, Method, Respond } from "./grpc-listener.ts";
 import { InterceptedStream } from "./intercepted-stream.ts";
 import { errorFor, refuse } from "./messages.ts";
 import type { MeterFactory } from "./metric-families/calls.ts";
+import type { StartupQueue } from "./startup-queue.ts";
 
 export interface InterceptorOptions {
   readonly view: ClusterView;
   readonly access: Access;
   readonly catchUp: CatchUp;
+  readonly startupQueue?: StartupQueue | undefined;
   readonly audit: Audit | undefined;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
@@ -75,10 +78,14 @@ export class Interceptor {
   intercept(method: Method): Method {
     const { path, kind } = method;
     const meter = this.#options.meter(path, kind);
-    const { access, audit, catchUp } = this.#options;
+    const { access, audit, catchUp, startupQueue } = this.#options;
     const { jwt } = access;
     if (method.kind === "unary") {
       const serve = (request: Uint8Array, call: Call, respond: Respond, refusal?: QuorateError): void => {
+        if (refusal === undefined && startupQueue?.holds(path) === true) {
+          const held = new Uint8Array(request);
+          return startupQueue.add(path, call, held.length, (error) => serve(held, call, respond, error));
+        }
         const startedAt = meter.started(call);
         meter.received(request);
         const recordOutcome = audit?.begin(call, request);
@@ -122,6 +129,11 @@ export class Interceptor {
       return { kind: "unary", path, handle };
     }
     const serveStream = (stream: InterceptedStream, request: Uint8Array | null, refusal?: QuorateError): void => {
+      if (refusal === undefined && startupQueue?.holds(path) === true) {
+        const held = request && new Uint8Array(request);
+        if (kind === "bidi") stream.hold();
+        return startupQueue.add(path, stream, held?.length ?? 0, (error) => serveStream(stream, held, error));
+      }
       if (request !== null) stream.recordOutcome = audit?.begin(stream, request);
       try {
         if (refusal !== undefined) throw refusal;
@@ -164,6 +176,7 @@ export class Interceptor {
     this.#unsubscribe();
     this.#noLeaderTimer?.cancel();
     this.#endStreams(etcdErrors.serverStopped, () => true);
+    this.#options.startupQueue?.close();
   }
 
   #endStreams(error: () => QuorateError, selects: (stream: InterceptedStream) => boolean): void {

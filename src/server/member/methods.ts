@@ -32,6 +32,7 @@ import type { SnapshotOptions } from "./services/snapshot.ts";
 import { watchMethods } from "./services/watch.ts";
 import type { WatchPacer } from "./services/watch-pacer.ts";
 import { logSlowRequests } from "./slow-requests.ts";
+import { StartupQueue } from "./startup-queue.ts";
 
 /** Configuration of a member's services. */
 export interface MethodOptions extends SnapshotOptions {
@@ -48,6 +49,8 @@ export interface MethodOptions extends SnapshotOptions {
   readonly quotaBytes?: number;
   /** Maximum total size of the calls that wait for this member to catch up. Default: 128 MiB. */
   readonly maxPendingBytes?: number;
+  /** How long a call waits for the member's start. Default: 7 s. */
+  readonly callTimeoutMs?: number;
   /** Bytes charged against the quota for each key, in addition to the key's size. See `MemberTuning`. */
   readonly keyReserveBytes?: number;
   /** The engine's election timeout in milliseconds. Default: 1,000. */
@@ -99,10 +102,12 @@ export function createMethods(
   const stopping = new AbortController();
   const context: ServiceContext = { replica, view, clock, random, limits, access, audit, stopping: stopping.signal };
   const metrics = createServerMetrics(context, () => interceptor.openStreams, options.member?.metrics);
+  const { startup, callTimeoutMs: timeoutMs = 7_000, maxPendingBytes: maxBytes = 128 * 2 ** 20 } = options;
   const interceptor: Interceptor = new Interceptor({
     view,
     access,
-    catchUp: new CatchUp(replica, options.maxPendingBytes),
+    catchUp: new CatchUp(replica, maxBytes),
+    startupQueue: startup && new StartupQueue({ startup, view, clock, timeoutMs, maxBytes }),
     audit,
     clock,
     electionTimeoutMs,

@@ -1,6 +1,7 @@
 /** Opens a data directory: checks its identity, then recovers its snapshots and log. */
 import type { Clock, Disk, GroupId, Logger, Random } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
+import type { CommitHint } from "./commit-hint.ts";
 import { asError, corrupt, isBusy, isDenied, repairAdvice, wrongDirectory } from "./errors.ts";
 import { GroupLog } from "./group-log.ts";
 import { LogGroup } from "./group-storage.ts";
@@ -140,6 +141,8 @@ async function open(
   await removeRecycled(disk, `${directory}/${logName}`);
 
   const tail = await TailFile.open(disk, directory, identity, storedTail);
+  const isIntact = log.doubt === null && groups.size > 0 && [...groups.values()].every(({ untrusted }) => !untrusted);
+  if (isIntact) tail.commitHint = storedTail?.commitHint;
   const resets = [...groups].filter(([, group]) => group.needsReset).map(([id]) => id);
   const wal = new Wal(
     {
@@ -226,6 +229,21 @@ class MemberStorage implements Storage {
     if (this.#tail.isRepairable === isRepairable) return;
     this.#tail.isRepairable = isRepairable;
     void this.#wal.hintNow();
+  }
+
+  get commitHint(): CommitHint | null {
+    return this.#tail.commitHint ?? null;
+  }
+
+  recordCaughtUp(hasCaughtUp: boolean): void {
+    const { commitHint } = this.#tail;
+    if (commitHint?.hasCaughtUp === hasCaughtUp) return;
+    this.#tail.commitHint = { commit: commitHint?.commit ?? 0, hasCaughtUp };
+    void this.#wal.hintNow();
+  }
+
+  recordCommit(commit: number, durableIndex: number): void {
+    this.#wal.recordCommit(commit, durableIndex);
   }
 
   probe(): Promise<void> {

@@ -11,6 +11,7 @@
 
 import type { ClusterId, GroupId, MemberId } from "../../environment.ts";
 import type { Entry, SnapshotMeta, Write } from "../consensus/engine.ts";
+import type { CommitHint } from "./commit-hint.ts";
 
 /**
  * Identifies the member that owns a data directory. Written when the directory is created, and checked at every
@@ -115,6 +116,15 @@ export interface Storage {
   readonly bytes: number;
   /** Persists whether peers can repair this member. A later startup uses the value if it cannot read the membership. */
   recordRepairable(isRepairable: boolean): void;
+  /** The latest commit hint. Null if none was stored, or the log has lost data since. */
+  readonly commitHint: CommitHint | null;
+  /** Sets `CommitHint.hasCaughtUp`. No commit hint is stored before the first call. */
+  recordCaughtUp(hasCaughtUp: boolean): void;
+  /**
+   * Stores the commit index with the next tail hint, within a second or at `close`. All entries up to it must have been
+   * passed to `write`.
+   */
+  recordCommit(commit: number, durableIndex: number): void;
   /** Makes a small durable write, to find out whether the disk responds. Never rejects. */
   probe(): Promise<void>;
   /**

@@ -8,11 +8,12 @@
  *
  * Slot 0 is at byte 0, slot 1 at 4096. `repairable` is 0 (unknown), 1 (no) or 2 (yes). Version 0.1.0 ignores it and writes 0.
  * The low 15 bits of `size` are 1 plus the segment's size in whole pages, and the top bit marks a clean shutdown.
- * Versions up to 0.2 ignore it and write 0.
+ * Versions up to 0.2 ignore it and write 0. A commit hint may follow each slot (commit-hint.ts).
  */
 import type { Disk, DiskFile } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";
 import { checksum } from "./checksum.ts";
+import { type CommitHint, commitHintBytes, decodeCommitHint, encodeCommitHint } from "./commit-hint.ts";
 import { isMissing } from "./errors.ts";
 import { sameIdentity } from "./identity.ts";
 import { readNumber, writeNumber } from "./record.ts";
@@ -55,6 +56,7 @@ export interface Tail {
    * unknown.
    */
   readonly isRepairable?: boolean | undefined;
+  readonly commitHint?: CommitHint | undefined;
   /** Set by `readTail` if the other slot, which may have been the newer one, is unreadable. */
   readonly isOtherSlotDamaged?: boolean;
 }
@@ -80,7 +82,7 @@ export function encodeSlot(state: Tail): Buffer {
     bytes.writeUInt16LE(hint.isClosed === true ? size | closedBit : size, 86);
   }
   bytes.writeUInt32LE(checksum(bytes.subarray(4), state.version % 2), 0);
-  return bytes;
+  return state.commitHint === undefined ? bytes : Buffer.concat([bytes, encodeCommitHint(state.commitHint, bytes)]);
 }
 
 export function decodeSlot(bytes: Buffer, slot: number): Tail | null {
@@ -96,7 +98,9 @@ export function decodeSlot(bytes: Buffer, slot: number): Tail | null {
   const identity = { clusterId: bytes.readBigUInt64LE(16), memberId: bytes.readBigUInt64LE(24), engine };
   const size = bytes.readUInt16LE(86);
   const extent = size === 0 ? {} : { segmentBytes: ((size % closedBit) - 1) * pageBytes, isClosed: size >= closedBit };
-  const tail = { version, identity, hint: { segment, batch, chain: bytes.readUInt32LE(48), ...extent } };
+  const hint = { segment, batch, chain: bytes.readUInt32LE(48), ...extent };
+  const commitHint = decodeCommitHint(bytes.subarray(slotBytes), bytes);
+  const tail = { version, identity, hint, ...(commitHint && { commitHint }) };
   const repairable = bytes.readUInt8(85);
   return repairable === 0 ? tail : { ...tail, isRepairable: repairable === 2 };
 }
@@ -105,7 +109,7 @@ export function decodeSlot(bytes: Buffer, slot: number): Tail | null {
 export async function readTail(disk: Disk, directory: string): Promise<Tail | null> {
   let bytes: Buffer;
   try {
-    bytes = await readWhole(disk, `${directory}/${tailName}`, slotDistance + slotBytes);
+    bytes = await readWhole(disk, `${directory}/${tailName}`, slotDistance + slotBytes + commitHintBytes);
   } catch (error) {
     if (isMissing(error)) return null;
     throw error;
@@ -155,6 +159,8 @@ export function doubtAboutEnd(
 export class TailFile {
   /** Whether peers can repair this member. The value is stored with each tail hint that is written. */
   isRepairable: boolean | undefined;
+  /** Stored with each tail hint that is written. */
+  commitHint: CommitHint | undefined;
   readonly #file: DiskFile;
   readonly #identity: StorageIdentity;
   #version: number;
@@ -177,20 +183,22 @@ export class TailFile {
 
   /** @throws DiskError */
   async write(hint: TailHint): Promise<void> {
-    await this.#writeSlot(hint);
+    const { commitHint } = this;
+    await this.#writeSlot(hint, commitHint);
     if (this.#syncName === null) return;
-    await this.#writeSlot(hint);
+    await this.#writeSlot(hint, commitHint);
     await this.#syncName();
     this.#syncName = null;
   }
 
-  async #writeSlot(hint: TailHint): Promise<void> {
+  async #writeSlot(hint: TailHint, commitHint: CommitHint | undefined): Promise<void> {
     this.#version++;
     const slot = encodeSlot({
       version: this.#version,
       identity: this.#identity,
       hint,
       isRepairable: this.isRepairable,
+      commitHint,
     });
     await this.#file.writeAndSync([slot], (this.#version % 2) * slotDistance);
   }

@@ -65,6 +65,9 @@ export class Wal {
    */
   #hintScheduled = false;
   #hintWrite: Promise<unknown> = Promise.resolve();
+  /** The commit index, and the part of it that is known to be durable. */
+  #commit = 0;
+  #durableCommit = 0;
 
   constructor(context: WalContext, start: ChainStart) {
     this.#context = context;
@@ -122,6 +125,14 @@ export class Wal {
   /** Starts to delete the segments that were kept for reuse. */
   freeSpace(): void {
     this.#segments.freeSpace();
+  }
+
+  /** See `Storage.recordCommit`. */
+  recordCommit(commit: number, durableIndex: number): void {
+    if (this.#state.type !== "open") return;
+    if (commit > this.#commit) this.#hintSoon();
+    this.#commit = commit;
+    this.#durableCommit = Math.min(commit, durableIndex);
   }
 
   /** Writes the tail hint. Never rejects. */
@@ -285,6 +296,10 @@ export class Wal {
   /** Returns whether the hint was written. */
   async #writeHint(isClosed = false): Promise<boolean> {
     if (this.#context.isEndInDoubt && this.#finished === 0) return false;
+    const { tail } = this.#context;
+    const commit = this.#finished === this.#accepted ? this.#commit : this.#durableCommit;
+    if (tail.commitHint !== undefined && commit > tail.commitHint.commit)
+      tail.commitHint = { ...tail.commitHint, commit };
     try {
       await this.#context.tail.write(this.#segments.tail(isClosed));
       return true;

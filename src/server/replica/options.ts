@@ -67,6 +67,8 @@ export interface SilenceOptions {
 }
 
 export interface ReplicaEvents {
+  /** The entries up to `index` are committed, and have been passed to the storage. */
+  committed?(index: number, durableIndex: number): void;
   /**
    * Called on a fatal error, such as an invariant violation or data corruption. The replica has stopped, and the member
    * must shut down.

@@ -455,6 +455,9 @@ export class GroupReplica implements Replica {
     }
     for (const { id, reason, detail } of effects.refused) this.#refused(id, reason, detail, now);
     this.#applier.committed(effects.committed);
+    const lastCommitted = effects.committed.at(-1);
+    if (lastCommitted !== undefined)
+      this.#options.events.committed?.(lastCommitted.index, this.#engine.status.durableIndex);
     for (const { id, index } of effects.reads) this.#reads.indexed(id, index, this.#applier.index);
     for (const { to, index } of effects.sendSnapshot) this.#snapshots.send(to, index);
     this.#idle.effects(effects);

@@ -5,6 +5,35 @@ const proposer = "src/server/replica/proposer.ts";
 const proposals = "src/server/replica/proposals.ts";
 
 export const replica: readonly Mutant[] = [
+  ...["raft", "paxos", "zab"].map(
+    (engine): Mutant => ({
+      name: `commit-not-saved-${engine}`,
+      module: "replica",
+      description:
+        "Writes do not carry the commit index, so a member that restarts without a quorum serves an old state.",
+      source: "Quorate 0.4",
+      engine,
+      profile: "power failures",
+      patches: [
+        { file: "src/server/member/assemble.ts", text: "savesCommit: true,", replacement: "savesCommit: false," },
+      ],
+    }),
+  ),
+  {
+    name: "answers-while-starting",
+    module: "replica",
+    description: "A member answers before it has replayed its log or caught up, as if the store were empty.",
+    source: "Quorate 0.4, found by etcd's TestCtlV3ConsistentMemberList",
+    engine: "any",
+    profile: "changing members",
+    patches: [
+      {
+        file: "src/server/member/startup.ts",
+        text: 'stage === "catching up") return false;',
+        replacement: 'stage === "catching up") return true;',
+      },
+    ],
+  },
   {
     name: "sent-one-write-early",
     module: "replica",

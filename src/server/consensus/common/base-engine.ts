@@ -99,6 +99,7 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
   readonly #previous: B;
   readonly #statusTracker = new StatusTracker();
   #status: EngineStatus | null = null;
+  #savedCommit = 0;
 
   constructor(protocol: Protocol<S, L, B>, state: S, previous: B) {
     this.#protocol = protocol;
@@ -127,6 +128,10 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
       this.#protocol.sendAcknowledgement(s);
     } else {
       this.#protocol.sendAsLeader(s, s.leadership);
+    }
+    if (s.options.savesCommit === true && s.commit > this.#savedCommit && s.writes.hasPendingChanges(s.log)) {
+      this.#savedCommit = s.commit;
+      s.saveState();
     }
     const write = s.writes.issue(s.log, () => s.encodeState(), s.now);
     const committed = s.commit > s.emitted ? emitCommitted(s) : NO_ENTRIES;

@@ -144,9 +144,10 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     this.snapshotIndex = base.index;
     this.emitted = base.index;
     this.applied = base.index;
+    const knownCommit = Math.max(saved.commit, start.commit ?? 0);
     // Ignore the saved commit index of an untrusted log: if the storage lost its last writes, a committed index may
     // still hold an old entry that those writes had replaced.
-    this.commit = start.untrusted ? base.index : Math.max(base.index, Math.min(saved.commit, this.log.lastIndex));
+    this.commit = start.untrusted ? base.index : Math.max(base.index, Math.min(knownCommit, this.log.lastIndex));
     this.untrusted = saved.untrusted || start.untrusted;
     if (this.untrusted && !saved.untrusted) this.saveState();
     this.#savedLeaseMs = saved.leaseDurationMs;
@@ -223,9 +224,10 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
     const { leaseReads, electionTimeoutMs } = this.options;
     const wantedMs = leaseReads ? Math.ceil(electionTimeoutMs) : 0;
     // A longer promise from before a restart stays on disk until it expires.
-    this.#savedLeaseMs = this.now < this.grantedLeaseExpiresAt ? Math.max(this.#savedLeaseMs, wantedMs) : wantedMs;
-    this.#leaseWriteNumber = this.writes.issued;
-    return this.#savedLeaseMs;
+    const leaseMs = this.now < this.grantedLeaseExpiresAt ? Math.max(this.#savedLeaseMs, wantedMs) : wantedMs;
+    if (leaseMs !== this.#savedLeaseMs) this.#leaseWriteNumber = this.writes.issued;
+    this.#savedLeaseMs = leaseMs;
+    return leaseMs;
   }
 
   /**

@@ -3,7 +3,7 @@
  *
  *     version u8 (1) | flags u8 (1: untrusted) | epoch u64 | vote u64 | commit u64 | lease duration ms u32
  *
- * `commit` only speeds up restarts. It is saved only together with other changes, so it may be stale.
+ * `commit` lets a restarted member apply entries without a leader. It causes no write of its own, so it may be stale.
  */
 import type { MemberId } from "../../../environment.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";

@@ -4,7 +4,7 @@
  *     version u8 (1) | flags u8 (1: untrusted) | accepted epoch u64 | accepted from u64 | current epoch u64
  *     | commit u64 | lease duration ms u32
  *
- * `commit` is only a hint that speeds up restarts. It is saved only when another field changes.
+ * `commit` lets a restarted member apply entries without a leader. It causes no write of its own, so it may be stale.
  */
 import type { MemberId } from "../../../environment.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../bytes.ts";

@@ -42,8 +42,10 @@ export function maintenanceMethods(context: ServiceContext, options: SnapshotOpt
       const dbSize = BigInt(Math.max(1, Math.round(liveBytes)));
       const errors = replica.keyspace.alarms.list().map(alarmText);
       if (engine.leader === 0n) errors.unshift(etcdErrors.noLeader().message);
+      const isIncomplete = options.startup?.stage === "incomplete";
+      if (isIncomplete) errors.push("this member has not caught up with its cluster, and serves no data yet");
       return {
-        header: view.wireHeader(),
+        header: isIncomplete ? view.wireHeader(0) : view.wireHeader(),
         version: ETCD_VERSION,
         storageVersion: ETCD_CLUSTER_VERSION,
         downgradeInfo: { enabled: false },

@@ -7,6 +7,7 @@ import type { Method, StreamCall } from "../grpc-listener.ts";
 import { decodeMessage, encodeMessage, errorFor } from "../messages.ts";
 import { linearize, type ServiceContext } from "../service-context.ts";
 import { type SnapshotPiece, snapshotPieces } from "../snapshot-file.ts";
+import type { Startup } from "../startup.ts";
 import { ETCD_CLUSTER_VERSION } from "../version.ts";
 
 const PATH = "/etcdserverpb.Maintenance/Snapshot";
@@ -17,6 +18,8 @@ export interface SnapshotOptions {
    * send the applied state. See unconfirmed-log.ts.
    */
   readonly unconfirmedState?: () => Promise<Keyspace | null>;
+  /** Absent when a server is started on a bare replica, which answers at once. */
+  readonly startup?: Startup;
 }
 
 export function snapshotMethod(context: ServiceContext, options: SnapshotOptions): Method {
@@ -32,7 +35,7 @@ export function snapshotMethod(context: ServiceContext, options: SnapshotOptions
 
 async function send(
   { replica, view, clock, access }: ServiceContext,
-  { unconfirmedState }: SnapshotOptions,
+  { unconfirmedState, startup }: SnapshotOptions,
   call: StreamCall,
 ): Promise<void> {
   // With a quorum, the snapshot contains every acknowledged write. Without a quorum, the local state is the best
@@ -46,7 +49,10 @@ async function send(
   // Check access again, because the check on arrival may have run before this member applied a change to the roles.
   access.check(PATH, null, call);
   if (!isCurrent && replica.status().engine.untrusted) throw lostData();
-  const keyspace = (await unconfirmedState?.()) ?? replica.keyspace;
+  const rebuilt = (await unconfirmedState?.()) ?? null;
+  const keyspace = rebuilt ?? replica.keyspace;
+  if (!isCurrent && startup?.stage === "incomplete" && (rebuilt === null || startup.wasEmpty))
+    throw etcdErrors.noLeader();
   // A member that is still joining has only partial state, which must not be served as a backup.
   if (keyspace.members.get(replica.memberId) === null) throw etcdErrors.noLeader();
 

@@ -33,6 +33,9 @@ export interface WorldMemberEvents {
   violated(member: WorldMember, property: string, message: string): void;
   /** Called when the member exits because it learned that it was removed. */
   exitedAsRemoved(member: WorldMember): void;
+  /** Called in the member's process as soon as it accepts calls. */
+  serving?(member: WorldMember): void;
+  stoppedCleanly?(member: WorldMember): void;
   logger(member: WorldMember): Logger;
 }
 
@@ -141,6 +144,7 @@ export class WorldMember {
           this.id = running.memberId;
           this.state = "serving";
           this.#events.onLifecycleEvent(this, "is serving");
+          this.#events.serving?.(this);
           void running.failed.then((error) => this.#handleExit(process, error));
         },
         (error: unknown) => this.#handleExit(process, error),
@@ -181,6 +185,7 @@ export class WorldMember {
           this.machine.kill();
           this.#cleanUp();
           this.shutDownCleanly = true;
+          this.#events.stoppedCleanly?.(this);
         },
         (error: unknown) => this.#handleExit(process, error),
       );

@@ -12,6 +12,7 @@ import type { Plan } from "../plan/plan.ts";
 import { describeEntry, fingerprintOf, ReferenceHistoryRecorder } from "../reference-history.ts";
 import type { Trace } from "../trace.ts";
 import type { WorldMember } from "./member.ts";
+import { StartChecker } from "./start-checker.ts";
 
 /** The part of `World` that the observer needs. */
 export interface ObservedWorld {
@@ -30,6 +31,7 @@ export class WorldObserver implements EngineObserver {
   readonly coverage: Coverage = new Coverage();
   readonly properties: Properties;
   readonly recorder: Recorder;
+  readonly starts: StartChecker = new StartChecker((property, message) => this.#world.violated(property, message));
   readonly #world: ObservedWorld;
   /** Each member's current engine, and the first index of its log after the previous input. */
   readonly #logs = new Map<MemberId, { readonly engine: Engine; firstIndex: number }>();
@@ -48,6 +50,7 @@ export class WorldObserver implements EngineObserver {
       this.#failed(error);
     }
     this.#logs.set(id, { engine, firstIndex: engine.status.firstIndex });
+    this.starts.started(id, start);
     if (start.untrusted) this.coverage.hit("untrusted start");
   }
 
@@ -60,6 +63,7 @@ export class WorldObserver implements EngineObserver {
       this.#failed(error);
     }
     if (input.type === "applied") this.#applied(id, input.index);
+    this.starts.stepped(id, input);
     const log = this.#logs.get(id);
     if (log === undefined) return;
     const { firstIndex } = log.engine.status;
@@ -74,9 +78,11 @@ export class WorldObserver implements EngineObserver {
       this.#failed(error);
     }
     this.coverage.effects(effects);
+    this.starts.drained(id, effects, status);
     for (const entry of effects.committed) {
       if (entry.index !== this.reference.index + 1) continue;
       this.reference.applyCommitted(entry, this.recorder.timestamp());
+      this.starts.committed(entry.index, this.reference.keyspace.revision);
       this.#world.trace.note("reference", `${entry.epoch}/${entry.index} revision ${this.reference.keyspace.revision}`);
       this.#world.trace.annotate("reference", () => `   ${describeEntry(entry)}`);
     }
@@ -88,6 +94,7 @@ export class WorldObserver implements EngineObserver {
    */
   lost(member: WorldMember, detectable: boolean): void {
     this.properties.recordDataLoss(member.id, detectable);
+    this.starts.lostData(member.id);
   }
 
   logged(_member: WorldMember, message: string): void {

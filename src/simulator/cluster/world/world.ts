@@ -150,6 +150,8 @@ export class World {
             `${memberName} exited as removed, but its removal was never committed`,
           );
         },
+        serving: (started) => this.observer.starts.serving(started),
+        stoppedCleanly: ({ id }) => this.observer.starts.stoppedCleanly(id),
         logger: (source) => this.#logger(source),
       },
     });
