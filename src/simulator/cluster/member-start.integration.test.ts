@@ -57,7 +57,7 @@ async function call(world, member, method, request?) {
 
 async function count(world, member) {
   const request = encodeRangeRequest(rangeRequest("k", { rangeEnd: "l", serializable: true }));
-  return decodeRangeResponse(await call(world, member, "KV/Range", request)).count;
+  return decodeRangeResponse(await call(world, member, "KV/Range", request)).result.count;
 }
 
 /** Starts a member, and watches from its first moment. Returns a function that checks that only new changes arrive. */
