@@ -1,5 +1,4 @@
 /** The time that a closing client gives the application's running code: handlers, saga steps and holders' callbacks. */
-import type { CallOptions } from "../connection/store.ts";
 
 /** Lets code end that has itself caused the close, or that returns as soon as it is aborted. */
 export const SHORT_GRACE_MS = 100;
@@ -7,6 +6,6 @@ export const SHORT_GRACE_MS = 100;
 export const LONG_GRACE_MS = 2_000;
 
 /** Returns the grace period of a `close()`, which leaves half of its timeout for the store. */
-export function graceMsOf({ timeoutMs = Number.POSITIVE_INFINITY }: CallOptions): number {
+export function graceMsOf({ timeoutMs = Number.POSITIVE_INFINITY }: { readonly timeoutMs?: number }): number {
   return Math.min(LONG_GRACE_MS, timeoutMs / 2);
 }

@@ -31,7 +31,7 @@ export const recipes: readonly Mutant[] = [
         text: "    using ctx = new OperationContext(clock, {}, outerCtx, session);",
         replacement: "    using ctx = new OperationContext(clock, {}, outerCtx);",
       },
-      { file: hold, text: "    session.assertHeld();\n    assert(revision", replacement: "    assert(revision" },
+      { file: hold, text: "    session.assertHeld();\n    const callbacks", replacement: "    const callbacks" },
     ],
   },
   {
@@ -93,8 +93,8 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: holdState,
-        text: "      this.#markEnded(createReason);\n",
-        replacement: "      this.#deletion ??= this.#source.drop().then(() => this.#markEnded(createReason));\n",
+        text: "      this.#markGone(createReason);\n",
+        replacement: "      this.#deletion ??= this.#source.drop().then(() => this.#markGone(createReason));\n",
       },
     ],
   },
