@@ -102,6 +102,6 @@ export class SplitDetector {
     if (!isUnused() || this.#replica === null) return;
     const { describe, failed } = this.#options;
     const message = `refusing to serve an empty cluster, because ${diagnose(describe(), restored)}`;
-    failed(new QuorateError("CONFIG", GrpcStatus.failedPrecondition, message));
+    failed(new QuorateError("CONFIG", GrpcStatus.invalidArgument, message));
   }
 }
