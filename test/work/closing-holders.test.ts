@@ -224,3 +224,30 @@ test("a task handler keeps its lock and the leadership, and shares the bound wit
   assert.equal(await world.time(Promise.all([q.close(), leading])), 2_000);
   assert.deepEqual(events, ["leader", "handler, leading: true"]);
 });
+
+test("a task handler that awaits keepLeading finishes when its callback does", async () => {
+  const world = new World();
+  const q = world.store();
+  const type = q.tasks.type("t", { attempts: 1 });
+  type.work(() => q.election("a").keepLeading((_, signal) => once(signal, "abort").then(() => world.sleep(400))));
+  const { id } = await world.runUntil(type.submit("x"));
+  await world.advance(500);
+  assert.equal(await world.time(q.close()), 400);
+  assert.equal((await world.runUntil(world.store().tasks.type("t").handle(id).status()))?.state, "done");
+  assert.deepEqual(world.warnings, []);
+});
+
+test("a candidate that is elected while its client closes resigns at once", async () => {
+  const world = new World();
+  const q = world.store();
+  const leader = await world.runUntil(world.store().election("a").campaign());
+  const type = q.tasks.type("t", { attempts: 1 });
+  type.work(() => world.sleep(2_000));
+  await world.runUntil(type.submit("x"));
+  const standby = q.election("a").keepLeading(forever);
+  await world.advance(200);
+  const next = world.store().election("a").campaign();
+  const closing = q.close();
+  assert.equal(await world.time(Promise.all([leader.resign(), standby, next])), 0);
+  await world.runUntil(closing);
+});

@@ -73,11 +73,13 @@ function canCampaignAfter(error: unknown): boolean {
 /** Runs one term. Resigns only after `lead` has settled, so that a successor does not overlap with a graceful stop. */
 async function runTerm<L extends Term>(
   clock: Clock,
-  term: L,
+  leadership: L,
   lead: LeaderWork<L>,
   stop: AbortSignal,
 ): Promise<"finished" | "interrupted"> {
-  await using leadership = term;
+  let isLeftToClient = false;
+  const resign = async (): Promise<void> => await leadership[Symbol.asyncDispose]();
+  await using _term = { [Symbol.asyncDispose]: () => (isLeftToClient ? Promise.resolve() : resign()) };
   const { what, challenged } = leadership;
   const hold = stateOf(leadership);
   const closing = new AbortController();
@@ -94,8 +96,9 @@ async function runTerm<L extends Term>(
     const isStopped = signal.reason === stop.reason || hasCode(signal.reason, "RELEASED", "SESSION_CLOSED");
     return isStopped ? "stopped" : "lost";
   };
+  const isStarted = state() === "leading";
   try {
-    if (state() === "leading") {
+    if (isStarted) {
       hold?.beginCallback();
       await runAsHolder([leadership], () => lead(leadership, signal));
     }
@@ -107,6 +110,8 @@ async function runTerm<L extends Term>(
   }
   if (!closing.signal.aborted) return "interrupted";
   // Task handlers may depend on the leadership. The closing client ends it when they have finished.
-  if (leadership.held) await new Promise((resolve) => leadership.signal.addEventListener("abort", resolve));
+  isLeftToClient = isStarted && leadership.held;
+  // If the resignation fails, the end of the client's session releases the leadership.
+  if (isLeftToClient) leadership.signal.addEventListener("abort", () => void resign().catch(() => undefined));
   return "finished";
 }
