@@ -100,9 +100,19 @@ export function createMethods(
   const audit = auditLog ? new Audit(new AuditFile(auditLog, clock, logger), access) : undefined;
   const view = new ClusterView(replica);
   const stopping = new AbortController();
-  const context: ServiceContext = { replica, view, clock, random, limits, access, audit, stopping: stopping.signal };
-  const metrics = createServerMetrics(context, () => interceptor.openStreams, options.member?.metrics);
   const { startup, callTimeoutMs: timeoutMs = 7_000, maxPendingBytes: maxBytes = 128 * 2 ** 20 } = options;
+  const context: ServiceContext = {
+    replica,
+    view,
+    clock,
+    random,
+    limits,
+    startup,
+    access,
+    audit,
+    stopping: stopping.signal,
+  };
+  const metrics = createServerMetrics(context, () => interceptor.openStreams, options.member?.metrics);
   const interceptor: Interceptor = new Interceptor({
     view,
     access,

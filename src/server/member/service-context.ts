@@ -6,6 +6,7 @@ import type { CommandResult } from "../state-machine/keyspace.ts";
 import type { Access } from "./access/access.ts";
 import type { Audit } from "./access/audit.ts";
 import type { ClusterView } from "./cluster-view.ts";
+import type { Startup } from "./startup.ts";
 
 export interface ServiceLimits {
   /** Maximum size of a request (etcd's `--max-request-bytes`). */
@@ -27,6 +28,8 @@ export interface ServiceContext {
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: ServiceLimits;
+  /** Absent when a server is started on a bare replica, which answers at once. */
+  readonly startup?: Startup | undefined;
   /** Identifies callers and checks their permissions. */
   readonly access: Access;
   /** The audit log. Absent without `--audit-log`. */

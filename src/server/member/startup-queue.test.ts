@@ -4,11 +4,11 @@ import { StartupQueue } from "./startup-queue.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 
-function starting() {
+function starting(timeoutMs = 100) {
   const state = { now: 0, progress: () => {} };
   const startup = { stage: "replaying", allows: () => false, onProgress: (listener) => (state.progress = listener) };
   const clock = { now: () => state.now };
-  const queue = new StartupQueue({ startup, view: { hasLeader: false }, clock, timeoutMs: 100, maxBytes: 10 });
+  const queue = new StartupQueue({ startup, view: { hasLeader: false }, clock, timeoutMs, maxBytes: 10 });
   const outcomes = [];
   const add = (name, { path = PUT, bytes = 1, hasleader = null } = {}) => {
     const call = { cancelled: false, metadata: () => hasleader };
@@ -40,11 +40,13 @@ test("a held call times out, but a watch waits until the member stops", () => {
   assert.deepEqual(outcomes, ["put NO_LEADER", "watch SERVER_STOPPED"]);
 });
 
-test("lease renewals and health checks are never held", () => {
-  const { queue } = starting();
-  const paths = [PUT, "/etcdserverpb.Lease/LeaseKeepAlive", "/grpc.health.v1.Health/Check"];
-  assert.deepEqual(
-    paths.filter((path) => queue.holds(path)),
-    [PUT],
-  );
+test("a renewal waits only briefly, and a health check never does", () => {
+  const { state, queue, outcomes, add } = starting(7_000);
+  const path = "/etcdserverpb.Lease/LeaseKeepAlive";
+  assert.deepEqual([queue.holds(path), queue.holds("/grpc.health.v1.Health/Check")], [true, false]);
+  add("put");
+  add("renewal", { path });
+  state.now = 300;
+  state.progress();
+  assert.deepEqual(outcomes, ["renewal NO_LEADER"]);
 });

@@ -28,13 +28,16 @@ const NEEDS: ReadonlyMap<string, Need | null> = new Map([
   ["/grpc.health.v1.Health/Check", null],
   ["/grpc.health.v1.Health/List", null],
   ["/grpc.health.v1.Health/Watch", null],
-  // The leader answers renewals, and a lease must not expire because this member is catching up.
-  ["/etcdserverpb.Lease/LeaseKeepAlive", null],
   ["/etcdserverpb.Maintenance/Status", "progress"],
   // Without a quorum, the service rebuilds the state from the whole log, or refuses.
   ["/etcdserverpb.Maintenance/Snapshot", "progress"],
   ["/etcdserverpb.Cluster/MemberList", "members"],
-  ["/etcdserverpb.Watch/Watch", "changes"],
+]);
+const TIMEOUTS_MS: ReadonlyMap<string, number> = new Map([
+  // Some clients would not reopen a watch.
+  ["/etcdserverpb.Watch/Watch", Number.POSITIVE_INFINITY],
+  // The client must reach another member before its lease expires.
+  ["/etcdserverpb.Lease/LeaseKeepAlive", 300],
 ]);
 
 export class StartupQueue {
@@ -64,8 +67,7 @@ export class StartupQueue {
     if (!view.hasLeader && call.metadata("hasleader") === "true") return resume(etcdErrors.noLeader());
     if (size >= MAX_WAITING_CALLS || (size > 0 && this.#bytes + bytes > maxBytes))
       return resume(etcdErrors.tooManyRequests());
-    // A watch that does not require a leader outlasts any outage, and some clients would not reopen it.
-    const deadline = NEEDS.get(path) === "changes" ? Number.POSITIVE_INFINITY : clock.now() + timeoutMs;
+    const deadline = clock.now() + (TIMEOUTS_MS.get(path) ?? timeoutMs);
     this.#waiting.add({ path, call, bytes, deadline, resume });
     this.#bytes += bytes;
   }

@@ -97,8 +97,9 @@ export class Startup {
   }
 
   /** Calls `listener` periodically during the start, and a last time when the member is current. */
-  onProgress(listener: () => void): void {
+  onProgress(listener: () => void): () => void {
     this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   stop(): void {

@@ -1,9 +1,11 @@
 /** What a member answers while it starts, with and without a quorum. Runs complete members, with no random faults. */
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
+import { watchProbe } from "../../client/connection/remote/watch-probe.ts";
 import { engines } from "../../server/consensus/engines.ts";
 import { decodeMessage } from "../../server/member/messages.ts";
 import { put } from "../../server/replica/testing/replica-cluster.ts";
+import { AuthOperation } from "../../server/state-machine/auth/change.ts";
 import { encodeCommand } from "../../server/state-machine/command.ts";
 import { MemberListResponseSchema } from "../../shared/wire/gen/etcdserverpb/cluster_pb.ts";
 import { StatusResponseSchema } from "../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";
@@ -99,6 +101,7 @@ for (const engine of engines.keys()) {
         cutPower(world);
         const checkWatch = await startAndWatch(world, leader);
         assert.equal(await count(world, leader), expected);
+        assert.ok(watch.decode(await call(world, leader, "Watch/Watch", watch.encode(watchProbe(1)))).canceled);
         const { members } = decodeMessage(MemberListResponseSchema, await call(world, leader, "Cluster/MemberList"));
         assert.deepEqual(
           members.map(({ clientURLs }) => clientURLs.length),
@@ -158,3 +161,22 @@ for (const engine of engines.keys()) {
     });
   });
 }
+
+test("an anonymous caller gets no snapshot of a log that enables authentication in an unconfirmed entry", async () => {
+  const world = await filledCluster("raft");
+  const { leader } = world;
+  const { lastIndex } = leader.replica.status().engine;
+  const follower = world.members.find((member) => member !== leader);
+  for (const change of [
+    { operation: AuthOperation.userAdd, user: "root", secret: "x" },
+    { operation: AuthOperation.roleAdd, role: "root" },
+    { operation: AuthOperation.userGrantRole, user: "root", role: "root" },
+    { operation: AuthOperation.enable },
+  ] as const)
+    leader.enter(() => leader.replica.propose(encodeCommand({ type: "auth", change }), () => {}));
+  await until(world, () => follower.replica.status().engine.durableIndex >= lastIndex + 4);
+  cutPower(world);
+  follower.start();
+  await until(world, () => follower.serving);
+  await assert.rejects(call(world, follower, "Maintenance/Snapshot"), /cannot check permissions/);
+});

@@ -1,6 +1,6 @@
 /**
- * grpc.health.v1.Health: the status is SERVING while this member knows a leader. The only known service name is "",
- * which means the whole server.
+ * grpc.health.v1.Health: the status is SERVING while this member knows a leader and serves data. The only known
+ * service name is "", which means the whole server.
  */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import {
@@ -14,8 +14,9 @@ import type { Method } from "../grpc-listener.ts";
 import { decodeMessage, encodeMessage, unaryMethod } from "../messages.ts";
 import type { ServiceContext } from "../service-context.ts";
 
-export function healthMethods({ view }: ServiceContext): Method[] {
-  const currentStatus = (): ServingStatus => (view.hasLeader ? ServingStatus.SERVING : ServingStatus.NOT_SERVING);
+export function healthMethods({ view, startup }: ServiceContext): Method[] {
+  const currentStatus = (): ServingStatus =>
+    view.hasLeader && startup?.allows("data") !== false ? ServingStatus.SERVING : ServingStatus.NOT_SERVING;
   return [
     unaryMethod("/grpc.health.v1.Health/Check", HealthCheckRequestSchema, HealthCheckResponseSchema, ({ service }) => {
       if (service !== "") {
@@ -38,13 +39,13 @@ export function healthMethods({ view }: ServiceContext): Method[] {
         if (service !== "") return send(ServingStatus.SERVICE_UNKNOWN);
         let lastSent = currentStatus();
         send(lastSent);
-        call.onCancel(
-          view.onChange(() => {
-            if (currentStatus() === lastSent) return;
-            lastSent = currentStatus();
-            send(lastSent);
-          }),
-        );
+        const update = (): void => {
+          if (currentStatus() === lastSent) return;
+          lastSent = currentStatus();
+          send(lastSent);
+        };
+        call.onCancel(view.onChange(update));
+        if (startup !== undefined) call.onCancel(startup.onProgress(update));
       },
     },
   ];

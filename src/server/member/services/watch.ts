@@ -28,6 +28,7 @@ import { subjectFields } from "../access/audit-fields.ts";
 import type { BidiCall, Method } from "../grpc-listener.ts";
 import { decodeMessage, errorFor } from "../messages.ts";
 import type { ServiceContext } from "../service-context.ts";
+import { DeferredWatches } from "./deferred-watches.ts";
 import { WatchBatch, WatchBatcher } from "./watch-batcher.ts";
 import { WatchEncoder } from "./watch-encoder.ts";
 import { WatchOutbox } from "./watch-outbox.ts";
@@ -64,6 +65,7 @@ class WatchStream {
   readonly #call: BidiCall;
   readonly #outbox: WatchOutbox;
   readonly #batcher: WatchBatcher;
+  readonly #deferred: DeferredWatches | undefined;
   readonly #watchers = new Map<number, WatcherState>();
   /** Watchers that the hub has paused until the outbox is empty. */
   readonly #paused = new Set<Watcher>();
@@ -84,18 +86,18 @@ class WatchStream {
       onEmpty: () => this.#onOutboxEmpty(),
     });
     this.#batcher = new WatchBatcher(context.clock, pacer, this.#outbox);
+    const { startup } = context;
+    if (startup === undefined || startup.stage === "current") return;
+    this.#deferred = new DeferredWatches(startup, (requests) => {
+      for (const bytes of requests) if (!call.cancelled) this.#receive(bytes);
+      if (!call.cancelled && this.#outbox.isEmpty) this.#onOutboxEmpty();
+    });
   }
 
   start(): void {
     const call = this.#call;
     call.onCancel(() => this.#dispose());
-    call.onMessage((bytes) => {
-      try {
-        this.#handleRequest(bytes);
-      } catch (error) {
-        call.end(errorFor(error));
-      }
-    });
+    call.onMessage((bytes) => this.#receive(bytes));
     // After a half-close the client cannot create watchers, but its existing watchers continue.
     call.onEnd(() => {
       this.#clientDone = true;
@@ -103,8 +105,18 @@ class WatchStream {
     });
   }
 
+  #receive(bytes: Uint8Array): void {
+    try {
+      this.#handleRequest(bytes);
+    } catch (error) {
+      this.#call.end(errorFor(error));
+    }
+  }
+
   #handleRequest(bytes: Uint8Array): void {
-    const { requestUnion } = decodeMessage(WatchRequestSchema, bytes);
+    const request = decodeMessage(WatchRequestSchema, bytes);
+    if (this.#deferred?.defer(request, bytes) === true) return this.#call.pause();
+    const { requestUnion } = request;
     switch (requestUnion.case) {
       case "createRequest":
         this.#create(requestUnion.value);
@@ -259,6 +271,7 @@ class WatchStream {
 
   /** Ends the stream once the client has half-closed, no watchers remain and every message has been sent. */
   #endIfDone(): void {
+    if (this.#deferred?.isWaiting === true) return;
     if (this.#clientDone && this.#watchers.size === 0 && this.#outbox.isEmpty) this.#call.end();
   }
 
@@ -268,7 +281,7 @@ class WatchStream {
     this.#paused.clear();
     this.#batcher.flushAll();
     for (const watcher of paused) watcher.resume();
-    this.#call.resume();
+    if (this.#deferred?.isWaiting !== true) this.#call.resume();
     this.#endIfDone();
   }
 
@@ -335,6 +348,7 @@ class WatchStream {
   }
 
   #dispose(): void {
+    this.#deferred?.close();
     this.#progressTimer?.cancel();
     for (const { watcher } of this.#watchers.values()) watcher.cancel();
     this.#watchers.clear();
