@@ -18,7 +18,7 @@ import { loadKeyspace } from "../replica/applier.ts";
 import type { SilenceOptions } from "../replica/options.ts";
 import { peerAddress } from "../replica/peers.ts";
 import { recoveredMembers } from "../replica/recovered-members.ts";
-import { GroupReplica } from "../replica/replica.ts";
+import type { GroupReplica } from "../replica/replica.ts";
 import { COMMAND_FORMAT } from "../state-machine/command.ts";
 import { Keyspace } from "../state-machine/keyspace.ts";
 import type { ClusterDescription } from "./bootstrap.ts";
@@ -27,6 +27,7 @@ import { type EngineChoice, parseEngineChoice, refuseOtherEngine } from "./choos
 import { encodeDescription } from "./cluster-description.ts";
 import { DirectoryMonitor } from "./disk/directory-monitor.ts";
 import type { GuardedDisk } from "./disk/guarded-disk.ts";
+import { GuardedReplica } from "./disk/guarded-replica.ts";
 import { stallCheck } from "./disk/stall-check.ts";
 import { unlessDiskStaysFull } from "./disk-full-deadline.ts";
 import { forceNewCluster, makeSoleMember } from "./force-new-cluster.ts";
@@ -220,7 +221,8 @@ async function build(
   const commit = storage.commitHint?.commit ?? 0;
   const engine = choice.kind.create(settings, { ...group.recovered, commit }, clock.now());
   const quotaBytes = options.quotaBackendBytes || DEFAULT_QUOTA_BYTES;
-  const running = new GroupReplica({
+  const running = new GuardedReplica({
+    ownership: guardedDisk?.ownership ?? null,
     environment,
     clusterId,
     memberId,

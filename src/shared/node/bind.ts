@@ -3,7 +3,12 @@ import { once } from "node:events";
 import { lstat, rm } from "node:fs/promises";
 import { connect, type ListenOptions, type Server, type Socket } from "node:net";
 import type { Address } from "../../environment.ts";
+import { sleep } from "./clock.ts";
+import { kernelLockFile } from "./lock/kernel-lock.ts";
 
+const LOCK_ATTEMPTS = 10;
+const LOCK_RETRY_MS = 50;
+const IN_USE = "the socket is in use: stop the process that uses it, or choose another path";
 const MAX_PATH_BYTES = process.platform === "linux" ? 107 : 103;
 
 /**
@@ -23,8 +28,15 @@ export async function bind(
 ): Promise<Address> {
   const listen = (options: ListenOptions): Promise<unknown> => once(server.listen(options), "listening");
   if (path !== undefined) {
-    await removeStaleSocket(checkedSocketPath(path));
-    await listen({ path: checkedSocketPath(path) });
+    const release = await lockSocketPath(checkedSocketPath(path));
+    try {
+      await removeStaleSocket(checkedSocketPath(path));
+      await listen({ path: checkedSocketPath(path) });
+    } catch (error) {
+      await release();
+      throw error;
+    }
+    server.once("close", () => void release());
   } else if (host === "::" || (host === "0.0.0.0" && ipv4Only !== true)) {
     await listen({ host: "::", port, reusePort }).catch((error: NodeJS.ErrnoException) => {
       if (!NO_DUAL_STACK.has(error.code) || (host === "::" && error.code === "EADDRINUSE")) throw error;
@@ -56,6 +68,21 @@ export function checkedSocketPath(path: string): string {
   return Number.isNaN(Number(path)) ? path : `./${path}`;
 }
 
+/**
+ * On macOS and the BSDs, a suspended listener with a full backlog refuses connections as a dead one does, so a listener
+ * also locks a file beside its socket. Returns the function that releases the lock.
+ */
+async function lockSocketPath(path: string): Promise<() => Promise<void>> {
+  for (let attempt = 1; attempt <= LOCK_ATTEMPTS; attempt++) {
+    const lock = process.platform === "win32" ? "unavailable" : await kernelLockFile(`${path}.quorate-lock`);
+    if (lock === "unavailable") return async () => undefined;
+    if (lock !== "busy") return () => lock.release().catch(() => undefined);
+    // A listener releases its lock shortly after it has closed.
+    await sleep(LOCK_RETRY_MS);
+  }
+  throw new Error(IN_USE);
+}
+
 async function removeStaleSocket(path: string): Promise<void> {
   const found = await lstat(path).catch(() => null);
   if (found === null) return;
@@ -64,7 +91,7 @@ async function removeStaleSocket(path: string): Promise<void> {
     throw new Error("the path exists and is not a socket: remove it, or choose another path");
   }
   if (found.isSocket() && (await isListening(path))) {
-    throw new Error("the socket is in use: stop the process that uses it, or choose another path");
+    throw new Error(IN_USE);
   }
   await rm(path, { force: true });
 }

@@ -4,6 +4,8 @@
  *
  * The member's memory may hold the last copy of the data, so it keeps serving reads and snapshots. It fails only once it
  * follows another leader, which has every committed write. It resumes if the files return, as after a rename.
+ *
+ * A member that another process has displaced fails at once, because that process has the data.
  */
 import type { Clock, Logger } from "../../../environment.ts";
 import { wrongDirectory } from "../../persistence/errors.ts";
@@ -33,7 +35,10 @@ export class DirectoryMonitor {
 
   constructor(options: DirectoryMonitorOptions) {
     this.#options = options;
-    options.disk.guard((path) => (path === null ? this.#resume() : this.#suspend(path)));
+    options.disk.guard(
+      (path) => (path === null ? this.#resume() : this.#suspend(path)),
+      (error) => this.#displace(error),
+    );
     this.#checkLater();
   }
 
@@ -51,6 +56,13 @@ export class DirectoryMonitor {
     const { voters } = replica.status().engine.membership;
     // In a larger cluster, the other members can still commit this member's proposals.
     if (voters.length === 1 && voters[0] === replica.memberId) replica.refuseWrites(wrongDirectory(this.problem));
+  }
+
+  #displace(error: Error): void {
+    this.problem = error.message;
+    this.#isStopped = true;
+    this.#options.replica.refuseWrites(wrongDirectory(error.message));
+    this.#options.failed(error);
   }
 
   #resume(): void {

@@ -1,19 +1,24 @@
 /**
- * The disk of a running member. It adds two rules to `nodeDisk`.
+ * The disk of a running member. It adds three rules to `nodeDisk`.
  *
  * 1. While a file that a restart needs is missing, writes wait as they would on a stalled disk. An open file accepts
  *    writes after it was deleted, so each append to the log also checks that the segment is still at its path.
  * 2. At most three calls are in progress, so a stalled disk leaves one of libuv's four threads for DNS lookups, password
  *    hashing and the application. One of the three is reserved for the log.
+ * 3. A member whose lock is gone changes no file and completes no append. It checks its `Ownership` after each append to
+ *    the log, and before every other change.
  */
 import { stat } from "node:fs/promises";
 import { basename, normalize } from "node:path";
 import type { Disk, DiskFile, LockOptions } from "../../../environment.ts";
+import { claimDirectory } from "../../../shared/node/directory-lock.ts";
 import { type NodeFile, nodeDisk, openNodeFile } from "../../../shared/node/disk.ts";
 import { diskError } from "../../../shared/node/disk-error.ts";
-import { isMissing, isNotDirectory } from "../../persistence/errors.ts";
+import { isMissing, isNotDirectory, wrongDirectory } from "../../persistence/errors.ts";
 import { sequenceOf } from "../../persistence/segment.ts";
 import { parseSnapshotName } from "../../persistence/snapshots.ts";
+import { detachFiles, stagingPathFor } from "./detach-files.ts";
+import { Ownership } from "./ownership.ts";
 
 const MAX_BACKGROUND_CALLS = 2;
 
@@ -24,6 +29,12 @@ interface OpenFile {
 }
 
 export class GuardedDisk implements Disk {
+  /** Null while no directory is locked. */
+  ownership: Ownership | null = null;
+  /** Set for good when the lock is lost. */
+  #loss: Error | null = null;
+  #onDisplaced: ((error: Error) => void) | undefined;
+  #newestSegment = 0;
   /** The directories, segments and snapshots that the member has opened or created, and not removed. */
   readonly #needed = new Set<string>();
   readonly #open = new Map<string, OpenFile>();
@@ -35,14 +46,17 @@ export class GuardedDisk implements Disk {
   readonly #waiting: (() => void)[] = [];
 
   /** Enables rule 1. `onMissing` is called with the first path found missing, and with null when all are back. */
-  guard(onMissing: (path: string | null) => void): void {
+  guard(onMissing: (path: string | null) => void, onDisplaced?: (error: Error) => void): void {
+    if (this.#loss !== null) throw this.#loss;
     this.#onMissing = onMissing;
+    this.#onDisplaced = onDisplaced;
   }
 
   /** Looks for missing files. Only this call ends an outage, and calls must not overlap. */
   async check(): Promise<void> {
     const outage = this.#outage;
     if (!(await this.#verify()) || outage === null || this.#isStopping) return;
+    if (!(await this.#background(() => this.#isOwner()).catch(() => false))) return;
     this.#outage = null;
     this.#onMissing?.(null);
     outage.ended.resolve();
@@ -56,6 +70,7 @@ export class GuardedDisk implements Disk {
 
   async open(path: string, mode: "read" | "write" | "create"): Promise<DiskFile> {
     const file = await this.#byPath(() => openNodeFile(path, mode));
+    this.#noteSegment(path);
     const open = { path: normalize(path), file };
     if (isData(path)) this.#needed.add(open.path);
     if (mode !== "read") this.#open.set(open.path, open);
@@ -63,14 +78,14 @@ export class GuardedDisk implements Disk {
       path,
       size: () => this.#background(() => file.size()),
       read: (into, offset) => this.#background(() => file.read(into, offset)),
-      write: (pieces, offset) => this.#background(() => file.write(pieces, offset)),
+      write: (pieces, offset) => this.#change(() => file.write(pieces, offset)),
       sync: () => this.#background(() => file.sync()),
-      writeAndSync: (pieces, offset) => this.#background(() => file.writeAndSync(pieces, offset)),
-      truncate: (size) => this.#background(() => file.truncate(size)),
+      writeAndSync: (pieces, offset) => this.#change(() => file.writeAndSync(pieces, offset)),
+      truncate: (size) => this.#change(() => file.truncate(size)),
       append: (pieces, offset) =>
         this.#needed.has(open.path)
           ? this.#appendToLog(open, pieces, offset)
-          : this.#background(() => file.append(pieces, offset)),
+          : this.#change(() => file.append(pieces, offset)),
       close: () => {
         if (this.#open.get(open.path) === open) this.#open.delete(open.path);
         return this.#background(() => file.close());
@@ -87,8 +102,23 @@ export class GuardedDisk implements Disk {
     this.#needed.add(normalize(directory));
   }
 
-  rename(from: string, to: string): Promise<void> {
+  async rename(from: string, to: string): Promise<void> {
+    if (sequenceOf(basename(to)) === null) return this.#rename(from, to);
+    // A successor uses the same two names, so a rename that a suspension has delayed would overwrite its segment. The
+    // unique name in between is deleted by the successor.
+    const staged = stagingPathFor(to);
+    await this.#rename(from, staged);
+    try {
+      await this.#rename(staged, to);
+    } catch (error) {
+      await this.#rename(staged, from);
+      throw error;
+    }
+  }
+
+  #rename(from: string, to: string): Promise<void> {
     return this.#byPath(async () => {
+      this.#noteSegment(to);
       const open = this.#open.get(normalize(from));
       this.#forget(from);
       await nodeDisk.rename(from, to);
@@ -111,8 +141,59 @@ export class GuardedDisk implements Disk {
     return this.#byPath(() => nodeDisk.syncDirectory(directory));
   }
 
-  lock(directory: string, options?: LockOptions): Promise<{ release(): Promise<void> }> {
-    return nodeDisk.lock(directory, options);
+  async lock(directory: string, options?: LockOptions): Promise<{ release(): Promise<void> }> {
+    if (options?.keepStale === true) return nodeDisk.lock(directory, options);
+    const lock = await claimDirectory(directory);
+    const ownership = new Ownership(lock.claim, {
+      limit: (call) => this.#background(call),
+      newestSegment: () => this.#newestSegment,
+      missing: (path) =>
+        this.#onMissing === null
+          ? this.#lose(
+              `the lock ${path} was removed while the member started; check that no other process uses the directory, and start again`,
+            )
+          : this.#report(path),
+      displaced: () =>
+        this.#lose(
+          `another process has taken over the data directory ${directory}, with every acknowledged write; run one process per directory, and restart this one only after the other has stopped`,
+        ),
+    });
+    const release = (): Promise<void> => {
+      ownership.end();
+      if (this.ownership === ownership) this.ownership = null;
+      return lock.release();
+    };
+    try {
+      await detachFiles(lock.claim);
+    } catch (error) {
+      await release();
+      throw error;
+    }
+    this.ownership = ownership;
+    return { release };
+  }
+
+  #lose(message: string): void {
+    this.#loss ??= wrongDirectory(message);
+    this.#onDisplaced?.(this.#loss);
+    this.#outage?.ended.resolve();
+  }
+
+  #isOwner(): Promise<boolean> {
+    return this.ownership?.check() ?? Promise.resolve(true);
+  }
+
+  #noteSegment(path: string): void {
+    this.#newestSegment = Math.max(this.#newestSegment, sequenceOf(basename(path)) ?? 0);
+  }
+
+  /** Runs a call right after a successful check of the lock. */
+  async #change<T>(call: () => Promise<T>): Promise<T> {
+    for (;;) {
+      const done = await this.#background(async () => ((await this.#isOwner()) ? { result: await call() } : null));
+      if (done !== null) return done.result;
+      await this.#waitForFiles();
+    }
   }
 
   #forget(path: string): void {
@@ -121,9 +202,14 @@ export class GuardedDisk implements Disk {
   }
 
   async #appendToLog(open: OpenFile, pieces: readonly Uint8Array[], offset: number): Promise<void> {
+    if (this.ownership?.isCurrent === false && !(await this.#isOwner())) await this.#waitForFiles();
     await open.file.append(pieces, offset);
-    if (this.#onMissing !== null && !(await isPresent(open.path, open.file))) this.#report(open.path);
-    if (this.#outage !== null) await this.#waitForFiles();
+    const presence = isPresent(open.path, open.file);
+    // The two checks run together if that leaves a thread free.
+    if (this.#backgroundCalls < MAX_BACKGROUND_CALLS) await this.#background(() => this.#isOwner());
+    else await presence.then(() => this.#isOwner());
+    if (!(await presence) && this.#onMissing !== null) this.#report(open.path);
+    if (this.#outage !== null || this.#loss !== null) await this.#waitForFiles();
   }
 
   /**
@@ -135,7 +221,7 @@ export class GuardedDisk implements Disk {
       await this.#verify([...this.#open.keys()].filter((path) => this.#needed.has(path)));
       await this.#waitForFiles();
       try {
-        return await this.#background(call);
+        return await this.#change(call);
       } catch (error) {
         if (!isAbsent(error) || (await this.#verify())) throw error;
       }
@@ -143,10 +229,13 @@ export class GuardedDisk implements Disk {
   }
 
   async #waitForFiles(): Promise<void> {
-    while (this.#outage !== null) {
+    while (this.#outage !== null && this.#loss === null) {
       if (this.#isStopping) throw diskError("ECANCELED", `the member stopped while ${this.#outage.path} was missing`);
       await this.#outage.ended.promise;
     }
+    if (this.#loss === null) return;
+    // A running member has already been told.
+    throw this.#onDisplaced === undefined ? this.#loss : diskError("ECANCELED", this.#loss.message);
   }
 
   /** Returns true if the needed files among `paths` are present. Otherwise starts an outage. */
@@ -157,6 +246,8 @@ export class GuardedDisk implements Disk {
       if (await this.#background(() => isPresent(path, open?.file))) continue;
       // The member itself may have removed or closed the file in the meantime.
       if (!this.#needed.has(path) || this.#open.get(path) !== open) continue;
+      // A successor replaces files too, and that calls for another remedy.
+      await this.#background(() => this.#isOwner()).catch(() => false);
       this.#report(path);
       return false;
     }
@@ -164,7 +255,7 @@ export class GuardedDisk implements Disk {
   }
 
   #report(path: string): void {
-    if (this.#outage !== null) return;
+    if (this.#outage !== null || this.#loss !== null) return;
     this.#outage = { path, ended: Promise.withResolvers() };
     this.#onMissing?.(path);
   }

@@ -1,10 +1,14 @@
 /** The private folder of a shared data directory. It holds the host lock, the socket and the last host's settings. */
 import fs from "node:fs";
-import { join } from "node:path";
-import { socketLocationFor } from "../../../shared/node/directory-lock.ts";
+import { basename, dirname, join, resolve } from "node:path";
 import { nodeDisk } from "../../../shared/node/disk.ts";
+import { socketLocationFor, tempFolderOf } from "../../../shared/node/lock/sockets.ts";
 import { isMissing, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
+
+const SOCKET_NAME = "quorate.sock";
+/** Holds the path of the host's socket, if that is in a temporary directory. */
+const ADDRESS_NAME = "address";
 
 /**
  * Returns the path of the private folder. Its name starts with `lock-`, because every release ignores such names when
@@ -31,7 +35,28 @@ export async function socketAddress(dataDir: string): Promise<SocketAddress> {
   await makePrivate(folder);
   const location = await socketLocationFor(folder);
   if (location.directory !== folder) await makePrivate(location.directory);
-  return { path: location.socketPath("quorate.sock"), close: () => location.close() };
+  return { path: location.socketPath(SOCKET_NAME), close: () => location.close() };
+}
+
+/** Records where the host listens, for processes whose temporary directory is a different one. */
+export async function publishAddress(dataDir: string, { path }: SocketAddress): Promise<void> {
+  const folder = folderOf(dataDir);
+  if (dirname(path) !== (await tempFolderOf(folder))) return;
+  await fs.promises.writeFile(join(folder, ADDRESS_NAME), resolve(path), { mode: 0o600 });
+}
+
+/** Returns the path that `publishAddress` recorded, or null if there is none that this process may use. */
+export async function publishedPath(dataDir: string): Promise<string | null> {
+  const folder = folderOf(dataDir);
+  try {
+    const path = await fs.promises.readFile(join(folder, ADDRESS_NAME), "utf8");
+    // A copy of the data directory must not lead to the original's host.
+    if (basename(dirname(path)) !== basename(await tempFolderOf(folder))) return null;
+    await makePrivate(dirname(path));
+    return path;
+  } catch {
+    return null;
+  }
 }
 
 /**

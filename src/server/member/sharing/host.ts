@@ -4,11 +4,12 @@
  * Processes compete for a lock on the private folder, so that only the winner starts a thread. The member then takes
  * the data directory's own lock as usual, which also excludes processes that do not use shared mode.
  */
-import { lockDirectory } from "../../../shared/node/directory-lock.ts";
+import { claimDirectory, lockDirectory } from "../../../shared/node/directory-lock.ts";
+import { UnreachableOwner } from "../../../shared/node/lock/errors.ts";
 import { isBusy } from "../../persistence/errors.ts";
 import { MemberThread } from "../thread/member-thread.ts";
 import { type EmbeddedMemberOptions, memberOptions } from "../thread/options.ts";
-import { folderOf, savedSettings, saveSettings, socketAddress } from "./folder.ts";
+import { folderOf, publishAddress, savedSettings, saveSettings, socketAddress } from "./folder.ts";
 
 export interface Host {
   readonly thread: MemberThread;
@@ -37,7 +38,8 @@ export async function tryHosting(
   settings: EmbeddedMemberOptions | null,
   signal: AbortSignal,
 ): Promise<Host | null> {
-  const lock = await lockDirectory(folderOf(dataDir)).catch((error: unknown) => {
+  const lock = await claimDirectory(folderOf(dataDir), { isAdvisory: true }).catch((error: unknown) => {
+    if (error instanceof UnreachableOwner) throw new UnreachableOwner(dataDir, error.pid);
     if (isBusy(error)) return null;
     throw error;
   });
@@ -52,6 +54,7 @@ export async function tryHosting(
     await (await lockDirectory(dataDir)).release();
     const address = await socketAddress(dataDir);
     cleanUp.push(() => address.close());
+    await publishAddress(dataDir, address);
     const options = memberOptions({ ...(settings ?? (await savedSettings(dataDir))), dataDir });
     const thread = await MemberThread.start(options, signal, address.path);
     if (running.add(thread).size === 1) process.on("exit", drainAll);

@@ -2,10 +2,11 @@ import { CallFailure, type Channel, type Dialler } from "../../../client/connect
 import { dialPath } from "../../../client/connection/grpc/grpc-dialler.ts";
 import { QuorateError } from "../../../errors.ts";
 import { nodeClock, sleep } from "../../../shared/node/clock.ts";
+import { UnreachableOwner } from "../../../shared/node/lock/errors.ts";
 import { asError, isBusy, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
 import { PortChannel } from "../thread/port-channel.ts";
-import { socketAddress } from "./folder.ts";
+import { publishedPath, socketAddress } from "./folder.ts";
 import { type Host, tryHosting } from "./host.ts";
 
 const RETRY_MS = 25;
@@ -86,9 +87,15 @@ function isTransient(error: unknown): boolean {
 /** @throws CallFailure if no host responds */
 export async function dialHost(dataDir: string, timeoutMs: number, signal?: AbortSignal): Promise<Channel> {
   const address = await socketAddress(dataDir);
+  // Use the largest possible response limit, because an embedded member does not limit the response size either.
+  const dial = (path: string): Promise<Channel> =>
+    dialPath(path, `shared:${dataDir}`, { maxResponseBytes: 2 ** 31 - 1 }, timeoutMs, signal);
   try {
-    // Use the largest possible response limit, because an embedded member does not limit the response size either.
-    return await dialPath(address.path, `shared:${dataDir}`, { maxResponseBytes: 2 ** 31 - 1 }, timeoutMs, signal);
+    return await dial(address.path);
+  } catch (error) {
+    const published = await publishedPath(dataDir);
+    if (published === null || published === address.path) throw error;
+    return await dial(published);
   } finally {
     await address.close();
   }
@@ -109,6 +116,7 @@ export async function awaitHost(dataDir: string, timeoutMs: number): Promise<Cha
 
 export function directoryError(dataDir: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
+  if (error instanceof UnreachableOwner) return wrongDirectory(error.message, error);
   const { message } = asError(error);
   return wrongDirectory(
     isBusy(error)
