@@ -118,7 +118,14 @@ export interface Disk {
    * Locks the directory until this process exits or calls `release`.
    * @throws DiskError with code EBUSY if another process holds the lock.
    */
-  lock(directory: string, options?: LockOptions): Promise<{ release(): Promise<void> }>;
+  lock(
+    directory: string,
+    options?: LockOptions,
+  ): Promise<{
+    release(): Promise<void>;
+    /** Resolves to true if another process has removed the lock, as it may while this one is suspended. */
+    isLost?(): Promise<boolean>;
+  }>;
 }
 
 /** Options of `Disk.lock`. */

@@ -4,6 +4,7 @@
  */
 import { join } from "node:path";
 import type { Disk } from "../../environment.ts";
+import { wrongDirectory } from "../../server/persistence/errors.ts";
 import { identityName } from "../../server/persistence/identity.ts";
 import { isIgnoredName, lockDirectory, logName, snapshotsName } from "../../server/persistence/open-storage.ts";
 import {
@@ -45,18 +46,29 @@ export async function populate<Input, Result>(
   const staging = join(directory, stagingName);
   const isNew = (await requireEmpty(disk, target)) === null;
   const lock = await lockDirectory(disk, directory);
+  const requireLock = async (): Promise<void> => {
+    if ((await lock.isLost?.()) !== true) return;
+    throw wrongDirectory(
+      `another process has taken over or deleted ${directory} while this command ran; check what uses that directory, and run the command again`,
+    );
+  };
   try {
     const isRepeat = (await requireEmpty(disk, target))?.includes(stagingName) === true;
     await disk.makeDirectory(staging);
     await disk.syncDirectory(directory);
     const input = await stages.read().catch(async (error: unknown) => {
+      await requireLock();
       if (!isRepeat) await disk.remove(staging);
-      if (isNew && (await disk.list(directory)).every(isIgnoredName)) await disk.remove(directory);
+      // Windows refuses to remove a directory that is locked.
+      if (isNew && (await disk.list(directory)).every(isIgnoredName))
+        await disk.remove(directory).catch(() => undefined);
       throw error;
     });
+    await requireLock();
     if (isRepeat) await discardAttempt(disk, directory, staging);
     const result = await stages.write(staging, input);
     for (const name of [...DATA_NAMES, identityName]) {
+      await requireLock();
       await disk.rename(join(staging, name), join(directory, name));
       await disk.syncDirectory(directory);
     }

@@ -267,7 +267,7 @@ class MemberStorage implements Storage {
 }
 
 /** Creates the directory if necessary, and locks it. */
-export async function lockDirectory(disk: Disk, directory: string): Promise<{ release(): Promise<void> }> {
+export async function lockDirectory(disk: Disk, directory: string): Promise<Awaited<ReturnType<Disk["lock"]>>> {
   try {
     await disk.makeDirectory(directory);
     await disk.syncDirectory(parentOf(directory)).catch((error: unknown) => {

@@ -7,7 +7,7 @@
  * provably dead is probed, and displaced if it does not respond. An owner that writes must therefore keep checking its
  * claim, as `member/disk/ownership.ts` does. docs/internals/directory-lock.md has the reasoning.
  */
-import type { DiskError, LockOptions } from "../../environment.ts";
+import type { Disk, DiskError, LockOptions } from "../../environment.ts";
 import { nodeClock, sleep } from "./clock.ts";
 import { Claim } from "./lock/claim.ts";
 import { type Claimant, claimantsIn, prefixOf, removeEntry } from "./lock/entries.ts";
@@ -21,9 +21,7 @@ import { tempFolderOf } from "./lock/sockets.ts";
 const maxAttempts = 5;
 const maxRetryDelayMs = 50;
 
-interface Lock {
-  release(): Promise<void>;
-}
+type Lock = Awaited<ReturnType<Disk["lock"]>>;
 
 export interface ClaimedDirectory extends Lock {
   readonly claim: Claim;
@@ -49,6 +47,7 @@ export async function lockDirectory(directory: string, options: LockOptions = {}
   };
   let timer = nodeClock.after(RESPONSE_INTERVAL_MS, () => void respond());
   return {
+    isLost: async () => (await lock.claim.state()) === "removed",
     release(): Promise<void> {
       isReleased = true;
       timer.cancel();
