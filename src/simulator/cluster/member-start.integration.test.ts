@@ -174,9 +174,9 @@ test("an anonymous caller gets no snapshot of a log that enables authentication 
     { operation: AuthOperation.enable },
   ] as const)
     leader.enter(() => leader.replica.propose(encodeCommand({ type: "auth", change }), () => {}));
-  await until(world, () => follower.replica.status().engine.durableIndex >= lastIndex + 4);
+  await until(world, () => follower.replica.status().engine.durableIndex > lastIndex);
   cutPower(world);
   follower.start();
   await until(world, () => follower.serving);
-  await assert.rejects(call(world, follower, "Maintenance/Snapshot"), /cannot check permissions/);
+  await assert.rejects(call(world, follower, "Maintenance/Snapshot"), { code: "USER_EMPTY" });
 });

@@ -53,7 +53,6 @@ async function send(
   const keyspace = rebuilt ?? replica.keyspace;
   if (!isCurrent && startup?.stage === "incomplete" && (rebuilt === null || startup.wasEmpty))
     throw etcdErrors.noLeader();
-  if (keyspace.auth.isEnabled && !replica.auth.isEnabled && call.isLocal !== true) throw unconfirmedUsers();
   // A member that is still joining has only partial state, which must not be served as a backup.
   if (keyspace.members.get(replica.memberId) === null) throw etcdErrors.noLeader();
 
@@ -77,13 +76,6 @@ async function send(
 function lostData(): QuorateError {
   const message =
     "this member has lost data that no leader has restored yet: use another member, or stop all members and run quorate repair DIR... --output NEW_DIR";
-  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, message);
-}
-
-/** Creates the error for a log that enables authentication in entries that this member has not applied. */
-function unconfirmedUsers(): QuorateError {
-  const message =
-    "this member cannot check permissions until it has a leader: use another member, or stop all members and run quorate repair DIR... --output NEW_DIR";
   return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, message);
 }
 
