@@ -59,6 +59,14 @@ for (const [name, flags] of Object.entries(MISTAKES)) {
     }));
 }
 
+for (const name of ["other snapshot", "other token", "other engine"]) {
+  test(`a forced cluster is not taken for a restore without --initial-cluster: ${name}`, () =>
+    afterLoss("raft", [name, "split"], async (operator, _a, b) => {
+      for (const host of operator.hosts) await operator.restore(host, host === b ? MISTAKES[name] : {});
+      await operator.start([b], { forceNewCluster: true });
+    }));
+}
+
 test("members that were restored without --initial-cluster say so", () =>
   afterLoss("raft", ["restored alone", "no --initial-cluster", "split"], async (operator) => {
     for (const host of operator.hosts) await operator.restore(host, ALONE);

@@ -90,7 +90,9 @@ export class Operator {
   }
 
   async restore(host, mistakes = {}, fault = null, at = 0) {
-    this.trace.push(`restore ${host.name} ${JSON.stringify(mistakes)} ${fault === null ? "" : `${fault} at ${at}`}`);
+    this.trace.push(
+      `restore ${host.name} ${JSON.stringify(mistakes)} ${fault === null ? "" : `${String(fault)} at ${at}`}`,
+    );
     host.kill();
     const flags = { file: 1, names: NAMES, token: "usual", engine: this.engine, bump: 1_000, ...mistakes };
     const { state } = this.directories.get(host);

@@ -60,7 +60,7 @@ function withOtherId(own: ClusterDescription, peer: PeerResponse): string {
   const flag = differingFlag(own, peer);
   if (ours === "bootstrapped")
     return `they were bootstrapped with a different ${flag ?? "--initial-cluster"}. ${CHOOSE}`;
-  if (own.members.length === 1 || peer.members.length === 1)
+  if (idsOf(own).length === 1 || idsOf(peer).length === 1)
     return `they were restored separately, and one is a single-member cluster, as after a restore without --initial-cluster. ${RESTORE_ALL}`;
   const how =
     flag === null ? "from different snapshot files, or with a different --bump-revision" : `with a different ${flag}`;
@@ -75,7 +75,7 @@ function withSameId(own: ClusterDescription, peer: PeerResponse): string | null 
   if (ours.id === theirs.id && theirs.state !== undefined && theirs.state.peerUrls !== ours.state?.peerUrls) {
     if (!isRestored)
       return "they run on copies of one data directory. Stop the copy, and add its member with a new data directory";
-    const how = own.members.length === 1 ? "without --initial-cluster" : "with the same --name";
+    const how = idsOf(own).length === 1 ? "without --initial-cluster" : "with the same --name";
     return `they were restored ${how}, or from copies of one data directory. ${RESTORE_ALL}`;
   }
   if (ours.bootstrapId === 0n || theirs.bootstrapId === 0n || ours.bootstrapId === theirs.bootstrapId) return null;
@@ -91,9 +91,15 @@ function differingFlag(one: ClusterDescription, other: ClusterDescription): stri
   if (one.engine !== other.engine) return `--engine or --phase2-quorum (${one.engine} and ${other.engine})`;
   const hasSameUrls =
     one.members.length === other.members.length && one.members.every(({ peerUrls }) => memberAt(other, peerUrls));
-  if (!hasSameUrls) return "--initial-cluster";
-  const idsOf = ({ members, removed }: ClusterDescription): bigint[] => [...members.map(({ id }) => id), ...removed];
-  return idsOf(one).some((id) => idsOf(other).includes(id)) ? null : "--initial-cluster-token";
+  const hasRemovals = one.removed.length > 0 || other.removed.length > 0;
+  if (!hasSameUrls && !hasRemovals) return "--initial-cluster";
+  if (idsOf(one).some((id) => idsOf(other).includes(id))) return null;
+  return hasSameUrls ? "--initial-cluster-token" : "--initial-cluster or --initial-cluster-token";
+}
+
+/** Includes removed members, because a cluster may have shrunk since it was created, as with --force-new-cluster. */
+function idsOf({ members, removed }: ClusterDescription): bigint[] {
+  return [...members.map(({ id }) => id), ...removed];
 }
 
 function summary({ clusterId, responder }: ClusterDescription): string {
