@@ -1,6 +1,6 @@
 /** The encrypting codec. */
 
-import { type Codec, json, partsOf, withParts } from "../client/kv/codec.ts";
+import { type Codec, type Encoded, json, partsOf, withParts } from "../client/kv/codec.ts";
 import { CIPHERTEXT_PREFIX, ENCRYPTION, type Encryption, encryptionOf, notEncrypted } from "../client/kv/encryption.ts";
 import { invalidArgument } from "../shared/arguments/check.ts";
 import { byteString } from "../shared/wire/byte-string.ts";
@@ -15,6 +15,11 @@ export interface EncryptedOptions<In = unknown, Out = In> {
   readonly codec?: Codec<In, Out> | undefined;
   /** Accepts values that are not encrypted, during a migration. This codec still encrypts what it writes. Default: false. */
   readonly allowPlaintext?: boolean | undefined;
+  /**
+   * Writes plain values, and reads both kinds: the first stage of turning encryption on, and the last of turning it off.
+   * Implies `allowPlaintext`. Except for a task type, it needs `codec`. Default: false.
+   */
+  readonly decryptOnly?: boolean | undefined;
 }
 
 /**
@@ -23,15 +28,16 @@ export interface EncryptedOptions<In = unknown, Out = In> {
  */
 export function encrypted<Out, In = Out>(options: EncryptedOptions<In, Out>): Codec<In, Out> {
   const cipher = cipherOf(parseKeys(options?.keys));
-  const { codec = json<Out, In>(), allowPlaintext = false } = checked(options);
+  const { codec = json<Out, In>(), decryptOnly = false, allowPlaintext = decryptOnly } = checked(options);
   const { format, schema } = partsOf(codec) ?? { format: codec, schema: undefined };
-  const encryption: Encryption = { ...cipher, format, allowPlaintext };
+  const encryption: Encryption = { ...cipher, format, allowPlaintext, decryptOnly };
   const outer = around(codec, encryption);
   return schema === undefined ? outer : withParts(outer, { format: around(format ?? json(), encryption), schema });
 }
 
 function around<In, Out>(inner: Codec<In, Out>, encryption: Encryption): Codec<In, Out> {
-  const encode = (value: In): string => encryption.encrypt(inner.encode(value));
+  const encode = (value: In): Encoded =>
+    encryption.decryptOnly ? inner.encode(value) : encryption.encrypt(inner.encode(value));
   return {
     encode: Object.defineProperty(encode, ENCRYPTION, { value: encryption }),
     decode(bytes) {
@@ -45,12 +51,19 @@ function around<In, Out>(inner: Codec<In, Out>, encryption: Encryption): Codec<I
 
 /** Unlike `checkOptions`, quotes no value, since it may be a secret. */
 function checked<In, Out>(options: EncryptedOptions<In, Out>): EncryptedOptions<In, Out> {
-  const { keys: _, codec, allowPlaintext = false, ...others } = options;
+  const { keys: _, codec, decryptOnly = false, allowPlaintext = decryptOnly, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
-    throw invalidArgument(`encrypted: unknown option ${JSON.stringify(unknown)}: use keys, codec or allowPlaintext`);
+    const known = "keys, codec, allowPlaintext or decryptOnly";
+    throw invalidArgument(`encrypted: unknown option ${JSON.stringify(unknown)}: use ${known}`);
   }
+  if (typeof decryptOnly !== "boolean") throw invalidArgument("encrypted: decryptOnly must be true or false");
   if (typeof allowPlaintext !== "boolean") throw invalidArgument("encrypted: allowPlaintext must be true or false");
+  if (decryptOnly && !allowPlaintext) {
+    throw invalidArgument(
+      "encrypted: decryptOnly writes plain values, which allowPlaintext: false refuses: remove one",
+    );
+  }
   if (codec !== undefined && (typeof codec?.encode !== "function" || typeof codec.decode !== "function")) {
     throw invalidArgument("encrypted: codec must have encode() and decode(), like structured() or json(schema)");
   }

@@ -20,6 +20,8 @@ export interface Encryption {
   readonly format: Codec<unknown> | undefined;
   /** Whether values that are not encrypted are accepted. */
   readonly allowPlaintext: boolean;
+  /** Whether values are written plain. It implies `allowPlaintext`. `encrypt` ignores it, so writers use `forWriting`. */
+  readonly decryptOnly?: boolean;
   /** Checks only the header. */
   hasKey(ciphertext: string): boolean;
   encrypt(plaintext: Encoded): string;
@@ -31,6 +33,11 @@ export interface Encryption {
 export function encryptionOf(codec: { readonly encode: object } | undefined): Encryption | undefined {
   const encode: { readonly [ENCRYPTION]?: Encryption } | undefined = codec?.encode;
   return encode?.[ENCRYPTION];
+}
+
+/** Returns undefined if new values are stored plain. */
+export function forWriting(encryption: Encryption | undefined): Encryption | undefined {
+  return encryption?.decryptOnly ? undefined : encryption;
 }
 
 /** Returns undefined unless the text starts like a ciphertext. */

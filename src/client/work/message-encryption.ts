@@ -32,7 +32,7 @@ export function sealReason(
   reason: string,
   maxBytes: number = 3 * reason.length,
 ): string {
-  if (encryption === undefined) return reason;
+  if (encryption === undefined || encryption.decryptOnly) return reason;
   const encoded = new Uint8Array(maxBytes);
   return encryption.encrypt(encoded.subarray(0, new TextEncoder().encodeInto(reason, encoded).written));
 }
