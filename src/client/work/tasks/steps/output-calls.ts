@@ -92,7 +92,7 @@ export class OutputCalls {
         start: async (step, call) => {
           await this.#outputs.checkKeys(kind, name);
           // A plain checksum would confirm a guess of the value.
-          const store = (checksum: number): number | string => cipher.encryption?.encrypt(String(checksum)) ?? checksum;
+          const store = (checksum: number): number | string => cipher.writer?.encrypt(String(checksum)) ?? checksum;
           const marked = {
             ...step,
             checksum: isUncertain ? store(prepare().checksum()) : undefined,

@@ -61,7 +61,7 @@ export class Outputs {
     return {
       // Each encryption of a value differs.
       checksum: () =>
-        murmur53(codec.cipher.encryption && encoded ? encodeJson(codec.decrypt(stored, name)) : encoded, 0),
+        murmur53(codec.cipher.writer && encoded ? encodeJson(codec.decrypt(stored, name)) : encoded, 0),
       writes: (source) => (kind === "publish" ? this.#publish(name, encoded) : this.#append(name, encoded, source)),
     };
   }

@@ -41,6 +41,11 @@ export class TaskCipher {
     return this.#own ?? encryptionOf(this.#codecs.get(this.#type));
   }
 
+  /** What encrypts this handle's writes. With `decryptOnly`, it writes as a handle without keys would. */
+  get writer(): Encryption | undefined {
+    return writerOf(this.#own) ?? writerOf(encryptionOf(this.#codecs.get(this.#type)));
+  }
+
   /** @throws QuorateError `ENCRYPTION_KEY_MISSING`, `DECRYPTION_FAILED` */
   decrypt(ciphertext: string, name: string, encryption: Encryption | undefined = this.encryption): string {
     try {
@@ -61,7 +66,7 @@ export class TaskCipher {
 
   storeText(plain: string): string {
     // Unlike `encrypt`, the encoder accepts half of a surrogate pair, which truncation can leave.
-    return this.encryption?.encrypt(new TextEncoder().encode(plain)) ?? plain;
+    return this.writer?.encrypt(new TextEncoder().encode(plain)) ?? plain;
   }
 
   /** @throws QuorateError `ENCRYPTION_KEY_MISSING`, `DECRYPTION_FAILED` */
@@ -83,7 +88,7 @@ export class TaskCipher {
   }
 
   storeError(error: TaskError, thrown?: Step["thrown"]): EncryptedError {
-    const message = this.encryption?.encrypt(JSON.stringify({ error, thrown } satisfies Failure));
+    const message = this.writer?.encrypt(JSON.stringify({ error, thrown } satisfies Failure));
     return message === undefined ? error : { name: "Error", message, isEncrypted: true };
   }
 
@@ -102,7 +107,7 @@ export class TaskCipher {
   storeStep(step: Step): Step {
     const { child, thrown } = step;
     const error: EncryptedError | undefined = step.error;
-    if (error === undefined || error.isEncrypted || this.encryption === undefined) return step;
+    if (error === undefined || error.isEncrypted || this.writer === undefined) return step;
     if (child !== undefined && thrown === undefined) return step;
     return { ...step, error: this.storeError(error, thrown), thrown: undefined };
   }
@@ -120,6 +125,10 @@ export class TaskCipher {
       error: { ...stored, message: this.showText(message), ...(cause && { cause: this.#readError(cause).error }) },
     };
   }
+}
+
+function writerOf(encryption: Encryption | undefined): Encryption | undefined {
+  return encryption?.decryptOnly === true ? undefined : encryption;
 }
 
 function noteOn(ciphertext: string, error: unknown): string {

@@ -104,7 +104,7 @@ export class TaskCodec {
     this.cipher = new TaskCipher(type, codec, codecs);
     this.#codecs = codecs;
     this.#dates = { owner: this.#description, remedy: DATE_REMEDY };
-    const wouldEndEncryption = encryptionOf(codec) === undefined && this.cipher.encryption !== undefined;
+    const wouldEndEncryption = encryptionOf(codec) !== (this.cipher.writer ?? this.cipher.encryption);
     if (codec !== undefined && !wouldEndEncryption) codecs.set(type, codec);
   }
 
@@ -136,7 +136,7 @@ export class TaskCodec {
   }
 
   #encrypt(plain: unknown): unknown {
-    const { encryption } = this.cipher;
+    const encryption = this.cipher.writer;
     return encryption === undefined ? plain : { [TEXT]: encryption.encrypt(JSON.stringify(plain) ?? "") };
   }
 
@@ -223,14 +223,14 @@ export class TaskCodec {
     if (typeof encoded === "string" && encoded.length <= maxBytes) return encoded;
     const notStored = typeof encoded === "string" ? tooLarge(encoded.length, maxBytes) : encoded;
     warnNotStored(`${this.#description}: ${name}`, notStored);
-    const mayQuoteSecret = typeof encoded !== "string" && this.cipher.encryption !== undefined;
+    const mayQuoteSecret = typeof encoded !== "string" && this.cipher.writer !== undefined;
     return mayQuoteSecret ? { problem: "cannot be encoded (its worker has logged why)" } : notStored;
   }
 
   /** Never throws, because the handler has already done its work. */
   #encode(value: unknown, name: string): ByteString | NotStored {
     const plain = this.#encodePlain(value, name);
-    const { encryption } = this.cipher;
+    const encryption = this.cipher.writer;
     if (encryption === undefined || typeof plain !== "string" || plain === "null") return plain;
     if (plain.length > MAX_PAYLOAD_BYTES) return tooLarge(plain.length, MAX_PAYLOAD_BYTES);
     return encodeJson({ [TEXT]: encryption.encrypt(bytesOf(plain)) });
