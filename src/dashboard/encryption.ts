@@ -2,7 +2,6 @@
 import type { Codec } from "../client/kv/codec.ts";
 import { encryptionOf, keyIdOf } from "../client/kv/encryption.ts";
 import { isCiphertext, isKeyMissing } from "../client/work/message-encryption.ts";
-import { verifyPlaintext } from "../client/work/queue/format-version.ts";
 import { QuorateError, type Tasks, type TaskType } from "../index.ts";
 import type { Context } from "./route.ts";
 
@@ -23,9 +22,9 @@ export function tasksToShow({ q, keys }: Context): Tasks {
 /** @throws QuorateError `ENCRYPTION_KEY_MISSING` if the type is encrypted, and neither the client nor the dashboard has keys */
 export async function typeToWrite(name: string, { q, keys, call }: Context): Promise<TaskType<unknown, unknown>> {
   const type = q.tasks.type(name);
-  const { codec, layout } = type.childType.typeContext;
+  const { codec, settings } = type.childType.typeContext;
   try {
-    if (codec.cipher.encryption === undefined) await verifyPlaintext(q.store, layout, call);
+    if (codec.cipher.encryption === undefined) await settings.verifyPlaintext(call);
     return type;
   } catch (error) {
     if (!isKeyMissing(error)) throw error;

@@ -10,12 +10,11 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
-import { type CallOptions, type Store } from "../../connection/store.ts";
+import type { Store } from "../../connection/store.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
-import { comparison, deleteOp, isAbsent, putOp, rangeRequest } from "../../kv/requests.ts";
+import { comparison, deleteOp, isAbsent, putOp } from "../../kv/requests.ts";
 import { BatchGuard } from "../../session/batch-guard.ts";
-import { SharedState } from "../../session/shared-state.ts";
 import { mismatch } from "../errors.ts";
 import { FORMAT_VERSION, type Layout } from "./layout.ts";
 
@@ -63,37 +62,6 @@ export function plaintextGuard(layout: Marked): BatchGuard {
     checkFormat(layout, kv);
     checkPlaintext(layout, kv.value);
   });
-}
-
-/** Like `checkPlaintext`, for writes that no guard covers. As there, a user who may not read the key passes. */
-export async function verifyPlaintext(store: Store, layout: Marked, call: CallOptions): Promise<void> {
-  try {
-    checkPlaintext(layout, (await store.range(rangeRequest(layout.format), call)).kvs[0]?.value);
-  } catch (error) {
-    if (!hasCode(error, "PERMISSION_DENIED")) throw error;
-  }
-}
-
-const STAGED_WAIT_MS = 2_000;
-const STAGED_REUSE_MS = 1_000;
-const STAGED_PAUSE_MS = 60_000;
-const stagedChecks = new SharedState<{ until: number; result?: Promise<void> }>();
-
-/**
- * Like `verifyPlaintext`, inside a transaction. Open SQL transactions may hold all connections of a pooler, so the read
- * cannot be required: if it fails, only the workers refuse the input.
- */
-export async function verifyStagedPlaintext(store: Store, layout: Layout): Promise<void> {
-  const { clock } = store;
-  const check = stagedChecks.get(store, layout.prefix, () => ({ until: Number.NEGATIVE_INFINITY }));
-  if (clock.now() >= check.until) {
-    check.until = clock.now() + STAGED_REUSE_MS;
-    check.result = verifyPlaintext(store, layout, { timeoutMs: STAGED_WAIT_MS }).catch((error: unknown) => {
-      if (hasCode(error, "ENCRYPTION_KEY_MISSING")) throw error;
-      check.until = clock.now() + STAGED_PAUSE_MS;
-    });
-  }
-  await check.result;
 }
 
 const MARK_TIMEOUT_MS = 5_000;

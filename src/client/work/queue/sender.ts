@@ -33,12 +33,12 @@ import { Capacity } from "./capacity.ts";
 import { type EagerConsumer, eagerConsumersOf } from "./eager-start.ts";
 import { entryOf } from "./entry.ts";
 import { encodeStored } from "./envelope.ts";
-import { FirstSendCheck } from "./first-send-check.ts";
-import { formatGuard, plaintextGuard, verifyPlaintext, verifyStagedPlaintext } from "./format-version.ts";
+import { formatGuard, plaintextGuard } from "./format-version.ts";
 import { Handoff, type ReadyMessage } from "./handoff.ts";
 import { hiddenPartition, type Layout, sequenceOf } from "./layout.ts";
 import { type ExtraOps, type MessageLocation, newMessage, type StagedExtras, stagedWriteOf } from "./new-message.ts";
 import { checkedPriority, type OwnerSendOptions, type SendOptions, waitsForCapacity } from "./send-options.ts";
+import { type StoredSettings, storedSettingsOf } from "./stored-settings.ts";
 
 /** The result of sending a message. */
 export interface Sent {
@@ -73,7 +73,7 @@ interface Writer {
   batcher: TxnBatcher | null;
   nextPartition: number;
   readonly handoff: Handoff;
-  readonly firstSend: FirstSendCheck;
+  readonly settings: StoredSettings;
   readonly eagerConsumers: ReadonlySet<EagerConsumer>;
   /** Sends in progress. */
   sending: number;
@@ -110,7 +110,7 @@ export class Sender {
       batcher: null,
       nextPartition: store.random.uint32(),
       handoff: new Handoff(store, layout),
-      firstSend: new FirstSendCheck(store, layout),
+      settings: storedSettingsOf(store, layout),
       eagerConsumers: eagerConsumersOf(store, layout),
       sending: 0,
       endsWithHandoff: false,
@@ -259,7 +259,7 @@ export class Sender {
     const write = stagedWriteOf(this.#layout, message, groupKey, chunks, extraOps(message.location), extras);
     const existing = await staging.add(write, this.#layout.prefix, options, async (staged, ctx) => {
       await verify(ctx);
-      if (options.isPlaintext) await ctx.race(verifyStagedPlaintext(this.#sessions.store, this.#layout));
+      if (options.isPlaintext) await ctx.race(this.#writer.settings.verifyStagedPlaintext());
       if (this.#capacity.isLimited) await staging.flush?.(ctx);
       await this.#capacity.check(staged, ctx, waitsForCapacity(options));
     });
@@ -282,7 +282,7 @@ export class Sender {
     const { batcher, ctx, payload } = send;
     const messageId = this.#orderedIds.next();
     const verify = send.options.isPlaintext
-      ? () => verifyPlaintext(this.#sessions.store, this.#layout, ctx.callOptions())
+      ? () => this.#writer.settings.verifyPlaintext(ctx.callOptions())
       : undefined;
     // A plain message reaches the batcher without another await, so that `sendBulk` cannot overtake it.
     const chunks = isChunked(payload)
@@ -439,7 +439,7 @@ export class Sender {
   #sessionFor(isPlaintext: boolean | undefined, ctx: OperationContext): Promise<Session> {
     const session = this.#sessions.current(ctx.callOptions());
     // Only task types: a queue has read its mark with its partition count.
-    return isPlaintext && this.#layout.hasHidden ? this.#writer.firstSend.beside(session, ctx) : session;
+    return isPlaintext && this.#layout.hasHidden ? this.#writer.settings.beforePlainSend(session, ctx) : session;
   }
 
   #batcherFor(session: Session): TxnBatcher {

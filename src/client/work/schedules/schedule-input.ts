@@ -5,8 +5,6 @@
 
 import { type OperationContext } from "../../context/operation-context.ts";
 import { SharedState } from "../../session/shared-state.ts";
-import { verifyPlaintext } from "../queue/format-version.ts";
-import { markEncrypted } from "../tasks/store/encryption-marker.ts";
 import { ciphertextOf, isEncoded } from "../tasks/store/task-codec.ts";
 import type { TaskType } from "../tasks/task-type.ts";
 import type { When } from "./calendar.ts";
@@ -59,12 +57,11 @@ export function storeInput(type: AnyTaskType, input: unknown): unknown {
 
 /** @throws QuorateError `ENCRYPTION_KEY_MISSING` for a plain input of an encrypted type */
 export async function checkEncryption(type: AnyTaskType, stored: unknown, ctx: OperationContext): Promise<void> {
-  const { typeContext } = type.childType;
-  const marking = markEncrypted(typeContext);
+  const { store, codec, settings } = type.childType.typeContext;
+  const marking = settings.markEncrypted(codec.cipher.encryption);
   if (marking !== undefined) await ctx.race(marking);
   if (ciphertextOf(stored) !== undefined) return;
-  const { store, layout } = typeContext;
-  const read = async (): Promise<void> => await verifyPlaintext(store, layout, ctx.callOptions());
+  const read = async (): Promise<void> => await settings.verifyPlaintext(ctx.callOptions());
   const shared = markReads.get(store, type.name, () => ({}));
   // Another call's read may have failed because of that call's signal.
   if (shared.reading !== undefined) return await ctx.race(shared.reading.catch(read));

@@ -26,7 +26,6 @@ import { TaskHandle } from "./handle.ts";
 import { locationOf, TASK_HEADER } from "./state/format.ts";
 import type { Job, TaskReference } from "./state/record.ts";
 import { absentTask } from "./state/stage.ts";
-import { markEncrypted } from "./store/encryption-marker.ts";
 import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./store/options.ts";
 import { parseInput } from "./store/schema.ts";
 import { changeOf } from "./store/stored-task.ts";
@@ -88,7 +87,7 @@ export class Submitter<In, Out> {
   async #submitStored(stored: unknown, options: SubmitOptions, extraOps: CommitWith): Promise<TaskHandle<Out, In>> {
     const checking = this.checkKeys(options, options);
     if (checking !== undefined) await checking;
-    const marking = markEncrypted(this.#typeContext);
+    const marking = this.#typeContext.settings.markEncrypted(this.#typeContext.codec.cipher.encryption);
     const task = await this.#submit(stored, options, extraOps);
     // An open SQL transaction must not wait for another connection.
     if (marking !== undefined && "success" in extraOps) await marking;
@@ -122,7 +121,7 @@ export class Submitter<In, Out> {
       if (checking !== undefined) await checking;
       checked.push(task);
     }
-    const marking = markEncrypted(this.#typeContext);
+    const marking = this.#typeContext.settings.markEncrypted(this.#typeContext.codec.cipher.encryption);
     const handles: TaskHandle<Out, In>[] = [];
     while (checked.length > 0) {
       const batch = checked.splice(0, SUBMIT_BATCH);

@@ -15,6 +15,7 @@ import { BATCH, type BatchOptions, batchSettings } from "../batches/options.ts";
 import type { HandlerArgument, UnionHandler } from "../handler-argument.ts";
 import type { ExtraOps } from "../queue/new-message.ts";
 import { Queue } from "../queue/queue.ts";
+import { storedSettingsOf } from "../queue/stored-settings.ts";
 import { trackWorker } from "../running-workers.ts";
 import { type WorkerInfo, workersOf } from "../workers.ts";
 import {
@@ -126,6 +127,7 @@ export class TaskType<In, Out, Parsed = In> {
       layout: this.#queue.layout,
       keys,
       codec: new TaskCodec(name, options.codec, codecs),
+      settings: storedSettingsOf(store, this.#queue.layout),
       resultLeases,
       completionWatcherFor,
       otherType: (type) => typeContexts.get(type) ?? new TaskType(services, type, {}).#typeContext,

@@ -31,7 +31,8 @@ import { type Chunks, isChunked, putChunks } from "../chunks.ts";
 import { chunksLost } from "../errors.ts";
 import { isCiphertext } from "../message-encryption.ts";
 import { messageHeaders } from "../option-rules.ts";
-import { plaintextGuard, verifyPlaintext } from "../queue/format-version.ts";
+import { plaintextGuard } from "../queue/format-version.ts";
+import { storedSettingsOf } from "../queue/stored-settings.ts";
 import type { TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
 import { encodeRecord, type TopicEnvelope } from "./record.ts";
@@ -117,7 +118,7 @@ export class Publisher {
     const messageId = this.#orderedIds.next();
     const isPlaintext = !isCiphertext(payload);
     const verify = isPlaintext
-      ? () => verifyPlaintext(this.#sessions.store, this.#layout, ctx.callOptions())
+      ? () => storedSettingsOf(this.#sessions.store, this.#layout).verifyPlaintext(ctx.callOptions())
       : undefined;
     const chunks = await putChunks(session, (at) => this.#layout.chunk(messageId, at), payload, ctx, verify);
     const envelope: TopicEnvelope = {

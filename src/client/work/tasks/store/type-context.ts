@@ -2,6 +2,7 @@ import type { Store } from "../../../connection/store.ts";
 import type { TtlLeases } from "../../../session/ttl-leases.ts";
 import type { Layout } from "../../queue/layout.ts";
 import type { ExtraOps } from "../../queue/new-message.ts";
+import type { StoredSettings } from "../../queue/stored-settings.ts";
 import type { Deadline } from "../state/events.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import type { Job } from "../state/record.ts";
@@ -17,6 +18,7 @@ export interface TaskTypeContext {
   readonly layout: Layout;
   readonly keys: TaskKeys;
   readonly codec: TaskCodec;
+  readonly settings: StoredSettings;
   /** The leases that retain the outcomes of finished tasks for `keepMs`. */
   readonly resultLeases: TtlLeases;
   /** Returns the completion watcher of any task type. All of a client's waiters for that type share it. */

@@ -4,7 +4,6 @@ import { checkFormat } from "../../queue/format-version.ts";
 import type { KeyLimiter } from "../limits/key-limiter.ts";
 import type { KeyedPromoter } from "../limits/keyed-promoter.ts";
 import type { OverrideView } from "../limits/override-view.ts";
-import { updateMark } from "../store/encryption-marker.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { DependencyResolver } from "./dependency-resolver.ts";
 import type { Resumer } from "./resumer.ts";
@@ -34,7 +33,7 @@ export async function watchControlKeys(
   { resolver, limiter, overrides, promoter, resumer, onCancellation, onNotice }: SignalHandlers,
   signal: AbortSignal,
 ): Promise<void> {
-  const { store, keys, layout } = typeContext;
+  const { store, keys, layout, settings, codec } = typeContext;
   let marking: Promise<unknown> | undefined;
   const cancelled = new Set<string>();
   const onReset = (): void => {
@@ -47,6 +46,7 @@ export async function watchControlKeys(
   };
   const onEvent: RangeReader["onEvent"] = ({ type, kv }) => {
     if (type === "put" && kv.key === layout.format) checkFormat(layout, kv);
+    settings.observe(kv, type === "put");
     const control = keys.parseSignal(kv.key);
     switch (control?.type) {
       case "cancellation":
@@ -83,7 +83,7 @@ export async function watchControlKeys(
   };
   const onScanned = (): void => {
     overrides.isComplete = true;
-    marking ??= updateMark(typeContext);
+    marking ??= settings.updateMark(codec.cipher.encryption);
   };
   await scanAndWatch(store, prefixRange(keys.signals), { onReset, onEvent, onScanned }, signal);
 }
