@@ -6,22 +6,25 @@ import { byteStringOf } from "../client/kv/codec.ts";
 import { CIPHERTEXT_PREFIX, type Encryption, keyIdOf, keyMissing } from "../client/kv/encryption.ts";
 import { GrpcStatus, QuorateError } from "../errors.ts";
 import { byteString, bytesOf } from "../shared/wire/byte-string.ts";
+import type { ParsedKey } from "./keys.ts";
 
 const VERSION = `${CIPHERTEXT_PREFIX}1:`;
 const NONCE_BYTES = 24;
 const CHECK_BYTES = 4;
 
-interface Key {
-  readonly secret: Uint8Array;
+interface Key extends ParsedKey {
   readonly header: string;
 }
 
+type Cipher = Required<Pick<Encryption, "fingerprints" | "hasKey" | "encrypt" | "decrypt">>;
+
 /** The first key encrypts. Only closures hold the secrets, so inspection and JSON cannot show them. */
-export function cipherOf(secrets: ReadonlyMap<string, Uint8Array>): Pick<Encryption, "hasKey" | "encrypt" | "decrypt"> {
-  const keys = new Map(Array.from(secrets, ([id, secret]) => [id, { secret, header: headerOf(id, secret) }]));
-  const { secret, header } = keys.values().next().value as Key;
+export function cipherOf(parsed: readonly ParsedKey[]): Cipher {
+  const keys = parsed.map((key) => ({ ...key, header: headerOf(key.id, key.secret) }));
+  const { secret, header } = keys[0] as Key;
   return {
-    hasKey: (ciphertext) => [...keys.values()].some((key) => ciphertext.startsWith(key.header)),
+    fingerprints: keys.map((key) => key.header.slice(VERSION.length, -1)),
+    hasKey: (ciphertext) => keys.some((key) => ciphertext.startsWith(key.header)),
     encrypt(plaintext) {
       const nonce = randomBytes(NONCE_BYTES);
       const bytes = bytesOf(byteStringOf(plaintext, "the codec's output"));
@@ -32,13 +35,16 @@ export function cipherOf(secrets: ReadonlyMap<string, Uint8Array>): Pick<Encrypt
       const id = keyIdOf(ciphertext);
       if (id === undefined) throw altered();
       if (!ciphertext.startsWith(VERSION)) throw keyMissing(id, "in a later format: upgrade quorate in this process");
-      const key = keys.get(id);
+      const key = keys.find((each) => ciphertext.startsWith(each.header)) ?? keys.find((each) => each.id === id);
       if (key === undefined) throw keyMissing(id);
       const plaintext = open(key, ciphertext.slice(key.header.length));
       const isSameKey = ciphertext.startsWith(key.header);
       if (plaintext !== undefined && isSameKey) return plaintext;
       if (plaintext !== undefined || isSameKey || ciphertext[key.header.length - 1] !== ":") throw altered();
-      throw keyMissing(id, "for which this client has a different secret: correct it in encrypted({ keys })");
+      throw keyMissing(
+        id,
+        "for which this client has a different secret: correct it, or list both in encrypted({ keys })",
+      );
     },
   };
 }

@@ -1,6 +1,6 @@
 /** Validates keys. No error quotes an argument, because a secret may have been passed in the wrong place. */
 
-import { hexToBytes } from "@noble/ciphers/utils.js";
+import { equalBytes, hexToBytes } from "@noble/ciphers/utils.js";
 import { invalidArgument } from "../shared/arguments/check.ts";
 import { tagOf } from "../shared/arguments/json.ts";
 
@@ -12,17 +12,21 @@ export interface EncryptionKey {
   readonly secret: Uint8Array | string;
 }
 
+export interface ParsedKey extends EncryptionKey {
+  readonly secret: Uint8Array;
+}
+
 const SECRET_BYTES = 32;
 
 /**
- * Returns copies of the secrets by ID, in the given order.
+ * Returns copies of the keys. An ID can have several secrets, so that what a mistyped one has encrypted stays readable.
  * @throws QuorateError `INVALID_ARGUMENT`
  */
-export function parseKeys(keys: unknown): Map<string, Uint8Array> {
+export function parseKeys(keys: unknown): ParsedKey[] {
   if (!Array.isArray(keys) || keys.length === 0) {
     throw invalidArgument("encrypted: keys must be an array of at least one { id, secret }");
   }
-  const secrets = new Map<string, Uint8Array>();
+  const parsed: ParsedKey[] = [];
   for (const [index, key] of keys.entries()) {
     const name = `encrypted: keys[${index}]`;
     const { id, secret } = Object(key) as Record<string, unknown>;
@@ -30,11 +34,12 @@ export function parseKeys(keys: unknown): Map<string, Uint8Array> {
       throw invalidArgument(`${name}.id must be a string of 1 to 64 letters, digits, dots, dashes or underscores`);
     }
     if (id === secret) throw invalidArgument(`${name}.id equals its secret, and IDs are not encrypted: choose another`);
-    const earlier = [...secrets.keys()].indexOf(id);
-    if (earlier !== -1) throw invalidArgument(`${name} repeats the ID of keys[${earlier}]: give each key its own ID`);
-    secrets.set(id, parseSecret(secret, `${name}.secret`));
+    const bytes = parseSecret(secret, `${name}.secret`);
+    const earlier = parsed.findIndex((other) => other.id === id && equalBytes(other.secret, bytes));
+    if (earlier !== -1) throw invalidArgument(`${name} repeats the ID and the secret of keys[${earlier}]: remove one`);
+    parsed.push({ id, secret: bytes });
   }
-  return secrets;
+  return parsed;
 }
 
 function parseSecret(secret: unknown, name: string): Uint8Array {

@@ -1,17 +1,19 @@
 /** Reads the dashboard's keys. No error quotes the text or the path, because either may be a secret. */
-import { readFileSync } from "node:fs";
 import { type EncryptionKey, parseKeys } from "../../encryption/keys.ts";
+import { QuorateError } from "../../errors.ts";
+import { decodeText, readFileBytes } from "../../shared/node/text-reader.ts";
 import { usageError } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
 
 const VARIABLE = "QUORATE_ENCRYPTION_KEYS";
 const FLAG = "--encryption-keys-file";
+const MAX_BYTES = 1 << 20;
 
 export function readEncryptionKeys(file: string | undefined, { env }: Terminal): EncryptionKey[] | undefined {
-  const text = file === undefined ? env[VARIABLE] || undefined : read(file);
+  const text = file === undefined ? env[VARIABLE] || undefined : decodeText(read(file), FLAG);
   if (text === undefined) return undefined;
   try {
-    return Array.from(parseKeys(JSON.parse(text.trim())), ([id, secret]) => ({ id, secret }));
+    return parseKeys(JSON.parse(text.trim()));
   } catch (error) {
     const problem =
       error instanceof SyntaxError
@@ -21,10 +23,11 @@ export function readEncryptionKeys(file: string | undefined, { env }: Terminal):
   }
 }
 
-function read(file: string): string {
+function read(file: string): Uint8Array {
   try {
-    return readFileSync(file, "utf8");
+    return readFileBytes(file, { maxBytes: MAX_BYTES });
   } catch (error) {
+    if (error instanceof QuorateError) throw usageError(error.message.replace(file, FLAG));
     throw usageError(`${FLAG} cannot be read (${(error as NodeJS.ErrnoException).code}): give the path of a JSON file`);
   }
 }

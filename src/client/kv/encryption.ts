@@ -22,6 +22,8 @@ export interface Encryption {
   readonly allowPlaintext: boolean;
   /** Whether values are written plain. It implies `allowPlaintext`. `encrypt` ignores it, so writers use `forWriting`. */
   readonly decryptOnly?: boolean;
+  /** `<key ID>:<key check>` of each key, in order. A codec of release 0.4 has none. */
+  readonly fingerprints?: readonly string[];
   /** Checks only the header. */
   hasKey(ciphertext: string): boolean;
   encrypt(plaintext: Encoded): string;
