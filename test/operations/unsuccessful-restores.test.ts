@@ -34,7 +34,7 @@ for (const exists of [false, true]) {
     const dataDir = newPath();
     if (exists) mkdirSync(dataDir);
     assert.equal((await restore(join(root, "absent.db"), dataDir)).code, 2);
-    assert.equal(existsSync(dataDir), exists);
+    assert.deepEqual(existsSync(dataDir) && readdirSync(dataDir), exists && []);
     assert.match(await errorsOfStart(dataDir), /empty cluster without authentication.*failed.*absent\.db/);
     assert.equal(await errorsOfStart(dataDir), "");
   });

@@ -2,7 +2,7 @@
  * Creates a data directory in stages, so that an interrupted command never leaves a partial or empty one that a member
  * would open.
  */
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import type { Disk } from "../../environment.ts";
 import { wrongDirectory } from "../../server/persistence/errors.ts";
 import { identityName } from "../../server/persistence/identity.ts";
@@ -73,7 +73,7 @@ export async function populate<Input, Result>(
       await disk.syncDirectory(directory);
     }
     await disk.remove(staging);
-    await removeFailureNote(disk, directory);
+    await removeFailureNote(disk, resolve(directory));
     return result;
   } finally {
     await lock.release();
@@ -87,7 +87,7 @@ export async function notingFailure<T>(disk: Disk, directory: string, command: (
   } catch (error) {
     try {
       if (((await listIfPresent(disk, directory)) ?? []).every(isIgnoredName))
-        await writeFailureNote(disk, directory, `${new Date().toISOString()}: ${oneLine(error)}`);
+        await writeFailureNote(disk, resolve(directory), `${new Date().toISOString()}: ${oneLine(error)}`);
     } catch {
       // The location is not writable. The command's own error is the one to report.
     }

@@ -15,7 +15,7 @@ import {
 } from "./identity.ts";
 import { type RecoveredGroup, type RecoveredLog, recoverLog } from "./recover.ts";
 import { defaultReusePolicy, type ReusePolicy, removeRecycled } from "./recycled-segments.ts";
-import { failureNoteName, refuseUnfinishedRestore } from "./restore-traces.ts";
+import { refuseUnfinishedRestore } from "./restore-traces.ts";
 import { resyncTail } from "./resync-tail.ts";
 import { sequenceOf } from "./segment.ts";
 import { setAside, setCopyAside } from "./set-aside.ts";
@@ -39,7 +39,7 @@ const unfinishedNames: readonly string[] = [newIdentityName, tailName, logName, 
  * certificates of --auto-tls.
  */
 export function isIgnoredName(name: string): boolean {
-  return name.startsWith("lock-") || name === "lost+found" || name === "fixtures" || name === failureNoteName;
+  return name.startsWith("lock-") || name === "lost+found" || name === "fixtures";
 }
 
 export interface StorageOptions {

@@ -13,7 +13,6 @@ import { readWhole } from "./whole-file.ts";
 
 /** The staging directory in which `snapshot restore` and `repair` write their files before moving them into place. */
 export const stagingName = "quorate-restore.tmp";
-export const failureNoteName = "quorate-restore.failed";
 const MAX_NOTE_BYTES = 4096;
 
 /** Returns null if the directory does not exist. */
@@ -45,14 +44,13 @@ export async function refuseUnfinishedRestore(disk: Disk, directory: string, nam
   );
 }
 
-/** The note is beside a directory that does not exist, because scripts skip the restore if the directory exists. */
-function notePaths(directory: string): readonly [inside: string, beside: string] {
-  return [`${directory}/${failureNoteName}`, `${directory.replace(/[\\/]+$/, "")}.${failureNoteName}`];
+/** The note is beside the directory, because scripts skip the restore if the directory exists or is not empty. */
+function notePath(directory: string): string {
+  return `${directory.replace(/[\\/]+$/, "")}.quorate-restore.failed`;
 }
 
 export async function writeFailureNote(disk: Disk, directory: string, text: string): Promise<void> {
-  const [inside, beside] = notePaths(directory);
-  const file = await disk.open((await listIfPresent(disk, directory)) === null ? beside : inside, "write");
+  const file = await disk.open(notePath(directory), "write");
   try {
     await file.truncate(0);
     await file.writeAndSync([Buffer.from(`${text}\n`).subarray(0, MAX_NOTE_BYTES)], 0);
@@ -63,22 +61,19 @@ export async function writeFailureNote(disk: Disk, directory: string, text: stri
 
 /** A note that cannot be removed does no harm, because only a bootstrap reads it. */
 export async function removeFailureNote(disk: Disk, directory: string): Promise<void> {
-  for (const path of notePaths(directory)) await disk.remove(path).catch(() => undefined);
+  await disk.remove(notePath(directory)).catch(() => undefined);
 }
 
 /** Logs that an empty cluster is being bootstrapped: as an error if a restore into the directory has failed. */
 export async function reportEmptyBootstrap(disk: Disk, logger: Logger, directory: string): Promise<void> {
   const event = `${directory} has no data: bootstrapping a member of a new, empty cluster without authentication`;
-  for (const path of notePaths(directory)) {
-    const note = await readNote(disk, path);
-    if (note === null) continue;
-    logger.error(
-      { directory },
-      `${event}, although a restore or repair into it failed (${note}). If you need that data, stop the members and repeat the command with new data directories`,
-    );
-    return await removeFailureNote(disk, directory);
-  }
-  logger.info({ directory }, event);
+  const note = await readNote(disk, notePath(directory));
+  if (note === null) return logger.info({ directory }, event);
+  logger.error(
+    { directory },
+    `${event}, although a restore or repair into it failed (${note}). If you need that data, stop the members and repeat the command with new data directories`,
+  );
+  await removeFailureNote(disk, directory);
 }
 
 async function readNote(disk: Disk, path: string): Promise<string | null> {
