@@ -5,7 +5,7 @@ import { isUtf8 } from "node:buffer";
 import { structured } from "../../client/codec/index.ts";
 import { STRUCTURED_PREFIX } from "../../client/kv/codec.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
-import { ciphertextOf } from "../../client/work/tasks/store/task-codec.ts";
+import { ciphertextOf, isUndecoded } from "../../client/work/tasks/store/value-envelope.ts";
 import { placeholder } from "../encryption.ts";
 
 const MAX_TEXT = 16_384;
@@ -36,7 +36,7 @@ export function previewBytes(value: Uint8Array): Payload {
 /** Returns null for undefined. */
 export function previewJson(given: unknown): Payload | null {
   if (given === undefined) return null;
-  const ciphertext = ciphertextOf(given);
+  const ciphertext = isUndecoded(given) ? ciphertextOf(given) : undefined;
   if (ciphertext !== undefined)
     return { text: placeholder(ciphertext), format: "text", size: ciphertext.length, truncated: false };
   const value = readable(given) ?? null;
@@ -50,7 +50,7 @@ export function previewJson(given: unknown): Payload | null {
 
 /** Returns the start of a value as one line, or null for undefined. */
 export function previewLine(value: unknown): string | null {
-  const ciphertext = ciphertextOf(value);
+  const ciphertext = isUndecoded(value) ? ciphertextOf(value) : undefined;
   if (ciphertext !== undefined) return placeholder(ciphertext);
   return value === undefined ? null : truncate(JSON.stringify(readable(value) ?? null));
 }

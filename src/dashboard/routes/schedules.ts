@@ -1,6 +1,6 @@
 /** Defines the routes that list, trigger and delete cron and interval schedules. */
 import { submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
-import { ciphertextOf } from "../../client/work/tasks/store/task-codec.ts";
+import { ciphertextOf, isUndecoded } from "../../client/work/tasks/store/value-envelope.ts";
 import type { Missed, Overlap, Schedule, TaskReference, When } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -28,7 +28,7 @@ export const listSchedules: Query<NameFilter, Rows<ScheduleRow>> = query(NAME_FI
   return await pageByName(schedules.keys(), filter, async (name) => {
     const schedule = schedules.get(name) as Schedule;
     const { key: _, priority: __, ...fields } = schedule;
-    const isEncrypted = ciphertextOf(schedule.input) !== undefined;
+    const isEncrypted = isUndecoded(schedule.input) && ciphertextOf(schedule.input) !== undefined;
     const input = isEncrypted ? await tasks.type(schedule.task).codec.inspect(schedule.input) : schedule.input;
     return { ...fields, ...submitOptionsOf(schedule), input: previewJson(input) };
   });

@@ -1,6 +1,6 @@
 /** The JSON Schemas of requests. The same objects validate a call and describe it in the OpenAPI document. */
 import { MAX_PART_LENGTH } from "../../client/kv/names.ts";
-import { isEncoded } from "../../client/work/tasks/store/task-codec.ts";
+import { isEncoded } from "../../client/work/tasks/store/value-envelope.ts";
 import { describe, isPlainObject } from "../../shared/arguments/describe.ts";
 import { badRequest } from "./errors.ts";
 
@@ -52,7 +52,7 @@ export function checkShape(shape: Shape, value: unknown, name: string): void {
       return;
     }
     case undefined:
-      // A type without a codec would store it unchanged, and its readers would decode it.
+      // A worker of 0.4 would hand it to the handler in its escaped form.
       if (isEncoded(value)) throw badRequest(`${name} has a key that is reserved for codecs: rename the key`);
   }
 }

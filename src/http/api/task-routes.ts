@@ -1,7 +1,7 @@
 /** Submits, reads and cancels a task. */
 import { hasCode } from "../../client/context/operation-context.ts";
 import type { TaskStatus } from "../../client/work/tasks/listing/status.ts";
-import { isEncoded } from "../../client/work/tasks/store/task-codec.ts";
+import { isUndecoded } from "../../client/work/tasks/store/value-envelope.ts";
 import { wholeJson } from "./json.ts";
 import type { TaskApiSubmitOptions } from "./options.ts";
 import { type Call, jsonReply, type Reply, type Route, responseSchema } from "./route.ts";
@@ -150,7 +150,7 @@ function isFinished({ state }: TaskStatus<unknown>): boolean {
 function isSendable(value: unknown): boolean {
   try {
     wholeJson(value);
-    return !isEncoded(value);
+    return !isUndecoded(value);
   } catch {
     return false;
   }

@@ -5,7 +5,7 @@
 
 import { type OperationContext } from "../../context/operation-context.ts";
 import { SharedState } from "../../session/shared-state.ts";
-import { ciphertextOf, isEncoded } from "../tasks/store/task-codec.ts";
+import { ciphertextOf, isEncoded, isUndecoded, leaveUndecoded, unescapeValue } from "../tasks/store/value-envelope.ts";
 import type { TaskType } from "../tasks/task-type.ts";
 import type { When } from "./calendar.ts";
 import type { ScheduleOptions } from "./stored-schedule.ts";
@@ -36,11 +36,19 @@ export function splitTaskType(given: object): { readonly type?: AnyTaskType; rea
 }
 
 /**
+ * Whether an input is a stored form that `list()` could not decode: that very object, or a copy for the same schedule.
+ * @param readCurrent returns the schedule's stored input
+ */
+export async function isStoredForm(input: unknown, readCurrent: () => Promise<unknown>): Promise<boolean> {
+  if (!isEncoded(input)) return false;
+  return isUndecoded(input) || JSON.stringify(input) === JSON.stringify(await readCurrent());
+}
+
+/**
  * Checks an input with the given task type, and returns its stored form. A run without an input receives null.
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export async function storeTypedInput(type: AnyTaskType, input: unknown): Promise<unknown> {
-  if (isEncoded(input)) return input;
   const stored = await type.storeInput(input ?? null, CALL);
   return input === undefined && stored === null ? undefined : stored;
 }
@@ -50,7 +58,6 @@ export async function storeTypedInput(type: AnyTaskType, input: unknown): Promis
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function storeInput(type: AnyTaskType, input: unknown): unknown {
-  if (isEncoded(input)) return input;
   const stored = type.codec.known().storeTaskInput(input ?? null, CALL, false);
   return input === undefined && stored === null ? undefined : stored;
 }
@@ -71,10 +78,11 @@ export async function checkEncryption(type: AnyTaskType, stored: unknown, ctx: O
 
 /** Decodes an input if this client has its codec. `put` accepts the result in either case. */
 export function listedInput(typeOf: () => AnyTaskType, stored: unknown): { readonly input?: unknown } {
-  if (!isEncoded(stored)) return {};
+  if (stored === undefined) return {};
+  if (!isEncoded(stored)) return { input: unescapeValue(stored) };
   try {
     return { input: typeOf().codec.known().revive(stored, "the input") };
   } catch {
-    return {};
+    return { input: leaveUndecoded(stored) };
   }
 }

@@ -49,6 +49,7 @@ import { readLateness } from "./lateness.ts";
 import { unfinishedRun } from "./overlap.ts";
 import {
   checkEncryption,
+  isStoredForm,
   listedInput,
   splitTaskType,
   storeInput,
@@ -150,9 +151,16 @@ export class Schedules {
     const named = this.#taskType(checked.task);
     // A triggered run has the longest ID.
     await named.checkKeys({ ...submitOptionsOf(checked), id: `${name}@now-${this.#orderedIds.next()}` }, call);
-    const input = type === undefined ? storeInput(named, checked.input) : await storeTypedInput(type, checked.input);
-    const options = { ...checked, input };
     const { store } = this.#sessions;
+    const readCurrent = async (): Promise<unknown> => {
+      const [current] = (await store.range(rangeRequest(key), call)).kvs;
+      return current && tryDecodeSchedule(current)?.input;
+    };
+    let { input } = checked;
+    if (!(await isStoredForm(input, readCurrent))) {
+      input = type === undefined ? storeInput(named, input) : await storeTypedInput(type, input);
+    }
+    const options = { ...checked, input };
     const first = nextTime(options, store.clock.wallClock());
     using ctx = clusterContext(store, call);
     await checkEncryption(named, input, ctx);

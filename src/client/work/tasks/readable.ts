@@ -5,7 +5,8 @@
 import { tagOf } from "../../../shared/arguments/json.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
 import { structured } from "../../codec/structured.ts";
-import { isEncoded, TaskCodec } from "./store/task-codec.ts";
+import { TaskCodec } from "./store/task-codec.ts";
+import { isUndecoded } from "./store/value-envelope.ts";
 
 /** Limits the copies of repeated references, whose number can be exponential in the stored size. */
 const MAX_REPEATS = 10_000;
@@ -13,7 +14,7 @@ const MAX_REPEATS = 10_000;
 const codec = new TaskCodec("", structured(), new Map());
 
 /**
- * Returns a JSON value for a decoded or stored value, and an equal value for plain JSON. Bigints, dates and `NaN` become
+ * Returns a JSON value for a value that a client has read, and an equal value for plain JSON. Bigints, dates and `NaN` become
  * strings, bytes become base64, and sets and maps become arrays. Another codec's output is left as it is stored.
  */
 export function readable(value: unknown): unknown {
@@ -45,7 +46,7 @@ export function withoutUnreadable<Status extends object>(status: Status): Status
 
 function decoded(value: unknown): unknown {
   try {
-    return isEncoded(value) ? codec.revive(value, "a value") : value;
+    return isUndecoded(value) ? codec.revive(value, "a value") : value;
   } catch {
     return value;
   }

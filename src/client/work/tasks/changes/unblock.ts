@@ -4,6 +4,7 @@ import { readKeys } from "../../../kv/multi-read.ts";
 import { decodeBlocked } from "../state/format.ts";
 import { taskAt } from "../state/stage.ts";
 import { delaySendersOp } from "../state/step-archive.ts";
+import type { StoredText } from "../state/stored-text.ts";
 import { requestOf } from "../state/transitions.ts";
 import { changeOf, commit } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
@@ -15,7 +16,7 @@ import { finishUnclaimed } from "./finish-unclaimed.ts";
  */
 export async function unblock(
   typeContext: TaskTypeContext,
-  { id, revision, failure }: { readonly id: string; readonly revision: number; readonly failure: string | null },
+  { id, revision, failure }: { readonly id: string; readonly revision: number; readonly failure: StoredText | null },
   ctx: OperationContext,
 ): Promise<boolean> {
   const { store, keys } = typeContext;

@@ -11,7 +11,7 @@ import { generationOf, notStoredOf, type SplitValue, splitValue } from "./large-
 import { encodeJson, type FinishedRecord, type TaskReference } from "./record.ts";
 import type { Holder } from "./stage.ts";
 import { type ChildOutcome, encodeItem, PATHS } from "./step-format.ts";
-import type { TaskError } from "./task-error.ts";
+import { libraryError, type StoredError } from "./task-error.ts";
 
 /** Bounds the size of a parent's inbox, which is read as a whole. */
 const MAX_INLINE_BYTES = 8 << 10;
@@ -24,7 +24,7 @@ export function childOutcome(
   id: string,
   record: FinishedRecord | null,
   at: number,
-  { result, cause }: { readonly result?: ByteString | undefined; readonly cause?: TaskError | undefined } = {},
+  { result, cause }: { readonly result?: ByteString | undefined; readonly cause?: StoredError | undefined } = {},
 ): ChildOutcome {
   if (record?.state === "done") {
     const notStored = notStoredOf(result ?? "");
@@ -37,12 +37,12 @@ export function childOutcome(
       : record.state === "failed"
         ? taskFailed(id, record.reason)
         : taskCancelled(id);
-  return { at, error: { name: "QuorateError", code, message, ...(cause && { cause }) }, value: "" };
+  return { at, error: libraryError({ name: "QuorateError", code, message, ...(cause && { cause }) }), value: "" };
 }
 
-export function notStoredError(id: string, notStored: NotStored): TaskError {
+export function notStoredError(id: string, notStored: NotStored): StoredError {
   const { code, message } = resultNotStored(`the result of task ${id}`, notStored);
-  return { name: "QuorateError", code, message };
+  return libraryError({ name: "QuorateError", code, message });
 }
 
 /** The writes that report an outcome. */

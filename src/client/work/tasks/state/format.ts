@@ -25,6 +25,7 @@ import {
   type TaskLocation,
   type TaskRecord,
 } from "./record.ts";
+import { libraryText, type StoredText } from "./stored-text.ts";
 
 /** The message header that holds the ID of a task with a limit key, because its payload may be in chunks. */
 export const TASK_HEADER = "task";
@@ -51,8 +52,12 @@ function decodeLocation<Fields>({ lane, token, ...others }: Stored<Fields>): Fie
 
 /** The message of a postponement takes the place of `reason`, where earlier releases and the SQL views show it. */
 interface StoredReasons {
-  readonly reason?: string | undefined;
-  readonly postponed?: { readonly code: string; readonly isCleanup: boolean; readonly lastReason?: string | undefined };
+  readonly reason?: StoredText | undefined;
+  readonly postponed?: {
+    readonly code: string;
+    readonly isCleanup: boolean;
+    readonly lastReason?: StoredText | undefined;
+  };
 }
 
 type Reasons = Pick<OpenRecord, "reason" | "postponed">;
@@ -63,7 +68,7 @@ function encodeReasons({ reason, postponed }: Reasons): StoredReasons {
   return { reason: message, postponed: { ...others, lastReason: reason } };
 }
 
-function decodeReasons({ reason = "", postponed }: StoredReasons): Reasons | undefined {
+function decodeReasons({ reason = libraryText(""), postponed }: StoredReasons): Reasons | undefined {
   if (!postponed) return undefined;
   const { lastReason, ...others } = postponed;
   return { reason: lastReason, postponed: { ...others, message: reason } };

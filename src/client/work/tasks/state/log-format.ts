@@ -5,6 +5,7 @@
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { encodeJson } from "./record.ts";
+import type { StoredText } from "./stored-text.ts";
 
 export const LOG_PREFIX = "log/";
 const LOG_PATHS: readonly ByteString[] = Array.from({ length: 16 }, (_, slot) => `${LOG_PREFIX}${slot}`);
@@ -34,7 +35,7 @@ interface Page {
   readonly slot: number;
   /** The number of lines before this page. */
   readonly offset: number;
-  readonly lines: TaskLogLine[];
+  readonly lines: (TaskLogLine & { readonly message: StoredText })[];
 }
 
 type Lookup = (path: ByteString) => ByteString | undefined;
@@ -64,16 +65,16 @@ export class LogPages {
     this.storedAttempt = this.#page.lines.at(-1)?.attempt;
   }
 
-  add(line: TaskLogLine, store: (message: string) => string = String): void {
-    line = { ...line, message: store(truncated(line.message)) };
-    const bytes = encodeJson(line).length + 1;
+  add(line: TaskLogLine, store: (message: string) => StoredText): void {
+    const stored = { ...line, message: store(truncated(line.message)) };
+    const bytes = encodeJson(stored).length + 1;
     if (this.#bytes + bytes > PAGE_BYTES) {
       const { slot, offset, lines } = this.#page;
       this.#page = { slot: (slot + 1) % LOG_PATHS.length, offset: offset + lines.length, lines: [] };
       this.#bytes = encodeJson(this.#page).length;
     }
     this.#bytes += bytes;
-    this.#page.lines.push(line);
+    this.#page.lines.push(stored);
     this.#changed.set(this.#page.slot, this.#page);
   }
 

@@ -4,7 +4,8 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import type { Carrier } from "../../../telemetry/carrier.ts";
-import type { AttemptFailure } from "./task-error.ts";
+import type { StoredText } from "./stored-text.ts";
+import type { StoredFailure } from "./task-error.ts";
 
 /** Identifies a submitted task. A `TaskHandle` can be used as a reference. */
 export interface TaskReference {
@@ -77,7 +78,7 @@ export interface History {
   readonly submittedAt?: number;
   readonly startedAt?: number | undefined;
   readonly finishedAt?: number;
-  readonly errors?: readonly AttemptFailure[] | undefined;
+  readonly errors?: readonly StoredFailure[] | undefined;
   readonly after?: readonly { readonly type: string; readonly id: string }[] | undefined;
   /** Set if the task failed because of a dependency. */
   readonly blocked?: true;
@@ -117,10 +118,10 @@ export interface TaskPostponement {
 export interface OpenRecord extends TaskLocation {
   readonly state: "open";
   /** Why the last attempt failed. */
-  readonly reason?: string | undefined;
+  readonly reason?: StoredText | undefined;
   /** `isCleanup` means that the worker already knew of the task's cancellation. */
-  readonly postponed?: (TaskPostponement & { readonly isCleanup: boolean }) | undefined;
-  readonly errors?: readonly AttemptFailure[] | undefined;
+  readonly postponed?: (TaskPostponement & { readonly message: StoredText; readonly isCleanup: boolean }) | undefined;
+  readonly errors?: readonly StoredFailure[] | undefined;
   readonly parent?: TaskReference | undefined;
   /** Set when the task is suspended. It remains if the task is resumed by its due time. */
   readonly waits?: readonly TaskWait[];
@@ -152,7 +153,7 @@ export type TaskRecord =
       readonly apart?: true;
       readonly history?: History;
     }
-  | { readonly state: "failed"; readonly reason: string; readonly attempts: number }
+  | { readonly state: "failed"; readonly reason: StoredText; readonly attempts: number }
   | { readonly state: "cancelled" };
 
 /** The record of a finished task. */

@@ -29,7 +29,7 @@ import type { Effect } from "./effects.ts";
 import { chunkRangeOf } from "./large-value.ts";
 import type { StoredEntry } from "./output-format.ts";
 import { encodeJson, type StepKind, type TaskReference } from "./record.ts";
-import type { TaskError } from "./task-error.ts";
+import type { StoredError, TaskError } from "./task-error.ts";
 
 /** Limits of one task, until it continues with a new input. Every run of the handler reads all its steps. */
 export const MAX_STEPS = 10_000;
@@ -164,7 +164,7 @@ export interface Step extends StepIdentity {
   readonly cancels?: string | undefined;
   /** The message that it received, without the value. */
   readonly message?: (Omit<Message, "value"> & { readonly path: ByteString }) | undefined;
-  readonly error?: TaskError | undefined;
+  readonly error?: StoredError | undefined;
   readonly thrown?: ThrownValue | undefined;
   /** The effects that its function added. */
   readonly effects?: readonly Effect[] | undefined;
@@ -183,6 +183,9 @@ export interface Step extends StepIdentity {
   /** Empty for `undefined`. */
   readonly value: ByteString;
 }
+
+/** A step whose error is neither encrypted nor escaped, so it cannot be stored. */
+export type PlainStep = Omit<Step, "error"> & { readonly error?: TaskError | undefined };
 
 /** What a later run needs, beside `Step.error`, to throw the same: plain data as it is, or an error's class and data. */
 export type ThrownValue = { readonly value: unknown } | ErrorCopy;
@@ -256,7 +259,7 @@ export interface Totals {
 export interface ChildOutcome {
   readonly at: number;
   /** Set unless the child succeeded. */
-  readonly error?: TaskError | undefined;
+  readonly error?: StoredError | undefined;
   /** Empty if the result is at `largeResult`. */
   readonly value: ByteString;
 }

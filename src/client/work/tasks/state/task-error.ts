@@ -1,6 +1,7 @@
 /** Converts thrown values to JSON of bounded size. */
 import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
 import { reasonOf } from "../../../context/error-message.ts";
+import type { StoredBrand } from "./stored-text.ts";
 
 /** A stored copy of an error. Long texts and deep chains of causes are truncated. */
 export interface TaskError {
@@ -22,6 +23,18 @@ export interface AttemptFailure {
   readonly error: TaskError;
 }
 
+/** With `isEncrypted`, the message is a ciphertext of the whole error. */
+export type StoredError = TaskError & StoredBrand & { readonly isEncrypted?: true };
+
+export interface StoredFailure extends AttemptFailure {
+  readonly error: StoredError;
+}
+
+/** Like `libraryText`. */
+export function libraryError(error: TaskError & { readonly code: string; readonly cause?: StoredError }): StoredError {
+  return error as typeof error & StoredBrand;
+}
+
 /** Maximum number of errors in one copy, including causes and inner errors. */
 const MAX_ERRORS = 8;
 const MAX_TEXT_LENGTH = 2_048;
@@ -30,11 +43,11 @@ const MAX_HISTORY_BYTES = 49_152;
 /** About as many as the history can hold. */
 const MAX_LOST_ATTEMPTS = 200;
 
-const ATTEMPT_LOST: TaskError = {
+const ATTEMPT_LOST = libraryError({
   name: "Error",
   code: "ATTEMPT_LOST",
   message: "its worker crashed, stalled or lost contact with the store during this attempt: see that worker's log",
-};
+});
 
 /** Copies a thrown value into a `TaskError`. Never throws, regardless of what the handler threw. */
 export function toTaskError(thrown: unknown): TaskError {
@@ -45,7 +58,7 @@ export function toTaskError(thrown: unknown): TaskError {
 }
 
 /** Appends a failure. If the list grows too large, keeps the first failure and the most recent ones. */
-export function withFailure(earlier: readonly AttemptFailure[], last: AttemptFailure): readonly AttemptFailure[] {
+export function withFailure(earlier: readonly StoredFailure[], last: StoredFailure): readonly StoredFailure[] {
   const all = [...earlier, last];
   while (all.length > 2 && jsonBytes(all) > MAX_HISTORY_BYTES) all.splice(1, 1);
   return all;
@@ -53,11 +66,11 @@ export function withFailure(earlier: readonly AttemptFailure[], last: AttemptFai
 
 /** Appends the attempts `first` to `last`, which ended without an outcome. Their times are unknown, so they get `noticedAt`. */
 export function withLostAttempts(
-  errors: readonly AttemptFailure[],
+  errors: readonly StoredFailure[],
   first: number,
   last: number,
   noticedAt: number,
-): readonly AttemptFailure[] {
+): readonly StoredFailure[] {
   for (let attempt = Math.max(first, last + 1 - MAX_LOST_ATTEMPTS); attempt <= last; attempt++) {
     errors = withFailure(errors, { attempt, startedAt: noticedAt, failedAt: noticedAt, error: ATTEMPT_LOST });
   }

@@ -7,7 +7,7 @@
  */
 import { isError, QuorateError } from "../../../../errors.ts";
 import { NonRetryableError } from "../../non-retryable.ts";
-import type { ObjectCopy, Step, ValueCopy } from "../state/step-format.ts";
+import type { ObjectCopy, PlainStep, ValueCopy } from "../state/step-format.ts";
 import { type TaskError, toTaskError } from "../state/task-error.ts";
 
 /** The classes that every worker has, apart from `QuorateError` and `AggregateError`. */
@@ -34,7 +34,7 @@ const URL_WITH_PASSWORD = /^[a-z][\w+.-]*:\/\/[^/@:]*:[^/@]*@/i;
 const API_KEY_PARAMETER = /^((api[-_]?)?key|access_token|password)$/i;
 
 /** Returns the fields of a step that has thrown. Never throws. */
-export function failureOf(thrown: unknown): Pick<Step, "state" | "error" | "thrown"> {
+export function failureOf(thrown: unknown): Pick<PlainStep, "state" | "error" | "thrown"> {
   const failure = { state: "failed", error: toTaskError(thrown) } as const;
   try {
     if (!isError(thrown) && lengthAsData("", thrown, MAX_DATA_LENGTH, "headers") <= MAX_DATA_LENGTH) {
@@ -60,7 +60,7 @@ class Copier {
   readonly #ancestors = new Set<object>();
 
   /** Keeps the plain properties where earlier releases read them, also those that have lost a credential. */
-  thrown(error: object, texts: TaskError): NonNullable<Step["thrown"]> {
+  thrown(error: object, texts: TaskError): NonNullable<PlainStep["thrown"]> {
     const fields = errorFields(error, texts.message);
     let freeLength = MAX_DATA_LENGTH;
     const plain = fields

@@ -4,7 +4,7 @@
  */
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import type { ErrorClasses } from "../../../context/guesses/error-classes.ts";
-import type { ErrorCopy, ObjectCopy, Step, ValueCopy } from "../state/step-format.ts";
+import type { ErrorCopy, ObjectCopy, PlainStep, ValueCopy } from "../state/step-format.ts";
 import type { TaskError } from "../state/task-error.ts";
 import { CLASSES } from "./error-copy.ts";
 
@@ -36,7 +36,7 @@ const PROBED = new Set<PropertyKey>([
 ]);
 
 export function errorOf(
-  step: Step,
+  step: PlainStep,
   classes: ErrorClasses,
   guessesClass: boolean,
   onLostRead: (part: LostPart) => void,
@@ -68,7 +68,12 @@ class Reviver {
   }
 
   /** @param step set if a class that the worker has seen may stand in for one that is not declared */
-  error(path: string, { message, cause, errors, ...texts }: TaskError, copy: Partial<ErrorCopy>, step?: Step): Error {
+  error(
+    path: string,
+    { message, cause, errors, ...texts }: TaskError,
+    copy: Partial<ErrorCopy>,
+    step?: PlainStep,
+  ): Error {
     const { className = texts.name, properties = {}, subclasses = [], details } = copy;
     const error = construct(className, subclasses, message, texts);
     for (const [name, value] of Object.entries(texts)) define(error, name, value, name === "code");

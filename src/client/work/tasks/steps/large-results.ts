@@ -17,6 +17,7 @@ import {
   type StepData,
   valueBytesOf,
 } from "../state/step-format.ts";
+import { libraryError } from "../state/task-error.ts";
 
 const RESULTS_PER_READ = 8;
 
@@ -96,6 +97,6 @@ function resultBytesIn(data: StepData): { readonly bytes: number; readonly chunk
 
 function fail(found: StepData, id: string, code: string, problem: string): void {
   const path = PATHS.outcome(id);
-  const error = { name: "QuorateError", code, message: `the result of the task ${id} ${problem}` };
+  const error = libraryError({ name: "QuorateError", code, message: `the result of the task ${id} ${problem}` });
   found.set(path, encodeItem({ ...decodeItem<ChildOutcome>(path, found.get(path) ?? ""), error }));
 }

@@ -10,7 +10,7 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { changedPath } from "../state/errors.ts";
-import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
+import { PATHS, type PlainStep, type Step, type StepIdentity } from "../state/step-format.ts";
 import type { LostPart } from "./error-replay.ts";
 import type { Replay } from "./replay.ts";
 import type { StepHost, StepRunnerParts } from "./run-parts.ts";
@@ -26,7 +26,7 @@ export class PathGuard {
   readonly #mark: (path: string) => void;
   readonly #marked = new Set<string>();
   readonly #held: { readonly step: Step | undefined; readonly release: () => void }[] = [];
-  #lostRead: { readonly failed: Step; readonly part: LostPart } | null = null;
+  #lostRead: { readonly failed: PlainStep; readonly part: LostPart } | null = null;
   /** The positions of the results after which the handler has read a lost part. */
   readonly #lostAt = new Set<number>();
   #isOff = false;
@@ -48,7 +48,7 @@ export class PathGuard {
     this.#held.push({ step, release });
   }
 
-  onLostRead(failed: Step, part: LostPart): void {
+  onLostRead(failed: PlainStep, part: LostPart): void {
     this.#lostAt.add(this.#replay.lastResult);
     if (part.isCertain && !this.#isOff) warnLostErrorData(this.#parts.typeContext, failed, part.path);
     // The latest read is the most likely cause.

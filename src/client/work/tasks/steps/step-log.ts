@@ -23,7 +23,6 @@ import {
   stepsIn,
 } from "../state/step-format.ts";
 import { guardMailbox, readEntries, readSteps } from "../store/read-steps.ts";
-import { type TaskCipher } from "../store/task-cipher.ts";
 import { type TaskTypeContext } from "../store/type-context.ts";
 import { readLargeResults } from "./large-results.ts";
 
@@ -52,7 +51,6 @@ export class StepLog {
   /** The latest attempt in which this run of the handler has stored a result, or 0. */
   #progressedIn = 0;
   readonly #keys: TaskKeys;
-  readonly #cipher: TaskCipher;
   readonly #delivery: Delivery<Job>;
   readonly #root: ByteString;
   readonly #write: (operations: readonly RequestOp[]) => Promise<void>;
@@ -66,12 +64,11 @@ export class StepLog {
 
   /** @param write commits under the claim */
   constructor(
-    { keys, codec }: TaskTypeContext,
+    { keys }: TaskTypeContext,
     delivery: Delivery<Job>,
     write: (operations: readonly RequestOp[]) => Promise<void>,
   ) {
     this.#keys = keys;
-    this.#cipher = codec.cipher;
     this.#delivery = delivery;
     this.#root = keys.steps(delivery.value.id);
     this.#write = write;
@@ -121,7 +118,7 @@ export class StepLog {
   /** Resolves when this change and all earlier ones are stored. After one has failed, all later ones fail. */
   async write(change?: StepChange): Promise<void> {
     const values = new Map(change?.writes);
-    if (change !== undefined) values.set(PATHS.step(change.step), encodeItem(this.#cipher.storeStep(change.step)));
+    if (change !== undefined) values.set(PATHS.step(change.step), encodeItem(change.step));
     for (const path of change?.consumed ?? []) {
       values.set(path, null);
       this.#consumed.add(path);
@@ -173,7 +170,7 @@ export class StepLog {
 
   /** Adds a step to the archive of a finishing task, without storing it. */
   annotate(step: Step): void {
-    this.data.set(PATHS.step(step), encodeItem(this.#cipher.storeStep(step)));
+    this.data.set(PATHS.step(step), encodeItem(step));
   }
 
   readEntries(): Promise<StepData> {

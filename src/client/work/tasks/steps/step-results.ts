@@ -14,6 +14,7 @@ import {
   decodeItem,
   MAX_STEP_BYTES,
   PATHS,
+  type PlainStep,
   type Step,
   type StepWrites,
   type StoredEffects,
@@ -126,8 +127,7 @@ export class StepResults {
 
   /** Hands an error to the handler without storing it. */
   fail(started: Step, call: Call, thrown: unknown): void {
-    const step = { ...started, ...failureOf(thrown), ...this.#finishTimes(call) };
-    this.#parts.errorClasses.remember(step, thrown);
+    const step = this.#failed(started, call, thrown);
     // An earlier step may have thrown the same object.
     this.#storedFailures.delete(thrown);
     if (snoozeDelayOf(thrown) === undefined) this.#unstored.set(step, { call, thrown });
@@ -138,8 +138,7 @@ export class StepResults {
 
   /** Stores the error of a step that has used its own attempts, and then hands it to the handler. */
   failFinally(started: Step, call: Call, thrown: unknown): void {
-    const step = { ...started, ...failureOf(thrown), ...this.#finishTimes(call) };
-    this.#parts.errorClasses.remember(step, thrown);
+    const step = this.#failed(started, call, thrown);
     this.#storedFailures.set(thrown, step);
     this.#finalFailures.set(step, call);
     const hand = this.#hand(step, call, () => call.promise.fail(thrown));
@@ -241,7 +240,11 @@ export class StepResults {
     this.#unrecorded.clear();
     const { log, typeContext } = this.#parts;
     const warn = ({ name, error }: Step): void =>
-      warnUnawaitedFailure(typeContext, `the step ${JSON.stringify(name)}`, error?.message ?? "");
+      warnUnawaitedFailure(
+        typeContext,
+        `the step ${JSON.stringify(name)}`,
+        error ? typeContext.codec.cipher.showError(error).message : "",
+      );
     for (const [step, { call }] of this.#unstored) {
       log.annotate(step);
       if (!call.promise.wasAwaited) warn(step);
@@ -251,7 +254,13 @@ export class StepResults {
     if (refusal?.promise.wasAwaited === false) warnUnawaitedFailure(typeContext, "a step", reasonOf(refusal.error));
   }
 
-  #addBytes(step: Step): void {
+  #failed(started: Step, call: Call, thrown: unknown): Step & { readonly finished: number } {
+    const plain = { ...started, ...failureOf(thrown), ...this.#finishTimes(call) };
+    this.#parts.errorClasses.remember(plain, thrown);
+    return { ...this.#parts.typeContext.codec.cipher.storeStep(plain), finished: plain.finished };
+  }
+
+  #addBytes(step: PlainStep): void {
     this.#bytes += bytesOf(step);
     this.#chunkedBytes += chunkedBytesOf(step.value);
     if (this.#chunkedBytes >= MAX_STEP_BYTES) warnLargeResults(this.#parts.typeContext, this.#chunkedBytes);
@@ -259,10 +268,11 @@ export class StepResults {
 
   #storeFailure(step: Step): Promise<void> {
     const { errorClasses, typeContext, log } = this.#parts;
+    const plain = typeContext.codec.cipher.readStep(step);
     // A failed assertion is a bug to fix, not a class to declare.
-    const className = step.error?.code === "ERR_ASSERTION" ? undefined : errorClasses.undeclared(step);
+    const className = plain.error?.code === "ERR_ASSERTION" ? undefined : errorClasses.undeclared(plain);
     if (className !== undefined) warnUndeclaredError(typeContext, step, className);
-    this.#addBytes(step);
+    this.#addBytes(plain);
     this.#unrecorded.delete(step.started);
     return log.write({ step });
   }
@@ -311,7 +321,7 @@ export function bytesOf({
   sharedEffects,
   error,
   thrown,
-}: Pick<Step, "value" | "effects" | "sharedEffects" | "error" | "thrown">): number {
+}: Pick<PlainStep, "value" | "effects" | "sharedEffects" | "error" | "thrown">): number {
   return (
     value.length +
     (sharedEffects === undefined ? 0 : encodeJson(sharedEffects).length) +

@@ -79,6 +79,6 @@ export async function runAttempts(
     };
     runner.hasBackedOff = true;
     runner.host.heartbeat();
-    await results.storeBackoff({ ...step, dueAt, error });
+    await results.storeBackoff({ ...step, dueAt, error: parts.typeContext.codec.cipher.storeError(error) });
   }
 }

@@ -33,7 +33,7 @@ export function warnCaughtSnooze(typeContext: TaskTypeContext, snoozed: Step, ne
   warn(typeContext, "QUORATE_STEP_ERROR", "caught snooze", problem);
 }
 
-export function warnLostErrorData(typeContext: TaskTypeContext, { name }: Step, path: string): void {
+export function warnLostErrorData(typeContext: TaskTypeContext, { name }: StepIdentity, path: string): void {
   const problem = `a replay has read ${path}, which the stored error of the step ${JSON.stringify(name)} lacks or has only in part; read it inside the step, and throw or return it as plain data`;
   warn(typeContext, "QUORATE_STEP_ERROR", "lost error data", problem);
 }
@@ -62,7 +62,7 @@ export function warnUnawaitedFailure(typeContext: TaskTypeContext, subject: stri
   warn(typeContext, "QUORATE_STEP_ERROR", "unawaited failure", problem);
 }
 
-export function warnUncaughtCopy(typeContext: TaskTypeContext, { name }: Step): void {
+export function warnUncaughtCopy(typeContext: TaskTypeContext, { name }: StepIdentity): void {
   const problem = `its handler threw the stored error of the step ${JSON.stringify(name)} before it reached the steps that followed in an earlier run. A stored error can lose the application's class, so list that in the task type's option errors, or test its name or code instead of using instanceof. retry() keeps that error; retry({ from }) repeats the step`;
   warn(typeContext, "QUORATE_STEP_ERROR", "uncaught copy", problem);
 }
@@ -77,7 +77,7 @@ export function warnLargeResults(typeContext: TaskTypeContext, bytes: number): v
   warn(typeContext, "QUORATE_LARGE_RESULTS", "large results", problem);
 }
 
-export function warnNotRetried(typeContext: TaskTypeContext, { name }: Step): void {
+export function warnNotRetried(typeContext: TaskTypeContext, { name }: StepIdentity): void {
   const problem = `the step ${JSON.stringify(name)} has failed its task without using the remaining attempts, because a step in catch or finally ran after it and may have undone earlier work. To retry it first, give the step the option attempts; 1 turns this warning off`;
   warn(typeContext, "QUORATE_STEP_NOT_RETRIED", "step not retried", problem);
 }

@@ -21,6 +21,7 @@ import { identifier } from "../../../kv/names.ts";
 import { keysOf } from "../state/child-outcome.ts";
 import { decodeRecord } from "../state/format.ts";
 import type { FinishedRecord, TaskRecord, TaskReference } from "../state/record.ts";
+import { libraryText, type StoredText } from "../state/stored-text.ts";
 import { readResult, withResult } from "./outcome.ts";
 import { type TaskCipher } from "./task-cipher.ts";
 
@@ -63,10 +64,12 @@ export const dependencyList: Rule = ignoringFalsy((value, call, name) => {
 });
 
 /** Explains why a task fails because of this dependency. `record` is null if the dependency no longer exists. */
-export function failureReason({ type, id }: TaskReference, record: FinishedRecord | null): string {
+export function failureReason({ type, id }: TaskReference, record: FinishedRecord | null): StoredText {
   const description = `its dependency ${id} of type ${JSON.stringify(type)}`;
-  if (record === null) return `${description} no longer exists: it was removed, or keepMs is too short`;
-  return record.state === "failed" ? `${description} failed: ${record.reason}` : `${description} was cancelled`;
+  if (record === null) return libraryText(`${description} no longer exists: it was removed, or keepMs is too short`);
+  return libraryText(
+    record.state === "failed" ? `${description} failed: ${record.reason}` : `${description} was cancelled`,
+  );
 }
 
 export async function readRecords(

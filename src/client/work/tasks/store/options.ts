@@ -121,8 +121,7 @@ export interface TaskOptions {
    *
    * Your own codec must accept all those values. If it refuses a result or a checkpoint, its readers get
    * `RESULT_NOT_STORED`, and a refused progress value is skipped; `structured()` falls back to plain JSON. A top-level `undefined` or
-   * `null` bypasses the codec, so a handler that returns nothing has the result `null`. An object whose only key is
-   * `$quorate.text` or `$quorate.bytes` is reserved for encoded values.
+   * `null` bypasses the codec, so a handler that returns nothing has the result `null`.
    *
    * In a client that lacks your own codec, `result()` and `dependencies()` throw `INVALID_VALUE`, and `status()`
    * returns the stored form.

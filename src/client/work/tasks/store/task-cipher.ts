@@ -1,20 +1,29 @@
 /**
- * Encrypts what a task type stores besides values: errors, reasons and log lines. Without `encrypted()` it changes nothing.
+ * Encrypts what a task type stores besides values: errors, reasons and log lines. Without `encrypted()` it only escapes
+ * text that looks like a ciphertext.
+ *
  * Clients that lack the keys copy these ciphertexts, as from a child to its parent or into the reason of a dependent task.
  */
 
 import { QuorateError } from "../../../../errors.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { type Codec, text } from "../../../kv/codec.ts";
-import { type Encryption, encryptionOf, keyIdOf, keyMissing } from "../../../kv/encryption.ts";
-import type { Step } from "../state/step-format.ts";
-import type { TaskError } from "../state/task-error.ts";
+import { type Encryption, encryptionOf, forWriting, keyIdOf, keyMissing } from "../../../kv/encryption.ts";
+import type { PlainStep, Step } from "../state/step-format.ts";
+import type { StoredText } from "../state/stored-text.ts";
+import type { StoredError, TaskError } from "../state/task-error.ts";
 
 /** A ciphertext that is a whole text, or the end of one that reports another task's failure. */
 const IN_TEXT = /(?<=^|^(?:the task|its dependency) .* failed: )quorate\.enc:\d+:[\w.-]+:\S+$/s;
 
-/** Its message is the encrypted JSON of a `Failure`. */
-type EncryptedError = TaskError & { readonly isEncrypted?: true };
+/**
+ * A plain text that is or, once another task quotes it, would be read as a ciphertext. It is stored with another space at
+ * its end, which `IN_TEXT` does not match in any release.
+ */
+const LOOKALIKE = /(?:^|failed: )quorate\.enc:\d+:[\w.-]+:\S+ *$/;
+
+/** With `isEncrypted`, its message is the encrypted JSON of a `Failure`. */
+type EncryptedError = TaskError & Pick<StoredError, "isEncrypted">;
 type Failure = Pick<Step, "thrown"> & { readonly error: TaskError };
 
 export function isKeyMissing(error: unknown): error is QuorateError {
@@ -43,7 +52,7 @@ export class TaskCipher {
 
   /** What encrypts this handle's writes. With `decryptOnly`, it writes as a handle without keys would. */
   get writer(): Encryption | undefined {
-    return writerOf(this.#own) ?? writerOf(encryptionOf(this.#codecs.get(this.#type)));
+    return forWriting(this.#own) ?? forWriting(encryptionOf(this.#codecs.get(this.#type)));
   }
 
   /** @throws QuorateError `ENCRYPTION_KEY_MISSING`, `DECRYPTION_FAILED` */
@@ -64,21 +73,21 @@ export class TaskCipher {
     return this.decrypt(ciphertext, name, encryption);
   }
 
-  storeText(plain: string): string {
+  storeText(plain: string): StoredText {
     // Unlike `encrypt`, the encoder accepts half of a surrogate pair, which truncation can leave.
-    return this.writer?.encrypt(new TextEncoder().encode(plain)) ?? plain;
+    return (this.writer?.encrypt(new TextEncoder().encode(plain)) ?? escapeText(plain)) as StoredText;
   }
 
   /** @throws QuorateError `ENCRYPTION_KEY_MISSING`, `DECRYPTION_FAILED` */
   readText(stored: string): string {
-    return stored.replace(IN_TEXT, (ciphertext) => this.decryptAny(ciphertext, "the reason of a failure"));
+    return decodeText(stored, (ciphertext) => this.decryptAny(ciphertext, "the reason of a failure"));
   }
 
   /** Replaces what cannot be decrypted with a note. */
   showText(stored: string): string {
     // Another client may have written anything.
     if (typeof stored !== "string") return stored;
-    return stored.replace(IN_TEXT, (ciphertext) => {
+    return decodeText(stored, (ciphertext) => {
       try {
         return this.decryptAny(ciphertext, "a text");
       } catch (error) {
@@ -87,9 +96,9 @@ export class TaskCipher {
     });
   }
 
-  storeError(error: TaskError, thrown?: Step["thrown"]): EncryptedError {
+  storeError(error: TaskError, thrown?: Step["thrown"]): StoredError {
     const message = this.writer?.encrypt(JSON.stringify({ error, thrown } satisfies Failure));
-    return message === undefined ? error : { name: "Error", message, isEncrypted: true };
+    return (message === undefined ? escapeError(error) : { name: "Error", message, isEncrypted: true }) as StoredError;
   }
 
   /** Like `showText`. */
@@ -103,17 +112,14 @@ export class TaskCipher {
     }
   }
 
-  /** The error of a child stays as its own type has stored it, so that no ciphertext hides the key ID of another. */
-  storeStep(step: Step): Step {
-    const { child, thrown } = step;
-    const error: EncryptedError | undefined = step.error;
-    if (error === undefined || error.isEncrypted || this.writer === undefined) return step;
-    if (child !== undefined && thrown === undefined) return step;
-    return { ...step, error: this.storeError(error, thrown), thrown: undefined };
+  /** For a step that has thrown. A child's error stays as its type has stored it, so that no ciphertext hides another's key ID. */
+  storeStep(step: PlainStep): Step {
+    const error = step.error && this.storeError(step.error, step.thrown);
+    return { ...step, error, thrown: error?.isEncrypted ? undefined : step.thrown };
   }
 
   /** @throws QuorateError `ENCRYPTION_KEY_MISSING`, `DECRYPTION_FAILED` */
-  readStep(step: Step): Step {
+  readStep(step: Step): PlainStep {
     return step.error === undefined ? step : { ...step, ...this.#readError(step.error) };
   }
 
@@ -127,8 +133,20 @@ export class TaskCipher {
   }
 }
 
-function writerOf(encryption: Encryption | undefined): Encryption | undefined {
-  return encryption?.decryptOnly === true ? undefined : encryption;
+function escapeText(plain: string): string {
+  return LOOKALIKE.test(plain) ? `${plain} ` : plain;
+}
+
+function decodeText(stored: string, decrypt: (ciphertext: string) => string): string {
+  if (!LOOKALIKE.test(stored)) return stored;
+  return stored.endsWith(" ") ? stored.slice(0, -1) : stored.replace(IN_TEXT, decrypt);
+}
+
+/** Escapes the messages in which `#readError` looks for a ciphertext. A handler can throw an error with any code. */
+function escapeError(error: TaskError): TaskError {
+  const { code, message, cause } = error;
+  if (code !== "TASK_FAILED") return error;
+  return { ...error, message: escapeText(message), ...(cause && { cause: escapeError(cause) }) };
 }
 
 function noteOn(ciphertext: string, error: unknown): string {

@@ -1,8 +1,6 @@
 /**
  * Converts a task's input, result, checkpoint and progress to and from their stored form, which is always a JSON value.
- * A codec's output is wrapped in an object with one key:
- *
- *     {"$quorate.text": "<text>"}      {"$quorate.bytes": "<base64>"}
+ * A codec's output is wrapped in an envelope (`value-envelope.ts`).
  *
  * Any other value is plain JSON, whatever the type's codec. Clients without the codec can therefore submit tasks, and can
  * retry, schedule and list encoded ones, because they copy the stored form.
@@ -39,23 +37,20 @@ import { notStoredHead } from "../state/large-value.ts";
 import { encodeJson, type Job, MAX_VALUE_BYTES } from "../state/record.ts";
 import type { ValidatedTaskOptions } from "./options.ts";
 import { TaskCipher } from "./task-cipher.ts";
+import {
+  BYTES,
+  ciphertextOf,
+  escapeValue,
+  isEncoded,
+  isUndecoded,
+  leaveUndecoded,
+  RESERVED_JSON_PREFIX,
+  TEXT,
+  unescapeValue,
+  type Wrapped,
+} from "./value-envelope.ts";
 
-const TEXT = "$quorate.text";
-const BYTES = "$quorate.bytes";
-
-type Wrapped = { readonly [TEXT]: string } | { readonly [BYTES]: string };
-
-/** Whether a stored value is a codec's output. */
-export function isEncoded(stored: unknown): stored is Wrapped {
-  if (typeof stored !== "object" || stored === null) return false;
-  const { [TEXT]: text, [BYTES]: bytes } = stored as Readonly<Record<string, unknown>>;
-  return typeof (text ?? bytes) === "string" && Object.keys(stored).length === 1;
-}
-
-/** Returns undefined unless a stored value is encrypted. */
-export function ciphertextOf(stored: unknown): string | undefined {
-  return isEncoded(stored) && TEXT in stored && keyIdOf(stored[TEXT]) !== undefined ? stored[TEXT] : undefined;
-}
+export { ciphertextOf, isEncoded };
 
 /** An input that is submitted as it is, because it comes from the store. */
 export class StoredInput {
@@ -64,6 +59,12 @@ export class StoredInput {
   constructor(stored: unknown) {
     this.stored = stored;
   }
+}
+
+/** Returns an input that is stored as plain JSON whatever the type's codec, as one from SQL is. */
+export function jsonInput(type: string, input: unknown): StoredInput {
+  warnIfCopied(type, input);
+  return new StoredInput(escapeValue(input));
 }
 
 /** The codec of a type's queue. It does not validate, because `storeInput` has already checked the input. */
@@ -132,6 +133,9 @@ export class TaskCodec {
   /** Like `storeInput`, but also encrypts an empty input, so that only holders of a key can submit or run the task. */
   storeTaskInput(input: unknown, call: string, hasSchema: boolean): unknown {
     if (input instanceof StoredInput) return checkJson(input.stored, call, "input");
+    // A client without the codec can submit an input that it has read.
+    if (this.#codec === undefined && isUndecoded(input)) return this.#encrypt(input);
+    warnIfCopied(this.#type, input);
     return this.#encrypt(this.#plainInput(input, call, hasSchema, "input"));
   }
 
@@ -155,7 +159,9 @@ export class TaskCodec {
 
   #plainInput(input: unknown, call: string, hasSchema: boolean, name: string): unknown {
     if (input === undefined || input === null) return input;
-    if (this.#codec === undefined) return checkJson(input, call, name, hasSchema ? undefined : this.#dates);
+    if (this.#codec === undefined) {
+      return escapeValue(checkJson(input, call, name, hasSchema ? undefined : this.#dates));
+    }
     try {
       return wrap(this.#codec, input);
     } catch (error) {
@@ -194,7 +200,7 @@ export class TaskCodec {
    */
   revive(stored: unknown, name: string): unknown {
     stored = this.decrypt(stored, name);
-    return isEncoded(stored) ? unwrap(this.#codec, stored, this.#type, name) : stored;
+    return isEncoded(stored) ? unwrap(this.#codec, stored, this.#type, name) : unescapeValue(stored);
   }
 
   /**
@@ -205,9 +211,9 @@ export class TaskCodec {
     const ciphertext = ciphertextOf(stored);
     if (ciphertext !== undefined) stored = parsePlain(this.cipher.decryptAny(ciphertext, name));
     else if (type === this.#type) stored = this.decrypt(stored, name);
-    if (!isEncoded(stored)) return stored;
+    if (!isEncoded(stored)) return unescapeValue(stored);
     let codec = (type === this.#type ? this.#codec : undefined) ?? formatOf(this.#codecs.get(type));
-    if (codec === undefined && TEXT in stored && stored[TEXT].startsWith(STRUCTURED_PREFIX)) {
+    if (codec === undefined && TEXT in stored && looksStructured(stored[TEXT])) {
       codec = (await import("../../../codec/index.ts")).structured();
     }
     return unwrap(codec ?? this.#codec, stored, type, name);
@@ -215,7 +221,7 @@ export class TaskCodec {
 
   /** Like `read`, but returns the stored form if it cannot be decoded, so that the task can still be inspected. */
   inspect(stored: unknown, type?: string): Promise<unknown> {
-    return this.read(stored, "a value", type).catch(() => stored);
+    return this.read(stored, "a value", type).catch(() => leaveUndecoded(stored));
   }
 
   #encodeOrWarn(value: unknown, name: string, maxBytes: number): ByteString | NotStored {
@@ -249,7 +255,9 @@ export class TaskCodec {
       }
     }
     const text = serializeResult(value, description, codec === undefined ? { ...this.#dates, name } : undefined);
-    return typeof text === "object" ? text : byteStringOfText(text ?? "null");
+    if (typeof text === "object") return text;
+    if (text?.startsWith(RESERVED_JSON_PREFIX)) return encodeJson(escapeValue(JSON.parse(text)));
+    return byteStringOfText(text ?? "null");
   }
 }
 
@@ -262,15 +270,33 @@ function parsePlain(text: string): unknown {
   return text === "" ? undefined : JSON.parse(text);
 }
 
+function warnIfCopied(type: string, input: unknown): void {
+  if (!isEncoded(input)) return;
+  warnOnce(
+    `task ${JSON.stringify(type)}: an input whose only key is ${Object.keys(input)[0]} is treated as plain data, and is not decoded; if it is a copy of a stored input, pass the decoded value from a client that has the codec`,
+    "QUORATE_ENCODED_INPUT",
+  );
+}
+
+/** Whether a reader without a codec takes the text of an envelope for the output of `structured()`. */
+function looksStructured(text: string): boolean {
+  return text.startsWith(STRUCTURED_PREFIX) || text.startsWith(RESERVED_JSON_PREFIX);
+}
+
 function wrap(codec: Codec<unknown>, value: unknown): unknown {
   const encoded = codec.encode(value);
   if (typeof encoded !== "string") return { [BYTES]: btoa(byteStringOf(encoded, "the codec's output")) };
-  if (keyIdOf(encoded) !== undefined) {
+  const looksEncrypted = keyIdOf(encoded) !== undefined;
+  // Each encryption of a value differs, so a codec that repeats its output has passed on the user's text.
+  if (looksEncrypted && codec.encode(value) !== encoded) {
     throw invalidArgument("a codec around encrypted() leaves errors and logs readable: use encrypted({ keys, codec })");
+  }
+  if (looksEncrypted || (encoded === value && looksStructured(encoded))) {
+    return { [BYTES]: btoa(byteStringOfText(encoded)) };
   }
   if (EXTENDS_JSON in codec && !encoded.startsWith(STRUCTURED_PREFIX)) {
     const copy: unknown = JSON.parse(encoded);
-    if (!isEncoded(copy)) return copy;
+    if (escapeValue(copy) === copy) return copy;
   }
   return { [TEXT]: encoded };
 }

@@ -32,6 +32,7 @@ import {
 } from "../state/record.ts";
 import type { OptionalKey, Task } from "../state/stage.ts";
 import { PATHS } from "../state/step-format.ts";
+import type { StoredText } from "../state/stored-text.ts";
 import { toTaskError, withFailure, withLostAttempts } from "../state/task-error.ts";
 import { prepareContinuation } from "../steps/carry-over.ts";
 import { Completions } from "../steps/completions.ts";
@@ -88,7 +89,7 @@ export class ClaimedTask {
   readonly #typeContext: TaskTypeContext;
   readonly #resumer: Resumer;
   /** Why the previous attempt failed. Valid after `load`. */
-  #lastReason: string | undefined;
+  #lastReason: StoredText | undefined;
   /** Why the task was postponed, until its handler runs again. */
   #postponed: OpenRecord["postponed"];
   /** Null until the task's steps are loaded or used. */
@@ -144,7 +145,7 @@ export class ClaimedTask {
     return this.#taskWith(this.#lastReason);
   }
 
-  #taskWith(reason: string | undefined): Task {
+  #taskWith(reason: StoredText | undefined): Task {
     const { value, stored, fence, hasRunBefore } = this.delivery;
     const { messageId } = stored;
     const { l: partition, p: priority } = stored.stored.envelope;
@@ -422,7 +423,7 @@ export class ClaimedTask {
   /** Ends the claim, and leaves the task unfinished. */
   async release(
     event: Extract<TaskEvent, { readonly type: "retry" | "snooze" | "defer" }>,
-    reason?: string,
+    reason?: StoredText,
   ): Promise<void> {
     if (event.type !== "defer") event = { ...event, delayMs: Math.min(event.delayMs, this.remainingMs) };
     if (event.type === "snooze") event = { keepsSlot: this.keepsSlot, ...event };

@@ -17,6 +17,7 @@ import { unblock } from "../changes/unblock.ts";
 import { isPermanentError } from "../state/errors.ts";
 import { decodeBlocked } from "../state/format.ts";
 import type { FinishedRecord, TaskReference } from "../state/record.ts";
+import type { StoredText } from "../state/stored-text.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import type { CompletionWatcher, Waiter } from "../store/completion-watcher.ts";
 import { failureReason, readRecords } from "../store/dependencies.ts";
@@ -40,7 +41,7 @@ interface BlockedTask {
   /** The number of dependencies in the `open` state. */
   open: number;
   /** Why the task fails, or null. */
-  failure: string | null;
+  failure: StoredText | null;
 }
 
 /** An edge of the dependency graph. It is a class so that edges share their methods. */

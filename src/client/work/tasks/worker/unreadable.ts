@@ -35,7 +35,11 @@ export async function failUnreadable(
   const { key, createRevision, stored, messageId } = delivery.stored;
   const message = { key, createRevision, value: encodeStored(stored) };
   const reason = `${problem}; its bytes are kept at ${typeContext.layout.dead(messageId)}; remove() the task and submit it again`;
-  const record = { state: "failed", reason, attempts: delivery.attempt - 1 } as const;
+  const record = {
+    state: "failed",
+    reason: typeContext.codec.cipher.storeText(reason),
+    attempts: delivery.attempt - 1,
+  } as const;
   const fail = async (parent: typeof open.parent): Promise<void> => {
     const task: Task = { ...found, position: "held", message, record: { ...open, parent } };
     const change = await finishUnclaimed(typeContext, task, record, ctx);

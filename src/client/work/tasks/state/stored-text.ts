@@ -1,0 +1,17 @@
+/**
+ * Stored reasons, log lines and errors can quote a task's data, so they come from `TaskCipher`, which encrypts or escapes
+ * them. Storing a plain string or `TaskError` fails to compile (`test/types/stored-text.ts`).
+ */
+
+declare const STORED: unique symbol;
+
+export interface StoredBrand {
+  readonly [STORED]: true;
+}
+
+export type StoredText = string & StoredBrand;
+
+/** For the library's own words, which clients without keys write too. They may quote only names, IDs, sizes and stored text. */
+export function libraryText(text: string): StoredText {
+  return text as StoredText;
+}

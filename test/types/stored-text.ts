@@ -1,0 +1,62 @@
+/** Checks that a reason, log line or error cannot be stored without the task type's cipher. */
+import type { LogPages } from "../../src/client/work/tasks/state/log-format.ts";
+import type { FinishedRecord, History, OpenRecord } from "../../src/client/work/tasks/state/record.ts";
+import type { ChildOutcome, Step } from "../../src/client/work/tasks/state/step-format.ts";
+import { failureOf } from "../../src/client/work/tasks/steps/error-copy.ts";
+import type { TaskCipher } from "../../src/client/work/tasks/store/task-cipher.ts";
+import type { AttemptFailure, TaskError, TaskLogLine, TaskPostponement } from "../../src/index.ts";
+
+declare const cipher: TaskCipher;
+declare const open: OpenRecord;
+declare const step: Step;
+declare const pages: LogPages;
+
+// The public types take plain values.
+const message = "secret";
+const error: TaskError = { name: "Error", message };
+const failure: AttemptFailure = { attempt: 1, startedAt: 0, failedAt: 0, error };
+const line: TaskLogLine = { at: 0, attempt: 1, message };
+const postponed: TaskPostponement = { code: "", message };
+
+export const records: readonly (OpenRecord | FinishedRecord)[] = [
+  { state: "failed", attempts: 1, reason: cipher.storeText(message) },
+  // @ts-expect-error a plain reason
+  { state: "failed", attempts: 1, reason: message },
+  { ...open, reason: cipher.storeText(message) },
+  // @ts-expect-error a plain reason
+  { ...open, reason: message },
+  // @ts-expect-error a plain addition
+  { ...open, reason: cipher.storeText(message) + message },
+  { ...open, postponed: { ...postponed, isCleanup: false, message: cipher.storeText(message) } },
+  // @ts-expect-error a plain message
+  { ...open, postponed: { ...postponed, isCleanup: false } },
+  { ...open, errors: [{ ...failure, error: cipher.storeError(error) }] },
+  // @ts-expect-error a plain error
+  { ...open, errors: [failure] },
+];
+
+export const histories: readonly History[] = [
+  { errors: [{ ...failure, error: cipher.storeError(error) }] },
+  // @ts-expect-error a plain error
+  { errors: [failure] },
+];
+
+export const steps: readonly Step[] = [
+  cipher.storeStep({ ...step, ...failureOf(error) }),
+  // @ts-expect-error a plain error
+  { ...step, ...failureOf(error) },
+  // @ts-expect-error a decrypted error
+  cipher.readStep(step),
+];
+
+export const outcomes: readonly ChildOutcome[] = [
+  { at: 0, value: "", error: cipher.storeError(error) },
+  // @ts-expect-error a plain error
+  { at: 0, value: "", error },
+];
+
+pages.add(line, (text) => cipher.storeText(text));
+// @ts-expect-error a plain line
+pages.add(line, (text) => text);
+// @ts-expect-error no cipher
+pages.add(line);
