@@ -1,7 +1,24 @@
 /** The encrypting codec. */
 
-import { type Codec, type Encoded, json, partsOf, withParts } from "../client/kv/codec.ts";
-import { CIPHERTEXT_PREFIX, ENCRYPTION, type Encryption, encryptionOf, notEncrypted } from "../client/kv/encryption.ts";
+import {
+  byteStringOf,
+  type Codec,
+  type Encoded,
+  json,
+  parseJson,
+  partsOf,
+  text,
+  withParts,
+} from "../client/kv/codec.ts";
+import {
+  CIPHERTEXT_PREFIX,
+  ENCRYPTION,
+  type Encryption,
+  encryptionOf,
+  keyIdOf,
+  notEncrypted,
+  plaintextCodecMissing,
+} from "../client/kv/encryption.ts";
 import { invalidArgument } from "../shared/arguments/check.ts";
 import { byteString } from "../shared/wire/byte-string.ts";
 import { cipherOf } from "./cipher.ts";
@@ -17,9 +34,11 @@ export interface EncryptedOptions<In = unknown, Out = In> {
   readonly allowPlaintext?: boolean | undefined;
   /**
    * Writes plain values, and reads both kinds: the first stage of turning encryption on, and the last of turning it off.
-   * Implies `allowPlaintext`. Except for a task type, it needs `codec`. Default: false.
+   * Implies `allowPlaintext`. Except for a task type, it needs `codec` or `plaintextCodec`. Default: false.
    */
   readonly decryptOnly?: boolean | undefined;
+  /** The codec of the values that are not encrypted, such as `text`. Task types ignore it. Default: `codec`. */
+  readonly plaintextCodec?: Codec<In, Out> | undefined;
 }
 
 /**
@@ -30,31 +49,55 @@ export function encrypted<Out, In = Out>(options: EncryptedOptions<In, Out>): Co
   const cipher = cipherOf(parseKeys(options?.keys));
   const { codec = json<Out, In>(), decryptOnly = false, allowPlaintext = decryptOnly } = checked(options);
   const { format, schema } = partsOf(codec) ?? { format: codec, schema: undefined };
-  const encryption: Encryption = { ...cipher, format, allowPlaintext, decryptOnly };
-  const outer = around(codec, encryption);
+  const plain = options.plaintextCodec ?? options.codec;
+  const lacksPlaintextCodec = allowPlaintext && plain === undefined;
+  const encryption: Encryption = { ...cipher, format, allowPlaintext, decryptOnly, lacksPlaintextCodec };
+  const outer = around(codec, encryption, plain ?? unnamedCodec());
   return schema === undefined ? outer : withParts(outer, { format: around(format ?? json(), encryption), schema });
 }
 
-function around<In, Out>(inner: Codec<In, Out>, encryption: Encryption): Codec<In, Out> {
-  const encode = (value: In): Encoded =>
-    encryption.decryptOnly ? inner.encode(value) : encryption.encrypt(inner.encode(value));
+function around<In, Out>(inner: Codec<In, Out>, encryption: Encryption, plain = inner): Codec<In, Out> {
+  const encode = (value: In): Encoded => {
+    if (encryption.decryptOnly) {
+      const encoded = plain.encode(value);
+      // Readers would decrypt a plain value that starts like a ciphertext, so that one is encrypted.
+      if (keyIdOf(byteStringOf(encoded, "a value")) === undefined) return encoded;
+    }
+    return encryption.encrypt(inner.encode(value));
+  };
   return {
     encode: Object.defineProperty(encode, ENCRYPTION, { value: encryption }),
     decode(bytes) {
       const stored = byteString(bytes);
-      if (stored.startsWith(CIPHERTEXT_PREFIX)) return inner.decode(encryption.decrypt(stored));
-      if (!encryption.allowPlaintext) throw notEncrypted("the value");
-      return inner.decode(bytes);
+      if (encryption.allowPlaintext && keyIdOf(stored) === undefined) return plain.decode(bytes);
+      if (!stored.startsWith(CIPHERTEXT_PREFIX)) throw notEncrypted("the value");
+      return inner.decode(encryption.decrypt(stored));
+    },
+  };
+}
+
+/** Handles plain values whose codec the options do not name; see `checkPlaintextCodec`. */
+function unnamedCodec<In, Out>(): Codec<In, Out> {
+  return {
+    encode() {
+      throw plaintextCodecMissing("encrypted");
+    },
+    decode(bytes) {
+      try {
+        return parseJson(bytes) as Out;
+      } catch {
+        return text.decode(bytes) as Out;
+      }
     },
   };
 }
 
 /** Unlike `checkOptions`, quotes no value, since it may be a secret. */
 function checked<In, Out>(options: EncryptedOptions<In, Out>): EncryptedOptions<In, Out> {
-  const { keys: _, codec, decryptOnly = false, allowPlaintext = decryptOnly, ...others } = options;
+  const { keys: _, codec, plaintextCodec, decryptOnly = false, allowPlaintext = decryptOnly, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
-    const known = "keys, codec, allowPlaintext or decryptOnly";
+    const known = "keys, codec, allowPlaintext, decryptOnly or plaintextCodec";
     throw invalidArgument(`encrypted: unknown option ${JSON.stringify(unknown)}: use ${known}`);
   }
   if (typeof decryptOnly !== "boolean") throw invalidArgument("encrypted: decryptOnly must be true or false");
@@ -64,11 +107,13 @@ function checked<In, Out>(options: EncryptedOptions<In, Out>): EncryptedOptions<
       "encrypted: decryptOnly writes plain values, which allowPlaintext: false refuses: remove one",
     );
   }
-  if (codec !== undefined && (typeof codec?.encode !== "function" || typeof codec.decode !== "function")) {
-    throw invalidArgument("encrypted: codec must have encode() and decode(), like structured() or json(schema)");
-  }
-  if (encryptionOf(codec) !== undefined) {
-    throw invalidArgument("encrypted: codec already encrypts: list all keys in one call");
+  for (const [name, given] of Object.entries({ codec, plaintextCodec })) {
+    if (given !== undefined && (typeof given?.encode !== "function" || typeof given.decode !== "function")) {
+      throw invalidArgument(`encrypted: ${name} must have encode() and decode(), like structured() or json(schema)`);
+    }
+    if (encryptionOf(given) !== undefined) {
+      throw invalidArgument(`encrypted: ${name} already encrypts: list all keys in one call`);
+    }
   }
   return options;
 }

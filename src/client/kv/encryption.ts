@@ -7,6 +7,8 @@
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { invalidArgument } from "../../shared/arguments/check.ts";
+import { warnOnce } from "../../shared/arguments/warning.ts";
 import type { Codec, Encoded } from "./codec.ts";
 
 export const CIPHERTEXT_PREFIX = "quorate.enc:";
@@ -24,6 +26,8 @@ export interface Encryption {
   readonly decryptOnly?: boolean;
   /** `<key ID>:<key check>` of each key, in order. A codec of release 0.4 has none. */
   readonly fingerprints?: readonly string[];
+  /** Whether plain values are accepted, but no option names their codec. */
+  readonly lacksPlaintextCodec?: boolean;
   /** Checks only the header. */
   hasKey(ciphertext: string): boolean;
   encrypt(plaintext: Encoded): string;
@@ -58,4 +62,24 @@ export function keyMissing(
 export function notEncrypted(name: string): QuorateError {
   const message = `${name} is not encrypted: write it with the codec, or accept it with encrypted({ allowPlaintext: true })`;
   return new QuorateError("NOT_ENCRYPTED", GrpcStatus.failedPrecondition, message);
+}
+
+/**
+ * Queues, topics and keys hold text by default, but the default of `encrypted()` is JSON, and a stored `123` can be either.
+ * @throws QuorateError `INVALID_ARGUMENT` with `decryptOnly`
+ */
+export function checkPlaintextCodec(codec: { readonly encode: object }, description: string): void {
+  const encryption = encryptionOf(codec);
+  if (!encryption?.lacksPlaintextCodec) return;
+  if (encryption.decryptOnly) throw plaintextCodecMissing(description);
+  warnOnce(
+    `${description}: encrypted() has no codec, so plain text that is valid JSON, such as 123, is parsed: set plaintextCodec to text or json(), whichever wrote the plain values`,
+    "QUORATE_ENCRYPTION_CODEC",
+  );
+}
+
+export function plaintextCodecMissing(description: string): QuorateError {
+  return invalidArgument(
+    `${description}: decryptOnly cannot tell whether plain values are text or JSON: in encrypted(), set codec to text or json(), or set plaintextCodec instead if values are already encrypted`,
+  );
 }

@@ -23,6 +23,7 @@ import { Cache } from "./cache.ts";
 import { changes, type WatchOptions } from "./changes.ts";
 import { type Codec, type Encoded, encodeWith, plain } from "./codec.ts";
 import { type Condition, LEASE, leaseIdOf, type Scope } from "./conditions.ts";
+import { checkPlaintextCodec } from "./encryption.ts";
 import { type Change, type DecodeOptions, Entry } from "./entry.ts";
 import { type Key, type Keys, keyIn, keysIn, keysToDelete } from "./key-range.ts";
 import { entries, type RangeOptions } from "./pages.ts";
@@ -110,6 +111,7 @@ export class Kv<In = Encoded, Out = string> {
   /** Returns a view of the same keys with another codec: `kv.of(json<User>())`. */
   of<T, U = T>(codec: Codec<T, U>): Kv<T, U> {
     is.codec(codec, "kv.of", "codec");
+    checkPlaintextCodec(codec, "kv.of");
     return new Kv(this.store, this.#prefix, codec);
   }
 

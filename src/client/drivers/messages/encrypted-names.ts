@@ -1,5 +1,5 @@
 /** A broker cannot store that a queue or topic is encrypted, so each client remembers that for its own handles. */
-import { encryptionOf } from "../../kv/encryption.ts";
+import { checkPlaintextCodec, encryptionOf } from "../../kv/encryption.ts";
 import { isCiphertext, plaintextRefused } from "../../work/message-encryption.ts";
 
 /** Encrypted, a reason of this size fits the 4,000 characters that a broker's dead letter keeps. */
@@ -12,10 +12,12 @@ export type BodyCheck = (body: Buffer) => Buffer;
 
 /** @param description identifies the queue, topic or exchange */
 export function bodyCheckFor(client: object, description: string, codec: { readonly encode: object }): BodyCheck {
+  checkPlaintextCodec(codec, description);
   const names = encrypted.get(client) ?? new Set<string>();
   encrypted.set(client, names);
   const encryption = encryptionOf(codec);
   if (encryption?.allowPlaintext === false) names.add(description);
+  else if (encryption?.decryptOnly) names.delete(description);
   return (body) => {
     if (encryption !== undefined || !names.has(description) || isCiphertext(body.toString("latin1"))) return body;
     throw plaintextRefused(description);
