@@ -1,6 +1,5 @@
 /**
- * The stored mark of an encrypted queue or topic; see `queue/format-version.ts`. A handle that requires encryption sets it
- * before its first use, and a consumer with `allowPlaintext` removes it.
+ * Applies the stored mark and rollout entry of a queue or topic (`queue/rollout.ts`) to one handle.
  *
  * A write that the store refuses is still in a member's log. So a client reads the mark before its first write, and again
  * before each write once it has seen it.
@@ -10,7 +9,7 @@ import type { ByteString } from "../../shared/wire/kv.ts";
 import type { Store } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import { type Codec, decodeWith } from "../kv/codec.ts";
-import { type Encryption, encryptionOf, keyIdOf, keyMissing } from "../kv/encryption.ts";
+import { checkPlaintextCodec, type Encryption, encryptionOf, keyIdOf, keyMissing } from "../kv/encryption.ts";
 import { decodingError, isCiphertext, isKeyMissing, plaintextRefused, RAW } from "./message-encryption.ts";
 import type { Marked } from "./queue/format-version.ts";
 import { type StoredSettings, storedSettingsOf } from "./queue/stored-settings.ts";
@@ -22,6 +21,7 @@ export class EncryptionMark<Out> {
   readonly #settings: StoredSettings;
 
   constructor(store: Store, layout: Marked, description: string, codec: Codec<never, Out>) {
+    checkPlaintextCodec(codec, description);
     this.encryption = encryptionOf(codec);
     this.#description = description;
     this.#codec = codec;
@@ -32,6 +32,9 @@ export class EncryptionMark<Out> {
   /** Call it once for each client, before `beforeWrite`. */
   readonly load = (): Promise<void> => this.#settings.read({});
 
+  /** Whether the mark refuses this payload. It does not apply to `decryptOnly`, which runs beside the stage that leaves it set. */
+  readonly isPlaintext = (payload: ByteString): boolean => !this.encryption?.decryptOnly && !isCiphertext(payload);
+
   /** Returns a promise only if that takes a request. */
   beforeWrite(isPlaintext: boolean, ctx: OperationContext): Promise<void> | undefined {
     const settings = this.#settings;
@@ -39,8 +42,7 @@ export class EncryptionMark<Out> {
       if (settings.isRequiredByClient) throw plaintextRefused(this.#description);
       return settings.isEncrypted ? ctx.race(settings.verifyPlaintext(ctx.callOptions())) : undefined;
     }
-    const marking = settings.markEncrypted(this.encryption);
-    return marking && ctx.race(marking);
+    return this.encryption && settings.beforeMessage(this.encryption, ctx);
   }
 
   readonly onWriteError = (error: unknown): never => {
@@ -48,7 +50,7 @@ export class EncryptionMark<Out> {
     throw error;
   };
 
-  /** Makes the mark agree with a consumer's `allowPlaintext`. */
+  /** Stores a consumer's stage. */
   async update(ctx: OperationContext): Promise<void> {
     if (this.encryption) await ctx.race(this.#settings.updateMark(this.encryption));
   }
@@ -62,11 +64,13 @@ export class EncryptionMark<Out> {
   };
 
   /**
-   * Rejects with `ENCRYPTION_KEY_MISSING` if a handler would get a ciphertext as its value. Without the mark, the payload
-   * is the application's own text.
+   * Rejects with `ENCRYPTION_KEY_MISSING` if a handler would get a ciphertext as its value. Without a mark or a rollout,
+   * the payload is the application's own text.
    */
   readonly checkReadable = (payload: ByteString): Promise<void> | undefined => {
     if (this.encryption !== undefined || this.#codec === RAW || !isCiphertext(payload)) return undefined;
-    return this.#settings.verifyPlaintext({}).catch(() => Promise.reject(keyMissing(keyIdOf(payload) ?? "")));
+    const settings = this.#settings;
+    const refuse = (): Promise<never> => Promise.reject(keyMissing(keyIdOf(payload) ?? ""));
+    return settings.read({}).then(() => (settings.isEncrypted || settings.hasRollout ? refuse() : undefined), refuse);
   };
 }

@@ -23,6 +23,13 @@ export function warnKeyMissing(clock: Clock, source: string, error: unknown): vo
   logOf(clock).warnOnce(message, "QUORATE_ENCRYPTION_KEY_MISSING");
 }
 
+/** @param error why a message has become a dead letter */
+export function warnIfNotEncrypted(clock: Clock, source: string, error: unknown): void {
+  if ((error as { readonly code?: unknown } | null)?.code !== "NOT_ENCRYPTED") return;
+  const message = `${source}: plain messages become dead letters: set allowPlaintext: true in encrypted(), and replay them`;
+  logOf(clock).warnOnce(message, "QUORATE_NOT_ENCRYPTED");
+}
+
 /**
  * Returns the stored form of a dead letter's reason, which often quotes the value.
  * @param maxBytes shortens the reason first, because a shortened ciphertext is unreadable

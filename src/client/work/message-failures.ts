@@ -5,6 +5,7 @@ import { logOf } from "../../shared/arguments/warning.ts";
 import { reasonOf } from "../context/error-message.ts";
 import { outsideHoldScope } from "../context/hold-scope.ts";
 import { logFailure } from "./failure-log.ts";
+import { warnIfNotEncrypted } from "./message-encryption.ts";
 
 /** Emitted after a failed message has been scheduled for a retry or dead-lettered. An explicit `reject()` emits nothing. */
 export interface MessageFailed {
@@ -43,6 +44,7 @@ export class MessageFailures {
 
   /** Reports a message that the consumer dead-lettered without delivering it. */
   deadLettered(id: string, attempt: number, reason: string, error?: unknown): void {
+    warnIfNotEncrypted(this.#clock, this.#source, error);
     this.emit({ id, attempt, reason, error, willRetry: false });
   }
 

@@ -7,13 +7,8 @@
  */
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { logOf } from "../../../shared/arguments/warning.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
-import type { Store } from "../../connection/store.ts";
-import { reasonOf } from "../../context/error-message.ts";
-import { hasCode } from "../../context/operation-context.ts";
-import { comparison, deleteOp, isAbsent, putOp } from "../../kv/requests.ts";
 import { BatchGuard } from "../../session/batch-guard.ts";
 import { mismatch } from "../errors.ts";
 import { FORMAT_VERSION, type Layout } from "./layout.ts";
@@ -23,7 +18,7 @@ export const ENCRYPTED_FORMAT: string = `${FORMAT_VERSION} encrypted`;
 /** The layout of a task type, queue or topic. */
 export type Marked = Pick<Layout, "prefix" | "format">;
 
-function describe({ prefix }: Marked): string {
+export function describeMarked({ prefix }: Marked): string {
   const slash = prefix.indexOf("/");
   return `${prefix.slice(0, slash)} ${JSON.stringify(textOf(prefix.slice(slash + 1, -2)))}`;
 }
@@ -31,7 +26,7 @@ function describe({ prefix }: Marked): string {
 /** @throws QuorateError `MISMATCH` */
 export function checkFormat(layout: Marked, { value }: KeyValue): void {
   if (value === `${FORMAT_VERSION}` || value === ENCRYPTED_FORMAT) return;
-  const subject = describe(layout);
+  const subject = describeMarked(layout);
   const found = /^\d{1,9}$/.test(value) ? `format version ${value}` : "an unknown format version";
   throw mismatch(
     `${subject} has ${found}, but this client supports version ${FORMAT_VERSION}: upgrade quorate in this process`,
@@ -51,8 +46,8 @@ export function formatGuard(layout: Layout): BatchGuard {
 /** @throws QuorateError `ENCRYPTION_KEY_MISSING` if `format` marks the type as encrypted */
 export function checkPlaintext(layout: Marked, format: string | undefined): void {
   if (format !== ENCRYPTED_FORMAT) return;
-  const remedy = "give this client its encrypted() codec, or start a worker with allowPlaintext: true";
-  const message = `${describe(layout)} is encrypted, and accepts no plain text: ${remedy}`;
+  const remedy = "give this client its encrypted() codec, or turn encryption off with decryptOnly: true";
+  const message = `${describeMarked(layout)} is encrypted, and accepts no plain text: ${remedy}`;
   throw new QuorateError("ENCRYPTION_KEY_MISSING", GrpcStatus.failedPrecondition, message);
 }
 
@@ -62,24 +57,4 @@ export function plaintextGuard(layout: Marked): BatchGuard {
     checkFormat(layout, kv);
     checkPlaintext(layout, kv.value);
   });
-}
-
-const MARK_TIMEOUT_MS = 5_000;
-
-/** Sets or removes the mark. Returns false if that has failed and may succeed later. */
-export async function writeMark(store: Store, layout: Marked, isEncrypted: boolean): Promise<boolean> {
-  const { format } = layout;
-  const request = isEncrypted
-    ? { compare: [isAbsent(format)], success: [putOp(format, ENCRYPTED_FORMAT)] }
-    : { compare: [comparison(format, { value: ENCRYPTED_FORMAT })], success: [deleteOp(format)] };
-  try {
-    await store.txn({ ...request, failure: [] }, { timeoutMs: MARK_TIMEOUT_MS });
-    return true;
-  } catch (error) {
-    if (hasCode(error, "CLOSED")) return true;
-    const subject = `${describe(layout)}: the store was not told whether to refuse plain text`;
-    const message = `${subject}; the next worker to start tries again: ${reasonOf(error)}`;
-    logOf(store.clock).warnOnce(message, "QUORATE_ENCRYPTION_MARK", subject);
-    return hasCode(error, "PERMISSION_DENIED");
-  }
 }

@@ -41,7 +41,7 @@ import { mismatch } from "../errors.ts";
 import type { UnionHandler } from "../handler-argument.ts";
 import type { MessageQueue } from "../interfaces.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
-import { isCiphertext, rawCodecOf } from "../message-encryption.ts";
+import { rawCodecOf } from "../message-encryption.ts";
 import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount } from "../partition-count.ts";
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
@@ -202,7 +202,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const checking = this.#checkKeys(options, ctx);
     if (checking !== undefined) await checking;
     if (this.#partitionCount?.isVerified === false) await this.#partitionCount.verify(ctx);
-    const own = { ...options, isPlaintext: !isCiphertext(payload) };
+    const own = { ...options, isPlaintext: this.#mark.isPlaintext(payload) };
     const marking = this.#mark.beforeWrite(own.isPlaintext, ctx);
     if (marking !== undefined) await marking;
     const { debounce } = options;
@@ -241,7 +241,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const checking = this.#checkKeys(options, ctx);
     if (checking !== undefined) await checking;
     await this.#partitionCount?.verify(ctx);
-    const own = { ...options, isPlaintext: !payloads.every(isCiphertext) };
+    const own = { ...options, isPlaintext: payloads.some(this.#mark.isPlaintext) };
     const marking = this.#mark.beforeWrite(own.isPlaintext, ctx);
     if (marking !== undefined) await marking;
     return await this.#sender.sendInOrder(payloads, options.key, own, ctx).catch(this.#mark.onWriteError);
@@ -284,7 +284,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       const checking = this.#checkKeys(options, options);
       if (checking !== undefined) await checking;
       const payload = encodeWith(this.#codec, value);
-      const isPlaintext = !isCiphertext(payload);
+      const isPlaintext = this.#mark.isPlaintext(payload);
       return await this.#sender.stage(staging, payload, { ...options, isPlaintext }, async (ctx) => {
         await this.#partitionCount?.verify(ctx);
         await this.#mark.beforeWrite(isPlaintext, ctx);

@@ -14,7 +14,8 @@ import { hasCode, type OperationContext } from "../../context/operation-context.
 import type { Encryption } from "../../kv/encryption.ts";
 import { prefixEnd, rangeRequest } from "../../kv/requests.ts";
 import { SharedState } from "../../session/shared-state.ts";
-import { checkPlaintext, ENCRYPTED_FORMAT, type Marked, writeMark } from "./format-version.ts";
+import { checkPlaintext, ENCRYPTED_FORMAT, type Marked } from "./format-version.ts";
+import { ROLLOUT, recordRollout, type Stage, stageOf, writeStage } from "./rollout.ts";
 
 const LOAD_TIMEOUT_MS = 10_000;
 const PAUSE_AFTER_FAILURE_MS = 60_000;
@@ -39,8 +40,8 @@ export class StoredSettings {
   #readAt = Number.NEGATIVE_INFINITY;
   #pausedUntil = Number.NEGATIVE_INFINITY;
   #loading: Promise<void> | undefined;
-  #hasMarked = false;
-  #marking: Promise<void> | undefined;
+  readonly #writtenStages = new Set<Stage>();
+  readonly #marking: { [Name in Stage]?: Promise<void> | undefined } = {};
   /** Later sends must not overtake these. */
   #waitingSends = 0;
 
@@ -134,21 +135,38 @@ export class StoredSettings {
     return loading === undefined && this.#waitingSends === 0 ? session : this.#holdSend(session, loading, ctx);
   }
 
-  /** Sets the mark if `encryption` refuses plain text, once for each cluster. Never rejects: the next call tries again. */
+  /** Stores a writer's stage (`rollout.ts`), once for each cluster. Never rejects: the next call tries again. */
   markEncrypted(encryption: Encryption | undefined): Promise<void> | undefined {
-    if (encryption?.allowPlaintext !== false) return undefined;
+    if (encryption === undefined) return undefined;
     this.#checkGeneration();
-    if (this.#hasMarked) return undefined;
-    this.#marking ??= writeMark(this.#store, this.#layout, true).then((isSettled) => {
-      this.#hasMarked = isSettled;
-      this.#marking = undefined;
+    const stage = stageOf(encryption);
+    if (this.#writtenStages.has(stage)) return undefined;
+    this.#marking[stage] ??= writeStage(this.#store, this.#layout, stage, false).then((isSettled) => {
+      if (isSettled) this.#writtenStages.add(stage);
+      this.#marking[stage] = undefined;
     });
-    return this.#marking;
+    return this.#marking[stage];
   }
 
-  /** Makes the mark agree with a consumer's `allowPlaintext`. Never rejects. */
+  /** Like `markEncrypted`, but a message must not be encrypted during a rollout that its consumers cannot see. */
+  beforeMessage(encryption: Encryption, ctx: OperationContext): Promise<void> | undefined {
+    const marking = this.markEncrypted(encryption);
+    if (marking === undefined) return undefined;
+    const stage = stageOf(encryption);
+    return ctx.race(marking).then(async () => {
+      if (stage !== "allowPlaintext" || this.#writtenStages.has(stage)) return;
+      await recordRollout(this.#store, this.#layout, stage, ctx.callOptions());
+    });
+  }
+
+  /** Whether a client has accepted both plain and encrypted values, as last read. */
+  get hasRollout(): boolean {
+    return this.entries.has(ROLLOUT);
+  }
+
+  /** Stores a consumer's stage. Never rejects. */
   async updateMark(encryption: Encryption | undefined): Promise<void> {
-    if (encryption !== undefined) await writeMark(this.#store, this.#layout, !encryption.allowPlaintext);
+    if (encryption !== undefined) await writeStage(this.#store, this.#layout, stageOf(encryption), true);
   }
 
   async #holdSend<T>(session: Promise<T>, loading: Promise<void> | undefined, ctx: OperationContext): Promise<T> {
@@ -198,7 +216,7 @@ export class StoredSettings {
     this.#observed.clear();
     this.#readAt = Number.NEGATIVE_INFINITY;
     this.#pausedUntil = Number.NEGATIVE_INFINITY;
-    this.#hasMarked = false;
+    this.#writtenStages.clear();
   }
 }
 

@@ -67,7 +67,7 @@ export async function checkEncryption(type: AnyTaskType, stored: unknown, ctx: O
   const { store, codec, settings } = type.childType.typeContext;
   const marking = settings.markEncrypted(codec.cipher.encryption);
   if (marking !== undefined) await ctx.race(marking);
-  if (ciphertextOf(stored) !== undefined) return;
+  if (ciphertextOf(stored) !== undefined || codec.cipher.encryption?.decryptOnly) return;
   const read = async (): Promise<void> => await settings.verifyPlaintext(ctx.callOptions());
   const shared = markReads.get(store, type.name, () => ({}));
   // Another call's read may have failed because of that call's signal.

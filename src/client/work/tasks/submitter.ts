@@ -146,7 +146,7 @@ export class Submitter<In, Out> {
         const task = absentTask(typeContext, job.id, own.id !== undefined);
         return taskWrites(typeContext, job, own, location, { task, extraOps: { success: [] } });
       };
-      return { id: job.id, payload: encodeWith(JOB, job), options: sendOptions(job, own), extraOps };
+      return { id: job.id, payload: encodeWith(JOB, job), options: sendOptions(this.#typeContext, job, own), extraOps };
     });
     const areNew = await this.#queue.sendBulk(messages, call);
     return messages.map(({ id }, at) => new TaskHandle(typeContext, id, areNew[at] !== true));
@@ -221,7 +221,9 @@ export class Submitter<In, Out> {
       const writes = (location: MessageLocation): ExtraOps =>
         taskWrites(typeContext, job, options, location, submitting);
       const isReplacement = submitting.task.record !== null;
-      return !(await this.#queue.sendWithin(ctx, job, sendOptions(job, options), writes, isReplacement)).duplicate;
+      return !(
+        await this.#queue.sendWithin(ctx, job, sendOptions(this.#typeContext, job, options), writes, isReplacement)
+      ).duplicate;
     };
     const { id, isCollapsed } = await submitDebounced(typeContext, submitted, given, enqueue, ctx);
     return new TaskHandle(typeContext, id, isCollapsed);
@@ -236,7 +238,7 @@ export class Submitter<In, Out> {
     const { duplicate } = await this.#queue.stage(
       staging,
       job,
-      sendOptions(job, options, staging.isCommitted),
+      sendOptions(this.#typeContext, job, options, staging.isCommitted),
       (location) => taskWrites(this.#typeContext, job, options, location, submitting),
       {
         // A generated ID is unique, so it needs no check and no lock.
@@ -250,8 +252,10 @@ export class Submitter<In, Out> {
   /** Writes the message and the open record. Returns false if a comparison failed. */
   async enqueue(job: Job, options: SubmitOptions, submitting: Submitting): Promise<boolean> {
     const isRetry = submitting.task.record !== null;
-    const { duplicate } = await this.#queue.sendWith(job, sendOptions(job, options, isRetry), (location) =>
-      taskWrites(this.#typeContext, job, options, location, submitting),
+    const { duplicate } = await this.#queue.sendWith(
+      job,
+      sendOptions(this.#typeContext, job, options, isRetry),
+      (location) => taskWrites(this.#typeContext, job, options, location, submitting),
     );
     return !duplicate;
   }
@@ -300,12 +304,13 @@ function taskWrites(
 }
 
 function sendOptions(
+  { codec }: TaskTypeContext,
   { id, input, key, parent, hasSteps }: Job,
   { priority, delayMs, affinity, signal, timeoutMs }: SubmitOptions,
   isInputStored = false,
 ): OwnerSendOptions {
   return {
-    isPlaintext: !isInputStored && ciphertextOf(input) === undefined,
+    isPlaintext: !isInputStored && ciphertextOf(input) === undefined && !codec.cipher.encryption?.decryptOnly,
     ...(parent === undefined && hasSteps === undefined ? {} : { isHidden: true }),
     // A waiting parent counts towards `maxLength`, so parents that fill their children's queue could never finish.
     ...(parent === undefined ? {} : { ignoresMaxLength: true }),

@@ -29,7 +29,6 @@ import type { Session, SessionSource } from "../../session/session.ts";
 import { TxnBatcher, type WriteResult, withdraw } from "../../session/txn-batcher.ts";
 import { type Chunks, isChunked, putChunks } from "../chunks.ts";
 import { chunksLost } from "../errors.ts";
-import { isCiphertext } from "../message-encryption.ts";
 import { messageHeaders } from "../option-rules.ts";
 import { plaintextGuard } from "../queue/format-version.ts";
 import { storedSettingsOf } from "../queue/stored-settings.ts";
@@ -59,6 +58,11 @@ export const PUBLISH: Spec<PublishOptions> = {
 export interface Published {
   /** The message's position in the topic, which `TopicGroup.seek` accepts. */
   readonly offset: string;
+}
+
+interface MarkedOptions extends PublishOptions {
+  /** Whether the encryption mark refuses the message. */
+  readonly isPlaintext: boolean;
 }
 
 interface Outgoing {
@@ -111,12 +115,11 @@ export class Publisher {
   }
 
   /** @throws QuorateError `OUTCOME_UNKNOWN`, `INVALID_ARGUMENT` */
-  async publish(payload: ByteString, options: PublishOptions, ctx: OperationContext): Promise<Published> {
-    const { key, headers } = options;
+  async publish(payload: ByteString, options: MarkedOptions, ctx: OperationContext): Promise<Published> {
+    const { key, headers, isPlaintext } = options;
     const partition = key === undefined ? this.#partition : this.#layout.partitionOf(keyPart(key, "a message's key"));
     const session = await this.#sessions.current(ctx.callOptions());
     const messageId = this.#orderedIds.next();
-    const isPlaintext = !isCiphertext(payload);
     const verify = isPlaintext
       ? () => storedSettingsOf(this.#sessions.store, this.#layout).verifyPlaintext(ctx.callOptions())
       : undefined;
@@ -161,7 +164,7 @@ export class Publisher {
    */
   async publishInOrder(
     payloads: readonly ByteString[],
-    options: PublishOptions,
+    options: MarkedOptions,
     ctx: OperationContext,
   ): Promise<Published[]> {
     const runs: Published[][] = [];

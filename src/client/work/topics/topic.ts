@@ -36,7 +36,7 @@ import { EncryptionMark } from "../encryption-mark.ts";
 import { mismatch } from "../errors.ts";
 import type { MessageTopic } from "../interfaces.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
-import { isCiphertext, rawCodecOf } from "../message-encryption.ts";
+import { rawCodecOf } from "../message-encryption.ts";
 import { type PartitionCount, sharedPartitionCount } from "../partition-count.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { warnIfLasting } from "../retried-errors.ts";
@@ -142,9 +142,10 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     const payload = encodeWith(this.#codec, value);
     using ctx = clusterContext(this.#sessions.store, options);
     if (!this.#partitionCount.isVerified) await this.#verify(ctx);
-    const marking = this.#mark.beforeWrite(!isCiphertext(payload), ctx);
+    const own = { ...options, isPlaintext: this.#mark.isPlaintext(payload) };
+    const marking = this.#mark.beforeWrite(own.isPlaintext, ctx);
     if (marking !== undefined) await marking;
-    const published = await this.#publisher.publish(payload, options, ctx).catch(this.#mark.onWriteError);
+    const published = await this.#publisher.publish(payload, own, ctx).catch(this.#mark.onWriteError);
     this.#trimIfDue();
     return published;
   }
@@ -162,9 +163,10 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     const payloads = values.map((value) => encodeWith(this.#codec, value));
     using ctx = clusterContext(this.#sessions.store, options);
     if (!this.#partitionCount.isVerified) await this.#verify(ctx);
-    const marking = this.#mark.beforeWrite(!payloads.every(isCiphertext), ctx);
+    const own = { ...options, isPlaintext: payloads.some(this.#mark.isPlaintext) };
+    const marking = this.#mark.beforeWrite(own.isPlaintext, ctx);
     if (marking !== undefined) await marking;
-    const published = await this.#publisher.publishInOrder(payloads, options, ctx).catch(this.#mark.onWriteError);
+    const published = await this.#publisher.publishInOrder(payloads, own, ctx).catch(this.#mark.onWriteError);
     this.#trimIfDue();
     return published;
   }

@@ -43,10 +43,9 @@ import { StepMethods } from "../steps/step-methods.ts";
 import { StepRunner } from "../steps/step-runner.ts";
 import type { WorkflowContext, WorkflowRequestContext } from "../steps/workflow-context.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
-import { isKeyMissing } from "../store/task-cipher.ts";
 import type { TaskCodec } from "../store/task-codec.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
-import { KEY_RECHECK_MS } from "./decryption-check.ts";
+import { KEY_RECHECK_MS, needsOtherCodec } from "./decryption-check.ts";
 import { contextFor } from "./handler-context.ts";
 import { LogWriter } from "./log-writer.ts";
 import { SavedState } from "./saved-state.ts";
@@ -489,7 +488,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   }
 
   abort(reason: QuorateError): void {
-    if (isKeyMissing(reason)) this.postpone(reason, KEY_RECHECK_MS);
+    if (needsOtherCodec(reason)) this.postpone(reason, KEY_RECHECK_MS);
     else this.#apply("abort", reason);
   }
 

@@ -6,6 +6,7 @@
 import type { QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { hasCode } from "../../../context/operation-context.ts";
 import { CIPHERTEXT_PREFIX, notEncrypted } from "../../../kv/encryption.ts";
 import { checkPlaintext, formatGuard } from "../../queue/format-version.ts";
 import { parseCheckpoint } from "../state/format.ts";
@@ -16,7 +17,7 @@ import { ciphertextOf } from "../store/task-codec.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 
-/** How long a task waits for a worker that has its key. */
+/** How long a task waits for a worker that can read it. */
 export const KEY_RECHECK_MS = 5_000;
 
 export function decryptionErrorOf(
@@ -45,6 +46,28 @@ export function decryptionErrorOf(
   }
 }
 
+/** Whether a worker with other keys or options could read the value. */
+export function needsOtherCodec(error: unknown): boolean {
+  return hasCode(error, "ENCRYPTION_KEY_MISSING", "NOT_ENCRYPTED");
+}
+
+/**
+ * Whether a task waits for another worker after `decryptionErrorOf`. A plain task fails only if nothing suggests that it
+ * is left over from before encryption: a failure would skip its cleanups, or be stored as a step of its parent.
+ */
+export async function shouldWait(
+  { settings }: TaskTypeContext,
+  task: ClaimedTask,
+  error: QuorateError,
+  checkpoint: ByteString | null,
+): Promise<boolean> {
+  if (error.code !== "NOT_ENCRYPTED") return needsOtherCodec(error);
+  const { value, signal } = task.delivery;
+  if (task.hasStoredSteps || task.hasCleanups || checkpoint !== null || value.parent !== undefined) return true;
+  if (!settings.hasRollout) await settings.read({ signal });
+  return settings.hasRollout;
+}
+
 /** A failed task keeps its input and steps. This adds its checkpoint, which may be the value that needs repair. */
 export function archiveCheckpoint(task: ClaimedTask, checkpoint: ByteString): void {
   const { data } = task.stepParts().log;
@@ -53,12 +76,17 @@ export function archiveCheckpoint(task: ClaimedTask, checkpoint: ByteString): vo
 }
 
 /** Warns once for each type and key. */
-export function warnKeyMissing({ type, store }: TaskTypeContext, id: string, { message }: QuorateError): void {
+export function warnWaiting({ type, store }: TaskTypeContext, id: string, { code, message }: QuorateError): void {
   const subject = `task ${JSON.stringify(type)}`;
   logOf(store.clock).warnOnce(
     `${subject}: the task ${JSON.stringify(id)} waits for another worker, without using an attempt, because ${message}`,
-    "QUORATE_ENCRYPTION_KEY_MISSING",
-    `${subject}: ${message.split(" cannot be read: ").at(-1)}`,
+    code === "NOT_ENCRYPTED" ? "QUORATE_NOT_ENCRYPTED" : "QUORATE_ENCRYPTION_KEY_MISSING",
+    `${subject}: ${code === "NOT_ENCRYPTED" ? code : message.split(" cannot be read: ").at(-1)}`,
     { taskType: type, taskId: id },
   );
+}
+
+export function warnPlainTaskFails({ type, store }: TaskTypeContext, id: string): void {
+  const message = `task ${JSON.stringify(type)}: plain tasks fail: set allowPlaintext: true in encrypted(), and retry them within keepMs`;
+  logOf(store.clock).warnOnce(message, "QUORATE_NOT_ENCRYPTED", message, { taskType: type, taskId: id });
 }

@@ -22,10 +22,16 @@ import type { FinishedRecord } from "../state/record.ts";
 import { MAX_INLINE_BYTES } from "../state/record.ts";
 import { valueOf } from "../state/step-format.ts";
 import { warnCleanupFailed } from "../steps/step-warnings.ts";
-import { isKeyMissing } from "../store/task-cipher.ts";
 import type { Attempt, Postponement } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
-import { archiveCheckpoint, KEY_RECHECK_MS, warnKeyMissing } from "./decryption-check.ts";
+import {
+  archiveCheckpoint,
+  KEY_RECHECK_MS,
+  needsOtherCodec,
+  shouldWait,
+  warnPlainTaskFails,
+  warnWaiting,
+} from "./decryption-check.ts";
 import type { FinishOptions } from "./finish.ts";
 import { type Outcome, type Settlement, settlementOf } from "./settlement.ts";
 import { warnEmptyHandOver } from "./stalls.ts";
@@ -126,12 +132,13 @@ export class TaskSettler {
     await this.applyCancellation(attempt.id);
   }
 
-  /** Leaves a task to a worker that has its key, without using an attempt. Fails it if no key would help. */
+  /** Leaves a task to a worker that can read it, without using an attempt, or else fails it. */
   async refuse(task: ClaimedTask, error: QuorateError, checkpoint: ByteString | null): Promise<void> {
-    if (isKeyMissing(error)) {
+    if (await shouldWait(this.#parts.typeContext, task, error, checkpoint)) {
       await this.#postpone(task, { reason: error, delayMs: KEY_RECHECK_MS });
       return await this.applyCancellation(task.delivery.value.id);
     }
+    if (error.code === "NOT_ENCRYPTED") warnPlainTaskFails(this.#parts.typeContext, task.delivery.value.id);
     if (checkpoint !== null) archiveCheckpoint(task, checkpoint);
     task.recordFailure(error);
     await this.fail(task, reasonOf(error), task.delivery.attempt, error);
@@ -140,7 +147,7 @@ export class TaskSettler {
   async #postpone(task: ClaimedTask, { reason, delayMs }: Postponement): Promise<void> {
     // The task only needs another replay, so there is no wait to report.
     if (delayMs === 0) return await task.release({ type: "snooze", delayMs });
-    if (isKeyMissing(reason)) warnKeyMissing(this.#parts.typeContext, task.delivery.value.id, reason);
+    if (needsOtherCodec(reason)) warnWaiting(this.#parts.typeContext, task.delivery.value.id, reason);
     await task.postpone(reason, delayMs);
     const { postponements } = this.#parts.metrics;
     postponements.set(reason.code, (postponements.get(reason.code) ?? 0) + 1);
