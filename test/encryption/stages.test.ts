@@ -19,12 +19,15 @@ function scenario(name: string, body): void {
     const world = new MemoryWorld();
     const warnings: string[] = [];
     const [ignore, warn] = [() => undefined, (...entry) => warnings.push(JSON.stringify(entry))];
+    const { sleep, store } = addClient(world);
     const client = () => {
       const { q } = addClient(world);
+      // A virtual clock starts when its client does.
+      q.store.clock.wallClock = () => store.clock.wallClock();
       logOf(q.store.clock).attach({ debug: ignore, info: ignore, error: warn, warn });
       return q;
     };
-    await world.runUntil(body({ client, sleep: addClient(world).sleep, warned: () => warnings.join() }));
+    await world.runUntil(body({ client, sleep, warned: () => warnings.join() }));
   });
 }
 
@@ -211,3 +214,17 @@ for (const [stage, state] of [
     assert.match(warned(), /QUORATE_NOT_ENCRYPTED/);
   });
 }
+
+scenario("a schedule that was not put again loses no run at stage 3", async ({ client, sleep }) => {
+  const [plain, strict, seen] = [client(), client(), []];
+  plain.tasks.type("a", at(1));
+  await plain.schedules.put("s", { everyMs: 1_000, task: "a", input: "plain" });
+  const worker = KINDS.task(strict, 3).start(seen);
+  await Promise.race([strict.schedules.run(), sleep(3_500)]);
+  await worker.drain();
+  await strict.close();
+  assert.deepEqual(seen, []);
+  KINDS.task(client(), 2).start(seen);
+  await sleep(7_000);
+  assert.deepEqual(seen, ["plain", "plain", "plain"]);
+});

@@ -29,7 +29,7 @@ import { absentTask } from "./state/stage.ts";
 import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./store/options.ts";
 import { parseInput } from "./store/schema.ts";
 import { changeOf } from "./store/stored-task.ts";
-import { ciphertextOf, JOB } from "./store/task-codec.ts";
+import { ciphertextOf, JOB, StoredInput } from "./store/task-codec.ts";
 import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
 
 /** Maximum number of submissions that `submitAll` has in flight. */
@@ -47,7 +47,7 @@ export interface TransactionTasks<In, Out> {
 }
 
 /** What a submission commits with: additional operations, or a distributed transaction. */
-type CommitWith = ExtraOps | Staging;
+type CommitWith = Submitting["extraOps"] | Staging;
 
 interface CheckedTask {
   readonly input: unknown;
@@ -81,6 +81,7 @@ export class Submitter<In, Out> {
     options = withUsableDebounce("tasks.submit", checkOptions("tasks.submit", options, SUBMIT));
     const stored = this.#store("tasks.submit", input);
     if (this.#options.schema !== undefined) await this.#validate("tasks.submit", stored);
+    if (input instanceof StoredInput && "success" in extraOps) extraOps = { ...extraOps, isInputStored: true };
     return await this.#submitStored(stored, options, extraOps);
   }
 
@@ -251,10 +252,10 @@ export class Submitter<In, Out> {
 
   /** Writes the message and the open record. Returns false if a comparison failed. */
   async enqueue(job: Job, options: SubmitOptions, submitting: Submitting): Promise<boolean> {
-    const isRetry = submitting.task.record !== null;
+    const isInputStored = submitting.task.record !== null || submitting.extraOps.isInputStored;
     const { duplicate } = await this.#queue.sendWith(
       job,
-      sendOptions(this.#typeContext, job, options, isRetry),
+      sendOptions(this.#typeContext, job, options, isInputStored),
       (location) => taskWrites(this.#typeContext, job, options, location, submitting),
     );
     return !duplicate;

@@ -38,5 +38,6 @@ export interface Submitting {
   /** An absent task, a failed one that is retried, or a pending one that is debounced. */
   readonly task: Task;
   readonly deadline?: Deadline | undefined;
-  readonly extraOps: ExtraOps;
+  /** The encryption mark does not refuse an input that the store already has, such as a schedule's. */
+  readonly extraOps: ExtraOps & { readonly isInputStored?: true };
 }
