@@ -122,6 +122,13 @@ for (const kind of ["queue", "topic"] as const) {
     }
   });
 
+  scenario(`${kind}: a plain reason is never decrypted`, async ({ client }) => {
+    const [{ send, source }, reason] = [open(client(), 1), at(3).codec.encode("secret")];
+    await send("value");
+    await (await source.consumer().receive())[0].reject(reason);
+    assert.partialDeepStrictEqual(await Array.fromAsync(source.deadLetters.list()), [{ reason }]);
+  });
+
   scenario(`${kind}: a plain message survives the early removal of allowPlaintext`, async (tools) => {
     const { send, source } = open(tools.client(), 1);
     await send("123");

@@ -31,7 +31,8 @@ export function warnIfNotEncrypted(clock: Clock, source: string, error: unknown)
 }
 
 /**
- * Returns the stored form of a dead letter's reason, which often quotes the value.
+ * Returns the stored form of a dead letter's reason, which often quotes the value. A plain reason that looks like a
+ * ciphertext gets a trailing space, so that no reader decrypts it.
  * @param maxBytes shortens the reason first, because a shortened ciphertext is unreadable
  */
 export function sealReason(
@@ -39,13 +40,14 @@ export function sealReason(
   reason: string,
   maxBytes: number = 3 * reason.length,
 ): string {
-  if (encryption === undefined || encryption.decryptOnly) return reason;
+  if (encryption === undefined || encryption.decryptOnly) return isCiphertext(reason.trimEnd()) ? `${reason} ` : reason;
   const encoded = new Uint8Array(maxBytes);
   return encryption.encrypt(encoded.subarray(0, new TextEncoder().encodeInto(reason, encoded).written));
 }
 
 /** Returns the stored form, which names its key, if it cannot be decrypted. */
 export function openReason(encryption: Encryption | undefined, stored: string): string {
+  if (stored.endsWith(" ") && isCiphertext(stored.trimEnd())) return stored.slice(0, -1);
   try {
     return encryption === undefined ? stored : text.decode(encryption.decrypt(stored));
   } catch {

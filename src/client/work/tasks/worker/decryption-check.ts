@@ -13,7 +13,7 @@ import { parseCheckpoint } from "../state/format.ts";
 import { generationOf, notStoredOf, splitValue } from "../state/large-value.ts";
 import { PATHS, valueOf } from "../state/step-format.ts";
 import { isCipherError } from "../store/task-cipher.ts";
-import { ciphertextOf } from "../store/task-codec.ts";
+import { ciphertextOf } from "../store/value-envelope.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 
