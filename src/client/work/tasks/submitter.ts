@@ -29,9 +29,9 @@ import { absentTask } from "./state/stage.ts";
 import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./store/options.ts";
 import { parseInput } from "./store/schema.ts";
 import { changeOf } from "./store/stored-task.ts";
-import { ciphertextOf } from "./store/value-envelope.ts";
 import { JOB, StoredInput } from "./store/task-codec.ts";
 import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
+import { ciphertextOf } from "./store/value-envelope.ts";
 
 /** Maximum number of submissions that `submitAll` has in flight. */
 const SUBMIT_BATCH = 1_024;

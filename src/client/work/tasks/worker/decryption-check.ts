@@ -13,8 +13,8 @@ import { parseCheckpoint } from "../state/format.ts";
 import { generationOf, notStoredOf, splitValue } from "../state/large-value.ts";
 import { PATHS, valueOf } from "../state/step-format.ts";
 import { isCipherError } from "../store/task-cipher.ts";
-import { ciphertextOf } from "../store/value-envelope.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import { ciphertextOf } from "../store/value-envelope.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 
 /** How long a task waits for a worker that can read it. */
