@@ -26,6 +26,7 @@ import { TaskDetails } from "./task-details.tsx";
 import { TaskIdSearch, TasksWithId } from "./task-finder.tsx";
 import { TaskKeysPage } from "./task-keys.tsx";
 import { TaskSearch, useContinuedSearch, useTaskSearch } from "./task-search.tsx";
+import { DifferingWorkersNotice, TaskSettingsPage } from "./task-settings.tsx";
 import { STAGES, STATES } from "./task-state.tsx";
 import { SubmitButton, SubmitPage } from "./task-submit.tsx";
 import { TaskTable } from "./task-table.tsx";
@@ -35,6 +36,7 @@ export function TasksPage(): ReactNode {
   if (view === "submit") return <SubmitPage key={type} type={type} />;
   if (type === undefined) return <TypeList />;
   if (view === "keys") return <TaskKeysPage key={type} type={type} />;
+  if (view === "settings") return <TaskSettingsPage key={type} type={type} />;
   if (id === undefined) return <TaskList key={type} type={type} />;
   return <TaskDetails key={JSON.stringify([type, id])} type={type} id={id} />;
 }
@@ -185,6 +187,9 @@ function TaskList({ type }: { type: string }): ReactNode {
             <button type="button" onClick={() => navigate("tasks", { type, view: "keys" })}>
               Limits by key
             </button>
+            <button type="button" onClick={() => navigate("tasks", { type, view: "settings" })}>
+              Settings
+            </button>
             <SubmitButton type={type} />
             <PauseType row={summary} />
           </>
@@ -194,6 +199,7 @@ function TaskList({ type }: { type: string }): ReactNode {
       {summary?.paused && <Notice tone="warn">This task type is paused. Workers start no new tasks.</Notice>}
       {summary?.lacksWorker && <NoWorkerNotice noun="Tasks" />}
       {error && !live.error && <Notice tone="bad">Could not count the tasks: {error.message}</Notice>}
+      <DifferingWorkersNotice type={type} />
       <Activity type={type} />
       <Tabs label="State" tabs={tabs} />
       <Tabs label="Stage" tabs={stageTabs} />

@@ -25,6 +25,7 @@ import { addLimits } from "./task-limits.ts";
 import { submitLines } from "./task-lines.ts";
 import { addList } from "./task-list.ts";
 import { addSend } from "./task-send.ts";
+import { addSettings } from "./task-settings.ts";
 import {
   addDebounceOptions,
   collectTaskRef,
@@ -50,6 +51,7 @@ export function addTask(program: Command, terminal: Terminal): void {
   addTaskChanges(task, terminal);
   addPauseAndResume(task, terminal, "task");
   addLimits(task, terminal);
+  addSettings(task, terminal);
 }
 
 interface SubmitFlags {

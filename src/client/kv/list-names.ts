@@ -5,12 +5,16 @@ import type { CallOptions, Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { prefixEnd, rangeRequest } from "./requests.ts";
 
-/** Yields every name of the given kind that has at least one key, in byte order. Each name costs one round trip. */
+/**
+ * Yields every name of the given kind that has at least one key, in byte order. Each name costs one round trip.
+ * @param ignored matches the keys that do not count, after their name's prefix
+ */
 export async function* listNames(
   store: Store,
   kind: string,
   options?: CallOptions,
   after?: string,
+  ignored?: RegExp,
 ): AsyncGenerator<string, void, undefined> {
   using ctx = new OperationContext(store.clock, options);
   const prefix = `${kind}/`;
@@ -20,8 +24,8 @@ export async function* listNames(
     const key = (await ctx.race(store.range(request, ctx.callOptions()))).kvs[0]?.key;
     if (key === undefined) return;
     const end = key.indexOf("//", prefix.length);
-    // This library did not write the key, so skip it.
-    if (end < 0) {
+    // This library writes no key without that separator.
+    if (end < 0 || ignored?.test(key.slice(end + 2))) {
       from = `${key}\0`;
       continue;
     }

@@ -54,6 +54,8 @@ const LIST: Spec<WorkerListOptions> = { ...is.CALL, kind: is.oneOf("task", "queu
 type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "startedAt" | "paused">> & {
   /** The newest format that the consumer can read. Absent before version 0.4. */
   readonly format?: number;
+  /** A task worker's encoded settings. Absent before version 0.5. */
+  readonly settings?: string | undefined;
 };
 
 /** Each queue takes two reads, and etcd allows 128 operations in a transaction. */
@@ -169,16 +171,16 @@ export async function holderOf(
 /** Keeps the fields that have the expected type, so that one damaged key does not hide the other workers. */
 export function decodeRegistration(kv: KeyValue | undefined): Registration {
   try {
-    const { host, pid, concurrency, startedAt, format, paused } = JSON.parse(textOf(kv?.value ?? "{}")) as Record<
-      string,
-      unknown
-    >;
+    const { host, pid, concurrency, startedAt, format, paused, settings } = JSON.parse(
+      textOf(kv?.value ?? "{}"),
+    ) as Record<string, unknown>;
     const numbers = Object.entries({ pid, concurrency, startedAt, format }).filter(
       ([, value]) => typeof value === "number",
     );
     return {
       ...Object.fromEntries(numbers),
       ...(typeof host === "string" && { host }),
+      ...(typeof settings === "string" && { settings }),
       ...(paused === true && { paused }),
     };
   } catch {

@@ -5,7 +5,7 @@ import * as is from "./rules.ts";
 export const MAX_TIMER_MS: number = 2 ** 31 - 1;
 
 /** 100 years. Due times and lease TTLs up to this length still fit their encodings. */
-const MAX_PERIOD_MS = 3_155_760_000_000;
+export const MAX_PERIOD_MS = 3_155_760_000_000;
 
 /** A delay in milliseconds for a native timer, which would fire immediately if the delay overflowed. */
 export const timerDuration: Rule = is.numeric(

@@ -37,6 +37,7 @@ import { Fetcher } from "./fetcher.ts";
 import { Partitions } from "./partitions.ts";
 import { PauseState } from "./pause.ts";
 import { PrefetchWindow } from "./prefetch-window.ts";
+import type { AnnouncedSettings } from "./registry-entry.ts";
 import { Rotation } from "./rotation.ts";
 import type { Tickets } from "./tickets.ts";
 
@@ -164,6 +165,11 @@ export class Consumer<T> implements AsyncDisposable {
   /** @internal Lets this client's sends claim messages for the consumer (`eager-start.ts`). Call it before receiving. */
   allowEagerStarts(): void {
     this.#fetcher.isEager = true;
+  }
+
+  /** @internal Call it before receiving. */
+  announceSettings(settings: AnnouncedSettings): void {
+    this.#fetcher.settings = settings;
   }
 
   /** @internal See `tickets.ts`. Call it before receiving. */

@@ -26,7 +26,7 @@ import type { PauseState } from "./pause.ts";
 import { Polling } from "./polling.ts";
 import type { PrefetchWindow } from "./prefetch-window.ts";
 import { promote } from "./promotion.ts";
-import { RegistryEntry } from "./registry-entry.ts";
+import { type AnnouncedSettings, RegistryEntry } from "./registry-entry.ts";
 import type { Rotation } from "./rotation.ts";
 import { Scanner } from "./scanner.ts";
 import type { Tickets } from "./tickets.ts";
@@ -51,6 +51,8 @@ export interface FetcherOptions {
 export class Fetcher {
   /** Whether the consumer takes eager starts. Set it before `run`. */
   isEager = false;
+  /** Set it before `run`. */
+  settings: AnnouncedSettings | undefined;
   readonly #options: FetcherOptions;
   readonly #clock: Clock;
   readonly #polling: Polling;
@@ -167,8 +169,15 @@ export class Fetcher {
     this.#inbox = inbox;
     const startedAt = Math.floor(this.#clock.wallClock());
     this.#isRegistryStale = pause.isLocal;
-    const registeredAt = await scanner.register(window.capacity, this.#concurrency ?? window.capacity);
-    const entry = new RegistryEntry({ batcher, layout, consumerId, registeredAt, startedAt });
+    const registeredAt = await scanner.register(window.capacity, this.#concurrency ?? window.capacity, this.settings);
+    const entry = new RegistryEntry({
+      batcher,
+      layout,
+      consumerId,
+      registeredAt,
+      startedAt,
+      settings: this.settings?.encoded,
+    });
     partitions.wakeAll(this.#clock.now());
     const idle = this.#idleForEagerStart.bind(this);
     const startEager = (): EagerConsumer | null =>

@@ -16,7 +16,7 @@ import { FORMAT_VERSION, type Layout } from "./layout.ts";
 export const ENCRYPTED_FORMAT: string = `${FORMAT_VERSION} encrypted`;
 
 /** The layout of a task type, queue or topic. */
-export type Marked = Pick<Layout, "prefix" | "format">;
+export type Marked = Pick<Layout, "prefix" | "format"> & Partial<Pick<Layout, "settings">>;
 
 export function describeMarked({ prefix }: Marked): string {
   const slash = prefix.indexOf("/");

@@ -181,6 +181,13 @@ export class Layout {
   get writers(): ByteString {
     return `${this.prefix}o/`;
   }
+  /**
+   * A task type's settings; see `../tasks/store/type-settings.ts`. It is among the markers because every worker's role
+   * covers that prefix, and no release lists or watches it.
+   */
+  get settings(): ByteString {
+    return `${this.writers}settings`;
+  }
 
   partitionOf(key: ByteString): number {
     return murmur3(key, 0) % this.partitions;

@@ -17,6 +17,14 @@ export interface RegistryEntryOptions {
   readonly registeredAt: number;
   /** In Unix milliseconds. */
   readonly startedAt: number;
+  readonly settings: string | undefined;
+}
+
+/** The settings that a task worker registers with. */
+export interface AnnouncedSettings {
+  readonly encoded: string;
+  /** Whether they also become the type's record, if it has no other worker. */
+  readonly offersRecord: boolean;
 }
 
 export class RegistryEntry {
@@ -30,10 +38,10 @@ export class RegistryEntry {
   }
 
   async update(concurrency: number, paused: boolean): Promise<void> {
-    const { batcher, layout, consumerId, startedAt } = this.#options;
+    const { batcher, layout, consumerId, startedAt, settings } = this.#options;
     const { store, id } = batcher.session;
     const key = layout.consumer(consumerId);
-    const registration = encodeRegistration(store, concurrency, { startedAt, ...(paused && { paused }) });
+    const registration = encodeRegistration(store, concurrency, { startedAt, settings, ...(paused && { paused }) });
     const success = [
       paused ? deleteOp(key) : putOp(key, `${Math.min(concurrency, MAX_WEIGHT)}`, id),
       putOp(layout.registration(consumerId), registration, id),

@@ -25,6 +25,7 @@ import { type Found, findUnclaimed, Listing, type PartitionKeys } from "./listin
 import type { Partitions } from "./partitions.ts";
 import type { PauseState } from "./pause.ts";
 import { promoteAll } from "./promotion.ts";
+import type { AnnouncedSettings } from "./registry-entry.ts";
 import type { Rotation, Sweep } from "./rotation.ts";
 import { type Backlog, WorkStealing } from "./stealing.ts";
 import type { Ticket, Tickets } from "./tickets.ts";
@@ -121,8 +122,9 @@ export class Scanner {
   }
 
   /** Registers the consumer and finds its partitions. Returns the revision of the registration. */
-  async register(capacity: number, concurrency: number): Promise<number> {
-    const registration = encodeRegistration(this.#store, concurrency);
+  async register(capacity: number, concurrency: number, settings?: AnnouncedSettings): Promise<number> {
+    if (settings?.offersRecord) this.#offerRecord(settings.encoded);
+    const registration = encodeRegistration(this.#store, concurrency, { settings: settings?.encoded });
     const consumers = getPrefixOp(this.#layout.consumers);
     const success = [
       putOp(this.#layout.consumer(this.#consumerId), `${capacity}`, this.#batcher.session.id),
@@ -135,6 +137,14 @@ export class Scanner {
     });
     if (responses !== null) this.#assignPartitions(resultsOf(consumers, responses.slice(-1)).kvs);
     return revision;
+  }
+
+  /** Shares the registration's transaction. If it fails, `../tasks/worker/settings-keeper.ts` writes the record. */
+  #offerRecord(encoded: string): void {
+    const { registrations, settings } = this.#layout;
+    const compare = [comparison(registrations, { createRevision: 0 }, "=", prefixEnd(registrations))];
+    const request = { compare, success: [putOp(settings, encoded)], failure: [] };
+    this.#batcher.add({ guard: formatGuard(this.#layout), request }).catch(() => undefined);
   }
 
   /** Claims up to `want` messages and message groups. */

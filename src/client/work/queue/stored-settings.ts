@@ -1,24 +1,27 @@
 /**
  * What a client knows of the stored settings of one task type, queue or topic. One request reads the format key, which is
- * also the encryption mark (`format-version.ts`), and the optional entries below it. For a user who may not read them,
- * there are none.
+ * also the encryption mark (`format-version.ts`), the optional entries below it, and a task type's record
+ * (`../tasks/store/type-settings.ts`). For a user who may not read them, there are none.
  *
  * This copy can be out of date, so sends keep their own guard. But a server logs even the writes that it refuses, so a
  * client also reads the mark before it first sends plain text.
  */
 
-import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, RangeResult, RequestOp } from "../../../shared/wire/kv.ts";
 import { clusterGeneration } from "../../connection/cluster-change.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import type { Encryption } from "../../kv/encryption.ts";
-import { prefixEnd, rangeRequest } from "../../kv/requests.ts";
+import { type Reads, type Results, readNamed } from "../../kv/multi-read.ts";
+import { getOp, prefixEnd, rangeRequest } from "../../kv/requests.ts";
 import { SharedState } from "../../session/shared-state.ts";
+import { endsWithin } from "../shutdown.ts";
 import { checkPlaintext, ENCRYPTED_FORMAT, type Marked } from "./format-version.ts";
 import { ROLLOUT, recordRollout, type Stage, stageOf, writeStage } from "./rollout.ts";
 
 const LOAD_TIMEOUT_MS = 10_000;
 const PAUSE_AFTER_FAILURE_MS = 60_000;
+const PAUSE_AFTER_DENIAL_MS = 600_000;
 const STAGED_TIMEOUT_MS = 2_000;
 const STAGED_MAX_AGE_MS = 1_000;
 
@@ -27,6 +30,12 @@ export class StoredSettings {
   isEncrypted = false;
   /** Whether the client's latest handle with keys refuses plain text. */
   isRequiredByClient = false;
+  /** Whether the client has defined a handler for the task type, or has also started a worker. */
+  role: "producer" | "definer" | "worker" = "producer";
+  /** Whether a handle has options to compare with the record. Otherwise `read` leaves it out. */
+  needsRecord = false;
+  #record: { readonly kv: KeyValue | undefined; readonly revision: number } | undefined;
+  #recordDeniedUntil = Number.NEGATIVE_INFINITY;
   readonly #store: Store;
   readonly #layout: Marked;
   #entries = new Map<string, KeyValue>();
@@ -61,6 +70,48 @@ export class StoredSettings {
     return this.#entries;
   }
 
+  /** The task type's record, as last read. */
+  get record(): KeyValue | undefined {
+    return this.hasReadRecord ? this.#record?.kv : undefined;
+  }
+
+  get hasReadRecord(): boolean {
+    this.#checkGeneration();
+    return this.#record !== undefined;
+  }
+
+  /** Executes `reads`, and brings `record` up to date in the same request. */
+  async readWithRecord<const Shape extends Reads>(
+    reads: Shape,
+    call: CallOptions | OperationContext,
+  ): Promise<Results<Shape>> {
+    return (await this.#readWithRecord(reads, call)).results as Results<Shape>;
+  }
+
+  async #readWithRecord(
+    reads: Reads,
+    call: CallOptions | OperationContext,
+  ): Promise<{ readonly results: unknown; readonly revision: number }> {
+    const [store, key] = [this.#store, this.#layout.settings];
+    // The caller knows the shape.
+    const results = reads as RequestOp;
+    if (key === undefined || store.clock.now() < this.#recordDeniedUntil)
+      return await readNamed(store, { results }, call);
+    try {
+      const found = await readNamed(store, { results, record: getOp(key) }, call);
+      const { record, revision } = found;
+      this.#checkGeneration();
+      if (revision >= (this.#record?.revision ?? 0)) this.#record = { kv: record.kvs[0], revision };
+      return found;
+    } catch (error) {
+      if (!hasCode(error, "PERMISSION_DENIED")) throw error;
+      const found = await readNamed(store, { results }, call);
+      this.#record = undefined;
+      this.#recordDeniedUntil = store.clock.now() + PAUSE_AFTER_DENIAL_MS;
+      return found;
+    }
+  }
+
   async read(call: CallOptions): Promise<void> {
     const startedAt = this.#store.clock.now();
     // A role may cover the format key, but not the entries.
@@ -68,7 +119,7 @@ export class StoredSettings {
     this.#checkGeneration();
     this.#readAt = Math.max(this.#readAt, startedAt);
     this.#pausedUntil = Number.NEGATIVE_INFINITY;
-    const revision = found?.header.revision ?? this.#revision;
+    const revision = found?.revision ?? this.#revision;
     if (revision < this.#revision) return;
     this.#revision = revision;
     this.#entries = new Map();
@@ -121,7 +172,11 @@ export class StoredSettings {
    * cannot be required: if it fails, only the workers refuse the input.
    */
   async verifyStagedPlaintext(): Promise<void> {
-    await this.load(STAGED_MAX_AGE_MS, STAGED_TIMEOUT_MS);
+    const loading = this.load(STAGED_MAX_AGE_MS, STAGED_TIMEOUT_MS);
+    // The read may be that of a send, with a longer timeout.
+    if (loading !== undefined && !(await endsWithin(this.#store.clock, loading, { timeoutMs: STAGED_TIMEOUT_MS }))) {
+      this.#pausedUntil = this.#store.clock.now() + PAUSE_AFTER_FAILURE_MS;
+    }
     this.#checkPlaintext();
   }
 
@@ -189,9 +244,17 @@ export class StoredSettings {
   }
 
   /** Returns null without permission. */
-  async #range(rangeEnd: ByteString, call: CallOptions): Promise<Awaited<ReturnType<Store["range"]>> | null> {
+  async #range(
+    rangeEnd: ByteString,
+    call: CallOptions,
+  ): Promise<{ readonly kvs: readonly KeyValue[]; readonly revision: number } | null> {
     try {
-      return await this.#store.range(rangeRequest(this.#layout.format, { rangeEnd }), call);
+      if (this.needsRecord && this.role === "producer") {
+        const { results, revision } = await this.#readWithRecord(getOp(this.#layout.format, { rangeEnd }), call);
+        return { kvs: (results as RangeResult).kvs, revision };
+      }
+      const { kvs, header } = await this.#store.range(rangeRequest(this.#layout.format, { rangeEnd }), call);
+      return { kvs, revision: header.revision };
     } catch (error) {
       if (!hasCode(error, "PERMISSION_DENIED")) throw error;
       return null;
@@ -213,6 +276,7 @@ export class StoredSettings {
     this.#generation = generation;
     this.#entries = new Map();
     this.#revision = 0;
+    this.#record = undefined;
     this.#observed.clear();
     this.#readAt = Number.NEGATIVE_INFINITY;
     this.#pausedUntil = Number.NEGATIVE_INFINITY;

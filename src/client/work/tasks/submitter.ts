@@ -27,6 +27,7 @@ import { locationOf, TASK_HEADER } from "./state/format.ts";
 import type { Job, TaskReference } from "./state/record.ts";
 import { absentTask } from "./state/stage.ts";
 import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./store/options.ts";
+import { type ProducerCheck, producerCheckOf } from "./store/producer-check.ts";
 import { parseInput } from "./store/schema.ts";
 import { changeOf } from "./store/stored-task.ts";
 import { JOB, StoredInput } from "./store/task-codec.ts";
@@ -56,6 +57,7 @@ interface CheckedTask {
 }
 
 export class Submitter<In, Out> {
+  readonly settingsCheck: ProducerCheck | null;
   readonly #typeContext: TaskTypeContext;
   readonly #queue: Queue<Job>;
   readonly #options: Partial<ValidatedTaskOptions>;
@@ -66,6 +68,7 @@ export class Submitter<In, Out> {
   constructor(typeContext: TaskTypeContext, queue: Queue<Job>, options: Partial<ValidatedTaskOptions>) {
     const { store, type } = typeContext;
     this.#typeContext = typeContext;
+    this.settingsCheck = producerCheckOf(typeContext, options);
     this.#queue = queue;
     this.#options = options;
     this.#destination = { system: "quorate", kind: "task", name: type };
@@ -93,6 +96,8 @@ export class Submitter<In, Out> {
     const task = await this.#submit(stored, options, extraOps);
     // An open SQL transaction must not wait for another connection.
     if (marking !== undefined && "success" in extraOps) await marking;
+    const comparing = this.settingsCheck?.afterSubmit();
+    if (comparing !== undefined && "success" in extraOps) await comparing;
     if (options.id !== undefined && options.after !== undefined && !task.duplicate && "success" in extraOps)
       await warnAboutCycle(this.#typeContext, task.id, options);
     return task;
@@ -102,7 +107,9 @@ export class Submitter<In, Out> {
   async submitChild(input: In, options: SubmitOptions, parent: TaskReference, extraOps: ExtraOps): Promise<boolean> {
     const stored = await this.storeInput(input, "task.call");
     await this.checkKeys(options, {});
-    return !(await this.#submit(stored, options, extraOps, { parent })).duplicate;
+    const { duplicate } = await this.#submit(stored, options, extraOps, { parent });
+    void this.settingsCheck?.afterSubmit();
+    return !duplicate;
   }
 
   async submitAll(
@@ -137,6 +144,8 @@ export class Submitter<In, Out> {
       handles.push(...(await submitting));
     }
     if (marking !== undefined && staging === undefined) await marking;
+    const comparing = this.settingsCheck?.afterSubmit();
+    if (comparing !== undefined && staging === undefined) await comparing;
     return handles;
   }
 

@@ -8,11 +8,11 @@ import { describeNamed, identifier, namePrefix } from "../../kv/names.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
 import type { SessionSource } from "../../session/session.ts";
-import { sharedLeases } from "../../session/ttl-leases.ts";
 import { observeDepth } from "../../telemetry/meter.ts";
 import { taskMetrics } from "../../telemetry/task-metrics.ts";
 import { BATCH, type BatchOptions, batchSettings } from "../batches/options.ts";
 import type { HandlerArgument, UnionHandler } from "../handler-argument.ts";
+import type { Consumer } from "../queue/consumer.ts";
 import type { ExtraOps } from "../queue/new-message.ts";
 import { Queue } from "../queue/queue.ts";
 import { storedSettingsOf } from "../queue/stored-settings.ts";
@@ -59,8 +59,10 @@ import {
   type TaskSubmission,
   type ValidatedTaskOptions,
 } from "./store/options.ts";
+import { ResultLeases } from "./store/result-leases.ts";
 import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-codec.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
+import { encodeSettings, type Settings, workerSettings } from "./store/type-settings.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
 import type { Handler } from "./worker/attempt.ts";
 import type { TaskBatchHandler, TaskInBatch } from "./worker/batch-task.ts";
@@ -89,9 +91,6 @@ export type DurableHandler<In, Out, State = unknown> = (
 
 export type { WorkflowHandler };
 
-const RETENTION_MARGIN_MS = 60_000;
-const DAY_MS = 86_400_000;
-
 /** Submits, inspects and runs tasks of one type. `Parsed` is the output of its schema, if it has one. */
 export class TaskType<In, Out, Parsed = In> {
   // `NoInfer` in the return types keeps a bare `TaskWorker` or `TaskHandle<Out>` from widening `Out` or `In` to unknown.
@@ -108,7 +107,7 @@ export class TaskType<In, Out, Parsed = In> {
   constructor(services: TaskServices, name: string, options: TaskOptions) {
     const { sessions, writers, completionWatcherFor, codecs, typeContexts } = services;
     options = separateSchema(name, checkOptions("task type", options, TASK));
-    const { keepMs = DAY_MS, attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
+    const { keepMs, attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
     const { store } = sessions;
     this.name = name;
     this.#options = options;
@@ -120,14 +119,15 @@ export class TaskType<In, Out, Parsed = In> {
     const rulesOf = (job: unknown) => attemptRulesOf(job as Job | null, attempts);
     const owner = { kind: "task", lastAttempt: attempts, rulesOf, backlogPrefixes, hasHiddenPartitions: true };
     this.#queue = new Queue<Job>(sessions, writers, name, JOB, limits, owner);
-    const resultLeases = sharedLeases(store, keys.records, keepMs, RETENTION_MARGIN_MS);
+    const settings = storedSettingsOf(store, this.#queue.layout);
+    const resultLeases = new ResultLeases({ type: name, store, keys, settings }, keepMs);
     this.#typeContext = {
       type: name,
       store,
       layout: this.#queue.layout,
       keys,
       codec: new TaskCodec(name, options.codec, codecs),
-      settings: storedSettingsOf(store, this.#queue.layout),
+      settings,
       resultLeases,
       completionWatcherFor,
       otherType: (type) => typeContexts.get(type) ?? new TaskType(services, type, {}).#typeContext,
@@ -289,6 +289,7 @@ export class TaskType<In, Out, Parsed = In> {
       {
         typeContext: this.#typeContext,
         consumer,
+        settings: this.#announceSettings(consumer, options),
         metrics: taskMetrics(this.name),
         limits: { runMs, startMs, heartbeatMs },
         perKey,
@@ -311,6 +312,16 @@ export class TaskType<In, Out, Parsed = In> {
     );
     const [client, source] = [this.#typeContext.store, describeNamed("task type", this.name)];
     return trackWorker(worker, { client, clock: client.clock, source, handler, consumer, replace: options.replace });
+  }
+
+  #announceSettings(consumer: Consumer<Job>, { onShutdown }: TaskWorkerOptions): Settings {
+    const { settings, codec } = this.#typeContext;
+    const own = workerSettings({ ...this.#options, ...(onShutdown && { onShutdown }) }, codec.cipher.encryption);
+    // A transaction cannot write a key twice, so further offers would delay the registrations of a client's other workers.
+    consumer.announceSettings({ encoded: encodeSettings(own), offersRecord: settings.role !== "worker" });
+    settings.role = "worker";
+    if (this.#submitter.settingsCheck !== null) this.#submitter.settingsCheck.hasWorker = true;
+    return own;
   }
 
   /** Stops all workers from claiming tasks of this type until `resume()`. Running tasks and submissions continue. */

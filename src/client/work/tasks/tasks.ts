@@ -38,6 +38,9 @@ import type { TaskWorker, TaskWorkerOptions } from "./worker/task-worker.ts";
 export type { DurableHandler, SubmitOptions, TaskCounts, TaskHandler, TaskOptions, WorkflowHandler };
 export { TaskType };
 
+/** These outlast a type's tasks and workers, and alone do not make it exist. */
+const SETTINGS_KEYS = /^(?:o\/settings$|g\/format\/|secrets\/)/;
+
 const sharedCompletionWatchers = new SharedState<CompletionWatcher>();
 
 /** A task type with its handler, as returned by `Tasks.define`. */
@@ -53,6 +56,8 @@ export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskT
   ) {
     super(services, name, options);
     this.#handler = handler;
+    const { settings } = this.childType.typeContext;
+    if (settings.role === "producer") settings.role = "definer";
     services.sessions.store.databaseServer?.inbox?.define(name, undefined);
   }
 
@@ -126,9 +131,9 @@ export class Tasks {
     return new TaskType(this.#services, name, options);
   }
 
-  /** Yields the names of the task types that have keys in the store, in sorted order. */
+  /** Yields the names of the task types that have keys in the store besides their settings, in sorted order. */
   async *types(options?: CallOptions): AsyncGenerator<string, void, undefined> {
     options = checkOptions("tasks.types", options, is.CALL);
-    yield* listNames(this.#services.sessions.store, "task", options);
+    yield* listNames(this.#services.sessions.store, "task", options, undefined, SETTINGS_KEYS);
   }
 }

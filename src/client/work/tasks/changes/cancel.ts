@@ -117,7 +117,7 @@ function isCancelling({ position, cancellation }: Task): boolean {
 }
 
 function changeOptions({ resultLeases }: TaskTypeContext): ChangeOptions {
-  return { onLeaseLost: () => resultLeases.retire() };
+  return { withSettings: true, onLeaseLost: () => resultLeases.retire() };
 }
 
 /** Cancels tasks of any types, and their children. Those that no longer exist are skipped. */

@@ -36,6 +36,8 @@ export async function commit(
 export interface ChangeOptions {
   /** Reads the values of an unfinished task's keys too. They can be large, so use it only for a few tasks. */
   readonly withValues?: boolean;
+  /** Reads the type's record with the tasks, for a change that finishes them. */
+  readonly withSettings?: boolean;
   /** Called before a retry if a lease of the operations no longer exists. */
   readonly onLeaseLost?: () => void;
 }
@@ -46,12 +48,12 @@ export async function changeTasks(
   ids: readonly string[],
   change: TaskChange,
   ctx: OperationContext,
-  { withValues = false, onLeaseLost }: ChangeOptions = {},
+  { withValues = false, withSettings = false, onLeaseLost }: ChangeOptions = {},
 ): Promise<{ readonly changed: number; readonly missing: number }> {
   const pending = new Set(ids);
   let [changed, missing] = [0, 0];
   while (pending.size > 0) {
-    const tasks = await readTasks(typeContext, [...pending], withValues, ctx);
+    const tasks = await readTasks(typeContext, [...pending], withValues, ctx, withSettings);
     missing += pending.size - tasks.length;
     const planned = await Promise.all(
       tasks.map(async (task) => {
@@ -80,13 +82,13 @@ export async function readTasks(
   ids: readonly string[],
   withValues: boolean,
   ctx: OperationContext,
+  withSettings = false,
 ): Promise<StoredTask[]> {
-  const { store, keys, layout } = typeContext;
-  const records = await readKeys(
-    store,
-    ids.map((id) => keys.record(id)),
-    ctx,
-  );
+  const { store, keys, layout, settings } = typeContext;
+  const recordReads = ids.map((id) => getOp(keys.record(id)));
+  const records = withSettings
+    ? new Map((await settings.readWithRecord(recordReads, ctx)).flatMap(({ kvs }) => kvs).map((kv) => [kv.key, kv]))
+    : await readKeys(store, recordReads, ctx);
   const plans = ids.flatMap((id) => {
     const kv = records.get(keys.record(id));
     if (kv === undefined) return [];

@@ -1,5 +1,4 @@
 import type { Store } from "../../../connection/store.ts";
-import type { TtlLeases } from "../../../session/ttl-leases.ts";
 import type { Layout } from "../../queue/layout.ts";
 import type { ExtraOps } from "../../queue/new-message.ts";
 import type { StoredSettings } from "../../queue/stored-settings.ts";
@@ -9,6 +8,7 @@ import type { Job } from "../state/record.ts";
 import type { Task } from "../state/stage.ts";
 import type { CompletionWatcher } from "./completion-watcher.ts";
 import type { SubmitOptions } from "./options.ts";
+import type { ResultLeases } from "./result-leases.ts";
 import type { TaskCodec } from "./task-codec.ts";
 
 /** The keys and services of one task type. */
@@ -20,7 +20,7 @@ export interface TaskTypeContext {
   readonly codec: TaskCodec;
   readonly settings: StoredSettings;
   /** The leases that retain the outcomes of finished tasks for `keepMs`. */
-  readonly resultLeases: TtlLeases;
+  readonly resultLeases: ResultLeases;
   /** Returns the completion watcher of any task type. All of a client's waiters for that type share it. */
   readonly completionWatcherFor: (type: string) => CompletionWatcher;
   /** Returns the context of any task type, with the options that this client has given it. */

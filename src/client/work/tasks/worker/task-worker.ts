@@ -32,7 +32,7 @@ import { ClaimedTask } from "./claimed-task.ts";
 import { watchControlKeys } from "./control-watch.ts";
 import { DependencyResolver } from "./dependency-resolver.ts";
 import { HandlerLoops } from "./handler-loops.ts";
-import { reportOldWorkers } from "./old-workers.ts";
+import { watchRegistry } from "./registry-watch.ts";
 import { Resumer } from "./resumer.ts";
 import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
 import { TaskRunner } from "./task-runner.ts";
@@ -350,7 +350,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     try {
       const { signal } = this.#stop;
       this.#startTrimming();
-      await Promise.all([watchControlKeys(typeContext, handlers, signal), reportOldWorkers(this.#parts, signal)]);
+      await Promise.all([watchControlKeys(typeContext, handlers, signal), watchRegistry(this.#parts, signal)]);
     } finally {
       resolver.close();
       limiter.close();

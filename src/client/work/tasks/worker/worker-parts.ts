@@ -11,6 +11,7 @@ import type { Job } from "../state/record.ts";
 import type { KeepLatest, KeyLimits, TaskOptions } from "../store/options.ts";
 import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import type { Settings } from "../store/type-settings.ts";
 
 /** The timeouts of an attempt, in ms on the worker's clock. */
 export interface AttemptLimits {
@@ -24,6 +25,7 @@ export interface AttemptLimits {
 export interface TaskWorkerParts {
   readonly typeContext: TaskTypeContext;
   readonly consumer: Consumer<Job>;
+  readonly settings: Settings;
   readonly metrics: TaskMetrics;
   readonly limits: AttemptLimits;
   readonly perKey: KeyLimits;

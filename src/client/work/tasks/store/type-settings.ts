@@ -1,0 +1,109 @@
+/**
+ * A task type's plain settings, as its workers store them in the type's record and in their registrations:
+ *
+ *     {"version":1,"attempts":3,"perKey.concurrency":2}
+ *
+ * Defaults are omitted, and null means no limit. Readers skip the options that they do not know.
+ */
+
+import { MAX_PERIOD_MS } from "../../../../shared/arguments/times.ts";
+import type { Encryption } from "../../../kv/encryption.ts";
+import type { TaskOptions } from "./options.ts";
+
+const VERSION = 1;
+export const DEFAULT_KEEP_MS = 86_400_000;
+
+export type SettingValue = number | string | boolean | null;
+/** Values by option, such as `retry.baseMs`. */
+export type Settings = Readonly<Record<string, SettingValue>>;
+
+export const DEFAULT_SETTINGS: Settings = {
+  attempts: 5,
+  "retry.baseMs": 1_000,
+  "retry.factor": 2,
+  "retry.maxMs": 300_000,
+  runMs: null,
+  startMs: null,
+  heartbeatMs: null,
+  deadlineMs: null,
+  keepMs: DEFAULT_KEEP_MS,
+  "keepLatest.done": null,
+  "keepLatest.failed": null,
+  "keepLatest.cancelled": null,
+  maxLength: null,
+  "perKey.concurrency": null,
+  "perKey.rate.limit": null,
+  "perKey.rate.windowMs": null,
+  "perKey.holdWhileWaiting": false,
+  "perKey.fair": false,
+  onShutdown: "default",
+  onChangedPath: "warn",
+  encryption: "none",
+};
+
+const OPTIONS = Object.keys(DEFAULT_SETTINGS);
+
+/** Returns the settings that `options` name. A retry function gives all three parts of `retry` the value "function". */
+export function givenSettings(options: TaskOptions): Settings {
+  const given: Record<string, SettingValue> = {};
+  for (const option of OPTIONS) {
+    let value: unknown = options;
+    for (const part of option.split(".")) {
+      if (typeof value !== "function") value = (value as Record<string, unknown> | undefined)?.[part];
+    }
+    if (option === "encryption" || value === null || value === undefined) continue;
+    if (typeof value === "function") given[option] = "function";
+    else if (value === Number.POSITIVE_INFINITY) given[option] = null;
+    else if (isValid(option, value)) given[option] = value;
+  }
+  return given;
+}
+
+export function workerSettings(options: TaskOptions, encryption: Encryption | undefined): Settings {
+  const given = givenSettings(options);
+  return { ...DEFAULT_SETTINGS, startMs: given["heartbeatMs"] ?? null, ...given, encryption: stageOf(encryption) };
+}
+
+function stageOf(encryption: Encryption | undefined): string {
+  if (encryption === undefined) return "none";
+  if (encryption.decryptOnly === true) return "decryptOnly";
+  return encryption.allowPlaintext ? "allowPlaintext" : "required";
+}
+
+/** Equal settings have equal texts, which are ASCII. */
+export function encodeSettings(settings: Settings): string {
+  const changed = differingOptions(settings, DEFAULT_SETTINGS).map((option) => [option, settings[option]]);
+  return JSON.stringify({ version: VERSION, ...Object.fromEntries(changed) });
+}
+
+/** Returns all settings, or null if the text is absent, damaged or of a later version. */
+export function decodeSettings(text: string | undefined): Settings | null {
+  if (text === undefined) return null;
+  try {
+    const stored: Record<string, unknown> = { ...DEFAULT_SETTINGS, ...JSON.parse(text) };
+    if (stored["version"] !== VERSION || !OPTIONS.every((option) => isValid(option, stored[option]))) return null;
+    return Object.fromEntries(OPTIONS.map((option) => [option, stored[option] as SettingValue]));
+  } catch {
+    return null;
+  }
+}
+
+function isValid(option: string, value: unknown): value is SettingValue {
+  if (option === "keepMs") return typeof value === "number" && value > 0 && value <= MAX_PERIOD_MS;
+  if (typeof value === "string") return /^[\w-]{1,40}$/.test(value);
+  return value === null || typeof value === "boolean" || Number.isFinite(value);
+}
+
+/** Returns the options of `settings` that have another value in `other`. */
+export function differingOptions(settings: Settings, other: Settings): string[] {
+  return OPTIONS.filter((option) => option in settings && settings[option] !== other[option]);
+}
+
+/** Returns 0 for unknown settings. */
+export function keepMsOf(settings: Settings | null): number {
+  return Number(settings?.["keepMs"] ?? 0);
+}
+
+export function settingText(value: SettingValue | undefined): string {
+  return `${value ?? "unlimited"}`;
+}
