@@ -212,7 +212,11 @@ async function trySend(
   const [totalsKey, idKey, failingKey] = [root + PATHS.totals, root + PATHS.messageId(id), root + PATHS.failing];
   const { layout, codec } = typeContext;
   const reads = [keys.record(taskId), totalsKey, idKey, failingKey, root + PATHS.received];
-  const mark = codec.cipher.encryption === undefined ? [layout.format] : [];
+  const { encryption, writer } = codec.cipher;
+  // With `decryptOnly`, a client removes the mark before its first write.
+  const unmarking = writer === undefined ? typeContext.settings.markEncrypted(encryption) : undefined;
+  if (unmarking !== undefined) await ctx.race(unmarking);
+  const mark = writer === undefined ? [layout.format] : [];
   let found: Awaited<ReturnType<typeof readKeys>>;
   try {
     found = await readKeys(store, [...reads, ...mark], ctx);
