@@ -105,7 +105,10 @@ export interface TaskOptions {
   readonly heartbeatMs?: number;
   /** Limits shared by all tasks with the same `key`; default: none. Use the same values in every client. */
   readonly perKey?: KeyLimits;
-  /** How long the outcome of a finished task is retained, in ms; default one day. */
+  /**
+   * How long the outcome of a finished task is retained, in ms; default one day. A task that this client cancels is
+   * retained for the workers' time if that is longer.
+   */
   readonly keepMs?: number;
   /**
    * Makes workers delete all but the latest finished tasks before `keepMs` ends, which frees their IDs. A task stays for

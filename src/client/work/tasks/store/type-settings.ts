@@ -8,6 +8,7 @@
 
 import { MAX_PERIOD_MS } from "../../../../shared/arguments/times.ts";
 import type { Encryption } from "../../../kv/encryption.ts";
+import { stageOf } from "../../queue/rollout.ts";
 import type { TaskOptions } from "./options.ts";
 
 const VERSION = 1;
@@ -61,13 +62,12 @@ export function givenSettings(options: TaskOptions): Settings {
 
 export function workerSettings(options: TaskOptions, encryption: Encryption | undefined): Settings {
   const given = givenSettings(options);
-  return { ...DEFAULT_SETTINGS, startMs: given["heartbeatMs"] ?? null, ...given, encryption: stageOf(encryption) };
-}
-
-function stageOf(encryption: Encryption | undefined): string {
-  if (encryption === undefined) return "none";
-  if (encryption.decryptOnly === true) return "decryptOnly";
-  return encryption.allowPlaintext ? "allowPlaintext" : "required";
+  return {
+    ...DEFAULT_SETTINGS,
+    startMs: given["heartbeatMs"] ?? null,
+    ...given,
+    encryption: encryption ? stageOf(encryption) : "none",
+  };
 }
 
 /** Equal settings have equal texts, which are ASCII. */
