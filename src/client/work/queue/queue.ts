@@ -24,6 +24,7 @@ import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions, Store } from "../../connection/store.ts";
 import { type OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { type Codec, codecFor, encodeWith } from "../../kv/codec.ts";
+import type { Encryption } from "../../kv/encryption.ts";
 import { getPrefixOp, readNamed } from "../../kv/multi-read.ts";
 import { describeNamed, namePrefix } from "../../kv/names.ts";
 import { putRequest, rangeRequest } from "../../kv/requests.ts";
@@ -71,6 +72,7 @@ import { purgeQueue, type QueuePurgeOptions } from "./purge.ts";
 import { QUEUE, type QueueOptions } from "./queue-options.ts";
 import { type OwnerSendOptions, SEND, type SendOptions } from "./send-options.ts";
 import { Sender, type Sent } from "./sender.ts";
+import { storedSettingsOf } from "./stored-settings.ts";
 
 export { QUEUE, type QueueOptions };
 
@@ -80,6 +82,8 @@ export interface QueueOwner {
   readonly kind: string;
   /** The attempt after which the owner gives up on a message. */
   readonly lastAttempt: number;
+  /** Returns the keys with which the owner encrypts parts of its messages. */
+  readonly encryptionOf?: () => Encryption | undefined;
   readonly rulesOf?: ConsumerParts<unknown>["rulesOf"];
   /**
    * The key prefixes under which the owner keeps messages that it has not enqueued yet. They count towards `maxLength`.
@@ -125,6 +129,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   readonly #destination: Destination;
   readonly #sessions: SessionSource;
   readonly #senderSessions: SessionSource;
+  readonly #checkSecrets: (sessions: SessionSource) => Promise<void> | undefined;
   readonly #options: QueueOptions;
   readonly #mark: EncryptionMark<Out>;
   readonly #codec: Codec<In, Out>;
@@ -167,10 +172,19 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     this.#rulesOf = owner?.rulesOf;
     this.layout = new Layout(namePrefix(kind, name), partitions, owner?.hasHiddenPartitions);
     this.#mark = new EncryptionMark(sessions.store, this.layout, this.#description, codec);
-    this.#sender = new Sender(this.layout, senderSessions, this.#description, { maxLength, dedupeMs, backlogPrefixes });
+    const { secrets } = storedSettingsOf(sessions.store, this.layout);
+    const encryptionOf = owner?.encryptionOf ?? (() => this.#mark.encryption);
+    this.#checkSecrets = (source) => secrets.beforeUse(encryptionOf(), source);
+    const checkedSessions = secrets.guard(senderSessions, encryptionOf);
+    this.#sender = new Sender(this.layout, senderSessions, this.#description, {
+      checkedSessions,
+      maxLength,
+      dedupeMs,
+      backlogPrefixes,
+    });
     this.#partitionCount =
       owner === undefined ? sharedPartitionCount(sessions.store, this.#partitionCountOptions()) : null;
-    this.deadLetters = new DeadLetters(this.layout, senderSessions, this.#mark.decode, this.#mark.encryption);
+    this.deadLetters = new DeadLetters(this.layout, checkedSessions, this.#mark.decode, this.#mark.encryption);
     if (owner === undefined) observeDepth(sessions.store, this.#destination, this);
   }
 
@@ -285,6 +299,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       if (checking !== undefined) await checking;
       const payload = encodeWith(this.#codec, value);
       const isPlaintext = this.#mark.isPlaintext(payload);
+      // An open SQL transaction must not wait for another connection.
+      void this.#checkSecrets(this.#senderSessions);
       return await this.#sender.stage(staging, payload, { ...options, isPlaintext }, async (ctx) => {
         await this.#partitionCount?.verify(ctx);
         await this.#mark.beforeWrite(isPlaintext, ctx);
@@ -302,6 +318,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     extras?: StagedExtras,
   ): Promise<Required<Sent>> {
     const verify = async (ctx: OperationContext): Promise<void> => await this.#partitionCount?.verify(ctx);
+    void this.#checkSecrets(this.#senderSessions);
     return this.#sender.stage(staging, encodeWith(this.#codec, value), options, verify, extraOps, extras);
   }
 
@@ -323,6 +340,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const checkSettings = async (ctx: OperationContext): Promise<void> => {
       await this.#partitionCount?.verify(ctx);
       if (encryption !== undefined) await this.#mark.update(ctx);
+      const checking = this.#checkSecrets(this.#sessions);
+      if (checking !== undefined) await ctx.race(checking);
     };
     const parts = {
       sessions: this.#sessions,

@@ -51,6 +51,8 @@ export interface Sent {
 }
 
 export interface SenderOptions {
+  /** The same sessions, once this handle's secrets are checked. */
+  readonly checkedSessions?: SessionSource;
   readonly maxLength: number;
   readonly dedupeMs: number;
   readonly backlogPrefixes: readonly ByteString[];
@@ -97,7 +99,7 @@ export class Sender {
   constructor(layout: Layout, sessions: SessionSource, description: string, options: SenderOptions) {
     this.#layout = layout;
     this.#plaintextGuard = plaintextGuard(layout);
-    this.#sessions = sessions;
+    this.#sessions = options.checkedSessions ?? sessions;
     const { store } = sessions;
     const { maxLength, dedupeMs, backlogPrefixes } = options;
     this.#capacity = capacities.get(

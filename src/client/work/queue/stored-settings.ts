@@ -15,6 +15,7 @@ import type { Encryption } from "../../kv/encryption.ts";
 import { type Reads, type Results, readNamed } from "../../kv/multi-read.ts";
 import { getOp, prefixEnd, rangeRequest } from "../../kv/requests.ts";
 import { SharedState } from "../../session/shared-state.ts";
+import { SecretCheck } from "../secrets/secret-check.ts";
 import { endsWithin } from "../shutdown.ts";
 import { checkPlaintext, ENCRYPTED_FORMAT, type Marked } from "./format-version.ts";
 import { ROLLOUT, recordRollout, type Stage, stageOf, writeStage } from "./rollout.ts";
@@ -36,6 +37,7 @@ export class StoredSettings {
   needsRecord = false;
   #record: { readonly kv: KeyValue | undefined; readonly revision: number } | undefined;
   #recordDeniedUntil = Number.NEGATIVE_INFINITY;
+  readonly secrets: SecretCheck;
   readonly #store: Store;
   readonly #layout: Marked;
   #entries = new Map<string, KeyValue>();
@@ -57,6 +59,7 @@ export class StoredSettings {
   constructor(store: Store, layout: Marked) {
     this.#store = store;
     this.#layout = layout;
+    this.secrets = new SecretCheck(store, layout, this);
     this.#generation = clusterGeneration(store);
   }
 

@@ -117,7 +117,15 @@ export class TaskType<In, Out, Parsed = In> {
     const limits = { attempts: Number.POSITIVE_INFINITY, maxLength };
     const backlogPrefixes = [keys.blockedMessages, keys.allKeyed, keys.allDelayedKeyed];
     const rulesOf = (job: unknown) => attemptRulesOf(job as Job | null, attempts);
-    const owner = { kind: "task", lastAttempt: attempts, rulesOf, backlogPrefixes, hasHiddenPartitions: true };
+    const encryptionOf = () => this.#typeContext.codec.cipher.writer ?? this.#typeContext.codec.cipher.encryption;
+    const owner = {
+      kind: "task",
+      lastAttempt: attempts,
+      rulesOf,
+      encryptionOf,
+      backlogPrefixes,
+      hasHiddenPartitions: true,
+    };
     this.#queue = new Queue<Job>(sessions, writers, name, JOB, limits, owner);
     const settings = storedSettingsOf(store, this.#queue.layout);
     const resultLeases = new ResultLeases({ type: name, store, keys, settings }, keepMs);
@@ -131,6 +139,7 @@ export class TaskType<In, Out, Parsed = In> {
       resultLeases,
       completionWatcherFor,
       otherType: (type) => typeContexts.get(type) ?? new TaskType(services, type, {}).#typeContext,
+      checkSecrets: () => this.#typeContext.settings.secrets.beforeUse(encryptionOf(), writers),
       prepareSubmit: (input) => this.#submitter.prepareSubmit(input as In),
       enqueue: (job, submitOptions, submitting) => this.#submitter.enqueue(job, submitOptions, submitting),
     };

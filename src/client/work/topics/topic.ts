@@ -38,6 +38,7 @@ import type { MessageTopic } from "../interfaces.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
 import { rawCodecOf } from "../message-encryption.ts";
 import { type PartitionCount, sharedPartitionCount } from "../partition-count.ts";
+import { storedSettingsOf } from "../queue/stored-settings.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import { TopicLayout } from "./layout.ts";
@@ -142,6 +143,8 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     const payload = encodeWith(this.#codec, value);
     using ctx = clusterContext(this.#sessions.store, options);
     if (!this.#partitionCount.isVerified) await this.#verify(ctx);
+    const checking = this.#checkSecrets(this.#writers, ctx);
+    if (checking !== undefined) await checking;
     const own = { ...options, isPlaintext: this.#mark.isPlaintext(payload) };
     const marking = this.#mark.beforeWrite(own.isPlaintext, ctx);
     if (marking !== undefined) await marking;
@@ -163,12 +166,21 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
     const payloads = values.map((value) => encodeWith(this.#codec, value));
     using ctx = clusterContext(this.#sessions.store, options);
     if (!this.#partitionCount.isVerified) await this.#verify(ctx);
+    const checking = this.#checkSecrets(this.#writers, ctx);
+    if (checking !== undefined) await checking;
     const own = { ...options, isPlaintext: payloads.some(this.#mark.isPlaintext) };
     const marking = this.#mark.beforeWrite(own.isPlaintext, ctx);
     if (marking !== undefined) await marking;
     const published = await this.#publisher.publishInOrder(payloads, own, ctx).catch(this.#mark.onWriteError);
     this.#trimIfDue();
     return published;
+  }
+
+  #checkSecrets(sessions: SessionSource, ctx: OperationContext): Promise<void> | undefined {
+    const { encryption } = this.#mark;
+    const checking =
+      encryption && storedSettingsOf(sessions.store, this.#layout).secrets.beforeUse(encryption, sessions);
+    return checking && ctx.race(checking);
   }
 
   /** Returns a consumer group. It is created when its first member joins, or by `create()`. */
@@ -186,7 +198,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
         decode: this.#mark.decode,
         encryption: this.#mark.encryption,
         checkReadable: this.#mark.checkReadable,
-        updateMark: (ctx) => this.#mark.update(ctx),
+        updateMark: (ctx) => this.#mark.update(ctx).then(() => this.#checkSecrets(this.#sessions, ctx)),
         ensurePartitionCount: (ctx) => this.#verify(ctx, name),
         trimIfDue: () => this.#trimIfDue(),
       },

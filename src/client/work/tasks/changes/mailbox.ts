@@ -149,6 +149,8 @@ export async function sendMessage(
     const submit = start && (await typeContext.prepareSubmit(input));
     if (previous !== undefined) await ctx.race(previous);
     await checkMessageKeys(typeContext, taskId, { name, id }, ctx);
+    const checking = typeContext.checkSecrets();
+    if (checking !== undefined) await ctx.race(checking);
     const message = { caller, taskId, name, id, value };
     for (;;) {
       try {

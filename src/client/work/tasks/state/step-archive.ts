@@ -4,6 +4,7 @@
  */
 
 import type { ByteString, Compare, KeyValue, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
+import { malformed } from "../../../kv/errors.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { CHUNK_BYTES } from "../../chunks.ts";
@@ -81,6 +82,18 @@ export function archiveWrites(
     chunks: isInline ? [] : puts,
     commit: isInline ? [...puts, ...deletions] : deletions,
   };
+}
+
+/** @throws QuorateError `MALFORMED` */
+export function unpackArchive(prefix: ByteString, packed: ByteString, stepBytes: number = packed.length): StepData {
+  const data: StepData = new Map();
+  const header = /(\S+) (\d+) /y;
+  while (header.lastIndex < stepBytes) {
+    const [, path, length] = header.exec(packed) ?? [];
+    if (path === undefined) throw malformed(`the steps at ${prefix}`);
+    data.set(path, packed.slice(header.lastIndex, (header.lastIndex += Number(length))));
+  }
+  return data;
 }
 
 export function lateMessagesKey(keys: TaskKeys, id: string): ByteString {

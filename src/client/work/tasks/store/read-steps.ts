@@ -2,12 +2,11 @@
 
 import type { ByteString, Compare, LeaseId } from "../../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
-import { malformed } from "../../../kv/errors.ts";
 import { comparison, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { CHUNK_BYTES, type ReadRange, readChunks } from "../../chunks.ts";
 import { OUTPUTS } from "../state/output-format.ts";
 import type { History } from "../state/record.ts";
-import { type ArchiveWrites, archiveChunks, archiveWrites } from "../state/step-archive.ts";
+import { type ArchiveWrites, archiveChunks, archiveWrites, unpackArchive } from "../state/step-archive.ts";
 import { PATHS, pendingIn, type StepData } from "../state/step-format.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 import { warnUnreceived } from "./unreceived.ts";
@@ -95,12 +94,5 @@ export async function readArchive(
     if (!hasCode(error, "MALFORMED")) throw error;
     return null;
   }
-  const data: StepData = new Map();
-  const header = /(\S+) (\d+) /y;
-  while (header.lastIndex < stepBytes) {
-    const [, path, length] = header.exec(packed) ?? [];
-    if (path === undefined) throw malformed(`the steps at ${prefix}`);
-    data.set(path, packed.slice(header.lastIndex, (header.lastIndex += Number(length))));
-  }
-  return data;
+  return unpackArchive(prefix, packed, stepBytes);
 }

@@ -25,6 +25,8 @@ export interface TaskTypeContext {
   readonly completionWatcherFor: (type: string) => CompletionWatcher;
   /** Returns the context of any task type, with the options that this client has given it. */
   readonly otherType: (type: string) => TaskTypeContext;
+  /** For writes other than submissions; see `SecretCheck.beforeUse`. */
+  readonly checkSecrets: () => Promise<void> | undefined;
   /** Validates an input. The returned function submits it with other writes, or returns false if its ID is in use. */
   readonly prepareSubmit: (
     input: unknown,

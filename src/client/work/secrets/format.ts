@@ -1,0 +1,42 @@
+/**
+ * What the store knows of the secrets of a task type, queue or topic. A fingerprint is `<key ID>:<key check>`, which every
+ * ciphertext also shows.
+ *
+ *     <format key>/secret/<fingerprint>    a client has listed this secret; holds a key where a value last needed it
+ *     <prefix>secrets/<lease>/<hash>       the keys of a running client, on the lease of its session
+ */
+
+import { textOf } from "../../../shared/wire/byte-string.ts";
+import type { ByteString } from "../../../shared/wire/kv.ts";
+import type { Encryption } from "../../kv/encryption.ts";
+import { murmur53 } from "../../placement/murmur3.ts";
+
+export const SECRET_ENTRY = "secret/";
+export const CLIENT_KEYS = "secrets/";
+
+export interface ClientKeys {
+  /** `host:pid`, or the session if the client does not know its host. */
+  readonly client: string;
+  readonly stage: "decryptOnly" | "allowPlaintext" | "required";
+  readonly fingerprints: readonly string[];
+}
+
+export function stageOf({ decryptOnly, allowPlaintext }: Encryption): ClientKeys["stage"] {
+  if (decryptOnly) return "decryptOnly";
+  return allowPlaintext ? "allowPlaintext" : "required";
+}
+
+/** Equal for codecs with the same keys and stage. */
+export function hashOf(encryption: Encryption): string {
+  return murmur53(`${stageOf(encryption)} ${encryption.fingerprints?.join()}`, 0).toString(36);
+}
+
+/** Returns null if the value is damaged. */
+export function decodeClientKeys(value: ByteString): ClientKeys | null {
+  try {
+    const keys = JSON.parse(textOf(value)) as ClientKeys;
+    return keys.fingerprints.every((each) => typeof each === "string") ? keys : null;
+  } catch {
+    return null;
+  }
+}
