@@ -5,6 +5,8 @@
 
 import { type OperationContext } from "../../context/operation-context.ts";
 import { SharedState } from "../../session/shared-state.ts";
+import { encodeJson, MAX_VALUE_BYTES } from "../tasks/state/record.ts";
+import { reencryptInput } from "../tasks/store/reencryption.ts";
 import { ciphertextOf, isEncoded, isUndecoded, leaveUndecoded, unescapeValue } from "../tasks/store/value-envelope.ts";
 import type { TaskType } from "../tasks/task-type.ts";
 import type { When } from "./calendar.ts";
@@ -65,6 +67,8 @@ export function storeInput(type: AnyTaskType, input: unknown): unknown {
 /** @throws QuorateError `ENCRYPTION_KEY_MISSING` for a plain input of an encrypted type */
 export async function checkEncryption(type: AnyTaskType, stored: unknown, ctx: OperationContext): Promise<void> {
   const { store, codec, settings } = type.childType.typeContext;
+  const checking = type.childType.typeContext.checkSecrets();
+  if (checking !== undefined) await ctx.race(checking);
   const marking = settings.markEncrypted(codec.cipher.encryption);
   if (marking !== undefined) await ctx.race(marking);
   if (ciphertextOf(stored) !== undefined || codec.cipher.encryption?.decryptOnly) return;
@@ -74,6 +78,19 @@ export async function checkEncryption(type: AnyTaskType, stored: unknown, ctx: O
   if (shared.reading !== undefined) return await ctx.race(shared.reading.catch(read));
   shared.reading = read().finally(() => (shared.reading = undefined));
   await ctx.race(shared.reading);
+}
+
+/**
+ * Returns the input under this client's first key, or `stored` itself. It never decrypts one, because the store may refuse
+ * plain text by the next run.
+ */
+export async function reencryptedInput(type: AnyTaskType, stored: unknown): Promise<unknown> {
+  const { codec, settings, checkSecrets } = type.childType.typeContext;
+  const { writer } = codec.cipher;
+  const input = writer === undefined ? stored : reencryptInput(codec, stored);
+  if (writer === undefined || input === stored) return stored;
+  await checkSecrets();
+  return settings.secrets.isInDoubt(writer) || encodeJson(input).length > MAX_VALUE_BYTES ? stored : input;
 }
 
 /** Decodes an input if this client has its codec. `put` accepts the result in either case. */

@@ -50,6 +50,7 @@ import {
   checkEncryption,
   isStoredForm,
   listedInput,
+  reencryptedInput,
   splitTaskType,
   storeInput,
   storeTypedInput,
@@ -330,7 +331,25 @@ export class Schedules {
     await inBatches(unchecked, ctx, async (schedule) => {
       schedule.checkedAt = now;
       if (isTooFarAhead(schedule.stored, wall)) await this.#resetNextRun(schedule.kv, schedule.stored, wall);
+      else await this.#reencrypt(schedule);
     });
+  }
+
+  /** Keeps a schedule that rarely runs from needing an old key. */
+  async #reencrypt({ kv, stored }: CachedSchedule): Promise<void> {
+    const input = await reencryptedInput(this.#taskType(stored.task), stored.input);
+    if (input === stored.input) return;
+    const compare = [comparison(kv.key, { modRevision: kv.modRevision })];
+    try {
+      await this.#sessions.store.txn({
+        compare,
+        success: [putOp(kv.key, encodeSchedule({ ...stored, input }))],
+        failure: [],
+      });
+    } catch (error) {
+      // The schedule works as it is, and `key-usage` lists it.
+      if (!isRefusal(error)) throw error;
+    }
   }
 
   async #fire(schedule: CachedSchedule, cache: Map<ByteString, CachedSchedule>): Promise<void> {
@@ -342,13 +361,13 @@ export class Schedules {
     cache.delete(kv.key);
     try {
       const { at, changes } = await this.#plan(name, stored);
-      const advanced = { ...stored, ...changes };
+      const taskType = this.#taskType(stored.task);
+      const advanced = { ...stored, ...changes, input: await reencryptedInput(taskType, stored.input) };
       if (at !== null) {
         const options = { ...submitOptionsOf(stored), id: `${name}@${at}` };
         const putSchedule = putOp(kv.key, encodeSchedule(countRun(advanced)));
         const extraOps = { compare: [isUnchanged], success: [putSchedule] };
-        const taskType = this.#taskType(stored.task);
-        const input = new StoredInput(stored.input ?? null);
+        const input = new StoredInput(advanced.input ?? null);
         const { duplicate } = await outsideTrace(() => taskType.submitWith(input, options, extraOps));
         if (!duplicate) return;
       }

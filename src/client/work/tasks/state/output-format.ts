@@ -49,6 +49,8 @@ export interface StreamHead {
   readonly last: number;
   /** The size of those entries, with their paths. */
   readonly bytes: number;
+  /** The offset up to which a continuation has re-encrypted the entries, and the hash of its keys. */
+  readonly converted?: { readonly form: string; readonly through: number };
 }
 
 export const EMPTY_STREAM: StreamHead = { dropped: 0, last: 0, bytes: 0 };

@@ -34,6 +34,7 @@ import type { OptionalKey, Task } from "../state/stage.ts";
 import { PATHS } from "../state/step-format.ts";
 import type { StoredText } from "../state/stored-text.ts";
 import { toTaskError, withFailure, withLostAttempts } from "../state/task-error.ts";
+import { reencryptCarried } from "../steps/carried-values.ts";
 import { prepareContinuation } from "../steps/carry-over.ts";
 import { Completions } from "../steps/completions.ts";
 import type { StepRunnerParts } from "../steps/run-parts.ts";
@@ -456,6 +457,7 @@ export class ClaimedTask {
     const { delivery, keepsSlot } = this;
     const log = this.#stepLog;
     await log.write();
+    await reencryptCarried(this.#typeContext, delivery, log);
     const carried = new Map(await prepareContinuation(log, delivery.messageId));
     // A cancellation before the next run has registered its cleanup steps must not skip them.
     if (this.hasCleanups) carried.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
