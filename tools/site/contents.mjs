@@ -42,6 +42,7 @@ export const CONTENTS = [
           ),
           ["Codecs", "docs/guide/codecs.md"],
           ["Encryption", "docs/guide/encryption.md"],
+          ["Encryption keys", "docs/guide/encryption-keys.md"],
         ],
       },
       { label: "Messaging", items: guides("queues", "topics") },

@@ -1,0 +1,185 @@
+/**
+ * Finds the values of one task type, queue or topic that a codec without `allowPlaintext` would refuse. Plain text has no
+ * header, so this must know the layouts. A key that it does not know is reported as unreadable, and never skipped.
+ */
+
+import { decodeJson } from "../client/kv/codec.ts";
+import { malformed } from "../client/kv/errors.ts";
+import { isCiphertext } from "../client/work/message-encryption.ts";
+import { fingerprintsIn } from "../client/work/secrets/headers.ts";
+import { decodeHistory, decodeRecord, parseCheckpoint } from "../client/work/tasks/state/format.ts";
+import type { History, Job } from "../client/work/tasks/state/record.ts";
+import { isRequest } from "../client/work/tasks/state/request-format.ts";
+import { unpackArchive } from "../client/work/tasks/state/step-archive.ts";
+import { decodeItem, PATHS, type Step } from "../client/work/tasks/state/step-format.ts";
+import { ciphertextOf } from "../client/work/tasks/store/value-envelope.ts";
+import { decodeRecord as decodeMessage } from "../client/work/topics/record.ts";
+import type { ByteString, KeyValue } from "../shared/wire/kv.ts";
+
+export interface ValueCounts {
+  plain: number;
+  encrypted: number;
+  /** The encrypted values that are outcomes of another type's tasks. */
+  copied: number;
+  unreadable: number;
+}
+
+/** Paths are relative to `<kind>/<name>//`. */
+const LAYOUTS = {
+  task: {
+    messages: /^[mkdxjvl]\//,
+    metadata: /^(?:t$|activity$|archive\/[^/]+\/late$|(?:[acefgioqsuw]|debounce|secrets|started|worker)\/)/,
+  },
+  queue: { messages: /^[mkdx]\//, metadata: /^(?:t$|(?:[acfgiosuw]|debounce|secrets|worker)\/)/ },
+  topic: { messages: /^(?:l|g\/[^/]+\/[xj])\//, metadata: /^(?:t$|format$|(?:[gkopwyz]|format|secrets)\/)/ },
+} as const;
+const CHUNK = /^(?:[by]|(?:[rh]|archive|steps\/[^/]+\/z)\/[^/]+)\/[^/]+\/(?=[\da-f]{4}$)/;
+/** Paths are relative to `steps/<id>/`. */
+const STEP_METADATA = /^(?:(?:[kow]|id|log)\/|(?:in\/totals|in\/failing|received|first-start)$)/;
+
+export class PlainValues {
+  readonly location: string;
+  readonly #kind: keyof typeof LAYOUTS;
+  readonly #counts: ValueCounts;
+  readonly #countsOf: (location: string) => ValueCounts;
+  #chunks: { readonly path: ByteString; value: ByteString } | undefined;
+  /** The task whose steps are being read. */
+  #task = "";
+  /** By ID. A child's result is decoded with the codec of the child's type, so it counts there. */
+  readonly #children = new Map<string, { type?: string; plain: number; encrypted: number }>();
+
+  constructor(location: string, countsOf: (location: string) => ValueCounts) {
+    this.location = location;
+    this.#kind = location.split("/", 1)[0] as keyof typeof LAYOUTS;
+    this.#counts = countsOf(location);
+    this.#countsOf = countsOf;
+  }
+
+  /** Call it in key order, and then call `end`. */
+  add(path: ByteString, value: ByteString): void {
+    const parent = CHUNK.exec(path)?.[0];
+    if (parent !== this.#chunks?.path) this.#endChunks();
+    if (parent === undefined) return this.#count(path, value);
+    this.#chunks ??= { path: parent, value: "" };
+    this.#chunks.value += value;
+  }
+
+  end(): void {
+    this.#endChunks();
+    this.#endTask();
+  }
+
+  #endChunks(): void {
+    if (this.#chunks !== undefined) this.#count(this.#chunks.path, this.#chunks.value);
+    this.#chunks = undefined;
+  }
+
+  #endTask(): void {
+    for (const { type, plain, encrypted } of this.#children.values()) {
+      // No step reads the outcome of an earlier run's child.
+      if (type === undefined) continue;
+      const counts = this.#countsOf(`task/${type}`);
+      counts.plain += plain;
+      if (counts === this.#counts) continue;
+      counts.encrypted += encrypted;
+      this.#counts.copied += encrypted;
+    }
+    this.#children.clear();
+  }
+
+  #count(path: ByteString, value: ByteString): void {
+    try {
+      const plain = this.#plainAt(path, value);
+      this.#counts.plain += plain;
+    } catch {
+      this.#counts.unreadable += 1;
+    }
+  }
+
+  #plainAt(path: ByteString, value: ByteString): number {
+    const { messages, metadata } = LAYOUTS[this.#kind];
+    if (path.startsWith("b/")) return this.#plainPayload(value);
+    if (messages.test(path)) {
+      const { envelope, payload } = decodeMessage(path, value);
+      return envelope.c ? 0 : this.#plainPayload(payload);
+    }
+    if (metadata.test(path)) return 0;
+    if (this.#kind !== "task") throw malformed(path);
+    const [kind, id, ...rest] = path.split("/");
+    if (this.#task !== `${kind}/${id}`) this.#endTask();
+    this.#task = `${kind}/${id}`;
+    switch (kind) {
+      case "t": {
+        const record = decodeRecord(path, value);
+        return record.state === "done" ? plainValue(record.result) + plainHistory(record.history ?? {}) : 0;
+      }
+      case "n":
+        return plainHistory(decodeHistory({ key: path, value } as KeyValue));
+      case "h":
+      case "p":
+      case "r":
+      case "y":
+        return plainJson(value);
+      case "steps":
+        return this.#plainInSteps(rest.join("/"), value);
+      case "archive":
+        return [...unpackArchive(path, value)].reduce((sum, entry) => sum + this.#plainInSteps(...entry), 0);
+      default:
+        throw malformed(path);
+    }
+  }
+
+  #plainPayload(payload: ByteString): number {
+    if (this.#kind !== "task") return Number(!isCiphertext(payload));
+    return plainInput((decodeJson("a task", payload) as Job).input);
+  }
+
+  #plainInSteps(path: ByteString, stored: ByteString): number {
+    if (path.startsWith(PATHS.largeResults) || path.startsWith(PATHS.checkpoint)) {
+      // In an archive, these can still be in chunks. The first shows the form.
+      const chunk = /\.[\da-f]{8}\/([\da-f]{4})$/.exec(path)?.[1];
+      const plain = chunk === undefined ? plainJson(stored) : Number(chunk === "0000" && !startsEncrypted(stored));
+      if (path.startsWith(PATHS.checkpoint)) return plain;
+      return this.#addToChild({ id: decodeURIComponent(path.split("/")[1] ?? "") }, plain, stored);
+    }
+    if (path === PATHS.input || path.startsWith("p/")) return plainJson(stored);
+    if (/^(?:[sx~]|in\/[mc])\//.test(path) || (path.startsWith(PATHS.messageIds) && isRequest(stored))) {
+      const item = decodeItem<Step>(path, stored);
+      const child = path.startsWith(PATHS.outcomes) ? { id: PATHS.childOf(path) } : item.child;
+      return child === undefined ? plainJson(item.value) : this.#addToChild(child, plainJson(item.value), stored);
+    }
+    if (STEP_METADATA.test(path)) return 0;
+    throw malformed(path);
+  }
+
+  #addToChild({ id, type }: { readonly id: string; readonly type?: string }, plain: number, stored: ByteString): 0 {
+    const child = this.#children.get(id) ?? { plain: 0, encrypted: 0 };
+    this.#children.set(id, child);
+    if (type !== undefined) child.type = type;
+    child.plain += plain;
+    child.encrypted += fingerprintsIn(stored).length;
+    return 0;
+  }
+}
+
+/** Unlike other values, an empty input is encrypted. */
+export function plainInput(stored: unknown): number {
+  return Number(ciphertextOf(stored) === undefined);
+}
+
+function plainValue(stored: unknown): number {
+  return stored === undefined || stored === null ? 0 : plainInput(stored);
+}
+
+/** The head of a value in chunks is not a value. */
+function plainJson(stored: ByteString): number {
+  return stored === "" || stored.startsWith("#") ? 0 : plainValue(parseCheckpoint("a value", stored));
+}
+
+function plainHistory({ input }: History): number {
+  return input === undefined ? 0 : plainInput(JSON.parse(input || "null"));
+}
+
+function startsEncrypted(chunk: ByteString): boolean {
+  return /^\{"\$quorate\.text":"quorate\.enc:[^"]*$/.test(chunk);
+}

@@ -1,0 +1,84 @@
+/** Tests the counts and verdicts of `encryptionReport()`. */
+import assert from "node:assert/strict";
+import { encryptionReport } from "../../src/encryption/index.ts";
+import { scenario, using } from "./key-scenario.ts";
+import { NEW, OLD, oldCodec } from "./sample-keys.ts";
+
+const LENIENT = using([OLD], { allowPlaintext: true });
+const DECRYPTING = using([OLD], { decryptOnly: true });
+
+scenario(
+  "empty inputs, schedules and values that only contain a ciphertext are plain",
+  async ({ once, admin, against }) => {
+    const nested = { input: { "$quorate.text": oldCodec.encode(1) } };
+    await once(async (q) => {
+      const type = q.tasks.type("ü/t", DECRYPTING);
+      const first = await type.submit();
+      await type.submit(nested, { after: [first] });
+      await type.submit("x".repeat(300_000), { delayMs: 1e6, key: "k" });
+      await q.schedules.put("nightly", { everyMs: 1e6, task: type });
+      await q.queue("q").sendAll(["", JSON.stringify(nested)]);
+    });
+    assert.equal(await against("require-encryption", "task/ü/t"), "plain values: 4; schedules to put again: nightly");
+    assert.deepEqual((await encryptionReport(admin)).types[0], { location: "queue/q", plain: 2, encrypted: 1 });
+  },
+);
+
+scenario("running clients block a step although no value does", async ({ client, admin, sleep, against }) => {
+  client()
+    .tasks.type("t", using([NEW, OLD], { allowPlaintext: true }))
+    .work(() => 0);
+  const work = (options) => (q) => q.tasks.type("t", options).work(() => 0);
+  const submitPlain = async (q) => {
+    const task = await q.tasks.type("t").submit(1, { delayMs: 1e6 });
+    await task.cancel();
+    await task.remove();
+  };
+  for (const [use, step, reason] of [
+    [work(LENIENT), ["remove-key", "old"], /^clients that encrypt with it: session/],
+    [work({}), ["remove-key", "old"], /^clients of task\/t whose keys are unknown/],
+    [work(DECRYPTING), ["require-encryption", "task/t"], /^clients with decryptOnly/],
+    [submitPlain, ["require-encryption", "task/t"], /^clients whose keys are unknown/],
+  ] as const) {
+    const q = client();
+    await use(q);
+    await sleep(500);
+    assert.match(await against(...step), reason);
+    await q.close();
+    assert.equal(await against(...step), "");
+  }
+  assert.match(await against("remove-codec", "task/t"), /^clients without decryptOnly/);
+  for (const [key, value, step, reason] of [
+    ["task/t//later/1", "1", ["require-encryption", "task/t"], /later release: 1/],
+    ["txn/outbox/1", "", ["require-encryption", "task/t"], /transaction/],
+    ["cut", "quorate.enc:1:old:", ["remove-key", "old:"], /may need it/],
+    ["task/t//g/format", "1 encrypted", ["remove-codec", "task/t"], /refuses plain text/],
+  ] as const) {
+    await admin.kv.put(key, value);
+    assert.match(await against(...step), reason);
+  }
+});
+
+for (const [ofParent, ofChild, action] of [
+  [LENIENT, DECRYPTING, "require-encryption"],
+  [DECRYPTING, LENIENT, "remove-codec"],
+] as const) {
+  scenario(
+    `a result that only the parent still has blocks ${action} for the child`,
+    async ({ once, sleep, against }) => {
+      await once(async (q) => {
+        const child = q.tasks.define("child", () => "result", { ...ofChild, keepMs: 1_000 });
+        const parent = q.tasks.define(
+          "parent",
+          async (_, task) => [await task.call("c", child, 1), await task.receive("m")],
+          ofParent,
+        );
+        for (const type of [child, parent]) type.start();
+        await parent.submit(1);
+        await sleep(2_000);
+      });
+      await sleep(120_000);
+      assert.match(await against(action, "task/child"), /^\w+ values: 1$/);
+    },
+  );
+}
