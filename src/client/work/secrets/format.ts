@@ -10,6 +10,7 @@ import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Encryption } from "../../kv/encryption.ts";
 import { murmur53 } from "../../placement/murmur3.ts";
+import { type Stage, stageOf } from "../queue/rollout.ts";
 
 export const SECRET_ENTRY = "secret/";
 export const CLIENT_KEYS = "secrets/";
@@ -17,13 +18,8 @@ export const CLIENT_KEYS = "secrets/";
 export interface ClientKeys {
   /** `host:pid`, or the session if the client does not know its host. */
   readonly client: string;
-  readonly stage: "decryptOnly" | "allowPlaintext" | "required";
+  readonly stage: Stage;
   readonly fingerprints: readonly string[];
-}
-
-export function stageOf({ decryptOnly, allowPlaintext }: Encryption): ClientKeys["stage"] {
-  if (decryptOnly) return "decryptOnly";
-  return allowPlaintext ? "allowPlaintext" : "required";
 }
 
 /** Equal for codecs with the same keys and stage. */

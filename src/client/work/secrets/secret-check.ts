@@ -19,7 +19,8 @@ import type { Encryption } from "../../kv/encryption.ts";
 import { comparison, deleteOp, prefixEnd, prefixRange, putOp } from "../../kv/requests.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
 import { describeMarked, type Marked } from "../queue/format-version.ts";
-import { CLIENT_KEYS, type ClientKeys, decodeClientKeys, hashOf, SECRET_ENTRY, stageOf } from "./format.ts";
+import { stageOf } from "../queue/rollout.ts";
+import { CLIENT_KEYS, type ClientKeys, decodeClientKeys, hashOf, SECRET_ENTRY } from "./format.ts";
 import { idOf, PAGE_KEYS, scanHeaders } from "./headers.ts";
 
 /** A longer check continues in the background. */
