@@ -73,12 +73,12 @@ export async function runAttempts(
         : Math.max(MIN_NOT_READY_MS, notReady.delayMs);
     dueAt = clock.wallClock() + delayMs;
     const { name, message } = toTaskError(thrown);
-    const error = {
+    const error = parts.typeContext.codec.cipher.storeError({
       name,
       message: message.length > MAX_SHOWN_LENGTH ? `${message.slice(0, MAX_SHOWN_LENGTH)}…` : message,
-    };
+    });
     runner.hasBackedOff = true;
     runner.host.heartbeat();
-    await results.storeBackoff({ ...step, dueAt, error: parts.typeContext.codec.cipher.storeError(error) });
+    await results.storeBackoff({ ...step, dueAt, error });
   }
 }

@@ -50,8 +50,6 @@ import {
   type Wrapped,
 } from "./value-envelope.ts";
 
-export { ciphertextOf, isEncoded };
-
 /** An input that is submitted as it is, because it comes from the store. */
 export class StoredInput {
   readonly stored: unknown;
