@@ -5,7 +5,7 @@ import * as kafka from "../../src/client/backends/kafka/index.ts";
 import * as rabbitmq from "../../src/client/backends/rabbitmq/index.ts";
 import { text } from "../../src/client/kv/codec.ts";
 import { encrypted } from "../../src/encryption/index.ts";
-import { KAFKA, KafkaServer } from "../backends/kafka/server.ts";
+import { KAFKA, KafkaServer, KCAT } from "../backends/kafka/server.ts";
 import { RABBITMQ, RabbitServer } from "../backends/rabbitmq/server.ts";
 import { eventually } from "../support/eventually.ts";
 import { missing } from "../support/programs.ts";
@@ -37,7 +37,7 @@ test("adjacent stages share a RabbitMQ queue", { skip: missing(RABBITMQ) }, asyn
   });
 });
 
-test("adjacent stages share a Kafka topic", { skip: missing(KAFKA) }, async (t) => {
+test("adjacent stages share a Kafka topic", { skip: missing(KAFKA) || missing(KCAT) }, async (t) => {
   const server = await KafkaServer.standalone();
   t.after(() => server.remove());
   await using client = await kafka.connect(`kafka://127.0.0.1:${server.port}`, { connectTimeoutMs: 60_000 });
