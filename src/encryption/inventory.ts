@@ -89,10 +89,10 @@ export class Inventory {
     return type;
   }
 
-  /** A row holds the writes of a client's transaction, or an input from SQL. */
+  /** A row holds the writes of a client's transaction, or an input from SQL, which counts as plain whatever it looks like. */
   #addRow(location: string, row: ByteString): void {
     if (!row.startsWith('{"after":[],"writes":')) {
-      this.#typeAt(location).plain += plainInput(decodeJson("an input", row));
+      this.#typeAt(location).plain += 1;
       return;
     }
     const values = new PlainValues(location, this.#typeAt);

@@ -13,11 +13,12 @@ export function readEncryptionKeys(file: string | undefined, { env }: Terminal):
   const text = file === undefined ? env[VARIABLE] || undefined : decodeText(read(file), FLAG);
   if (text === undefined) return undefined;
   try {
+    if (text.trim() === "") throw new Error("it is empty: give a JSON array of keys");
     return parseKeys(JSON.parse(text.trim()));
   } catch (error) {
     const problem =
       error instanceof SyntaxError
-        ? 'the keys must be JSON, such as [{"id":"2026","secret":"<base64>"}]'
+        ? 'the keys must be JSON, such as [{"id":"2026","secret":"<base64>"}], with no comments, trailing commas or other text'
         : (error as Error).message.replace(/^encrypted: /, "");
     throw usageError(`${file === undefined ? VARIABLE : FLAG}: ${problem}`);
   }

@@ -25,6 +25,8 @@ import { idOf, PAGE_KEYS, scanHeaders } from "./headers.ts";
 
 /** A longer check continues in the background. */
 const MAX_WAIT_MS = 2_000;
+const CALL: CallOptions = { timeoutMs: 10_000 };
+const SEARCH_TIMEOUT_MS = 600_000;
 const RETRY_MS = 30_000;
 const PUTS_PER_WRITE = 32;
 
@@ -106,9 +108,9 @@ export class SecretCheck {
 
   async #run(check: Check): Promise<void> {
     const { clock } = this.#store;
-    using ctx = new OperationContext(clock, {});
+    using ctx = new OperationContext(clock, { timeoutMs: SEARCH_TIMEOUT_MS });
     try {
-      await this.#settings.read({});
+      await this.#settings.read(CALL);
       const added = firstOfEachId(check.fingerprints).filter((each) => this.#entryOf(each) === undefined);
       // A client that may not write can still compare.
       await this.#register(check, added, ctx).finally(() => this.#compare(check, added, ctx));
@@ -123,7 +125,7 @@ export class SecretCheck {
   async #register(check: Check, added: readonly string[], ctx: OperationContext): Promise<void> {
     const { encryption, fingerprints, sessions } = check;
     const found = added.length === 0 ? [] : await this.#sample(fingerprints, ctx);
-    check.session = await sessions.current();
+    check.session = await sessions.current(CALL);
     const { id } = check.session;
     const client = processLabel(processIdentity(this.#store)) || `session ${id.toString(16)}`;
     const value = JSON.stringify({ client, stage: stageOf(encryption), fingerprints } satisfies ClientKeys);
@@ -133,9 +135,9 @@ export class SecretCheck {
       ...[...found, ...added].map((each) => putOp(this.#settings.keyOf(SECRET_ENTRY + each), "")),
     ];
     while (puts.length > 0)
-      await this.#store.txn({ compare: [], success: puts.splice(0, PUTS_PER_WRITE), failure: [] });
+      await this.#store.txn({ compare: [], success: puts.splice(0, PUTS_PER_WRITE), failure: [] }, CALL);
     // Of two clients that start together, at least one then sees the other.
-    if (added.length > 0) await this.#settings.read({});
+    if (added.length > 0) await this.#settings.read(CALL);
   }
 
   /** Returns the conflicting secrets of the first stored values, because release 0.4 writes no entries. */
@@ -164,8 +166,8 @@ export class SecretCheck {
         if (key === undefined ? await this.#clientWith(other, ctx) : key === entry.value) continue;
         const compare = [comparison(entry.key, { modRevision: entry.modRevision })];
         const success = [key === undefined ? deleteOp(entry.key) : putOp(entry.key, key)];
-        await this.#store.txn({ compare, success, failure: [] });
-        await this.#settings.read({});
+        await this.#store.txn({ compare, success, failure: [] }, CALL);
+        await this.#settings.read(CALL);
       }
     }
   }
