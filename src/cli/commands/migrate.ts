@@ -35,7 +35,7 @@ export function addMigrate(program: Command, terminal: Terminal): void {
   addClientOptions(command).action(async ({ print: onlyPrint = false, grant: roles = [] }: MigrateFlags) => {
     const endpoints = valueOf(command, terminal, "endpoints");
     const target = postgresOf(command, terminal);
-    const { chosenSchema, connectAdmin, connectPostgres } = await import("../postgres/connect.ts");
+    const { chosenSchema, connectAdmin, prepareSchema } = await import("../postgres/connect.ts");
     const { grantScript, migrationScript, SCHEMA_VERSION } = await import(
       "../../client/backends/postgres/sql/script.ts"
     );
@@ -54,8 +54,7 @@ export function addMigrate(program: Command, terminal: Terminal): void {
         throw usageError(`--grant: the role ${JSON.stringify(role)} does not exist: create it first`);
     }
     const before = await admin.version();
-    // Connecting creates the schema.
-    await (await connectPostgres(target)).close();
+    await prepareSchema(target);
     const version = await admin.version();
     if (grants !== "") await admin.query(grants);
     for (const role of roles) {
@@ -69,12 +68,9 @@ export function addMigrate(program: Command, terminal: Terminal): void {
           `cannot grant access to ${JSON.stringify(role)}: connect as the owner of the schema ${schema.id}`,
         );
     }
-    // Connecting has warned if an optional migration failed.
+    // `prepareSchema` has warned if an optional migration failed.
     const isCurrent = version >= SCHEMA_VERSION;
-    if (isCurrent)
-      await admin.ensureTaskIndex(() =>
-        terminal.err("building the index of task IDs, which waits for open transactions\n"),
-      );
+    if (isCurrent) await admin.ensureTaskIndex((progress) => terminal.err(`${progress}\n`));
     const result = before === 0 ? "created" : before < version ? "upgraded" : isCurrent ? "up to date" : "not upgraded";
     const lines = [
       `schema ${schema.id} is at version ${version} (${result})\n`,

@@ -1,6 +1,7 @@
 /** Connects to PostgreSQL, with errors that name the CLI's flags. */
 import { AdminConnection } from "../../client/backends/postgres/admin/admin-connection.ts";
 import { connect, type PostgresOptions, type PostgresQuorate } from "../../client/backends/postgres/index.ts";
+import { openStore } from "../../client/backends/postgres/open-store.ts";
 import { schemaOf } from "../../client/backends/postgres/schema-option.ts";
 import { DEFAULT_SCHEMA, type Schema, schemaName } from "../../client/backends/postgres/sql/schema.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
@@ -11,6 +12,12 @@ import type { PostgresTarget } from "./target.ts";
 
 export function connectPostgres(target: PostgresTarget, options: PostgresOptions = {}): Promise<PostgresQuorate> {
   return withFlags(target, () => connect(target.url, { ...target.options, ...options }));
+}
+
+/** Creates or upgrades the schema as a client does, but leaves a pending index to the caller. */
+export async function prepareSchema(target: PostgresTarget): Promise<void> {
+  const { store } = await withFlags(target, () => openStore(target.url, target.options));
+  await store.close();
 }
 
 export function connectAdmin(target: PostgresTarget): Promise<AdminConnection> {

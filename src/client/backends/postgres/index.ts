@@ -21,5 +21,7 @@ export type { SqlClient } from "./sql-client.ts";
  */
 export async function connect(target: PostgresTarget, options?: PostgresOptions): Promise<PostgresQuorate> {
   options = checkOptions("connect", options, POSTGRES_OPTIONS);
-  return await new PostgresQuorate(await openStore(target, options), pick(options, QUORATE)).catchUp();
+  const opened = await openStore(target, options);
+  await opened.pendingIndex?.start();
+  return await new PostgresQuorate(opened, pick(options, QUORATE)).catchUp();
 }

@@ -13,7 +13,9 @@ import { checkSubscriptions } from "./connection/subscriptions.ts";
 import { diallerFor, type PostgresTarget } from "./connection/target.ts";
 import type { PostgresOptions } from "./options.ts";
 import { schemaOf } from "./schema-option.ts";
+import { findPending } from "./sql/v4/pending-index.ts";
 import { DEFAULT_MAX_REQUEST_BYTES } from "./store/check-txn.ts";
+import { PendingIndex } from "./store/pending-index.ts";
 import { PostgresStore } from "./store/postgres-store.ts";
 
 const MIN_SERVER_VERSION = 14;
@@ -22,6 +24,8 @@ const SETUP_ATTEMPTS = 5;
 export interface OpenedStore {
   readonly store: PostgresStore;
   readonly durability: Durability;
+  /** Set if an upgrade has left an index to build. The caller decides whether to start it. */
+  readonly pendingIndex: PendingIndex | null;
 }
 
 /** @param options already validated */
@@ -40,21 +44,24 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
     historyMs: options.historyMs ?? 300_000,
     guardTimeoutMs: options.guardTimeoutMs ?? 10_000,
   };
-  return await connectWithTimeout(dialler.name, options, async (ctx) => {
+  return await connectWithTimeout(dialler.name, options, async (ctx, note) => {
     const store = new PostgresStore(settings);
     try {
-      const durability = await withReconnect(store.database.pool, ctx, async (connection) => {
+      const { durability, isPending } = await withReconnect(store.database.pool, ctx, async (connection) => {
         await checkServer(connection, dialler.name);
         dialler.isDirect = await connection.isDirect();
         if (dialler.isDirect) await connection.limitStalls();
         await checkSubscriptions(connection, settings.schema, store.clock);
-        await ensureSchema(connection, settings.schema, store.clock);
+        await ensureSchema(connection, settings.schema, { clock: store.clock, ctx, note });
         await checkInboxIds(connection, settings.schema, store.clock, false);
         await store.guards.readRole(connection);
-        return await readDurability(connection);
+        const pending = await connection.query(findPending(settings.schema));
+        return { durability: await readDurability(connection), isPending: pending.length > 0 };
       });
       await store.start(ctx);
-      return { store, durability, close: () => store.close() };
+      const direct = dialler.isDirect === true ? dialler : settings.listenDialler;
+      const pendingIndex = isPending ? new PendingIndex(store, settings.schema, direct) : null;
+      return { store, durability, pendingIndex, close: () => store.close() };
     } catch (error) {
       await store.close();
       const classified = classify(error, dialler.name);

@@ -3,16 +3,17 @@ import { nodeClock } from "../../../../shared/node/clock.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { connectWithTimeout } from "../../../drivers/connect.ts";
 import { classify, remedyFor } from "../connection/errors.ts";
+import { readIndexState, tryBuildIndex } from "../connection/index-build.ts";
 import { versionOf } from "../connection/migrate.ts";
 import type { Connection, Row } from "../connection/pg.ts";
 import { diallerFor } from "../connection/target.ts";
 import type { PostgresOptions } from "../options.ts";
 import { schemaOf } from "../schema-option.ts";
 import type { Schema } from "../sql/schema.ts";
-import { findTaskIndex, TASK_INDEX, taskIndexDefinition } from "../sql/v4/task-index.ts";
 
 /** One statement may wait for the write lock, or delete the whole log. */
 const MIN_TIMEOUT_MS = 60_000;
+const BUILD_CHECK_MS = 500;
 
 export class AdminConnection implements Disposable {
   readonly schema: Schema;
@@ -69,18 +70,17 @@ export class AdminConnection implements Disposable {
     );
   }
 
-  /** Builds the index that the migration of a large store leaves out. It has no time limit, and blocks no writer. */
-  async ensureTaskIndex(onStart: () => void): Promise<void> {
-    if ((await this.query(findTaskIndex(this.schema))).length > 0) return;
-    onStart();
-    // An interrupted build leaves an invalid index.
-    const drop = `DROP INDEX CONCURRENTLY IF EXISTS ${this.schema.id}.${TASK_INDEX}`;
-    const create = `CREATE INDEX CONCURRENTLY ${taskIndexDefinition(this.schema)}`;
-    // Behind a pooler, other clients would inherit the settings.
-    if (await this.#finish(this.#connection.isDirect()))
-      await this.query("SET statement_timeout = 0; SET lock_timeout = 0");
-    for (const statement of [drop, create])
-      await this.#finish(this.#connection.query(statement), Number.POSITIVE_INFINITY);
+  /** Builds the index that an upgrade leaves out, or waits for another's build. It has no time limit, and blocks no writer. */
+  async ensureTaskIndex(report: (progress: string) => void): Promise<void> {
+    using ctx = new OperationContext(nodeClock);
+    for (let reported = ""; ; await ctx.sleep(BUILD_CHECK_MS)) {
+      const { isValid, isPending, builder } = await this.#finish(readIndexState(this.#connection, this.schema));
+      if (isValid && !isPending) return;
+      const progress = `${builder === null ? "" : `backend ${builder} is `}building the index of task IDs, which waits for open transactions`;
+      if (!isValid && progress !== reported) report(progress);
+      reported = progress;
+      if (await this.#finish(tryBuildIndex(this.#connection, this.schema), Number.POSITIVE_INFINITY)) return;
+    }
   }
 
   /** Closes the connection, which rolls back an open transaction. */

@@ -3,61 +3,117 @@
 import type { Clock } from "../../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { adoptRows, findCopiedRows } from "../sql/copied-rows.ts";
 import { incompleteSchema, initializeEmptyTables } from "../sql/empty-tables.ts";
 import { REQUIRED_VERSION, SCHEMA_VERSION, upgradeSql } from "../sql/migrations.ts";
 import type { Schema } from "../sql/schema.ts";
-import { findTaskIndex, missingTaskIndex } from "../sql/v4/task-index.ts";
+import { upgradeStatement } from "../sql/upgrade.ts";
 import { migrationRemedy } from "./denials.ts";
 import { sqlStateOf } from "./errors.ts";
 import type { Connection } from "./pg.ts";
 import { probe } from "./probe.ts";
 
-/**
- * Brings the schema to this client's version, or at least to `REQUIRED_VERSION`, and returns its version.
- * Concurrent callers wait for the first.
- * @throws QuorateError `PERMISSION_DENIED`, or `FAILED_PRECONDITION` if the schema belongs to another program, is incomplete or is too new
- */
-export async function ensureSchema(connection: Connection, schema: Schema, clock: Clock): Promise<number> {
-  const found = await adoptCopiedRows(connection, schema);
-  if (found !== null && found >= SCHEMA_VERSION) return found;
-  return await withWriteLock(connection, schema, async () => {
-    const version = (await versionOf(connection, schema)) ?? (await initialize(connection, schema));
-    if (version >= SCHEMA_VERSION) return version;
-    // `CREATE SCHEMA IF NOT EXISTS` needs the privilege even if the schema exists.
-    if (version < 0) await connection.query(`CREATE SCHEMA ${schema.id}`);
-    if (version < REQUIRED_VERSION) await connection.query(upgradeSql(schema, Math.max(0, version), REQUIRED_VERSION));
-    return await tryUpgrade(connection, schema, Math.max(version, REQUIRED_VERSION), clock);
-  }).catch((error: unknown) => {
-    throw explain(error, schema, found ?? 0);
-  });
+const LOCK_NOT_AVAILABLE = "55P03";
+/** Lets writers run between two attempts at a required upgrade. */
+const RETRY_MS = 1_000;
+const MAX_OPTIONAL_MS = 10_000;
+
+export interface Connecting {
+  readonly clock: Clock;
+  readonly ctx: OperationContext;
+  /** Sets the cause that a connect timeout reports. */
+  readonly note: (cause: Error | undefined) => void;
 }
 
-/** Applies the optional migrations, or warns if the server refuses them. Returns the resulting version. */
-async function tryUpgrade(connection: Connection, schema: Schema, version: number, clock: Clock): Promise<number> {
-  await connection.query("SAVEPOINT optional");
+/**
+ * Brings the schema to this client's version, or at least to `REQUIRED_VERSION`. Concurrent callers wait for the first.
+ * @throws QuorateError `PERMISSION_DENIED`, or `FAILED_PRECONDITION` if the schema belongs to another program, is incomplete or is too new
+ */
+export async function ensureSchema(connection: Connection, schema: Schema, connecting: Connecting): Promise<void> {
+  let version = (await adoptCopiedRows(connection, schema, connecting.note)) ?? 0;
   try {
-    await connection.query(upgradeSql(schema, version));
+    if (version <= 0) version = await withWriteLock(connection, schema, () => create(connection, schema));
+    if (version < REQUIRED_VERSION) await upgradeRequired(connection, schema, connecting);
+  } catch (error) {
+    throw explain(error, schema, version);
+  }
+  if (version < SCHEMA_VERSION) await upgradeOptional(connection, schema, connecting);
+}
+
+/** Creates the schema unless another client was first, and returns its version. */
+async function create(connection: Connection, schema: Schema): Promise<number> {
+  const version = (await versionOf(connection, schema)) ?? (await initialize(connection, schema));
+  if (version > 0) return version;
+  // `CREATE SCHEMA IF NOT EXISTS` needs the privilege even if the schema exists.
+  if (version < 0) await connection.query(`CREATE SCHEMA ${schema.id}`);
+  await connection.query(`${upgradeSql(schema, 0, REQUIRED_VERSION)} SAVEPOINT optional`);
+  try {
+    await connection.query(upgradeSql(schema, REQUIRED_VERSION));
+    return SCHEMA_VERSION;
   } catch (error) {
     await connection.query("ROLLBACK TO optional").catch(() => {
       throw error;
     });
+    return REQUIRED_VERSION;
+  }
+}
+
+async function upgradeRequired(connection: Connection, schema: Schema, { ctx, note }: Connecting): Promise<void> {
+  const problem = `the upgrade of the schema ${schema.id} to version ${REQUIRED_VERSION} has not finished`;
+  note(new Error(`${problem} (look in pg_locks for a transaction that blocks it)`));
+  for (;;) {
+    try {
+      await upgrade(connection, schema, REQUIRED_VERSION, 0);
+      return note(undefined);
+    } catch (error) {
+      if (sqlStateOf(error) !== LOCK_NOT_AVAILABLE) throw error;
+      await ctx.sleep(RETRY_MS);
+    }
+  }
+}
+
+/** Warns if the server refuses the optional migrations, or they need more than half of the time that is left to connect. */
+async function upgradeOptional(connection: Connection, schema: Schema, { clock, ctx }: Connecting): Promise<void> {
+  try {
+    await upgrade(connection, schema, SCHEMA_VERSION, Math.min(MAX_OPTIONAL_MS, 1 + Math.floor(ctx.remainingMs / 2)));
+  } catch (error) {
+    const version = await versionOf(connection, schema).catch(() => {
+      throw error;
+    });
+    if (version !== null && version >= SCHEMA_VERSION) return;
     const problem = `the schema ${schema.id} stays at version ${version}, which works but has slower views (${(error as Error).message})`;
     const remedy = "run quorate migrate as its owner, while no long transaction uses the views";
     logOf(clock).warnOnce(`${problem}: ${remedy}`, "QUORATE_POSTGRES");
-    return version;
   }
-  if ((await connection.query(findTaskIndex(schema))).length === 0)
-    logOf(clock).warnOnce(missingTaskIndex(schema), "QUORATE_POSTGRES");
-  return SCHEMA_VERSION;
+}
+
+/**
+ * Uses one round trip, so that writers never wait for a busy or paused client.
+ * @param timeoutMs 0 for none
+ */
+async function upgrade(connection: Connection, schema: Schema, to: number, timeoutMs: number): Promise<void> {
+  try {
+    await connection.query(`BEGIN ISOLATION LEVEL READ COMMITTED;
+      SET LOCAL statement_timeout = ${timeoutMs}; SET LOCAL lock_timeout = 0; ${upgradeStatement(schema, to)} COMMIT`);
+  } catch (error) {
+    await connection.query("ROLLBACK").catch(() => undefined);
+    throw error;
+  }
 }
 
 /** Makes a store of any rows that were copied into the schema's tables. Returns the same as `versionOf`. */
-export async function adoptCopiedRows(connection: Connection, schema: Schema): Promise<number | null> {
+export async function adoptCopiedRows(
+  connection: Connection,
+  schema: Schema,
+  note?: Connecting["note"],
+): Promise<number | null> {
   const version = await versionOf(connection, schema);
   if (version === null || version <= 0 || (await probe(connection, findCopiedRows(schema))).length === 0)
     return version;
+  note?.(new Error(`the rows that were copied into the schema ${schema.id} are still being read`));
   await withWriteLock(connection, schema, () => connection.query(adoptRows(schema)));
+  note?.(undefined);
   return await versionOf(connection, schema);
 }
 

@@ -1,6 +1,9 @@
 /**
  * The versions of the schema. The text of a released migration never changes: `migrations.test.ts` compares it with the
  * copy in the release's fixtures. To change a table or function, add a migration.
+ *
+ * Writers wait for a migration, so it must not read, rewrite or lock a table that grows: `migration-cost.test.ts` checks
+ * that. Such work follows the migration, as in `v4/pending-index.ts`.
  */
 
 import { adminFunctions } from "./admin.ts";
@@ -25,6 +28,7 @@ import { notificationFunctions } from "./v3/notifications.ts";
 import { oldSnapshotFunction } from "./v3/old-snapshots.ts";
 import { views } from "./v3/views.ts";
 import { handoffAnnouncements } from "./v4/announcements.ts";
+import { taskIndexIfTiny } from "./v4/pending-index.ts";
 import { taskIdFunction, taskIndex } from "./v4/task-index.ts";
 import { taskDecoders } from "./v4/tasks-view.ts";
 import { replaceViews } from "./v4/views.ts";
@@ -123,9 +127,14 @@ export const SCHEMA_VERSION: number = MIGRATIONS.length;
 /** The oldest version on which this client runs. */
 export const REQUIRED_VERSION = 3;
 
-/** Returns the statements that upgrade an existing schema from `version`, which is 0 if it has no tables yet. */
+/** Returns the released statements that upgrade an empty store from `version`, which is 0 if it has no tables yet. */
 export function upgradeSql(schema: Schema, version: number, to: number = SCHEMA_VERSION): string {
   return MIGRATIONS.slice(version, to)
     .flatMap((parts) => parts.map((part) => part(schema)))
     .join("");
+}
+
+/** Returns the statements that upgrade a store of any size from `version` to the next. */
+export function onlineUpgradeSql(schema: Schema, version: number): string {
+  return (MIGRATIONS[version] ?? []).map((part) => (part === taskIndex ? taskIndexIfTiny : part)(schema)).join("");
 }

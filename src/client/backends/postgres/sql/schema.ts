@@ -21,16 +21,24 @@ export interface Schema {
   readonly channel: string;
   /** The key of the advisory lock that serializes writes. It also seeds the keys of this schema's other locks. */
   readonly writeLock: bigint;
+  /** The key of the advisory lock that serializes upgrades. */
+  readonly upgradeLock: bigint;
+  /** The key of the advisory lock of the session that builds an index. */
+  readonly indexLock: bigint;
 }
 
 /** @param name must satisfy `schemaName` */
 export function schemaNamed(name: string): Schema {
   const digest = createHash("sha256").update(`quorate schema ${name}`).digest();
+  const writeLock = digest.readBigUInt64BE() >> 2n;
   return {
     name,
     id: `"${name.replaceAll('"', '""')}"`,
     channel: `quorate_${digest.toString("hex", 0, 12)}`,
-    writeLock: digest.readBigUInt64BE() >> 2n,
+    writeLock,
+    // Compaction uses the key in between.
+    upgradeLock: writeLock + 2n,
+    indexLock: writeLock + 3n,
   };
 }
 

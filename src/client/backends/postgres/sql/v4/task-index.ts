@@ -5,9 +5,9 @@
 import type { Schema } from "../schema.ts";
 
 export const TASK_INDEX = "kv_task_id_idx";
-/** The migration builds the index only within these limits, because writers wait meanwhile. */
-const MAX_KEYS = 250_000;
-const MAX_TABLE_BYTES = 256 << 20;
+/** A client builds the index only within these limits. */
+export const MAX_KEYS = 250_000;
+export const MAX_TABLE_BYTES: number = 256 << 20;
 
 /** The position of the `//` in a key under `task/`. */
 export const NAME_END = "position('//'::bytea IN substr(key, 6)) + 5";
@@ -53,6 +53,7 @@ GRANT EXECUTE ON FUNCTION ${s}.task_id_of_key TO PUBLIC;
 `;
 }
 
+/** Blocks writers during the build, so it is only for a new schema. */
 export function taskIndex(schema: Schema): string {
   const { id: s } = schema;
   return `

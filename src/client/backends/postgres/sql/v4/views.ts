@@ -3,9 +3,28 @@ import type { Schema } from "../schema.ts";
 import { text, time } from "../v3/views.ts";
 import { tasksView } from "./tasks-view.ts";
 
+function keyStatisticsExist({ id }: Schema): string {
+  return `EXISTS (SELECT FROM pg_stats WHERE tablename = 'kv' AND attname = 'key'
+  AND schemaname = (SELECT nspname FROM pg_namespace WHERE oid = $name$${id}$name$::regnamespace))`;
+}
+
+/** Returns a PL/pgSQL block that takes the locks of `replaceViews`. Waiting for them blocks no writer. */
+export function lockViews(schema: Schema): string {
+  const { id: s } = schema;
+  return `BEGIN
+    -- By default, autovacuum gives up its lock after a second.
+    SET LOCAL lock_timeout = 1500;
+    IF NOT ${keyStatisticsExist(schema)} THEN ALTER TABLE ${s}.kv ALTER key SET STATISTICS 0; END IF;
+    -- Other readers of a view queue behind these statements, which change nothing. LOCK would also lock the view's tables.
+    SET LOCAL lock_timeout = 200;
+    ${["tasks", "locks", "workers"].map((view) => `ALTER VIEW IF EXISTS ${s}.inspect_${view} RESET (check_option);`).join("\n    ")}
+  EXCEPTION WHEN insufficient_privilege THEN
+    RAISE insufficient_privilege USING MESSAGE = 'permission denied: ' || SQLERRM;
+  END;`;
+}
+
 export function replaceViews(schema: Schema): string {
-  const hasKeyStatistics = `EXISTS (SELECT FROM pg_stats WHERE tablename = 'kv' AND attname = 'key'
-  AND schemaname = (SELECT nspname FROM pg_namespace WHERE oid = $name$${schema.id}$name$::regnamespace))`;
+  const hasKeyStatistics = keyStatisticsExist(schema);
   return `
 DO $$
 DECLARE
