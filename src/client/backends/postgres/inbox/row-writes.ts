@@ -5,7 +5,7 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { StagedWrite, Staging } from "../../../kv/staging.ts";
 import { decodeOutbox, encodeOutbox } from "../../../transactions/store/staged-writes.ts";
-import { StoredInput } from "../../../work/tasks/store/task-codec.ts";
+import { jsonInput } from "../../../work/tasks/store/task-codec.ts";
 import type { TaskType } from "../../../work/tasks/task-type.ts";
 import { MAX_ROW_BYTES } from "../sql/inbox.ts";
 import type { InboxRow } from "./table.ts";
@@ -54,7 +54,7 @@ export async function prepare(
     };
     const delayMs = Math.max(0, (row.options?.delayMs ?? 0) - row.ageMs);
     const tasks = typeOf(row.name).joinTransaction(() => staging);
-    const input = new StoredInput(JSON.parse(textOf(row.content)));
+    const input = jsonInput(row.name, JSON.parse(textOf(row.content)));
     await tasks.submit(input, { ...row.options, id: row.itemId ?? "", delayMs });
   }
   const [only] = prepared;
