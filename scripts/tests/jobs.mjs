@@ -10,6 +10,11 @@ const USE_PACKAGE = "test/behaviour/use-package.ts";
 /** The assumed durations of a file that has none recorded. */
 const UNRECORDED = { seconds: 10, cpuSeconds: 3 };
 const UNRECORDED_SOAK = { seconds: 180, cpuSeconds: 90 };
+/**
+ * The durations of each file of etcd's suites on a new machine, where the Go build takes 235 CPU seconds. Recorded
+ * durations would mislead, because only one file of a run includes the build.
+ */
+const ETCD_SUITE = { seconds: 330, cpuSeconds: 430 };
 
 /**
  * @typedef {object} Job
@@ -31,7 +36,8 @@ export function jobsOf(stages, root, durations = new Map()) {
     stage.files.map((file) => {
       const path = relative(root, file).replaceAll(sep, "/");
       const id = `${stage.name}${stage.env.QUORATE_TEST_PACKAGE === undefined ? "" : " (package)"}: ${path}`;
-      const expected = durations.get(id) ?? (path.includes(".soak.") ? UNRECORDED_SOAK : UNRECORDED);
+      const known = /^test\/etcd\/suites\/.*\.soak\./.test(path) ? ETCD_SUITE : durations.get(id);
+      const expected = known ?? (path.includes(".soak.") ? UNRECORDED_SOAK : UNRECORDED);
       return { id, stage, file, path, cpuBound: stage.cpuBound, ...expected };
     }),
   );

@@ -4,7 +4,7 @@
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync } from "node:fs";
+import { existsSync, globSync, mkdirSync, readFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { INSTALL_TIMEOUT_MS, type Program, provide } from "./programs.ts";
@@ -61,6 +61,13 @@ export function fromGo(name: string, source: string, modules: readonly string[])
     for module; do go mod edit -require="$module"; done
     go build -mod=mod -buildvcs=false -ldflags='-s -w'`;
   return installable(name, "go", script, [source, ...modules]);
+}
+
+/** The Go programs that `<folder>/build.sh <directory>` builds. A change to a file in `folder` builds them again. */
+export function fromGoScript(name: string, folder: string): Installable {
+  const files = globSync("**/*.*", { cwd: folder }).sort();
+  const contents = files.map((file) => readFileSync(join(folder, file), "utf8"));
+  return installable(name, "go", `'${folder.replaceAll("'", "'\\''")}/build.sh' "$DIR"`, contents);
 }
 
 /** A minimal root file system of a Debian release, in `<directory>/root.tar`. Unlike the others, this needs root. */

@@ -1,0 +1,3 @@
+import { describePart } from "./suite.ts";
+
+await describePart("common", 3);

@@ -1,0 +1,3 @@
+import { describePart } from "./suite.ts";
+
+await describePart("e2e", 5);
