@@ -71,7 +71,6 @@ export const EXCEPTIONS: Readonly<Record<"common" | "e2e", readonly Exception[]>
         "CtlV3DefragOffline",
         "BreakConsistentIndexNewerThanSnapshot",
         "ForceNewCluster_MemberCount",
-        "ForceNewCluster_AddLearner_MemberCount",
         "ForceNewCluster_BackendConsistentIndexAheadOfWAL",
         "EtctlutlMigrate",
       ],

@@ -57,9 +57,11 @@ export async function runGoTest({ suite, name, engine, without }: GoTest): Promi
   try {
     return await run("setpriv", [...ISOLATED, "env", "-C", cwd, binary(`${suite}.test`), ...flags], {
       env: {
-// This setting of etcd's omits the third cluster of each test in `common`, with Auto TLS.
-E2E_TEST_MINIMAL: process.env["E2E_TEST_MINIMAL"] ?? "true",
-TMPDIR: cwd, PATH: `${dirname(process.execPath)}${delimiter}${process.env["PATH"]}` },
+        // This setting of etcd's omits the third cluster of each test in `common`, with Auto TLS.
+        E2E_TEST_MINIMAL: process.env["E2E_TEST_MINIMAL"] ?? "true",
+        TMPDIR: cwd,
+        PATH: `${dirname(process.execPath)}${delimiter}${process.env["PATH"]}`,
+      },
       timeoutMs: (LIMIT_SECONDS + 60) * 1_000,
     });
   } finally {

@@ -21,6 +21,12 @@ test("a test that checks nothing does not pass", () => {
   }
 });
 
+test("goroutines that outlive a test do not change its result", () => {
+  const leak = "Unexpected goroutines running after all test(s).\n";
+  assert.equal(problemOf({ code: 1, stdout: `${PASSED.stdout}PASS\n${leak}` }), undefined);
+  assert.notEqual(problemOf({ code: 1, stdout: `${failed("Not equal").stdout}FAIL\n${leak}` }), undefined);
+});
+
 test("a wrong result is never retried, even beside a timeout", () => {
   assert.equal(problemOf(failed("context deadline exceeded"))?.inconclusive, true);
   assert.equal(problemOf(failed("context deadline exceeded", "violation: illegal"))?.inconclusive, false);

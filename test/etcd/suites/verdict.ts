@@ -12,6 +12,8 @@ const INCONCLUSIVE =
   /deadline exceeded|timed out|leader changed|unhealthy cluster|"0" is not positive|no verdict:|Failed to collect failpoint/;
 /** Failures that are not assertions: a panic, and members whose data differs at the end of a history. */
 const OTHER_FAILURE = /^panic: .*|(hash|compactRevision) mismatch, node .*/gm;
+/** A test such as TestEtcdUnixPeers signals its member without waiting, which trips the suite's final check of itself. */
+const PASSED_WITH_LEAK = /^PASS\nUnexpected goroutines running after all test/m;
 /** A failed assertion of testify. */
 const ASSERTION = /^\s+Error Trace:.*?^\s+Test:/gms;
 /** A line of `t.Log`, `t.Error` or `t.Fatal`, which look alike, with its continuation. Excludes the structured logger. */
@@ -19,7 +21,7 @@ const MESSAGE = /^ {4}(?!logger\.go)\w+\.go:\d+: .*(\n {8}.*)*/gm;
 
 /** @param failsWith the output that an expected failure must have */
 export function problemOf({ code, stdout }: Omit<Outcome, "stderr">, failsWith?: RegExp): Problem | undefined {
-  if (code === 0) {
+  if (code === 0 || PASSED_WITH_LEAK.test(stdout)) {
     const subtests = stdout.match(/(?<=^ +--- )\w+/gm);
     const hasRun = /^--- PASS/m.test(stdout) && (subtests?.includes("PASS") ?? true);
     if (hasRun && failsWith === undefined) return undefined;
