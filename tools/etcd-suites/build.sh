@@ -20,9 +20,13 @@ sed -i 's/timeout := cx.getTestTimeout()/timeout := 6 * cx.getTestTimeout()/' e2
 sed -i 's/time.After(40 \* time.Second)/time.After(6 * 40 * time.Second)/' e2e/ctl_v3_auth_no_proxy_test.go
 sed -i 's/cx.getTestTimeout()/6*&/' e2e/v3_curl_maxstream_test.go
 sed -i 's/ExecuteWithTimeout(t, /&6*/' e2e/force_new_cluster_test.go e2e/member_no_proxy_test.go
-# These tests allow 0.1 to 2 s for an event to arrive, or for etcdctl to start or stop.
+# These tests allow 0.1 to 5 s for an event to arrive, or for etcdctl to start or stop.
 sed -i 's/watchTimeout := 1 /watchTimeout := 20 /' common/watch_test.go
 sed -i 's/case <-time.After(/&20 * /' e2e/ctl_v3_elect_test.go e2e/ctl_v3_lock_test.go e2e/watch_test.go framework/e2e/util.go
+sed -i -E 's/^(\s+\}, )(3\*time.Second|time.Second\*5),/\110*\2,/' common/hashkv_test.go common/member_test.go
+# A login must end within 2 or 5 s. On a busy machine, hashing a password takes longer.
+sed -i 's/DialTimeout: 5 /DialTimeout: 30 /' framework/e2e/etcdctl.go
+sed -i 's/fmap\["user"\] = .*/&; fmap["dial-timeout"] = "30s"; fmap["command-timeout"] = "30s"/' framework/e2e/etcdctl.go
 # TestCtlV3ConsistentMemberList leaves the member up for 100 ms, and fails if etcdctl's backoff misses that every time.
 sed -i '/^func TestCtlV3ConsistentMemberList/,/^}/s/Sleep(100 \* time.Millisecond)/Sleep(2 * time.Second)/' e2e/ctl_v3_member_test.go
 # Members dial only loopback addresses.

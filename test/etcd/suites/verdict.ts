@@ -30,7 +30,8 @@ export function problemOf({ code, stdout }: Omit<Outcome, "stderr">, failsWith?:
   }
   if (failsWith?.test(stdout)) return undefined;
   const messages = stdout.match(MESSAGE) ?? [];
-  const failures = [...(stdout.match(ASSERTION) ?? [messages.join("\n")]), ...(stdout.match(OTHER_FAILURE) ?? [])];
+  const failures = [...(stdout.match(ASSERTION) ?? []), ...(stdout.match(OTHER_FAILURE) ?? [])];
+  if (failures.length === 0) failures.push(messages.join("\n"));
   return {
     message: `failed:\n${failures.join("\n").slice(-4_000) || stdout.slice(-4_000)}`,
     inconclusive: failures.every((failure) => INCONCLUSIVE.test(failure)),
