@@ -14,7 +14,7 @@ const UNRECORDED_SOAK = { seconds: 180, cpuSeconds: 90 };
  * The durations of each file of etcd's suites on a new machine, where the Go build takes 235 CPU seconds. Recorded
  * durations would mislead, because only one file of a run includes the build.
  */
-const ETCD_SUITE = { seconds: 330, cpuSeconds: 430 };
+const ETCD_SUITE = { seconds: 330, cpuSeconds: 465 };
 
 /**
  * @typedef {object} Job

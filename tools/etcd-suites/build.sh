@@ -23,7 +23,7 @@ sed -i 's/ExecuteWithTimeout(t, /&6*/' e2e/force_new_cluster_test.go e2e/member_
 # These tests allow 0.1 to 5 s for an event to arrive, or for etcdctl to start or stop.
 sed -i 's/watchTimeout := 1 /watchTimeout := 20 /' common/watch_test.go
 sed -i 's/case <-time.After(/&20 * /' e2e/ctl_v3_elect_test.go e2e/ctl_v3_lock_test.go e2e/watch_test.go framework/e2e/util.go
-sed -i -E 's/^(\s+\}, )(3\*time.Second|time.Second\*5),/\110*\2,/' common/hashkv_test.go common/member_test.go
+sed -i -E 's/^(\s+\}, )([0-9]\*time.Second|time.Second\*5),/\110*\2,/' common/*.go e2e/*.go # Eventually
 # A login must end within 2 or 5 s. On a busy machine, hashing a password takes longer.
 sed -i 's/DialTimeout: 5 /DialTimeout: 30 /' framework/e2e/etcdctl.go
 sed -i 's/fmap\["user"\] = .*/&; fmap["dial-timeout"] = "30s"; fmap["command-timeout"] = "30s"/' framework/e2e/etcdctl.go
