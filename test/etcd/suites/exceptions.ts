@@ -41,6 +41,11 @@ export const EXCEPTIONS: Readonly<Record<"common" | "e2e", readonly Exception[]>
       tests: ["MemberRemove"],
     },
     {
+      reason: "its data is below 95% of the quota, so NOSPACE can clear by itself before the test disarms it",
+      omitted: "timed",
+      tests: ["AuthAlarm"],
+    },
+    {
       reason: "it skips itself on etcd too",
       omitted: "not applicable",
       tests: [
