@@ -85,7 +85,9 @@ function unnamedCodec<In, Out>(): Codec<In, Out> {
     decode(bytes) {
       try {
         return parseJson(bytes) as Out;
-      } catch {
+      } catch (error) {
+        // A damaged JSON document must not reach a handler as a string.
+        if (/^\s*(?:[{["]|$)/.test(byteString(bytes))) throw error;
         return text.decode(bytes) as Out;
       }
     },

@@ -116,7 +116,7 @@ for (const kind of ["queue", "topic"] as const) {
   }
 
   scenario(`${kind}: text that looks like a ciphertext is delivered`, async (tools) => {
-    for (const stage of [0, 1]) {
+    for (const stage of [0, 1, 0]) {
       await open(tools.client(), stage).send(LOOKALIKE);
       assert.deepEqual(await consume(tools, stage), [LOOKALIKE]);
     }
@@ -162,6 +162,7 @@ scenario("the codec of plain values is named, or reported", async ({ client, war
   assert.match(warned(), /QUORATE_ENCRYPTION_CODEC/);
   assert.equal(at(2).codec.decode(Buffer.from("hello")), "hello");
   assert.throws(() => at(2, json()).codec.decode(Buffer.from("hello")), { code: "NOT_JSON" });
+  assert.throws(() => at(2).codec.decode(Buffer.from('{"a":')), { code: "NOT_JSON" });
   const named = encrypted({ keys, decryptOnly: true, plaintextCodec: text });
   assert.equal(named.encode("123"), "123");
   for (const stored of ["123", at(2).codec.encode("123")]) assert.equal(named.decode(Buffer.from(stored)), "123");
@@ -234,4 +235,13 @@ scenario("a schedule that was not put again loses no run at stage 3", async ({ c
   KINDS.task(client(), 2).start(seen);
   await sleep(7_000);
   assert.deepEqual(seen, ["plain", "plain", "plain"]);
+});
+
+scenario("a plain schedule passes the mark only after a rollout", async ({ client }) => {
+  const { schedules } = client();
+  await schedules.put("s", { everyMs: 1e9, task: "a", input: "plain" });
+  await KINDS.task(client(), 3).send("secret");
+  await assert.rejects(schedules.trigger("s"), { code: "ENCRYPTION_KEY_MISSING" });
+  await KINDS.task(client(), 2).send("secret");
+  assert.equal((await schedules.trigger("s")).duplicate, false);
 });

@@ -14,6 +14,9 @@ import { decodingError, isCiphertext, isKeyMissing, plaintextRefused, RAW } from
 import type { Marked } from "./queue/format-version.ts";
 import { type StoredSettings, storedSettingsOf } from "./queue/stored-settings.ts";
 
+/** A header, a nonce and a tag. A rollout's entry outlasts encryption, so it must not hold back other text. */
+const WHOLE_CIPHERTEXT = /^(?:[^:]+:){3}[0-9a-f]{8}:[^:]{56}/;
+
 export class EncryptionMark<Out> {
   readonly encryption: Encryption | undefined;
   readonly #description: string;
@@ -71,6 +74,7 @@ export class EncryptionMark<Out> {
     if (this.encryption !== undefined || this.#codec === RAW || !isCiphertext(payload)) return undefined;
     const settings = this.#settings;
     const refuse = (): Promise<never> => Promise.reject(keyMissing(keyIdOf(payload) ?? ""));
-    return settings.read({}).then(() => (settings.isEncrypted || settings.hasRollout ? refuse() : undefined), refuse);
+    const isOurs = (): boolean => settings.isEncrypted || (settings.hasRollout && WHOLE_CIPHERTEXT.test(payload));
+    return settings.read({}).then(() => (isOurs() ? refuse() : undefined), refuse);
   };
 }

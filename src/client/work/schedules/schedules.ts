@@ -37,6 +37,7 @@ import { rememberSchedules } from "../../telemetry/schedule-metrics.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { isPermanentError } from "../tasks/state/errors.ts";
 import { checkSize } from "../tasks/state/record.ts";
+import { isKeyMissing } from "../tasks/store/task-cipher.ts";
 import { StoredInput } from "../tasks/store/task-codec.ts";
 import type { TaskType } from "../tasks/tasks.ts";
 import { BOUNDS, countRun, nextRun } from "./bounds.ts";
@@ -377,7 +378,7 @@ export class Schedules {
     } catch (error) {
       // If the store refused this particular write, it would refuse a retry too. Ignore the schedule until it is
       // replaced, so that it does not block the others.
-      if (isRefusal(error) && !isPermanentError(error)) {
+      if ((isRefusal(error) && !isPermanentError(error)) || isKeyMissing(error)) {
         const message = `schedule ${JSON.stringify(name)} is suspended until it is put again: ${reasonOf(error)}`;
         return logOf(this.#sessions.store.clock).warnOnce(message, "QUORATE_SCHEDULE_SUSPENDED");
       }

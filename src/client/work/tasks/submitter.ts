@@ -30,6 +30,7 @@ import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOpti
 import { type ProducerCheck, producerCheckOf } from "./store/producer-check.ts";
 import { parseInput } from "./store/schema.ts";
 import { changeOf } from "./store/stored-task.ts";
+import { isKeyMissing } from "./store/task-cipher.ts";
 import { JOB, StoredInput } from "./store/task-codec.ts";
 import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
 import { ciphertextOf } from "./store/value-envelope.ts";
@@ -85,8 +86,22 @@ export class Submitter<In, Out> {
     options = withUsableDebounce("tasks.submit", checkOptions("tasks.submit", options, SUBMIT));
     const stored = this.#store("tasks.submit", input);
     if (this.#options.schema !== undefined) await this.#validate("tasks.submit", stored);
-    if (input instanceof StoredInput && "success" in extraOps) extraOps = { ...extraOps, isInputStored: true };
+    if (input instanceof StoredInput && "success" in extraOps) return await this.#submitCopy(stored, options, extraOps);
     return await this.#submitStored(stored, options, extraOps);
+  }
+
+  /** A plain schedule that is left from a rollout passes the encryption mark, so that its runs wait instead of being missed. */
+  async #submitCopy(stored: unknown, options: SubmitOptions, extraOps: ExtraOps): Promise<TaskHandle<Out, In>> {
+    const { settings, store } = this.#typeContext;
+    try {
+      if (!settings.hasRollout) return await this.#submitStored(stored, options, extraOps);
+    } catch (error) {
+      if (!isKeyMissing(error)) throw error;
+      using ctx = clusterContext(store, tryOnceIfZeroTimeout(options));
+      await settings.read(ctx.callOptions());
+      if (!settings.hasRollout) throw error;
+    }
+    return await this.#submitStored(stored, options, { ...extraOps, isInputStored: true });
   }
 
   async #submitStored(stored: unknown, options: SubmitOptions, extraOps: CommitWith): Promise<TaskHandle<Out, In>> {
