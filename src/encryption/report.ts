@@ -90,7 +90,7 @@ function* againstRemovingKey(fingerprint: string, { secrets, types }: Inventory)
     [...types.values()].flatMap((type) => clientsOf(type, writes)),
   );
   for (const [location, type] of types) {
-    if (type.usesEncryption) yield* unknownClients(type, `clients of ${location}`);
+    if (type.usesEncryption || type.listed.has(fingerprint)) yield* unknownClients(type, `clients of ${location}`);
   }
 }
 

@@ -88,6 +88,17 @@ scenario("a secret in doubt replaces no value", async (world) => {
   assert.deepEqual((await keyUsage(world.admin))[0], { id: "new", values: 1, foundIn: ["task/t"] });
 });
 
+scenario("a secret that came first is in doubt once another appears", async (world) => {
+  const deploy = deploys(world);
+  await deploy(using([OLD, TYPO]), begin);
+  await world
+    .client()
+    .tasks.type("t", using([OLD, NEW]))
+    .submit(0, { delayMs: 1e9 });
+  await deploy(using([TYPO, OLD]));
+  assert.equal((await keyUsage(world.admin))[0].values, 1);
+});
+
 scenario("values that the worker refuses or cannot read stay as they are", async (world) => {
   const [{ admin }, deploy] = [world, deploys(world)];
   await deploy(using([OLD]), begin);
@@ -102,7 +113,7 @@ scenario("values that the worker refuses or cannot read stay as they are", async
 });
 
 scenario(
-  "a scheduler with the codec re-encrypts frequent and rare schedules",
+  "a scheduler with the codec re-encrypts frequent and rare schedules, and leaves plain ones",
   async ({ client, once, admin, sleep }) => {
     for (const [name, options] of [
       ["plain", {}],
@@ -121,8 +132,9 @@ scenario(
     await sleep(100_000);
     stop.abort();
     await running;
-    const { keys, types } = await encryptionReport(admin);
-    assert.deepEqual([keys[1].id, keys[1].values, types[0].plain], ["old", 0, 0]);
+    const { keys, steps } = await encryptionReport(admin);
+    assert.deepEqual([keys[1].id, keys[1].values], ["old", 0]);
+    assert.equal(steps[2].reasons[1], "schedules to put again: plain 10000000000, plain 20000");
     assert.deepEqual(
       (await q.schedules.list()).map(({ input }) => input),
       ["é", "é", "é", "é"],

@@ -82,3 +82,15 @@ for (const [ofParent, ofChild, action] of [
     },
   );
 }
+
+scenario(
+  "an unknown client of an empty queue blocks the removal of its keys",
+  async ({ client, once, sleep, against }) => {
+    await once((q) => q.queue("q", LENIENT).process(() => 0) && sleep(500));
+    client()
+      .queue("q")
+      .process(() => 0);
+    await sleep(500);
+    assert.match(await against("remove-key", "old"), /keys are unknown/);
+  },
+);

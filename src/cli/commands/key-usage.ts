@@ -10,7 +10,7 @@ import { escapeText, tabSeparated } from "./work-arguments.ts";
 const STEPS = "remove-key=ID, require-encryption=LOCATION or remove-codec=LOCATION";
 const STEP_COLUMNS = ["STEP", "VERDICT", "BECAUSE OF"];
 const NOT_SEEN =
-  "Not checked: backups, brokers, open transactions, and clients that are stopped or have not written yet.";
+  "Not checked: backups, brokers, open transactions, writers that use SQL or q.kv, and clients that are stopped or have not written yet.";
 
 export function addKeyUsage(program: Command, terminal: Terminal): void {
   const command = program

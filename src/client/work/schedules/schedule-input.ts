@@ -81,10 +81,11 @@ export async function checkEncryption(type: AnyTaskType, stored: unknown, ctx: O
 }
 
 /**
- * Returns the input under this client's first key, or `stored` itself. It never decrypts one, because the store may refuse
- * plain text by the next run.
+ * Returns the input under this client's first key, or `stored` itself. Only `put` changes whether it is encrypted, because a
+ * scheduler cannot tell whether encryption is being turned on or off.
  */
 export async function reencryptedInput(type: AnyTaskType, stored: unknown): Promise<unknown> {
+  if (ciphertextOf(stored) === undefined) return stored;
   const { codec, settings, checkSecrets } = type.childType.typeContext;
   const { writer } = codec.cipher;
   const input = writer === undefined ? stored : reencryptInput(codec, stored);

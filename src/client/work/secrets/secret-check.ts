@@ -96,14 +96,11 @@ export class SecretCheck {
     return { store, replaces, current };
   }
 
-  /** Whether the first key may be mistyped: it is unchecked, or its ID had another secret first, which the codec lacks. */
+  /** Whether the first key may be mistyped: it is unchecked, or its ID has another secret, which the codec lacks. */
   isInDoubt({ fingerprints = [] }: Encryption): boolean {
     const [first = ""] = fingerprints;
-    const own = this.#entryOf(first);
-    if (own === undefined) return true;
-    return this.#conflicts(fingerprints).some(
-      ([other, entry]) => idOf(other) === idOf(first) && entry.createRevision <= own.createRevision,
-    );
+    if (this.#entryOf(first) === undefined) return true;
+    return this.#conflicts(fingerprints).some(([other]) => idOf(other) === idOf(first));
   }
 
   async #run(check: Check): Promise<void> {
