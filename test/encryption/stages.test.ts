@@ -89,6 +89,14 @@ for (const [kind, open] of Object.entries(KINDS)) {
   });
 }
 
+scenario("decryptOnly sends a task a message while the mark is set", async ({ client }) => {
+  const typeAt = (stage) => client().tasks.type("a", at(stage));
+  const handle = await typeAt(1).submit("first");
+  await typeAt(3).submit("secret");
+  await handle.send("note", "second");
+  await assert.rejects(typeAt(0).handle(handle.id).send("note", "third"), { code: "ENCRYPTION_KEY_MISSING" });
+});
+
 for (const kind of ["queue", "topic"] as const) {
   const open = KINDS[kind];
   const consume = async ({ client, sleep }, stage) => {

@@ -215,10 +215,10 @@ async function trySend(
   const { layout, codec } = typeContext;
   const reads = [keys.record(taskId), totalsKey, idKey, failingKey, root + PATHS.received];
   const { encryption, writer } = codec.cipher;
-  // With `decryptOnly`, a client removes the mark before its first write.
+  // With `decryptOnly`, a client removes the mark before its first write, and is not refused if it is set again.
   const unmarking = writer === undefined ? typeContext.settings.markEncrypted(encryption) : undefined;
   if (unmarking !== undefined) await ctx.race(unmarking);
-  const mark = writer === undefined ? [layout.format] : [];
+  const mark = encryption === undefined ? [layout.format] : [];
   let found: Awaited<ReturnType<typeof readKeys>>;
   try {
     found = await readKeys(store, [...reads, ...mark], ctx);
