@@ -1,7 +1,10 @@
 /** A task type's stored settings, and the workers that differ from them. */
 import type { ReactNode } from "react";
+import type { TaskTypeDetails } from "../../../src/dashboard/routes/tasks.ts";
 import { Card, Empty, formatDuration, href, Loaded, Notice, Page, Table, useLive } from "../../components/index.ts";
 import { plural } from "./parts.tsx";
+
+type Stored = NonNullable<TaskTypeDetails["stored"]>;
 
 const REFRESH_MS = 10_000;
 
@@ -15,9 +18,8 @@ function Value({ option, value }: { option: string; value: number | string | boo
   );
 }
 
-export function DifferingWorkersNotice({ type }: { type: string }): ReactNode {
-  const { data } = useLive("getTaskSettings", { type }, REFRESH_MS);
-  const count = data?.differingWorkers.filter(({ settings }) => settings !== null).length ?? 0;
+export function DifferingWorkersNotice({ type, stored }: { type: string; stored: Stored }): ReactNode {
+  const count = stored.differingWorkers.filter(({ settings }) => settings !== null).length;
   if (count === 0) return null;
   return (
     <Notice tone="warn">
@@ -29,7 +31,7 @@ export function DifferingWorkersNotice({ type }: { type: string }): ReactNode {
 }
 
 export function TaskSettingsPage({ type }: { type: string }): ReactNode {
-  const live = useLive("getTaskSettings", { type }, REFRESH_MS);
+  const live = useLive("getTaskType", { type, withSettings: true }, REFRESH_MS);
   return (
     <Page
       title="Settings"
@@ -38,61 +40,56 @@ export function TaskSettingsPage({ type }: { type: string }): ReactNode {
         { label: type, href: href("tasks", { type }) },
       ]}
     >
-      <Loaded live={live}>
-        {({ settings, problem, workerCount, differingWorkers }) =>
-          settings === null ? (
-            <Notice tone="warn">Nothing to show, because {problem}.</Notice>
-          ) : (
-            <>
-              <Card title="Workers that differ">
-                <Table
-                  label="Workers that differ"
-                  rows={differingWorkers.map((worker, at) => ({ ...worker, at }))}
-                  rowKey={({ at }) => at}
-                  empty={
-                    <Empty
-                      title={workerCount === 0 ? "No worker is running" : "All workers have the stored settings"}
-                    />
-                  }
-                  columns={[
-                    {
-                      header: "Worker",
-                      cell: ({ host, pid, session }) =>
-                        host && pid ? `process ${pid} on ${host}` : `session ${session}`,
-                    },
-                    {
-                      header: "Its settings",
-                      wide: true,
-                      cell: (worker) =>
-                        worker.settings === null ? (
-                          <span className="muted">unknown: it runs another release</span>
-                        ) : (
-                          Object.entries(worker.settings).map(([option, value]) => (
-                            <div key={option}>
-                              <code>{option}</code> is <Value option={option} value={value} /> instead of{" "}
-                              <Value option={option} value={settings[option] ?? null} />
-                            </div>
-                          ))
-                        ),
-                    },
-                  ]}
-                />
-              </Card>
-              <Card title="Stored settings">
-                <Table
-                  label="Stored settings"
-                  rows={Object.entries(settings)}
-                  rowKey={([option]) => option}
-                  columns={[
-                    { header: "Option", cell: ([option]) => <code>{option}</code> },
-                    { header: "Value", cell: ([option, value]) => <Value option={option} value={value} /> },
-                  ]}
-                />
-              </Card>
-            </>
-          )
-        }
-      </Loaded>
+      <Loaded live={live}>{({ stored }) => stored && <SettingsCards {...stored} />}</Loaded>
     </Page>
+  );
+}
+
+function SettingsCards({ settings, problem, workerCount, differingWorkers }: Stored): ReactNode {
+  return settings === null ? (
+    <Notice tone="warn">Nothing to show, because {problem}.</Notice>
+  ) : (
+    <>
+      <Card title="Workers that differ">
+        <Table
+          label="Workers that differ"
+          rows={differingWorkers.map((worker, at) => ({ ...worker, at }))}
+          rowKey={({ at }) => at}
+          empty={<Empty title={workerCount === 0 ? "No worker is running" : "All workers have the stored settings"} />}
+          columns={[
+            {
+              header: "Worker",
+              cell: ({ host, pid, session }) => (host && pid ? `process ${pid} on ${host}` : `session ${session}`),
+            },
+            {
+              header: "Its settings",
+              wide: true,
+              cell: (worker) =>
+                worker.settings === null ? (
+                  <span className="muted">unknown: it runs another release</span>
+                ) : (
+                  Object.entries(worker.settings).map(([option, value]) => (
+                    <div key={option}>
+                      <code>{option}</code> is <Value option={option} value={value} /> instead of{" "}
+                      <Value option={option} value={settings[option] ?? null} />
+                    </div>
+                  ))
+                ),
+            },
+          ]}
+        />
+      </Card>
+      <Card title="Stored settings">
+        <Table
+          label="Stored settings"
+          rows={Object.entries(settings)}
+          rowKey={([option]) => option}
+          columns={[
+            { header: "Option", cell: ([option]) => <code>{option}</code> },
+            { header: "Value", cell: ([option, value]) => <Value option={option} value={value} /> },
+          ]}
+        />
+      </Card>
+    </>
   );
 }

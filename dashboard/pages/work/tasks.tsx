@@ -153,7 +153,7 @@ function TaskList({ type }: { type: string }): ReactNode {
   const stage = selectedStage?.stage;
   const state = selected?.state;
   const pager = usePager(JSON.stringify([state, stage, prefix, search]));
-  const { data: summary, error } = useLive("getTaskType", { type });
+  const { data: summary, error } = useLive("getTaskType", { type, withSettings: true });
   const live = useLive(
     "listTasks",
     { type, state, stage, prefix, ...search, cursor: pager.cursor },
@@ -199,7 +199,7 @@ function TaskList({ type }: { type: string }): ReactNode {
       {summary?.paused && <Notice tone="warn">This task type is paused. Workers start no new tasks.</Notice>}
       {summary?.lacksWorker && <NoWorkerNotice noun="Tasks" />}
       {error && !live.error && <Notice tone="bad">Could not count the tasks: {error.message}</Notice>}
-      <DifferingWorkersNotice type={type} />
+      {summary?.stored && <DifferingWorkersNotice type={type} stored={summary.stored} />}
       <Activity type={type} />
       <Tabs label="State" tabs={tabs} />
       <Tabs label="Stage" tabs={stageTabs} />

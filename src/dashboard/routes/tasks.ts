@@ -1,5 +1,6 @@
 /** Defines the routes that list task types and tasks, pause and resume types, and submit or change tasks. */
 import { listNames } from "../../client/kv/list-names.ts";
+import { type SettingsView, viewSettings } from "../../client/work/tasks/listing/settings-view.ts";
 import { STATE_OF } from "../../client/work/tasks/state/stage.ts";
 import type { TaskPage, TaskPageEntry, TaskReference, TaskStage, TaskStages, TaskState } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
@@ -98,9 +99,17 @@ export const listTaskTypes: Query<NameFilter, Rows<TaskTypeRow>> = query(NAME_FI
   pageByName(await Array.fromAsync(context.q.tasks.types(context.call)), filter, (name) => typeRow(name, context)),
 );
 
-export const getTaskType: Query<{ type: string }, TaskTypeRow> = query(
-  { type: required(is.text) },
-  ({ type }, context) => typeRow(type, context, MAX_EXAMINED),
+export interface TaskTypeDetails extends TaskTypeRow {
+  readonly stored?: SettingsView;
+}
+
+export const getTaskType: Query<{ type: string; withSettings?: boolean }, TaskTypeDetails> = query(
+  { type: required(is.text), withSettings: is.boolean },
+  async ({ type, withSettings }, context) => {
+    const row = await typeRow(type, context, MAX_EXAMINED);
+    if (withSettings !== true) return row;
+    return { ...row, stored: await viewSettings(context.q.tasks.type(type).childType.typeContext, context.call) };
+  },
 );
 
 /** The cursor is the last type that was examined. */

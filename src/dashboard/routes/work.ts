@@ -5,7 +5,6 @@ export * from "./queues.ts";
 export * from "./schedules.ts";
 export * from "./task-details.ts";
 export * from "./task-keys.ts";
-export * from "./task-settings.ts";
 export { retryTaskFrom, sendTaskMessage } from "./task-steps.ts";
 export * from "./tasks.ts";
 export * from "./topics.ts";
