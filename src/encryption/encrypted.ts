@@ -1,15 +1,6 @@
 /** The encrypting codec. */
 
-import {
-  byteStringOf,
-  type Codec,
-  type Encoded,
-  json,
-  parseJson,
-  partsOf,
-  text,
-  withParts,
-} from "../client/kv/codec.ts";
+import { byteStringOf, type Codec, type Encoded, json, parseJson, partsOf, withParts } from "../client/kv/codec.ts";
 import {
   CIPHERTEXT_PREFIX,
   ENCRYPTION,
@@ -82,15 +73,7 @@ function unnamedCodec<In, Out>(): Codec<In, Out> {
     encode() {
       throw plaintextCodecMissing("encrypted");
     },
-    decode(bytes) {
-      try {
-        return parseJson(bytes) as Out;
-      } catch (error) {
-        // A damaged JSON document must not reach a handler as a string.
-        if (/^\s*(?:[{["]|$)/.test(byteString(bytes))) throw error;
-        return text.decode(bytes) as Out;
-      }
-    },
+    decode: (bytes) => parseJson(bytes) as Out,
   };
 }
 

@@ -168,7 +168,7 @@ scenario("the codec of plain values is named, or reported", async ({ client, war
   }
   q.queue("unnamed", at(2));
   assert.match(warned(), /QUORATE_ENCRYPTION_CODEC/);
-  assert.equal(at(2).codec.decode(Buffer.from("hello")), "hello");
+  assert.throws(() => at(2).codec.decode(Buffer.from("hello")), { code: "NOT_JSON" });
   assert.throws(() => at(2, json()).codec.decode(Buffer.from("hello")), { code: "NOT_JSON" });
   assert.throws(() => at(2).codec.decode(Buffer.from('{"a":')), { code: "NOT_JSON" });
   const named = encrypted({ keys, decryptOnly: true, plaintextCodec: text });
