@@ -1,13 +1,14 @@
 /** An application that runs one command per line of input, on the checkout that its argument names. */
 import { createServer } from "node:net";
 import { createInterface } from "node:readline";
+import type { Hold, Quorate } from "../../src/index.ts";
 
 const load = (path: string) => import(`${process.argv[2]}/src/${path}.ts`);
 const ignore = () => undefined;
 const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
-let q: any;
-let lock: any;
-let hold: any;
+let q: Quorate;
+let lock: { release(): Promise<void> };
+let hold: Hold;
 
 const commands = {
   async lock(directory, options) {

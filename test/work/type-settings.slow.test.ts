@@ -142,7 +142,7 @@ test("workers that keep differing warn once, and the record returns when a canar
   const canary = await start(LONG);
   canary.worker.setConcurrency(3);
   await world.advance(7 * MINUTE);
-  assert.deepEqual(warnings.map((text) => text.split(" (")[0]).sort(), [
+  assert.deepEqual(warnings.map((text): string => text.split(" (")[0]).sort(), [
     'task "job": keepMs is 2764800000 in this worker, but 86400000 in another',
     'task "job": keepMs is 86400000 in this worker, but 2764800000 in another',
   ]);

@@ -109,8 +109,12 @@ export class SecretCheck {
     try {
       await this.#settings.read(CALL);
       const added = firstOfEachId(check.fingerprints).filter((each) => this.#entryOf(each) === undefined);
-      // A client that may not write can still compare.
-      await this.#register(check, added, ctx).finally(() => this.#compare(check, added, ctx));
+      try {
+        await this.#register(check, added, ctx);
+      } finally {
+        // A client that may not write can still compare.
+        await this.#compare(check, added, ctx);
+      }
     } catch (error) {
       if (hasCode(error, "CLOSED", "SESSION_CLOSED", "PERMISSION_DENIED", "COMPACTED")) return;
       const message = `${describeMarked(this.#layout)}: the check of the secrets will be repeated: ${reasonOf(error)}`;

@@ -45,7 +45,11 @@ async function replaceByCopy(path: string, claim: Claim): Promise<void> {
     // `copyFile` also sets permissions, which some file systems refuse.
     await fs.promises.writeFile(copy, await fs.promises.readFile(path), { mode: 0o600 });
     const file = await nodeDisk.open(copy, "write");
-    await file.sync().finally(() => file.close());
+    try {
+      await file.sync();
+    } finally {
+      await file.close();
+    }
     if ((await claim.state()) === "removed") throw inUseError(claim.directory, "another process");
     await nodeDisk.rename(copy, path);
     await nodeDisk.syncDirectory(dirname(path));

@@ -60,8 +60,7 @@ export class Outputs {
     }
     return {
       // Each encryption of a value differs.
-      checksum: () =>
-        murmur53(codec.cipher.writer && encoded ? encodeJson(codec.decrypt(stored, name)) : encoded, 0),
+      checksum: () => murmur53(codec.cipher.writer && encoded ? encodeJson(codec.decrypt(stored, name)) : encoded, 0),
       writes: (source) => (kind === "publish" ? this.#publish(name, encoded) : this.#append(name, encoded, source)),
     };
   }
