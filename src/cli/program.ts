@@ -3,6 +3,7 @@ import { Command, CommanderError } from "commander";
 import { redactUrl } from "../client/drivers/url.ts";
 import { QUORATE_VERSION } from "../server/member/version.ts";
 import { checkArgumentEncoding, warnOnReplacedOptions } from "./argument-checks.ts";
+import { noteRejectedFlags } from "./backup/rejected-flags.ts";
 import { addClientOptions } from "./client-settings.ts";
 import { subcommands } from "./command-table.ts";
 import { ExitCode, ExitWith, errorLine, exitCodeOf } from "./failure.ts";
@@ -62,7 +63,7 @@ export async function run(args: readonly string[], terminal: Terminal): Promise<
     await program.parseAsync(args, { from: "user" });
     return ExitCode.ok;
   } catch (error) {
-    if (error instanceof CommanderError) return handleCommanderError(error, args, program, terminal);
+    if (error instanceof CommanderError) return await handleCommanderError(error, args, program, terminal);
     if (error instanceof ExitWith) {
       if (error.message !== "") terminal.err(`${error.message}\n`);
       return error.code;
@@ -72,33 +73,35 @@ export async function run(args: readonly string[], terminal: Terminal): Promise<
   }
 }
 
-function handleCommanderError(
+async function handleCommanderError(
   error: CommanderError,
   args: readonly string[],
   program: Command,
   terminal: Terminal,
-): number {
+): Promise<number> {
   // Exit code 0 means that help or the version was requested. Commander also prints help, as an error, if a subcommand
   // is missing.
   if (error.exitCode === 0) return ExitCode.ok;
   if (error.code === "commander.help") return ExitCode.usage;
-  const help = ["quorate", ...findSubcommandPath(args, program), "--help"].join(" ");
+  const path = findSubcommandPath(args, program);
+  const help = ["quorate", ...path.map((command) => command.name()), "--help"].join(" ");
   const message = error.message
     .replace(/^error: /, "")
     .replace(/\s*\n\s*/g, " ")
     .replace(/[a-z][a-z0-9+]{0,30}:\/\/\S*[^\s']/gi, (url) => redactUrl(url));
   terminal.err(`quorate: ${message} (see ${help})\n`);
+  await noteRejectedFlags(path, message);
   return ExitCode.usage;
 }
 
 /** Returns the longest path of known subcommands in the arguments, such as `lease grant`. */
-function findSubcommandPath(args: readonly string[], program: Command): string[] {
-  const subcommand: string[] = [];
+function findSubcommandPath(args: readonly string[], program: Command): Command[] {
+  const subcommand: Command[] = [];
   let current: Command = program;
   for (const word of args) {
     const child = current.commands.find((command) => command.name() === word);
     if (child === undefined) continue;
-    subcommand.push(word);
+    subcommand.push(child);
     current = child;
   }
   return subcommand;

@@ -85,13 +85,18 @@ export async function notingFailure<T>(disk: Disk, directory: string, command: (
   try {
     return await command();
   } catch (error) {
-    try {
-      if (((await listIfPresent(disk, directory)) ?? []).every(isIgnoredName))
-        await writeFailureNote(disk, resolve(directory), `${new Date().toISOString()}: ${oneLine(error)}`);
-    } catch {
-      // The location is not writable. The command's own error is the one to report.
-    }
+    await noteFailure(disk, directory, oneLine(error));
     throw error;
+  }
+}
+
+/** Writes the note unless the directory has data. Never rejects. */
+export async function noteFailure(disk: Disk, directory: string, reason: string): Promise<void> {
+  try {
+    if (((await listIfPresent(disk, directory)) ?? []).every(isIgnoredName))
+      await writeFailureNote(disk, resolve(directory), `${new Date().toISOString()}: ${reason}`);
+  } catch {
+    // The location is not writable. The command's own error is the one to report.
   }
 }
 
@@ -103,7 +108,7 @@ async function requireEmpty(disk: Disk, { directory, flag }: Target): Promise<st
   if (names === null) return null;
   if (names.includes(identityName))
     throw usageError(
-      `${flag} ${directory} is not empty (it contains ${identityName}): it holds a member's data, which may be the only copy. If this command has already created it, start the member; otherwise choose another directory`,
+      `${flag} ${directory} is not empty (it contains ${identityName}): it holds a member's data, which may be the only copy. If this command has already created it, start the member; otherwise choose another directory. A member that bootstrapped here after a failed restore or repair holds an empty store, apart from later writes: stop it, and restore into another directory`,
     );
   const leftovers = [stagingName, ...((await hasStagedIdentity(disk, directory)) ? DATA_NAMES : [])];
   const found = names.find((name) => !isIgnoredName(name) && !leftovers.includes(name));
