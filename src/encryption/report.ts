@@ -5,6 +5,7 @@ import type { ClientKeys } from "../client/work/secrets/format.ts";
 import { idOf } from "../client/work/secrets/headers.ts";
 import { Inventory, type TypeInventory } from "./inventory.ts";
 import { type KeyUsage, storedItems } from "./key-usage.ts";
+import { REMEDIES, turnedOffRemedy } from "./remedies.ts";
 
 /** The stored values that need one secret. */
 export interface SecretUsage extends KeyUsage {
@@ -30,6 +31,8 @@ export interface EncryptionStep {
   readonly safe: boolean;
   /** Why it is not safe. */
   readonly reasons: readonly string[];
+  /** What to wait for or to do. Empty if it is safe. */
+  readonly remedies: readonly string[];
 }
 
 /** The result of `encryptionReport()`. */
@@ -39,7 +42,11 @@ export interface EncryptionReport {
   readonly types: readonly TypeUsage[];
   /** One for each secret, and two for each type that shows any use of encryption. */
   readonly steps: readonly EncryptionStep[];
+  /** One for each key ID that has several secrets. */
+  readonly warnings: readonly string[];
 }
+
+type Obstacle = readonly [reason: string, ...remedies: string[]];
 
 const MAX_NAMES = 5;
 
@@ -66,51 +73,75 @@ export async function encryptionReport(
       ...types
         .filter(([, type]) => type.usesEncryption || type.listed.size > 0)
         .flatMap(([location, type]) => [
-          stepOf("require-encryption", location, againstRequiring(type, inventory)),
+          stepOf("require-encryption", location, againstRequiring(location, type, inventory)),
           stepOf("remove-codec", location, againstRemovingCodec(location, type, inventory)),
         ]),
     ],
+    warnings: [...sharedIds(fingerprints)],
   };
 }
 
-function stepOf(action: EncryptionStep["action"], target: string, against: Iterable<string>): EncryptionStep {
-  const reasons = [...against];
-  return { action, target, safe: reasons.length === 0, reasons };
+function* sharedIds(fingerprints: readonly string[]): Generator<string> {
+  for (const id of new Set(fingerprints.map(idOf))) {
+    const secrets = fingerprints.filter((each) => each !== id && idOf(each) === id);
+    if (secrets.length < 2) continue;
+    yield `the key ${JSON.stringify(id)} has ${secrets.length} different secrets (${secrets.join(", ")}): if one is mistyped, correct it. If it was ever the first key, also keep it last under the same ID until its removal is safe`;
+  }
 }
 
-function* againstRemovingKey(fingerprint: string, { secrets, types }: Inventory): Generator<string> {
+function stepOf(action: EncryptionStep["action"], target: string, against: Iterable<Obstacle>): EncryptionStep {
+  const obstacles = [...against];
+  const reasons = obstacles.map(([reason]) => reason);
+  const remedies = [...new Set(obstacles.flatMap((each) => each.slice(1)))];
+  return { action, target, safe: reasons.length === 0, reasons, remedies };
+}
+
+function* againstRemovingKey(fingerprint: string, { secrets, types }: Inventory): Generator<Obstacle> {
   for (const name of new Set([fingerprint, idOf(fingerprint)])) {
     const { values, foundIn } = secrets.of(name);
-    yield* naming(`values that ${name === fingerprint ? "need" : "may need"} it (${values})`, foundIn);
+    yield* naming(
+      `values that ${name === fingerprint ? "need" : "may need"} it (${values})`,
+      foundIn,
+      ...foundIn.map(remedyAt),
+    );
   }
   const writes = ({ stage, fingerprints }: ClientKeys): boolean =>
     stage !== "decryptOnly" && fingerprints[0] === fingerprint;
   yield* naming(
     "clients that encrypt with it",
     [...types.values()].flatMap((type) => clientsOf(type, writes)),
+    REMEDIES.firstKey,
   );
   for (const [location, type] of types) {
-    if (type.usesEncryption || type.listed.has(fingerprint)) yield* unknownClients(type, `clients of ${location}`);
+    if (type.usesEncryption || type.listed.has(fingerprint))
+      yield* unknownClients(location, type, `clients of ${location}`);
   }
 }
 
-function* againstRequiring(type: TypeInventory, inventory: Inventory): Generator<string> {
-  if (type.plain > 0) yield `plain values: ${type.plain}`;
+function remedyAt(location: string): string {
+  if (location.startsWith("schedule/")) return REMEDIES.schedules;
+  return /^(?:task|queue|topic)\//.test(location) ? REMEDIES.values : REMEDIES.otherKeys;
+}
+
+function* againstRequiring(location: string, type: TypeInventory, inventory: Inventory): Generator<Obstacle> {
+  if (type.plain > 0) yield [`plain values: ${type.plain}`, REMEDIES.values];
   yield* schedulesOf(type, true);
   yield* naming(
     "clients with decryptOnly",
     clientsOf(type, ({ stage }) => stage === "decryptOnly"),
+    REMEDIES.encrypt,
   );
-  yield* doubts(type, inventory);
+  yield* doubts(location, type, inventory);
 }
 
-function* againstRemovingCodec(location: string, type: TypeInventory, inventory: Inventory): Generator<string> {
-  if (type.encrypted > 0) yield `encrypted values: ${type.encrypted}`;
+function* againstRemovingCodec(location: string, type: TypeInventory, inventory: Inventory): Generator<Obstacle> {
+  if (type.encrypted > 0) yield [`encrypted values: ${type.encrypted}`, REMEDIES.values];
   yield* schedulesOf(type, false);
-  if (type.isMarked) yield "the store refuses plain text until a client has decryptOnly";
+  if (type.isMarked) yield ["the store refuses plain text until a client has decryptOnly", REMEDIES.decrypt];
   yield* naming(
     "clients without decryptOnly",
     clientsOf(type, ({ stage }) => stage !== "decryptOnly"),
+    REMEDIES.decrypt,
   );
   // A client reads the outcomes of dependencies with the keys of all its task types.
   const others = [...inventory.types].filter(([name, other]) => {
@@ -122,36 +153,44 @@ function* againstRemovingCodec(location: string, type: TypeInventory, inventory:
   yield* naming(
     "types with values that may be read with its keys",
     others.map(([name]) => name),
+    REMEDIES.otherTypes,
   );
-  yield* doubts(type, inventory);
+  yield* doubts(location, type, inventory);
 }
 
-function* doubts(type: TypeInventory, { hasOutboxes }: Inventory): Generator<string> {
-  yield* unknownClients(type, "clients");
-  if (type.unreadable > 0) yield `values that are incomplete, damaged or from a later release: ${type.unreadable}`;
-  if (hasOutboxes) yield "a transaction has not yet enqueued its tasks or messages: try again";
+function* doubts(location: string, type: TypeInventory, { hasOutboxes }: Inventory): Generator<Obstacle> {
+  yield* unknownClients(location, type, "clients");
+  if (type.unreadable > 0)
+    yield [`values that are incomplete, damaged or from a later release: ${type.unreadable}`, REMEDIES.unreadable];
+  if (hasOutboxes) yield ["a transaction has not yet enqueued its tasks or messages: try again", REMEDIES.transaction];
 }
 
-function unknownClients({ sessions, clients }: TypeInventory, subject: string): string[] {
+function unknownClients(
+  location: string,
+  { sessions, clients, usesEncryption }: TypeInventory,
+  subject: string,
+): Obstacle[] {
   const known = new Set(clients.map(({ lease }) => lease));
   const names = [...sessions].filter(([lease]) => !known.has(lease)).map(([, name]) => name);
-  return naming(`${subject} whose keys are unknown (no codec, or a release before 0.5)`, names);
+  const remedies = [...(usesEncryption ? [] : [turnedOffRemedy(location)]), REMEDIES.unknownClients];
+  return naming(`${subject} whose keys are unknown (no codec, or a release before 0.5)`, names, ...remedies);
 }
 
 function clientsOf({ clients }: TypeInventory, matches: (keys: ClientKeys) => boolean): string[] {
   return clients.filter(matches).map(({ client }) => client);
 }
 
-function schedulesOf({ schedules }: TypeInventory, isPlain: boolean): string[] {
+function schedulesOf({ schedules }: TypeInventory, isPlain: boolean): Obstacle[] {
   return naming(
     "schedules to put again",
     schedules.filter((each) => each.isPlain === isPlain).map(({ name }) => name),
+    REMEDIES.schedules,
   );
 }
 
-/** Returns one reason, or none if there are no names. */
-function naming(subject: string, all: readonly string[]): string[] {
+/** Returns one obstacle, or none if there are no names. */
+function naming(subject: string, all: readonly string[], ...remedies: string[]): Obstacle[] {
   const names = [...new Set(all)];
   const more = names.length > MAX_NAMES ? " and others" : "";
-  return names.length === 0 ? [] : [`${subject}: ${names.slice(0, MAX_NAMES).join(", ")}${more}`];
+  return names.length === 0 ? [] : [[`${subject}: ${names.slice(0, MAX_NAMES).join(", ")}${more}`, ...remedies]];
 }

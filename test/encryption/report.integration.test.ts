@@ -72,6 +72,7 @@ test("the report on PostgreSQL", { skip: missing(POSTGRES) }, async (t) => {
     for (const [args, code, output] of [
       [["require-encryption=task/in-a", "--report"], 0, /\ntask\/in-b\t2\t0\n.*=task\/in-a\tsafe/s],
       [["remove-key=old", "-w", "json"], 1, /"target": ?"old:\w{8}",\s*"safe": ?false/],
+      [["remove-key=old"], 1, /\tblocked\t.*To take a blocked step:.*\n- Wait for tasks.*keepMs/s],
       [["remove-key=ol"], 1, /no trace/],
       [["old"], 2, /give remove-key=ID/],
     ] as const) {

@@ -1,7 +1,7 @@
 /** Tests the counts and verdicts of `encryptionReport()`. */
 import assert from "node:assert/strict";
 import { encryptionReport } from "../../src/encryption/index.ts";
-import { scenario, using } from "./key-scenario.ts";
+import { scenario, TYPO, using } from "./key-scenario.ts";
 import { NEW, OLD, oldCodec } from "./sample-keys.ts";
 
 const LENIENT = using([OLD], { allowPlaintext: true });
@@ -94,3 +94,46 @@ scenario(
     assert.match(await against("remove-key", "old"), /keys are unknown/);
   },
 );
+
+scenario("the remedy for types that are plain again removes their steps", async ({ client, once, admin, sleep }) => {
+  const use = (q, options) => {
+    q.tasks.type("ü", options).work(() => 0);
+    for (const source of [q.queue("q", options), q.topic("t", options).group("g")]) source.process(() => 0);
+    return sleep(500);
+  };
+  const prefixes = async () => {
+    const [{ safe, remedies }] = (await encryptionReport(admin)).steps;
+    assert.equal(safe, false);
+    return remedies.flatMap((each) => /The prefix is (.*)/.exec(each)?.[1] ?? []);
+  };
+  await use(client(), {});
+  await once(async (q) => {
+    await use(q, LENIENT);
+    assert.deepEqual(await prefixes(), []);
+  });
+  for (const prefix of await prefixes()) await admin.kv.delete({ prefix });
+  assert.deepEqual((await encryptionReport(admin)).steps, []);
+});
+
+scenario("a blocked step says whether to wait or to act", async ({ once, admin }) => {
+  const remedies = async () => (await encryptionReport(admin)).steps.map((step) => step.remedies.join(" "));
+  await once((q) => q.schedules.put("s", { everyMs: 1e6, task: q.tasks.type("t", LENIENT) }));
+  assert.match((await remedies())[0], /^Put the schedules again(?!.*Wait)/);
+  await once((q) => q.tasks.type("t", LENIENT).submit(1));
+  const [removeKey, requireEncryption, removeCodec] = await remedies();
+  assert.match(removeKey, /Wait.*keepMs/);
+  assert.equal(requireEncryption, "");
+  assert.match(removeCodec, /Wait.*keepMs.*Put the schedules again/);
+});
+
+scenario("the report warns about two secrets of one ID", async ({ once, admin, warnings }) => {
+  await once((q) => q.queue("q", using([OLD, NEW])).send(1));
+  await admin.kv.put("cut", "quorate.enc:1:old:");
+  assert.deepEqual((await encryptionReport(admin)).warnings, []);
+  await once((q) => q.queue("q", using([OLD, TYPO])).send(1));
+  assert.match(
+    (await encryptionReport(admin)).warnings.join(),
+    /^the key "new" has 2 different secrets \(new:\w{8}, new:/,
+  );
+  assert.match(warnings[0], /If it was ever the first key, also keep it/);
+});

@@ -42,14 +42,15 @@ export function addKeyUsage(program: Command, terminal: Terminal): void {
       const all = await encryptionReport(q, call);
       const steps = check === undefined ? all.steps : stepsNamed(check, all);
       const sections = [...(report ? countsOf(all) : []), { columns: STEP_COLUMNS, rows: steps.map(rowOf) }];
+      const notes = notesOf(all.warnings, steps);
       print({
-        plain: () =>
-          `${sections.map(({ columns, rows }) => tabSeparated([columns, ...rows])).join("\n")}\n${NOT_SEEN}\n`,
-        table: () => `${sections.map(({ columns, rows }) => table(columns, rows)).join("\n")}\n${NOT_SEEN}\n`,
+        plain: () => `${sections.map(({ columns, rows }) => tabSeparated([columns, ...rows])).join("\n")}\n${notes}\n`,
+        table: () => `${sections.map(({ columns, rows }) => table(columns, rows)).join("\n")}\n${notes}\n`,
         json: () => ({
           keys: all.keys.map((key) => ({ ...key })),
           types: all.types.map((type) => ({ ...type })),
           steps: steps.map((step) => ({ ...step })),
+          warnings: all.warnings,
         }),
       });
       if (check !== undefined && steps.some(({ safe }) => !safe)) throw new ExitWith(ExitCode.failed);
@@ -74,6 +75,17 @@ function nameOf({ action, target }: EncryptionStep): string {
 
 function rowOf(step: EncryptionStep): string[] {
   return [escapeText(nameOf(step)), step.safe ? "safe" : "blocked", escapeText(step.reasons.join("; "))];
+}
+
+function notesOf(warnings: readonly string[], steps: readonly EncryptionStep[]): string {
+  const remedies = [...new Set(steps.flatMap((step) => step.remedies))].map((each) => `- ${each}`);
+  return [
+    ...warnings.map((each) => `Warning: ${each}`),
+    ...(remedies.length > 0 ? ["To take a blocked step:", ...remedies, ""] : []),
+    NOT_SEEN,
+  ]
+    .map((line) => escapeText(line))
+    .join("\n");
 }
 
 function countsOf({ keys, types }: EncryptionReport): { readonly columns: string[]; readonly rows: string[][] }[] {

@@ -205,7 +205,7 @@ export class SecretCheck {
   #warn(own: string, other: string, holder: string): void {
     const subject = `${describeMarked(this.#layout)}: the key ${JSON.stringify(idOf(own))} has two different secrets`;
     const remedy =
-      'correct the wrong one, and keep it last in encrypted({ keys }), under the same ID, until "quorate key-usage --report" says that it can be removed';
+      'correct the wrong one. If it was ever the first key, also keep it last in encrypted({ keys }), under the same ID, until "quorate key-usage --report" says that it can be removed';
     logOf(this.#store.clock).warnOnce(
       `${subject}, with the fingerprint ${own} in this client and ${other} in ${holder}: ${remedy}`,
       "QUORATE_ENCRYPTION_SECRET_DIFFERS",
