@@ -4,7 +4,7 @@ import { MemoryWorld } from "../../../src/client/connection/testing/memory-world
 import { Quorate } from "../../../src/index.ts";
 import { type Seeded, seeded } from "../../support/seeded.ts";
 import { Ledger } from "./ledger.ts";
-import { type Config, Replica } from "./replica.ts";
+import { type Config, Replica, SESSION_TTL_MS } from "./replica.ts";
 
 export const SLOTS = [0, 1, 2];
 const SENDER_TTL_SECONDS = 600;
@@ -82,7 +82,9 @@ export class Fleet {
     store.grantLease = async (...request) => {
       const lease = await grantLease(...request);
       if (lease.ttlSeconds === SENDER_TTL_SECONDS) {
-        void replica.killed.promise.then(() => this.sleep(6_000)).then(() => this.world.server.expire(lease.id));
+        void replica.killed.promise
+          .then(() => this.sleep(SESSION_TTL_MS))
+          .then(() => this.world.server.expire(lease.id));
       }
       return lease;
     };

@@ -76,8 +76,14 @@ async function checkRetention({ world, ledger, admin }: Fleet, { finished }: Tra
     const { q } = addClient(world);
     for (const [id, task] of finished) {
       if (task.keepMs < keepMs) continue;
-      const status = await world.runUntil(q.tasks.type(task.type).handle(id).status());
-      if (status?.state !== task.state) ledger.fault(`expired: ${id} is gone before its keepMs of ${task.keepMs}`);
+      const handle = q.tasks.type(task.type).handle(id);
+      const found = await world.runUntil(
+        handle.status().then(
+          ({ state }) => state,
+          ({ code }) => code,
+        ),
+      );
+      ledger.compare(`${id}, within its keepMs of ${task.keepMs},`, found, task.state);
     }
     await world.runUntil(q.close());
   }
