@@ -40,16 +40,12 @@ for (const exists of [false, true]) {
   });
 }
 
-test("start() names an unknown flag of a restore or repair, and the retry says that the store is empty", async () => {
-  for (const args of [
-    ["snapshot", "restore", SNAPSHOT, "--nmae=secret", "--data-dir"],
-    ["repair", root, "--nmae", "--output"],
-  ]) {
-    const dataDir = newPath();
-    assert.equal((await quorate([...args, dataDir])).code, 2);
-    assert.match(await errorsOfStart(dataDir), /empty cluster.*failed.*unknown option '--nmae'/);
-    assert.match((await restore(SNAPSHOT, dataDir)).stderr, /holds an empty store.*restore into another directory/);
-  }
+test("start() names an unknown flag of a restore, and the retry says that the store is empty", async () => {
+  const args = ["snapshot", "restore", SNAPSHOT, "--nmae=secret", "--data-dir"];
+  const dataDir = newPath();
+  assert.equal((await quorate([...args, dataDir])).code, 2);
+  assert.match(await errorsOfStart(dataDir), /empty cluster.*failed.*unknown option '--nmae'/);
+  assert.match((await restore(SNAPSHOT, dataDir)).stderr, /holds an empty store.*restore into another directory/);
 });
 
 test("start() and serve refuse the directory of a restore that was killed while it read its file", async () => {

@@ -9,7 +9,7 @@ import { writeMember } from "../../server/member/repair/write-member.ts";
 import { corrupt } from "../../server/persistence/errors.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
 import { defaultRevision } from "../backup/revision.ts";
-import { notingFailure, populate } from "../backup/staging.ts";
+import { populate } from "../backup/staging.ts";
 import { usageError } from "../failure.ts";
 import { findingLines, resultLines } from "./report.ts";
 
@@ -31,15 +31,13 @@ export async function repair(directories: readonly string[], options: RepairOpti
   const target = { directory: output, flag: "--output" };
   const inputs = distinctInputs(directories, output);
   const { disk } = environment;
-  const { repaired, rebuilt } = await notingFailure(disk, output, () =>
-    populate(disk, target, {
-      read: () => readInputs(disk, inputs, options),
-      write: async (staging, input) => ({
-        ...input,
-        repaired: await writeMember(environment, staging, input.salvaged, input.rebuilt, safeRevision),
-      }),
+  const { repaired, rebuilt } = await populate(disk, target, {
+    read: () => readInputs(disk, inputs, options),
+    write: async (staging, input) => ({
+      ...input,
+      repaired: await writeMember(environment, staging, input.salvaged, input.rebuilt, safeRevision),
     }),
-  );
+  });
   for (const line of resultLines(output, repaired, rebuilt)) print(line);
   return rebuilt.isComplete;
 }

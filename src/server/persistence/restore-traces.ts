@@ -2,7 +2,7 @@
  * What an unsuccessful `snapshot restore` or `repair` leaves behind, so that the next start does not bootstrap an empty
  * cluster in silence.
  *
- * An interrupted command leaves its staging directory, and a member refuses to start there. A command that rejected its
+ * An interrupted command leaves its staging directory, and a member refuses to start there. A restore that rejected its
  * input leaves a note, which a member only reports: a first-boot script may try a restore and fall back to a bootstrap.
  */
 import type { Disk, Logger } from "../../environment.ts";
@@ -71,7 +71,7 @@ export async function reportEmptyBootstrap(disk: Disk, logger: Logger, directory
   if (note === null) return logger.info({ directory }, event);
   logger.error(
     { directory },
-    `${event}, although a restore or repair into it failed (${note}). If you need that data, stop the members and repeat the command with new data directories`,
+    `${event}, although a restore into it failed (${note}). If you need that data, stop the members and repeat the command with new data directories`,
   );
   await removeFailureNote(disk, directory);
 }

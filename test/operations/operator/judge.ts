@@ -56,7 +56,7 @@ export class Judge {
         );
       if (refusal !== "") return this.expect("wiped member", [refusal], /lost its data|was removed|is already running/);
       if (directory.state === "failed")
-        this.expect("failed restore", host.log, /empty cluster.*restore or repair into it failed/);
+        this.expect("failed restore", host.log, /empty cluster.*restore into it failed/);
       else this.expect("bootstrap", host.log, /new, empty cluster without authentication$/m);
     };
   }
