@@ -10,6 +10,7 @@ const systemError = (code, syscall, path) => Object.assign(new Error(`${code}: $
 
 Object.defineProperty(process, "platform", { value: "darwin" });
 
+/* oxlint-disable typescript/unbound-method -- each original is called with its receiver */
 // sun_path has 104 bytes, and kern.ipc.somaxconn is 128.
 const { listen } = net.Server.prototype;
 net.Server.prototype.listen = function (first, ...rest) {

@@ -11,8 +11,8 @@ import { rangeRequest } from "../../kv/requests.ts";
 export const PAGE_KEYS = 64;
 /** Covers the longest header, also in base64. */
 const HEADER_LENGTH = 128;
-/** The prefix in base64, without its first 0, 1 or 2 bytes. Tasks store another codec's bytes as base64, and these may contain a ciphertext. */
-const IN_BASE64 = [0, 1, 2].map((skipped) => btoa(CIPHERTEXT_PREFIX.slice(skipped, skipped + 9)));
+/** Nine bytes of the prefix in base64, from offset 0, 1 or 2. Tasks store another codec's bytes as base64, and these may contain a ciphertext. */
+const IN_BASE64 = ["cXVvcmF0ZS5l", "dW9yYXRlLmVu", "b3JhdGUuZW5j"];
 const HEADER_START = new RegExp([CIPHERTEXT_PREFIX, ...IN_BASE64].join("|").replace(/[.+]/g, "\\$&"), "g");
 
 /** Returns `<key ID>:<key check>` of a ciphertext, or only the ID if the check is cut off or in a later format. */

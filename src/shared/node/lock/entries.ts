@@ -7,7 +7,7 @@
  *     lock-displaced             an earlier owner may be alive, and may have files open
  */
 import { createHash } from "node:crypto";
-import fs from "node:fs";
+import fs, { type Stats } from "node:fs";
 import os from "node:os";
 import { join } from "node:path";
 import { hasCode } from "./errors.ts";
@@ -55,8 +55,8 @@ export async function namesIn(directory: string): Promise<string[]> {
   return (await fs.promises.readdir(directory).catch(nullIfAbsent)) ?? [];
 }
 
-export function statsOf(path: string): Promise<fs.Stats | null> {
-  return new Promise<fs.Stats>((resolve, reject) => {
+export function statsOf(path: string): Promise<Stats | null> {
+  return new Promise<Stats>((resolve, reject) => {
     fs.lstat(path, (error, stats) => (error === null ? resolve(stats) : reject(error)));
   }).catch(nullIfAbsent);
 }
