@@ -12,8 +12,11 @@ import type { Encryption } from "../../kv/encryption.ts";
 import { murmur53 } from "../../placement/murmur3.ts";
 import { type Stage, stageOf } from "../queue/rollout.ts";
 
-export const SECRET_ENTRY = "secret/";
-export const CLIENT_KEYS = "secrets/";
+/** An inner part of a key, which reserves no top-level prefix. */
+const segment = (name: string): string => `${name}/`;
+
+export const SECRET_ENTRY: string = segment("secret");
+export const CLIENT_KEYS: string = segment("secrets");
 
 export interface ClientKeys {
   /** `host:pid`, or the session if the client does not know its host. */
