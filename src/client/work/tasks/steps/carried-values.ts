@@ -4,12 +4,13 @@
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../kv/codec.ts";
-import { putOp, rangeRequest } from "../../../kv/requests.ts";
+import { rangeRequest } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import { hashOf } from "../../secrets/format.ts";
 import { LOG_PREFIX, type TaskLog } from "../state/log-format.ts";
 import { headsIn, MAX_PUBLISHED_BYTES, OUTPUTS, type StreamHead } from "../state/output-format.ts";
 import { encodeJson, type Job, MAX_VALUE_BYTES } from "../state/record.ts";
+import { replaceProgress } from "../state/replacements.ts";
 import { isRequest } from "../state/request-format.ts";
 import { PATHS } from "../state/step-format.ts";
 import { reencryptText, reencryptValue, unlessUnreadable } from "../store/reencryption.ts";
@@ -36,7 +37,8 @@ export async function reencryptCarried(
   const [progress] = await delivery.claim.read(rangeRequest(keys.progress(delivery.value.id)));
   if (progress === undefined) return;
   const value = reencryptValue(codec, progress.value);
-  if (value !== progress.value && value.length <= MAX_VALUE_BYTES) await delivery.write([putOp(progress.key, value)]);
+  if (value !== progress.value && value.length <= MAX_VALUE_BYTES)
+    await delivery.write([replaceProgress(progress, value)]);
 }
 
 async function reencryptLoaded(codec: TaskCodec, log: StepLog): Promise<void> {

@@ -9,7 +9,7 @@ import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
-import { comparison, putOp } from "../../../kv/requests.ts";
+import { replaceSettings } from "../state/replacements.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import {
   decodeSettings,
@@ -84,9 +84,8 @@ export class SettingsKeeper {
 
   async #replace(record: KeyValue | undefined, ctx: OperationContext): Promise<boolean> {
     const { store, layout, type } = this.#typeContext;
-    const compare = [comparison(layout.settings, { modRevision: record?.modRevision ?? 0 })];
     try {
-      await store.txn({ compare, success: [putOp(layout.settings, this.#encoded)], failure: [] }, ctx.callOptions());
+      await store.txn(replaceSettings(layout.settings, record, this.#encoded), ctx.callOptions());
       return true;
     } catch (error) {
       if (!hasCode(error, "PERMISSION_DENIED")) throw error;
