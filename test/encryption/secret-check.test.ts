@@ -113,3 +113,14 @@ scenario("a workflow with steps under both secrets finishes with both", async ({
   await run([NEW], (type) => type.submit(1));
   assert.equal(warnings.length, 2);
 });
+
+scenario("a conflict is reported if a compaction interrupts the search", async ({ client, once, warnings }) => {
+  for (const key of [NEW, TYPO]) await once((q) => USES.submitter(q, using([key])));
+  warnings.length = 0;
+  const q = client();
+  const range = q.store.range.bind(q.store);
+  const compacted = new QuorateError("COMPACTED", GrpcStatus.outOfRange, "compacted");
+  q.store.range = (request, call) => (request.key === "task/t//" ? Promise.reject(compacted) : range(request, call));
+  await USES.submitter(q, using([NEW]));
+  assert.match(warnings.join(), /two different secrets.* in an earlier client/);
+});

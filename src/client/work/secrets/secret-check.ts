@@ -116,7 +116,7 @@ export class SecretCheck {
         await this.#compare(check, added, ctx);
       }
     } catch (error) {
-      if (hasCode(error, "CLOSED", "SESSION_CLOSED", "PERMISSION_DENIED", "COMPACTED")) return;
+      if (hasCode(error, "CLOSED", "SESSION_CLOSED", "PERMISSION_DENIED")) return;
       const message = `${describeMarked(this.#layout)}: the check of the secrets will be repeated: ${reasonOf(error)}`;
       logOf(clock).write("warn", {}, message);
       clock.after(RETRY_MS, () => void this.#run(check));
@@ -161,16 +161,25 @@ export class SecretCheck {
       if (client !== undefined && cameLater) this.#warn(own, other, `the client ${client}`);
       else if (added.includes(own)) this.#warn(own, other, "an earlier client");
       else {
-        const key = await this.#valueWith(other, entry.value, ctx);
-        if (key !== undefined) this.#warn(own, other, "a stored value");
-        // A client may have started during the search.
-        if (key === undefined ? await this.#clientWith(other, ctx) : key === entry.value) continue;
-        const compare = [comparison(entry.key, { modRevision: entry.modRevision })];
-        const success = [key === undefined ? deleteOp(entry.key) : putOp(entry.key, key)];
-        await this.#store.txn({ compare, success, failure: [] }, CALL);
-        await this.#settings.read(CALL);
+        await this.#warnOrForget(own, other, entry, ctx).catch((error: unknown) => {
+          // Another search of so large a type would probably be interrupted too.
+          if (!hasCode(error, "COMPACTED")) throw error;
+          this.#warn(own, other, "an earlier client");
+        });
       }
     }
+  }
+
+  /** Warns if a stored value needs the other secret, and deletes its entry if nothing does. */
+  async #warnOrForget(own: string, other: string, entry: KeyValue, ctx: OperationContext): Promise<void> {
+    const key = await this.#valueWith(other, entry.value, ctx);
+    if (key !== undefined) this.#warn(own, other, "a stored value");
+    // A client may have started during the search.
+    if (key === undefined ? await this.#clientWith(other, ctx) : key === entry.value) return;
+    const compare = [comparison(entry.key, { modRevision: entry.modRevision })];
+    const success = [key === undefined ? deleteOp(entry.key) : putOp(entry.key, key)];
+    await this.#store.txn({ compare, success, failure: [] }, CALL);
+    await this.#settings.read(CALL);
   }
 
   #entryOf(fingerprint: string): KeyValue | undefined {
