@@ -11,6 +11,7 @@
 import { stat } from "node:fs/promises";
 import { basename, normalize } from "node:path";
 import type { Disk, DiskFile, LockOptions } from "../../../environment.ts";
+import { cachedPathCheck, type PathCheck } from "../../../shared/node/cached-path.ts";
 import { claimDirectory } from "../../../shared/node/directory-lock.ts";
 import { type NodeFile, nodeDisk, openNodeFile } from "../../../shared/node/disk.ts";
 import { diskError } from "../../../shared/node/disk-error.ts";
@@ -26,6 +27,8 @@ const MAX_BACKGROUND_CALLS = 2;
 interface OpenFile {
   path: string;
   readonly file: NodeFile;
+  /** Checks this segment and the lock without the thread pool. Null where that is not possible. */
+  quickCheck?: PathCheck | null;
 }
 
 export class GuardedDisk implements Disk {
@@ -204,12 +207,21 @@ export class GuardedDisk implements Disk {
   async #appendToLog(open: OpenFile, pieces: readonly Uint8Array[], offset: number): Promise<void> {
     if (this.ownership?.isCurrent === false && !(await this.#isOwner())) await this.#waitForFiles();
     await open.file.append(pieces, offset);
+    if (open.quickCheck?.() !== true) await this.#checkAppend(open);
+    if (this.#outage !== null || this.#loss !== null) await this.#waitForFiles();
+  }
+
+  /** Checks the segment and the lock in the thread pool, and prepares the quick check for later appends. */
+  async #checkAppend(open: OpenFile): Promise<void> {
+    const socket = this.ownership?.soleSocket ?? null;
+    // It is prepared first, so that the checks below confirm the files that it has found.
+    const quickCheck = socket === null || open.quickCheck === null ? null : await cachedPathCheck([open.path, socket]);
     const presence = isPresent(open.path, open.file);
     // The two checks run together if that leaves a thread free.
     if (this.#backgroundCalls < MAX_BACKGROUND_CALLS) await this.#background(() => this.#isOwner());
     else await presence.then(() => this.#isOwner());
-    if (!(await presence) && this.#onMissing !== null) this.#report(open.path);
-    if (this.#outage !== null || this.#loss !== null) await this.#waitForFiles();
+    if (await presence) open.quickCheck = quickCheck;
+    else if (this.#onMissing !== null) this.#report(open.path);
   }
 
   /**

@@ -57,6 +57,12 @@ export class Ownership {
     );
   }
 
+  /** The path of the claim's socket, if the claim consists of nothing else. */
+  get soleSocket(): string | null {
+    const { directory, name, isLocal, hasSocket, tempFolder } = this.#claim;
+    return isLocal && hasSocket && tempFolder === null ? join(directory, name) : null;
+  }
+
   /** Calls `proceed` after the next confirmation, which never comes for a displaced member. */
   whenCurrent(proceed: () => void): Scheduled {
     this.#waiting.add(proceed);
