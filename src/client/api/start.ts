@@ -17,6 +17,7 @@ export interface StartOptions extends StartStoreOptions, QuorateOptions {
    * with cluster, listener or TLS options. Default: false.
    *
    * - The socket is in `dataDir/lock-shared`, with mode 0700. All processes must run as that folder's owner.
+   *   Windows uses a named pipe, whose key is in `.quorate-pipes` in the user's profile.
    * - The endpoint in `q.status()` starts with `embedded:` in the host, and with `shared:` elsewhere. Even an idle
    *   process takes over.
    * - A host that closes or exits gives the writes that it has received 500 ms to finish; later ones go to the next

@@ -29,6 +29,9 @@ import { connectUnix } from "./unix-socket.ts";
 const SYSTEM_KEEPALIVE_MS = 10_000;
 const CANCELLED_MESSAGE = "the connection attempt was cancelled";
 
+/** Checks the server on a connected socket, before HTTP/2 begins. */
+type Verify = (socket: Socket) => Promise<void>;
+
 /** The settings for connecting to one endpoint. */
 interface DialConfig {
   readonly endpoint: Endpoint;
@@ -73,13 +76,14 @@ export function grpcDialler(endpoint: Endpoint, options: GrpcOptions = {}, holds
   };
 }
 
-/** Connects to a Unix socket. Errors refer to it as `name`. The channel does not keep the process alive. */
+/** Connects to a Unix socket or named pipe. Errors refer to it as `name`. The channel does not keep the process alive. */
 export function dialPath(
   path: string,
   name: string,
   options: GrpcOptions,
   timeoutMs: number,
   signal?: AbortSignal,
+  verify?: Verify,
 ): Promise<Channel> {
   const config: DialConfig = {
     endpoint: { text: name, authority: name, host: "", port: 0, scheme: null },
@@ -88,7 +92,7 @@ export function dialPath(
     holdsProcess: false,
     hostHeader: "localhost",
   };
-  return dialWithTimeout(config, timeoutMs, signal, (failed) => dial(config, connectUnix(path), failed));
+  return dialWithTimeout(config, timeoutMs, signal, (failed) => dial(config, connectUnix(path), failed, verify));
 }
 
 function socketDialler(config: DialConfig, path: string): Dialler {
@@ -139,14 +143,15 @@ async function dialWithTimeout(
   }
 }
 
-function dial(config: DialConfig, socket: Socket, failed: AbortSignal): Promise<Channel> {
+function dial(config: DialConfig, socket: Socket, failed: AbortSignal, verify?: Verify): Promise<Channel> {
   return new Promise((resolve, reject) => {
     const fail = (reason: string, cause: Error): void =>
       reject(unavailable(config.endpoint.authority, reason, false, cause));
     failed.addEventListener("abort", () => socket.destroy());
     socket.on("error", reject);
+    const begin = (): void => handshake(config, socket, resolve, fail);
     socket.once(config.encryption === null ? "connect" : "secureConnect", () =>
-      handshake(config, socket, resolve, fail),
+      verify === undefined ? begin() : void verify(socket).then(begin).catch(reject),
     );
   });
 }

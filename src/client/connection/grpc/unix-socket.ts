@@ -28,5 +28,6 @@ export function connectUnix(path: string): Socket {
 }
 
 function ignoringClosedPeer(callback: Callback): Callback {
-  return (error) => callback(error?.code === "EPIPE" || error?.code === "ECONNRESET" ? null : error);
+  // Windows can report a closed pipe as EOF.
+  return (error) => callback(["EPIPE", "ECONNRESET", "EOF"].includes(error?.code ?? "") ? null : error);
 }

@@ -3,6 +3,7 @@ import fs from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { nodeDisk } from "../../../shared/node/disk.ts";
 import { socketLocationFor, tempFolderOf } from "../../../shared/node/lock/sockets.ts";
+import { keyFileFor, usesPipes } from "../../../shared/node/pipe/key-file.ts";
 import { isMissing, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
 
@@ -20,6 +21,7 @@ export function folderOf(dataDir: string): string {
 
 /**
  * A Unix socket address. `path` fits the system's length limit, and is valid in this process until `close` is called.
+ * On Windows it is the path of the key file, which names the host's pipe.
  */
 export interface SocketAddress {
   readonly path: string;
@@ -32,6 +34,7 @@ export interface SocketAddress {
  */
 export async function socketAddress(dataDir: string): Promise<SocketAddress> {
   const folder = folderOf(dataDir);
+  if (usesPipes()) return { path: await keyFileFor(folder), close: async () => undefined };
   await makePrivate(folder);
   const location = await socketLocationFor(folder);
   if (location.directory !== folder) await makePrivate(location.directory);

@@ -1,8 +1,11 @@
 import { CallFailure, type Channel, type Dialler } from "../../../client/connection/channel.ts";
 import { dialPath } from "../../../client/connection/grpc/grpc-dialler.ts";
+import { unavailable } from "../../../client/connection/no-response.ts";
 import { QuorateError } from "../../../errors.ts";
 import { nodeClock, sleep } from "../../../shared/node/clock.ts";
-import { UnreachableOwner } from "../../../shared/node/lock/errors.ts";
+import { hasCode, UnreachableOwner } from "../../../shared/node/lock/errors.ts";
+import { usesPipes } from "../../../shared/node/pipe/key-file.ts";
+import { PIPE_READ_ONLY, readPipeKey, verifyPipe } from "../../../shared/node/pipe/private-pipe.ts";
 import { asError, isBusy, wrongDirectory } from "../../persistence/errors.ts";
 import type { EmbeddedMemberOptions } from "../thread/options.ts";
 import { PortChannel } from "../thread/port-channel.ts";
@@ -38,8 +41,10 @@ export class SharedDialler implements Dialler {
     try {
       const channel = await dialHost(this.#dataDir, timeoutMs, signal).catch(async (error: unknown) => {
         const own = error instanceof CallFailure ? await this.#takeOver() : null;
-        if (own === null) throw error;
-        return own;
+        if (own !== null) return own;
+        // A process that has been attached waits instead, because the elevated host may be a short CLI command.
+        const { cause, message } = asError(error);
+        throw !this.#hasConnected && hasCode(cause, [PIPE_READ_ONLY]) ? wrongDirectory(message, cause) : error;
       });
       this.#hasConnected = true;
       return channel;
@@ -88,8 +93,16 @@ function isTransient(error: unknown): boolean {
 export async function dialHost(dataDir: string, timeoutMs: number, signal?: AbortSignal): Promise<Channel> {
   const address = await socketAddress(dataDir);
   // Use the largest possible response limit, because an embedded member does not limit the response size either.
-  const dial = (path: string): Promise<Channel> =>
-    dialPath(path, `shared:${dataDir}`, { maxResponseBytes: 2 ** 31 - 1 }, timeoutMs, signal);
+  const options = { maxResponseBytes: 2 ** 31 - 1 };
+  const name = `shared:${dataDir}`;
+  if (usesPipes()) {
+    const key = await readPipeKey(address.path);
+    if (key !== null) return dialPath(key.path, name, options, timeoutMs, signal, (socket) => verifyPipe(socket, key));
+    // A failure without a cause would stand for a host that does not respond.
+    const cause = new Error(`no host has written ${address.path}`);
+    throw unavailable(name, cause.message, false, cause);
+  }
+  const dial = (path: string): Promise<Channel> => dialPath(path, name, options, timeoutMs, signal);
   try {
     return await dial(address.path);
   } catch (error) {

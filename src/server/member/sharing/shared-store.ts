@@ -1,6 +1,6 @@
 /**
  * Lets several processes use one data directory at once: one hosts the member, and the others attach over a Unix
- * socket.
+ * socket, or a named pipe on Windows.
  *
  * When the host exits, another process takes over. A takeover is an ordinary reconnection of `RemoteStore`, whose
  * dialler may start the member first. Sessions and watches therefore survive it as they survive a server's restart, and
@@ -135,11 +135,6 @@ export async function startSharedStore(options: StartStoreOptions): Promise<Shar
 }
 
 function assertShareable(settings: EmbeddedMemberOptions): void {
-  if (process.platform === "win32") {
-    throw storeErrors.invalidArgument(
-      "start: shared: true needs Unix sockets, which Node.js lacks on Windows: run quorate serve and use connect()",
-    );
-  }
   const given = NOT_SHAREABLE.filter((name) => [settings[name] ?? []].flat().length > 0);
   if (given.length === 0) return;
   throw storeErrors.invalidArgument(

@@ -53,7 +53,7 @@ export interface ThreadConfig {
   /** The application's Node flags, which also set this thread's heap limit. */
   readonly nodeFlags: readonly string[];
   readonly calls: MessagePort;
-  /** The Unix socket to serve other processes on, if the data directory is shared. */
+  /** The Unix socket to serve other processes on, or the key file of a pipe on Windows, if the data directory is shared. */
   readonly socketPath: string | null;
 }
 

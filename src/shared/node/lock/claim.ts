@@ -15,10 +15,8 @@ import {
   statsOf,
 } from "./entries.ts";
 import { hasCode } from "./errors.ts";
-import { fitsSockets, listenOnPath, socketsIn, stop, tempFolderOf } from "./sockets.ts";
+import { fitsSockets, listenOnPath, NO_SOCKETS, socketsIn, stop, tempFolderOf } from "./sockets.ts";
 
-/** Error codes of binding a socket on a file system that does not support sockets. */
-const NO_SOCKETS = ["EOPNOTSUPP", "ENOTSUP", "EPERM", "EIO", "ENOSYS", "EINVAL"];
 /** The `statfs` types of ext2 to ext4, XFS, Btrfs, ZFS, F2FS, bcachefs, tmpfs and overlayfs. */
 const LOCAL_TYPES = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0xf2f52010, 0xca451a4e, 0x01021994, 0x794c7630];
 

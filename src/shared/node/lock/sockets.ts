@@ -7,6 +7,9 @@ import { join, resolve as resolvePath } from "node:path";
 /** Maximum length of a socket path. The limit is 108 bytes on Linux and 104 on macOS, including the terminating NUL. */
 const maxSocketPathBytes = 103;
 
+/** Error codes of binding a socket on a file system that does not support sockets. */
+export const NO_SOCKETS: readonly string[] = ["EOPNOTSUPP", "ENOTSUP", "EPERM", "EIO", "ENOSYS", "EINVAL"];
+
 /** A directory that holds sockets, and a way to address them within the limit on socket path length. */
 export interface SocketLocation {
   readonly directory: string;
