@@ -29,13 +29,14 @@ export const CONTENTS = [
         items: [
           ...guides(
             "tasks",
+            "workers",
+            "task-limits",
             "steps",
             "workflow-state",
             "workflow-lifecycle",
             "checking-deploys",
             "managing-tasks",
             "repair",
-            "workers",
             "outages",
             "batches",
             "isolated",
@@ -134,6 +135,8 @@ export const CONTENTS = [
     items: [
       "docs/reference/api.md",
       "docs/reference/types.md",
+      "docs/reference/task-options.md",
+      "docs/reference/task-limit-rules.md",
       "docs/reference/task-edge-cases.md",
       "docs/reference/rewind.md",
       "docs/reference/task-settings.md",
