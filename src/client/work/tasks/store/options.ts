@@ -108,7 +108,10 @@ const keptCount = is.integer(0, 100_000);
 
 /** Retry, timeout and retention settings of a task type. */
 export interface TaskOptions {
-  /** Maximum number of attempts, including those in which the worker crashed; default 5. */
+  /**
+   * Maximum number of attempts, including those in which the worker crashed; default 5. A task that must run at most
+   * once needs `onShutdown: "finish"` as well as `attempts: 1`.
+   */
   readonly attempts?: number;
   /** The backoff between attempts: a policy, or a function that returns each delay. */
   readonly retry?: HandlerRetry;

@@ -85,6 +85,7 @@ export class TaskSettler {
         if (event === "handOver" && task.delivery.hasRunBefore && attempt.steps?.hasRunStep === false) {
           warnEmptyHandOver(this.#parts.typeContext, attempt.id);
         }
+        if (event === "drainTimeout") this.#warnIfOnlyAttempt(task);
         return task.handBack();
       case "snooze":
         return this.#yield(attempt, () => task.release({ type: "snooze", delayMs: snoozeDelayOf(thrown) ?? 0 }));
@@ -110,6 +111,18 @@ export class TaskSettler {
       case "abandon":
         return Promise.resolve();
     }
+  }
+
+  /** `attempts: 1` suggests work that must not be repeated. Each task is named, so that its effects can be checked. */
+  #warnIfOnlyAttempt({ maxAttempts, delivery }: ClaimedTask): void {
+    if (maxAttempts !== 1 || this.#parts.onShutdown !== "default") return;
+    const { type, store } = this.#parts.typeContext;
+    const { id } = delivery.value;
+    logOf(store.clock).warn(
+      `task ${JSON.stringify(type)}: a drain interrupted the task ${JSON.stringify(id)}, which can run again despite attempts: 1; set onShutdown: "finish" to prevent that, or "requeue" to allow it`,
+      "QUORATE_ONLY_ATTEMPT_REQUEUED",
+      { taskType: type, taskId: id },
+    );
   }
 
   #completeRun(

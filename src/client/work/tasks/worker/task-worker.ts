@@ -65,8 +65,9 @@ export interface TaskWorkerOptions {
    */
   readonly replace?: boolean;
   /**
-   * Records the starts of concurrent tasks with `attempts: 1` in one write, which is much faster; default false. Each
-   * still runs at most once, but a crash can fail up to `concurrency` tasks whose handlers were never called, instead of one.
+   * Records the starts of concurrent tasks with `attempts: 1` in one write, which is much faster; default false. A crash
+   * still repeats none of them, but can fail up to `concurrency` tasks whose handlers were never called, instead of one.
+   * With or without it, a task that must run at most once also needs `onShutdown: "finish"`.
    */
   readonly sharedStarts?: boolean;
   /**
