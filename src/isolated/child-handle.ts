@@ -8,16 +8,21 @@ import type { ChildProcess } from "node:child_process";
 import { clearTimeout, setTimeout } from "node:timers";
 import { reasonOf } from "../client/context/error-message.ts";
 import { GrpcStatus, QuorateError } from "../errors.ts";
+import { afterLastOutput } from "../shared/node/inherited-pipes.ts";
+import { HAS_GROUPS, killGroup, killTree, TASKKILL_MS } from "../shared/node/process-tree.ts";
+import { runtime } from "../shared/node/runtime.ts";
+import { forwardModuleReport } from "../shared/node/watch-mode.ts";
 import type { Call } from "./call.ts";
 import { FrameReader, frameOf } from "./frames.ts";
 import { type Launched, launch } from "./launch.ts";
 import type { Settings } from "./options.ts";
 import { pack, unpack } from "./packed-errors.ts";
-import { killGroup, killTree } from "./process-tree.ts";
 import { type Outcome, PIPES, type Request, STARTED, type ToChild, type ToParent } from "./protocol.ts";
 import { replicate, restore } from "./replicas.ts";
 
 const IDLE_MS = 60_000;
+/** Windows has no signals, so Node exits with this code where it would raise SIGABRT. */
+const WINDOWS_ABORT_CODE = 134;
 /** How long a call without a time limit may continue after an uncaught error, which may have left it waiting for ever. */
 const AFTER_UNCAUGHT_MS = 60_000;
 
@@ -61,8 +66,7 @@ export class ChildHandle {
       this.#cause ||= `could not start: ${error.message}`;
     });
     child.on("exit", () => child.pid !== undefined && killGroup(child.pid));
-    // Unlike "exit", this follows the child's last message.
-    child.on("close", () => this.#onClose());
+    afterLastOutput(child, [PIPES.toParent, PIPES.status], () => this.#onClose());
     pipes[PIPES.status]?.setEncoding("utf8").on("data", (text: string) => {
       const cause = text.replaceAll(STARTED, "");
       this.#unstarted -= text.length - cause.length;
@@ -113,6 +117,7 @@ export class ChildHandle {
 
   #onMessage(message: ToParent): void {
     if (message.type === "request") this.#onRequest(message);
+    else if (message.type === "imported") forwardModuleReport(message.report);
     else if (message.type === "survived") this.#onSurvived(message.cause);
     else if (message.type === "ended") this.#onEnded(message.outcome, message.isNearLimit);
     else if (message.type === "notLoaded") this.#failLoading(unpack(message.error));
@@ -176,6 +181,13 @@ export class ChildHandle {
   }
 
   #kill(): void {
+    if (HAS_GROUPS) return this.#killFromOutside();
+    // This makes the watchdog call `killOwnTree`, unless that thread has not started.
+    this.#pipes[PIPES.setup]?.destroy();
+    setTimeout(() => this.#killFromOutside(), 2 * TASKKILL_MS).unref();
+  }
+
+  #killFromOutside(): void {
     const { pid, exitCode, signalCode } = this.#process;
     if (pid !== undefined && exitCode === null && signalCode === null) killTree(pid);
   }
@@ -195,11 +207,17 @@ export class ChildHandle {
 
   #describeExit(): string {
     const { exitCode, signalCode } = this.#process;
+    const isAbort =
+      process.platform === "win32"
+        ? exitCode === WINDOWS_ABORT_CODE
+        : signalCode === "SIGABRT" || signalCode === "SIGTRAP";
+    if (isAbort) {
+      const limit = `maxHeapMb is ${this.#settings.maxHeapMb ?? "not set"}`;
+      return `ended with ${signalCode ?? `code ${exitCode}`}, as ${runtime()} does when its heap is out of memory (${limit}): see the worker's standard error`;
+    }
     if (signalCode === null) return `exited with code ${exitCode}: return or throw instead of calling process.exit()`;
     if (signalCode === "SIGKILL") return "was killed with SIGKILL, by another process or the system's OOM killer";
-    if (signalCode !== "SIGABRT" && signalCode !== "SIGTRAP") return `ended with ${signalCode}`;
-    const limit = `maxHeapMb is ${this.#settings.maxHeapMb ?? "not set"}`;
-    return `ended with ${signalCode}, as Node does when its heap is out of memory (${limit}): see the worker's standard error`;
+    return `ended with ${signalCode}`;
   }
 
   /** An idle child does not keep the worker's process alive. */

@@ -36,7 +36,7 @@ const REQUIRED: Readonly<Record<Kind, readonly string[]>> = {
  * Returns a task handler that runs the default export of a module in a child process. Create it once, because it owns its
  * children. Pass the type of that export to keep its input and result types.
  * @param moduleUrl a file URL or an absolute path
- * @throws QuorateError `INVALID_ARGUMENT`
+ * @throws QuorateError `INVALID_ARGUMENT`, or `CONFIG` if Bun or Deno cannot start such a child
  * @example
  * ```ts
  * q.tasks.define("resize", isolated(new URL("./resize.js", import.meta.url)), { runMs: 60_000 }).start();

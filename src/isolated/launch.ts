@@ -2,9 +2,11 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import type { Socket } from "node:net";
 import { serialize } from "node:v8";
+import { evalArguments } from "../shared/node/eval-command.ts";
+import { HAS_GROUPS } from "../shared/node/process-tree.ts";
+import { isWatched } from "../shared/node/watch-mode.ts";
 import { CHILD_SCRIPT } from "./child-script.ts";
 import type { Settings } from "./options.ts";
-import { HAS_GROUPS } from "./process-tree.ts";
 import { PIPES, type Setup } from "./protocol.ts";
 
 const INSPECTOR_FLAG = /(?<=^|\s)--inspect(-brk|-wait)?(=\S*)?(?=\s|$)/g;
@@ -16,11 +18,18 @@ export interface Launched {
 }
 
 export function launch({ url, kind, execArgv, maxHeapMb, maxRssMb }: Settings): Launched {
-  const setup = serialize({ script: CHILD_SCRIPT, url, kind, execArgv, maxHeapMb, maxRssMb } satisfies Setup);
-  const heap = maxHeapMb === undefined ? [] : [`--max-old-space-size=${maxHeapMb}`];
+  const setup = serialize({
+    script: CHILD_SCRIPT,
+    url,
+    kind,
+    execArgv,
+    maxHeapMb,
+    maxRssMb,
+    isWatched: isWatched(),
+  } satisfies Setup);
   const child = spawn(
     process.execPath,
-    [...execArgv, ...heap, "-e", bootstrap(setup.length), "quorate-isolated", url],
+    [...evalArguments(bootstrap(setup.length), execArgv, maxHeapMb), "quorate-isolated", url],
     {
       env: { ...process.env, NODE_OPTIONS: process.env["NODE_OPTIONS"]?.replace(INSPECTOR_FLAG, "") },
       stdio: ["ignore", "inherit", "inherit", "pipe", "pipe", "pipe", "pipe"],

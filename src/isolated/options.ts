@@ -2,15 +2,17 @@
 import { totalmem } from "node:os";
 import { isAbsolute } from "node:path";
 import { pathToFileURL } from "node:url";
+import { GrpcStatus, QuorateError } from "../errors.ts";
 import { badValue, checkOptions, type Spec, STRICT } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
+import { evalProblem } from "../shared/node/eval-command.ts";
 import { MIB } from "./protocol.ts";
 
 /** Options of `isolated`. */
 export interface IsolatedOptions {
   /** What calls the handler: a task worker, a step, or the `process()` of a queue or consumer group. Default `"task"`. */
   readonly kind?: "task" | "step" | "message";
-  /** The limit of a child's JavaScript heap, in MiB. It does not cover buffers. Default: Node's. */
+  /** The limit of a child's JavaScript heap, in MiB. It does not cover buffers, and is refused on Bun. Default: the runtime's. */
   readonly maxHeapMb?: number;
   /** The limit of a child's resident memory in MiB, checked every 50 ms. Default: half of the machine's or container's. */
   readonly maxRssMb?: number;
@@ -22,7 +24,7 @@ export interface IsolatedOptions {
   readonly killAfterMs?: number;
   /** How long a child may take to load the module. Default 30,000. */
   readonly loadTimeoutMs?: number;
-  /** Node's flags for a child. Default: those of this process that affect loading, warnings and certificates. */
+  /** The runtime's flags for a child. Default: those of this process that affect loading, warnings and certificates. */
   readonly execArgv?: readonly string[];
 }
 
@@ -49,9 +51,13 @@ const OPTIONS: Spec<IsolatedOptions> = {
 const FLAG_WITH_VALUE = /^(-r|-C|--(require|import|(experimental-)?loader|conditions|disable-warning))(=|$)/;
 const SWITCH =
   /^--(no-)?(experimental-)?((strip|transform)-types|(require|detect)-module|enable-source-maps|preserve-symlinks|warnings|deprecation|use-\w+-ca)$/;
+const BUN_FLAG_WITH_VALUE = /^--(preload|define|tsconfig-override|install)(=|$)/;
+const BUN_SWITCH = /^--no-(install|env-file)$/;
 
 export function settingsOf(module: URL | string, given: IsolatedOptions | undefined): Settings {
   const options = checkOptions("isolated", given, OPTIONS);
+  const problem = evalProblem(options.maxHeapMb);
+  if (problem !== null) throw new QuorateError("CONFIG", GrpcStatus.invalidArgument, `isolated: ${problem}`);
   const memory = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
   return {
     url: urlOf(module),
@@ -77,7 +83,8 @@ function urlOf(module: URL | string): string {
 /** Flags such as `--inspect`, `--watch` and `--eval` would break a child. */
 function inheritedFlags(flags: readonly string[]): string[] {
   return flags.flatMap((flag, at) => {
-    if (FLAG_WITH_VALUE.test(flag)) return flag.includes("=") ? [flag] : flags.slice(at, at + 2);
-    return SWITCH.test(flag) ? [flag] : [];
+    if (FLAG_WITH_VALUE.test(flag) || BUN_FLAG_WITH_VALUE.test(flag))
+      return flag.includes("=") ? [flag] : flags.slice(at, at + 2);
+    return SWITCH.test(flag) || BUN_SWITCH.test(flag) ? [flag] : [];
   });
 }

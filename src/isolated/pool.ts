@@ -7,6 +7,7 @@ import { hasCode } from "../client/context/operation-context.ts";
 import { UNAVAILABLE_CODE, UnavailableError } from "../client/context/unavailable.ts";
 import { GrpcStatus, QuorateError } from "../errors.ts";
 import { warn, warnOnce } from "../shared/arguments/warning.ts";
+import { describeRuntime, runtime } from "../shared/node/runtime.ts";
 import type { Call } from "./call.ts";
 import { type ChildEvents, ChildHandle } from "./child-handle.ts";
 import { DEFAULT_MAX_PROCESSES, type Settings } from "./options.ts";
@@ -79,7 +80,8 @@ export class Pool implements ChildEvents {
 
   /** The next call loads the module again, so the worker's backoff decides how often that happens. */
   onNotLoaded(cause: unknown): void {
-    const problem = `isolated: ${this.#settings.url} cannot be loaded (${reasonOf(cause)})`;
+    const where = runtime() === "Node" ? "" : ` in a child process of ${describeRuntime()}`;
+    const problem = `isolated: ${this.#settings.url} cannot be loaded${where} (${reasonOf(cause)})`;
     this.#hasLoadFailed = true;
     if (problem !== this.#reported && (this.#ready === null || this.#waiting.size > 0)) {
       this.#reported = problem;

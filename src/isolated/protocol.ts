@@ -6,11 +6,14 @@ import type { Kind } from "./contexts.ts";
 import type { Packed } from "./packed-errors.ts";
 import type { Replica } from "./replicas.ts";
 
-/** A child's file descriptors. Each has one direction, because on Windows a pending read blocks writes. */
+/**
+ * A child's file descriptors. Each has one direction, because on Windows the child's ends are synchronous handles, on which
+ * a pending read blocks writes. Node reads all of the worker's ends, but libuv opens those for overlapped I/O.
+ */
 export const PIPES = {
   toChild: 3,
   toParent: 4,
-  /** Carries the `Setup`. Its end tells the watchdog thread that the worker is gone. */
+  /** Carries the `Setup`. Its end tells the watchdog thread to kill the child. */
   setup: 5,
   /** Either thread writes the cause of the child's death to it. */
   status: 6,
@@ -27,6 +30,8 @@ export interface Setup {
   readonly execArgv: readonly string[];
   readonly maxHeapMb: number | undefined;
   readonly maxRssMb: number;
+  /** Whether the worker runs under `node --watch`. */
+  readonly isWatched: boolean;
 }
 
 export type Outcome = Replica | { readonly thrown: Packed };
@@ -58,6 +63,7 @@ export type ToChild =
 export type ToParent =
   | Request
   | { readonly type: "loaded" }
+  | { readonly type: "imported"; readonly report: object }
   | { readonly type: "survived"; readonly cause: string }
   | { readonly type: "notLoaded"; readonly error: Packed }
   | { readonly type: "ended"; readonly outcome: Outcome; readonly isNearLimit: boolean };

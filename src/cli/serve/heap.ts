@@ -6,6 +6,7 @@
 import { availableParallelism, totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { cgroupMemoryLimit, type MemoryLimits, nodeFlags, totalMemory } from "../../server/member/memory-limit.ts";
+import { runtime } from "../../shared/node/runtime.ts";
 
 const MIB = 1024 * 1024;
 /**
@@ -60,6 +61,7 @@ export function memoryShare(processes: number): MemoryLimits {
  * copied.
  */
 export function heapOptions(processes = 1): readonly string[] {
+  if (runtime() === "Bun") return [];
   const options = [
     `--max-old-space-size=${memoryShare(processes).heap / MIB}`,
     `--max-semi-space-size=${SEMI_SPACE_MIB}`,

@@ -10,6 +10,7 @@ import { closeSync, existsSync, write } from "node:fs";
 import { delimiter, isAbsolute, join } from "node:path";
 import { promisify } from "node:util";
 import type { Logger } from "../../environment.ts";
+import { runtime } from "../../shared/node/runtime.ts";
 
 /** Set by the launcher to `PID:descriptor`. The descriptor is empty if it could not connect. */
 const HANDOFF = "NOTIFY_SOCKET_HANDOFF";
@@ -69,7 +70,7 @@ export async function notifyReady(logger: Logger): Promise<void> {
   const descriptor = handoff();
   const remedy =
     descriptor === null
-      ? "install perl or python3 and use Node 22.15 or newer"
+      ? `install perl or python3 and use Node 22.15 or newer${runtime() === "Node" ? "" : ` instead of ${runtime()}`}`
       : "check that the socket exists and that this user can write to it";
   try {
     if (descriptor === null || descriptor === "") {

@@ -3,6 +3,7 @@
  * functions for as long as it lives, and they are several times slower until they are compiled.
  */
 import { setFlagsFromString } from "node:v8";
+import { runtime } from "../../shared/node/runtime.ts";
 
 const FLAGS: readonly string[] = [
   "--invocation-count-for-feedback-allocation=2",
@@ -24,5 +25,5 @@ const FLAGS: readonly string[] = [
 export function compileSooner(): void {
   // Node 22 has no Maglev compiler, and later versions may not know these flags.
   const major = Number.parseInt(process.versions.node, 10);
-  if (major >= 24 && major <= 26) setFlagsFromString(FLAGS.join(" "));
+  if (runtime() === "Node" && major >= 24 && major <= 26) setFlagsFromString(FLAGS.join(" "));
 }

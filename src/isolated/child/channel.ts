@@ -1,13 +1,13 @@
 /** A child's ends of the pipes for messages. */
-import { writeSync } from "node:fs";
-import { Socket } from "node:net";
+import type { Socket } from "node:net";
+import { readPipe, writePipe } from "../../shared/node/inherited-pipes.ts";
+import { killOwnTree } from "../../shared/node/process-tree.ts";
 import { FrameReader, frameOf } from "../frames.ts";
-import { killTree } from "../process-tree.ts";
 import { PIPES, type ToChild, type ToParent } from "../protocol.ts";
 
 export function listen(onMessage: (message: ToChild) => void, onEnd: () => void): Socket {
   const reader = new FrameReader<ToChild>();
-  const socket = new Socket({ fd: PIPES.toChild, writable: false });
+  const socket = readPipe(PIPES.toChild);
   socket.on("data", (chunk: Buffer) => {
     for (const message of reader.read(chunk)) onMessage(message);
   });
@@ -21,9 +21,9 @@ export function listen(onMessage: (message: ToChild) => void, onEnd: () => void)
 export function send(message: ToParent): void {
   const frame = frameOf(message);
   try {
-    for (let at = 0; at < frame.length; ) at += writeSync(PIPES.toParent, frame, at);
+    writePipe(PIPES.toParent, frame);
   } catch {
     // The worker is gone.
-    killTree(process.pid);
+    killOwnTree();
   }
 }

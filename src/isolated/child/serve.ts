@@ -5,8 +5,10 @@ import { inspect } from "node:util";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
 import { snoozeDelayOf } from "../../client/context/snooze.ts";
+import { exitWithTree, killDescendants, killOwnTree } from "../../shared/node/process-tree.ts";
+import { runtime } from "../../shared/node/runtime.ts";
+import { captureModuleReports } from "../../shared/node/watch-mode.ts";
 import { pack, unpack } from "../packed-errors.ts";
-import { killDescendants, killTree } from "../process-tree.ts";
 import { MIB, type Outcome, PIPES, type Run, type Setup, STARTED, type ToChild } from "../protocol.ts";
 import { notReplicated, replicate } from "../replicas.ts";
 import { continueTrace, flushTelemetry } from "../telemetry.ts";
@@ -44,7 +46,7 @@ export async function serve(setup: Setup): Promise<void> {
     sendOutcome(outcome, isDue && isNearLimit(setup));
   };
   const onMessage = (message: ToChild): void => {
-    if (message.type === "stop") void flushTelemetry().then(() => process.exit(0));
+    if (message.type === "stop") void flushTelemetry().then(exitWithTree);
     else if (message.type === "abort") current?.abort(unpack(message.reason));
     else if (message.type === "response") current?.requests.onResponse(message.id, message.outcome);
     else {
@@ -54,12 +56,14 @@ export async function serve(setup: Setup): Promise<void> {
       void run(message, current);
     }
   };
-  const onWorkerGone = (): void => void flushTelemetry().then(() => killTree(process.pid));
+  const onWorkerGone = (): void => void flushTelemetry().then(killOwnTree);
   const uncaught = new UncaughtErrors(listen(onMessage, onWorkerGone));
 
   try {
     const workerData: Watched = { maxRssMb: setup.maxRssMb, idle };
-    const watchdog = new Worker(setup.script, { eval: true, workerData, execArgv: [], env: {} });
+    // Windows needs the variable to find and run `taskkill`.
+    const env = { SystemRoot: process.env["SystemRoot"] ?? "" };
+    const watchdog = new Worker(setup.script, { eval: true, workerData, execArgv: [], env });
     [handler] = await Promise.all([load(setup.url), once(watchdog, "message")]);
     watchdog.unref();
     const rssMb = Math.ceil(process.memoryUsage.rss() / MIB);
@@ -70,12 +74,13 @@ export async function serve(setup: Setup): Promise<void> {
   }
 }
 
-function prepareProcess({ execArgv }: Setup): void {
+function prepareProcess({ execArgv, isWatched }: Setup): void {
   // Libraries would mistake the globals of `node -e` for CommonJS.
   for (const name of ["require", "module", "exports", "__filename", "__dirname"])
     Reflect.deleteProperty(globalThis, name);
   Reflect.deleteProperty(process, "quorateSetup");
   process.execArgv = [...execArgv];
+  if (isWatched) captureModuleReports((report) => send({ type: "imported", report }));
   // systemd signals every process of a service, but the worker decides when its drain ends.
   for (const signal of ["SIGTERM", "SIGINT"]) process.on(signal, () => undefined);
   // A closed output must not fail a call.
@@ -113,6 +118,8 @@ function sendOutcome(outcome: Outcome, isNearLimit: boolean): void {
 
 function isNearLimit({ maxRssMb, maxHeapMb }: Setup): boolean {
   if (process.memoryUsage.rss() > NEAR_LIMIT * maxRssMb * MIB) return true;
+  // Bun reports a heap limit, but has none.
+  if (runtime() === "Bun") return false;
   const oldSpaces = getHeapSpaceStatistics().filter((space) => !space.space_name.startsWith("new_"));
   const limit = maxHeapMb === undefined ? getHeapStatistics().heap_size_limit : maxHeapMb * MIB;
   return oldSpaces.reduce((sum, space) => sum + space.space_used_size, 0) > NEAR_LIMIT * limit;

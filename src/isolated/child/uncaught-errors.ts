@@ -7,6 +7,7 @@
 import type { Socket } from "node:net";
 import { inspect } from "node:util";
 import { isError } from "../../errors.ts";
+import { runtime } from "../../shared/node/runtime.ts";
 import { send } from "./channel.ts";
 import type { Requests } from "./requests.ts";
 import { reportCause } from "./watchdog.ts";
@@ -28,13 +29,18 @@ export class UncaughtErrors {
   }
 
   onCallStart(requests: Requests): void {
-    if (this.#hasRunCall && process.getActiveResourcesInfo().length > this.#ownResources) this.#sharing = requests;
+    if (this.#hasRunCall && this.#mayHaveOpenWork()) this.#sharing = requests;
     this.#hasRunCall = true;
   }
 
   onCallEnd(): void {
     this.#sharing = null;
     if (this.#hasSurvived) this.#input.ref();
+  }
+
+  /** Bun lists no resources, and Deno only some. */
+  #mayHaveOpenWork(): boolean {
+    return runtime() !== "Node" || process.getActiveResourcesInfo().length > this.#ownResources;
   }
 
   #onError(error: unknown): void {

@@ -1,8 +1,8 @@
 /** A thread that ends its process if the worker is gone or memory is over the limit, even while a handler blocks. */
-import { writeSync } from "node:fs";
-import { Socket } from "node:net";
+
 import { parentPort } from "node:worker_threads";
-import { killTree } from "../process-tree.ts";
+import { readPipe, writePipe, writePipeFromThread } from "../../shared/node/inherited-pipes.ts";
+import { killOwnTree } from "../../shared/node/process-tree.ts";
 import { MIB, PIPES, STARTED } from "../protocol.ts";
 
 const CHECK_EVERY_MS = 50;
@@ -16,17 +16,17 @@ export interface Watched {
 }
 
 export function watch({ maxRssMb, idle }: Watched): void {
-  const end = (): void => killTree(process.pid);
   const onWorkerGone = (): void => {
     Atomics.wait(idle, 0, 1, FLUSH_MS);
-    end();
+    killOwnTree();
   };
-  new Socket({ fd: PIPES.setup, writable: false }).on("error", onWorkerGone).on("end", onWorkerGone).resume();
-  setInterval(() => {
+  readPipe(PIPES.setup).on("error", onWorkerGone).on("end", onWorkerGone).resume();
+  const timer = setInterval(() => {
     const rssMb = Math.ceil(process.memoryUsage.rss() / MIB);
     if (rssMb <= maxRssMb) return;
-    reportCause(`used ${rssMb} MiB of memory, and maxRssMb is ${maxRssMb}: use less memory, or raise the limit`);
-    end();
+    clearInterval(timer);
+    const cause = `used ${rssMb} MiB of memory, and maxRssMb is ${maxRssMb}: use less memory, or raise the limit`;
+    writePipeFromThread(PIPES.status, cause, killOwnTree);
   }, CHECK_EVERY_MS);
   parentPort?.postMessage("watching");
 }
@@ -34,7 +34,7 @@ export function watch({ maxRssMb, idle }: Watched): void {
 /** Tells the worker why this process is about to end. */
 export function reportCause(cause: string): void {
   try {
-    writeSync(PIPES.status, cause.replaceAll(STARTED, "\\0"));
+    writePipe(PIPES.status, Buffer.from(cause.replaceAll(STARTED, "\\0")));
   } catch {
     // The worker is gone.
   }

@@ -34,6 +34,8 @@ export function nodeFlags(): string[] {
  * generations, and a worker's `resourceLimits` do not reflect the flags.
  */
 function oldSpaceBytes(flags: readonly string[]): number {
+  // Bun reports a small limit, but has none.
+  if (process.versions["bun"] !== undefined) return totalMemory();
   // Load these modules lazily, because every application that imports the library loads this file.
   const { getHeapStatistics } = process.getBuiltinModule("node:v8");
   const { resourceLimits } = process.getBuiltinModule("node:worker_threads");

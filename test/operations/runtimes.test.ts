@@ -1,0 +1,87 @@
+/** `quorate serve` and `quorate dev` on Bun and Deno. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { connect } from "../../src/index.ts";
+import { Application, WAIT } from "../frameworks/application.ts";
+import { RUNTIMES } from "../frameworks/packages.ts";
+import { eventually } from "../support/eventually.ts";
+import { BUN, DENO } from "../support/other-runtimes.ts";
+import { freePort, freePorts } from "../support/ports.ts";
+import { missing } from "../support/programs.ts";
+import { Pki, responds } from "./tls-fixtures.ts";
+
+const options = { skip: missing(RUNTIMES), timeout: 120_000 };
+const MAIN = join(import.meta.dirname, "../../src/cli/main.ts");
+const pki = new Pki();
+after(() => pki.remove());
+const { cert, key, certFile, keyFile } = pki.issue("member");
+const tls = { ca: pki.ca.cert, cert, key };
+const MTLS = ["--", "--peer-"].flatMap((prefix) => [
+  `${prefix}cert-file=${certFile}`,
+  `${prefix}key-file=${keyFile}`,
+  `${prefix}trusted-ca-file=${pki.ca.certFile}`,
+]);
+
+/** Returns the client URL and the arguments of each member. */
+async function plan(size: number, scheme = "https") {
+  const urls = (await freePorts(2 * size)).map((port) => `${scheme}://127.0.0.1:${port}`);
+  const peers = urls.splice(size);
+  return urls.map((url, at) => ({
+    url,
+    args: [
+      MAIN,
+      "serve",
+      `--name=m${at}`,
+      `--data-dir=m${at}`,
+      `--listen-client-urls=${url}`,
+      `--advertise-client-urls=${url}`,
+      `--listen-peer-urls=${peers[at]}`,
+      `--initial-advertise-peer-urls=${peers[at]}`,
+      `--initial-cluster=${peers.map((peer, index) => `m${index}=${peer}`).join()}`,
+    ],
+  }));
+}
+
+for (const { name, program, flags } of [BUN, DENO]) {
+  test(`${name}: three members with mTLS survive a crash, and stop on SIGTERM`, options, async (t) => {
+    const [app, plans] = [new Application(t), await plan(3)];
+    const serve = ({ args }) => app.start([...flags, ...args, ...MTLS], {}, program);
+    const healthy = ({ url }) =>
+      eventually(`${url} is healthy`, async () => assert.ok(await responds(`${url}/health`, tls)), WAIT);
+    const members = plans.map(serve);
+    await Promise.all(plans.map(healthy));
+    assert.equal(await responds(`${plans[0].url}/metrics`, tls), true);
+    for (const identity of [{}, pki.custom("stranger", null, [])]) {
+      assert.equal(await responds(`${plans[0].url}/version`, { ca: tls.ca, ...identity }), false);
+    }
+    members[0].child.kill("SIGKILL");
+    await members[0].ended;
+    await healthy(plans[1]);
+    const value = "x".repeat(2 ** 20);
+    await using survivor = await connect(plans[1].url, { tls });
+    await eventually("a write commits", () => survivor.kv.put("key", value), WAIT);
+    members[0] = serve(plans[0]);
+    await healthy(plans[0]);
+    await using restarted = await connect(plans[0].url, { tls });
+    assert.ok((await restarted.kv.get("key"))?.value === value);
+    for (const member of members) assert.equal(await member.stop(), 0, member.output);
+  });
+
+  for (const [signal, size] of [
+    ["SIGINT", 3],
+    ["SIGKILL", 1],
+  ] as const) {
+    test(`${name}: the members of dev serve clients, and end after its ${signal}`, options, async (t) => {
+      const port = await freePort([1, 100, 101, 200, 201]);
+      const args = [...flags, MAIN, "dev", `--base-port=${port}`, `--members=${size}`, "--no-dashboard"];
+      const dev = new Application(t).start(args, {}, program);
+      const serves = (path: string) => responds(`http://127.0.0.1:${port}/${path}`);
+      await eventually("the cluster is healthy", async () => assert.ok(await serves("health"), dev.output), WAIT);
+      await dev.prints(/Ready after/);
+      dev.child.kill(signal);
+      assert.equal(await dev.ended, signal === "SIGINT" ? 0 : signal, dev.output);
+      await eventually("the member has stopped", async () => assert.equal(await serves("version"), false), WAIT);
+    });
+  }
+}
