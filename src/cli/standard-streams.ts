@@ -65,6 +65,11 @@ export class StandardStreams {
     if (error) throw error;
   }
 
+  /** See `Terminal.errDrained`. */
+  async errDrained(): Promise<void> {
+    await this.#service?.stderr.drained;
+  }
+
   /** Waits for buffered output, including that of user code. Call it before `process.exit()`. */
   async flush(): Promise<void> {
     const flushAll = async (): Promise<void> => {

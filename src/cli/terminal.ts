@@ -28,6 +28,8 @@ export interface Terminal {
   becomeService?(report?: (problem: string) => void): void;
   /** Writes notes and errors, always with control characters escaped. */
   err(text: string): void;
+  /** Resolves when a service's notes so far are written or dropped. It stays pending while standard error is blocked. */
+  errDrained?(): Promise<void>;
   /** Erases the current line of standard error, if that is a terminal. */
   clearErrLine?(): void;
   /** Whether `out` shows colours. False under `NO_COLOR`, even on a terminal. */
@@ -59,6 +61,7 @@ export function processTerminal(streams: StandardStreams = new StandardStreams()
     written: () => streams.written(),
     becomeService: (report = (problem) => warn(terminal, problem)) => streams.becomeService(report),
     err: (text) => streams.write("stderr", displayable(text)),
+    errDrained: () => streams.errDrained(),
     clearErrLine: () => {
       if (isErrTTY) streams.write("stderr", "\r\u001b[2K");
     },

@@ -73,6 +73,7 @@ export async function holdAndRun<Q, H extends HeldLock>(
           // otherwise start before the first renewal.
           graceMs: graceMs * Math.min(1, ownership.lease.ttlMs / options.ttl),
           note,
+          notesWritten: async () => await terminal.errDrained?.(),
           ...(releaseRequested === undefined ? {} : { releaseRequested }),
         });
         throw new ExitWith(code);

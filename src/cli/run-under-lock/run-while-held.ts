@@ -32,7 +32,13 @@ export interface RunOptions {
   readonly releaseRequested?: AbortSignal;
   /** Prints a message for the user. `line` has no trailing newline. */
   readonly note: (line: string) => void;
+  /** Resolves when the notes so far are written. It stays pending while their stream is blocked. */
+  readonly notesWritten: () => Promise<void>;
 }
+
+/** SIGTERM waits for the note that explains it for at most this fraction of the grace period, and at most this long. */
+const NOTE_WAIT_FRACTION = 0.1;
+const MAX_NOTE_WAIT_MS = 1_000;
 
 /**
  * Resolves when every process in the command's group has exited.
@@ -42,7 +48,7 @@ export interface RunOptions {
 export async function runWhileHeld(
   { hold, lease, clock, onEviction }: Ownership,
   command: readonly [string, ...string[]],
-  { env, graceMs, releaseRequested, note }: RunOptions,
+  { env, graceMs, releaseRequested, note, notesWritten }: RunOptions,
 ): Promise<number> {
   hold.assertHeld();
   using forwarded = new ForwardedSignals(hold);
@@ -60,8 +66,16 @@ export async function runWhileHeld(
     if (finished.signal.aborted) return;
     if (!isLost) note(`quorate: ${why}: terminating the command`);
     isLost = true;
-    group.signal(signal);
-    if (signal === "SIGTERM") killTimers.push(setTimeout(() => group.signal("SIGKILL"), graceMs));
+    if (signal === "SIGKILL") return group.signal(signal);
+    // Notes are written in the background, to a stream that the command shares. Without this wait, the command's
+    // reaction could precede its explanation. SIGKILL protects the lock, so it never waits.
+    const noteTimeout = new Promise((resolve) => {
+      killTimers.push(setTimeout(resolve, Math.min(NOTE_WAIT_FRACTION * graceMs, MAX_NOTE_WAIT_MS)));
+    });
+    void Promise.race([notesWritten(), noteTimeout]).then(() => {
+      if (!finished.signal.aborted) group.signal(signal);
+    });
+    killTimers.push(setTimeout(() => group.signal("SIGKILL"), graceMs));
   };
   using guard = new DeadManSwitch(group.id, (error) =>
     note(
