@@ -32,8 +32,8 @@ const busy = balancer({ policy: "leastLoaded" });
 busy.update([{ id: "a", weight: 2 }, { id: "b" }], 0);
 console.log("leastLoaded    ", Array.from({ length: 9 }, () => busy.pick({ now: 0 })?.instance.id).join(""));
 
-// After three consecutive failures, b is ejected for one second.
-const ejecting = balancer({ policy: "roundRobin", outliers: { failures: 3, baseMs: 1_000 } });
+// After three consecutive failures, b is ejected for one second, as long as half of the instances are healthy.
+const ejecting = balancer({ policy: "roundRobin", outliers: { failures: 3, baseMs: 1_000 }, panicThreshold: 0.5 });
 ejecting.update([{ id: "a" }, { id: "b" }], 0);
 for (let n = 0; n < 6; n++) {
   const picked = ejecting.pick({ now: n });

@@ -34,19 +34,22 @@ await until("a=up");
 const b = await open("b", ["v2"]);
 await until("a=up b=up");
 
+// These options keep retries and ejections from overloading a failing service.
+const limits = { retryBudget: {}, panicThreshold: 0.5 };
+
 // Use the service name as the host. Requests alternate between the instances.
-await using call = serviceFetch(consumer.services, { policy: "roundRobin" });
+await using call = serviceFetch(consumer.services, { ...limits, policy: "roundRobin" });
 const answers = new Set<string>();
 while (answers.size < 2) answers.add(await (await call(`http://${service}/`)).text());
 console.log("responses:", [...answers].sort());
 
 // A dispatcher does the same for undici-based clients. This one filters by tag.
-await using dispatcher = serviceDispatcher(consumer.services, { filter: { tags: ["v2"] } });
+await using dispatcher = serviceDispatcher(consumer.services, { ...limits, filter: { tags: ["v2"] } });
 const init = { method: "GET", dispatcher };
 console.log("tagged v2:", await (await fetch(`http://${service}/`, init)).text());
 
 // A caller works with any protocol, and retries idempotent calls on another instance.
-await using caller = consumer.services.caller(service);
+await using caller = consumer.services.caller(service, limits);
 let attempts = 0;
 const result = caller.call(
   async ({ address }) => {

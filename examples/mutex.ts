@@ -21,11 +21,11 @@ await one.lock(name).run(async (lock) => {
   console.log(ledger.write("paid by one", lock.fence));
   // A guarded write checks lock ownership in the same transaction.
   await one.guard(lock).put("guide/invoice/42/state", "paid");
-});
+}, { timeoutMs: 30_000 });
 
 // The holder pauses for longer than its TTL.
-const lost = await one.lock(name).acquire();
-const next = two.lock(name, { label: "two" }).acquire();
+const lost = await one.lock(name).acquire({ timeoutMs: 30_000, detached: true });
+const next = two.lock(name, { label: "two" }).acquire({ timeoutMs: 60_000, detached: true });
 while ((await two.lock(name).status()).waiting.length === 0);
 blockEventLoop(6_000);
 console.log("still held:", lost.held, "because of", codeOf(lost.signal.reason));

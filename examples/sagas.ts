@@ -36,7 +36,7 @@ const plan = saga<{ item: string; price: number }>()
   // Steps after the pivot are retried, never compensated.
   .pivot()
   .step("ship", { run: ({ item }) => `${item} shipped` });
-await using _definition = q.sagas.define("guide/order", plan, { timeoutMs: 60_000 });
+await using _definition = q.sagas.define("guide/order", plan, { timeoutMs: 60_000, uniqueKeys: true });
 
 // Starting a saga needs only its name.
 type Outputs = { charge: string; ship: string };

@@ -35,7 +35,7 @@ const show = async (): Promise<string> => {
 };
 
 const plan = tcc<number>().service("train", seats("guide/train")).service("show", seats("guide/show"));
-await using evenings = q.tcc.define("guide/evening", plan);
+await using evenings = q.tcc.define("guide/evening", plan, { uniqueKeys: true });
 
 const two = await evenings.start(2);
 console.log(await two.result({ timeoutMs: 30_000 }));
