@@ -141,6 +141,8 @@ export const CONTENTS = [
       "docs/reference/rewind.md",
       "docs/reference/task-settings.md",
       "docs/reference/host-process.md",
+      "docs/reference/locks.md",
+      "docs/reference/transactions.md",
       "docs/reference/cli.md",
       "docs/reference/configuration.md",
       "docs/errors.md",
