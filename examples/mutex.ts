@@ -17,11 +17,14 @@ const ledger = {
 };
 
 // run() acquires and releases. Pass `lock.signal` to operations that should stop if the lock is lost.
-await one.lock(name).run(async (lock) => {
-  console.log(ledger.write("paid by one", lock.fence));
-  // A guarded write checks lock ownership in the same transaction.
-  await one.guard(lock).put("guide/invoice/42/state", "paid");
-}, { timeoutMs: 30_000 });
+await one.lock(name).run(
+  async (lock) => {
+    console.log(ledger.write("paid by one", lock.fence));
+    // A guarded write checks lock ownership in the same transaction.
+    await one.guard(lock).put("guide/invoice/42/state", "paid");
+  },
+  { timeoutMs: 30_000 },
+);
 
 // The holder pauses for longer than its TTL.
 const lost = await one.lock(name).acquire({ timeoutMs: 30_000, detached: true });

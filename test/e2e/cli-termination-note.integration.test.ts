@@ -32,7 +32,9 @@ async function challengeLeader(name: string, delayMs: number): Promise<CommandOu
     QUORATE_COMMAND_TIMEOUT: "20s",
   };
   const script = 'trap "echo bye >&2; exit 0" TERM; echo leading; while :; do sleep 0.1; done';
-  const leader = new RunningCommand(["elect", name, "--number", "1", "--ttl", "30s", "--", "sh", "-c", script], { env });
+  const leader = new RunningCommand(["elect", name, "--number", "1", "--ttl", "30s", "--", "sh", "-c", script], {
+    env,
+  });
   await leader.waitForOutput(/leading/);
   await using q = await connect(endpoint);
   await q.rankedElection(name).campaign({ number: 2, value: "higher" });
