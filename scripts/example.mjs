@@ -5,7 +5,7 @@
 //   npm run example recipes/migrations
 import { existsSync, globSync } from "node:fs";
 import { registerHooks } from "node:module";
-import { join, relative } from "node:path";
+import { join, sep } from "node:path";
 import { pathToFileURL } from "node:url";
 import { entryBySpecifier, root } from "./package/project.mjs";
 
@@ -14,8 +14,8 @@ const folder = join(root, "examples");
 const [name = "", ...rest] = process.argv.slice(2);
 const file = join(folder, `${name}.ts`);
 if (name === "" || !existsSync(file)) {
-  const names = globSync("{*,recipes/*,fleet/*,order/main}.ts", { cwd: folder }).map((found) =>
-    relative(".", found).replace(/\.ts$/, ""),
+  const names = globSync("{*,recipes/*,fleet/*,methods/*,order/main}.ts", { cwd: folder }).map((found) =>
+    found.replaceAll(sep, "/").replace(/\.ts$/, ""),
   );
   process.stderr.write(`there is no example "${name}": give one of ${names.sort().join(", ")}\n`);
   process.exit(2);

@@ -21,7 +21,8 @@ export function runInForeground(command, args, options = {}) {
       // The terminal sends Ctrl-C to the whole foreground process group, so the child already has this signal. It would
       // mistake a forwarded copy for a second Ctrl-C.
       if (signal === "SIGINT" && process.stdin.isTTY) return;
-      child.kill(signal);
+      // On Windows, signals come only from the console, which the child shares, and `kill` would end it abruptly.
+      if (process.platform !== "win32") child.kill(signal);
     });
   }
   child.on("error", (error) => {

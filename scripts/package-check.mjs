@@ -241,7 +241,8 @@ test("etcd's password hashes work in a bundle without node_modules", async () =>
 test("TypeScript: the examples compile in a strict ES module project", () => {
   cpSync(join(root, "examples"), app.path("examples"), { recursive: true });
   app.write("examples/package.json", '{ "type": "module" }');
-  const options = "--noEmit --strict --module nodenext --target es2023 --lib es2024,esnext.disposable,dom --types node";
+  const options =
+    "--noEmit --allowImportingTsExtensions --strict --module nodenext --target es2023 --lib es2024,esnext.disposable,dom --types node";
   const files = globSync("examples/**/*.ts", { cwd: app.directory });
   // One example imports `pg`. Only the examples can see these types, so the package's declarations must still do without.
   mkdirSync(app.path("examples/node_modules/@types"), { recursive: true });

@@ -5,6 +5,12 @@
 //
 // --with-tools also installs tools/, which only the build and the static checks need.
 // --with-site installs tools/ and tools/site/, which only the documentation site needs.
+//
+// Long-running scripts in package.json start with `set _=; exec env _=\& node`. npm passes a signal only to its shell, so
+// a Unix shell must replace itself with Node, but cmd.exe has no `exec`. Each shell sets an unused variable:
+//
+//   sh        `;` separates, and `\&` is text:    set _=                  then   exec env '_=&' node ...
+//   cmd.exe   `&` separates, and `;` is text:     set _=; exec env _=\    then   node ...
 import { spawnSync } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, resolve, sep } from "node:path";
@@ -29,7 +35,7 @@ if (script !== undefined) {
   const target = resolve(root, script);
   // On a terminal, this process gets Ctrl-C twice: from the terminal and from npm. A child process gets it only once.
   // The script therefore runs in this process only if there is no terminal and this is already the pinned Node.
-  if (realpathSync(process.execPath) === realpathSync(node) && !process.stdin.isTTY) {
+  if (isProjectNode() && !process.stdin.isTTY) {
     process.argv.splice(1, process.argv.length - 1, target, ...rest);
     await import(pathToFileURL(target).href);
   } else {
@@ -41,15 +47,20 @@ if (script !== undefined) {
 function install(folder, description) {
   const problem = problemIn(folder);
   if (problem === undefined) return;
+  const isWindows = process.platform === "win32";
+  if (isWindows && folder === root && isProjectNode())
+    fail(`${problem}, and Windows cannot replace the Node that runs this script: run npm ci, and try again`);
   process.stderr.write(`quorate: installing the pinned ${description} in ${folder} (${problem})\n`);
   // Override the flags that a parent npm passes through the environment: `npm pack --dry-run`, `--omit`, `-g`.
   const overrides = ["--include=dev", "--include=optional", "--dry-run=false", "--global=false"];
   // Install the tools with the pinned Node, because npm skips their native binaries if its Node is too old for them.
   const PATH = folder === root ? pathWithoutProject() : dirname(projectNode(root)) + delimiter + process.env.PATH;
-  const npm = spawnSync("npm", ["ci", ...overrides, "--loglevel=error", "--no-audit", "--no-fund"], {
+  const npmArgs = ["ci", ...overrides, "--loglevel=error", "--no-audit", "--no-fund"];
+  // On Windows, npm is a batch file, which needs a shell. Node warns if a shell is given separate arguments.
+  const npm = spawnSync(isWindows ? `npm ${npmArgs.join(" ")}` : "npm", isWindows ? [] : npmArgs, {
     cwd: folder,
     env: { ...process.env, PATH },
-    shell: process.platform === "win32",
+    shell: isWindows,
     // Keep npm's output out of the script's stdout.
     stdio: ["ignore", 2, 2],
   });
@@ -58,6 +69,10 @@ function install(folder, description) {
   if (npm.status !== 0) fail(`npm ci failed in ${folder} (exit code ${npm.status}): see its output above`);
   const remaining = problemIn(folder);
   if (remaining !== undefined) fail(`npm ci succeeded in ${folder}, but ${remaining}`);
+}
+
+function isProjectNode() {
+  return existsSync(projectNode(root)) && realpathSync(process.execPath) === realpathSync(projectNode(root));
 }
 
 function problemIn(folder) {

@@ -2,7 +2,7 @@
 // exported symbol has no doc comment, if the public API uses a type that is not exported, or if a comment has a broken
 // link. With --check, it writes nothing. With --site DIRECTORY, it writes there, with links to the manual (tools/site).
 import { readFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { Application, Comment, Converter, LogLevel, OptionDefaults, RendererEvent } from "typedoc";
@@ -43,7 +43,8 @@ const INTERNAL_TYPES = [
 
 const application = await Application.bootstrap({
   name: "Quorate API",
-  entryPoints: [...entryPoints.keys()].map((file) => join(root, file)),
+  // These are globs, in which TypeDoc refuses the separator of Windows.
+  entryPoints: [...entryPoints.keys()].map((file) => join(root, file).replaceAll(sep, "/")),
   tsconfig: join(root, "tsconfig.json"),
   readme: "none",
   disableGit: true,

@@ -7,6 +7,7 @@ import { spec } from "node:test/reporters";
 import { takeChildCpuSeconds } from "./cpu.mjs";
 import { runJob } from "./jobs.mjs";
 import { runInParallel } from "./parallel.mjs";
+import { skipReason } from "./unix-only.mjs";
 
 const SIGNALS = { SIGINT: 130, SIGTERM: 143 };
 
@@ -68,6 +69,11 @@ export class TestRun {
       if (passed && skipped > 0) this.#skipped.add(`${skipped} in the earlier run of ${id}`);
     }
     await runInParallel(remaining, { cores: availableParallelism(), signal }, async (job) => {
+      const reason = skipReason(job.path);
+      if (reason !== undefined) {
+        this.#skipped.add(`${job.path}: ${reason}`);
+        return;
+      }
       if (!(await mayStart(job))) return;
       await this.measure(job.id, async () => {
         const deadline = deadlineOf(job);

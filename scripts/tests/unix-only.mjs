@@ -1,0 +1,21 @@
+// The quick test files that cannot run on Windows. The runner skips them there, and prints the reason.
+
+/** What each file needs. unix-only.test.mjs looks for files that are missing here. */
+export const UNIX_ONLY = {
+  "scripts/foreground.test.mjs": "signals",
+  "scripts/tests/test-run.test.mjs": "signals",
+  "src/cli/run-under-lock/process-group.test.ts": "sh and process groups",
+  "src/client/files/node/directory.test.ts": "symbolic links",
+  "src/server/member/access/audit.test.ts": "file modes",
+  "src/shared/node/directory-lock.test.ts": "signals and socket files",
+  "src/shared/node/pem-file.test.ts": "/dev/zero",
+  "src/shared/node/text-reader.test.ts": "/dev/zero",
+  "src/shared/node/windows.test.ts": "socket files, which stand in for named pipes",
+  "test/discovery/checks.test.ts": "sh and signals",
+  "test/e2e/listeners.test.ts": "signals and socket files",
+};
+
+/** Returns why the file at `path`, relative to the checkout, cannot run on this system, or undefined if it can. */
+export function skipReason(path, platform = process.platform) {
+  return platform === "win32" && Object.hasOwn(UNIX_ONLY, path) ? `needs Unix for ${UNIX_ONLY[path]}` : undefined;
+}
