@@ -8,6 +8,7 @@ import type { IdentifyOptions } from "../../server/member/identify.ts";
 import { DEFAULT_HISTORY_BUDGET_BYTES, DEFAULT_QUOTA_BYTES } from "../../server/member/memory-budget.ts";
 import { LONG_REVISION, microseconds, type SavedRevision } from "../../server/member/safe-revision.ts";
 import { seedStorage } from "../../server/member/seed-storage.ts";
+import { HeldFileDisk } from "../../server/persistence/held-files.ts";
 import { clusterCommand } from "../../server/state-machine/command.ts";
 import type { Keyspace } from "../../server/state-machine/keyspace.ts";
 import { MAX_BUMPED_REVISION } from "../../server/state-machine/mvcc.ts";
@@ -80,7 +81,7 @@ export async function restoreMember(
     await progress.during(`writing ${dataDir}`, written);
     return { ...cluster, clusterId, revision, keys: keyspace.keyCount };
   };
-  return await populate(environment.disk, { directory: dataDir, flag: "--data-dir" }, { read, write });
+  return await populate(new HeldFileDisk(environment), { directory: dataDir, flag: "--data-dir" }, { read, write });
 }
 
 async function readOwnSnapshot(path: string, options: Options): Promise<Restorable> {

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync,
 import { createServer } from "node:net";
 import { dirname, join, resolve } from "node:path";
 import { etcdDataProblem } from "../../server/member/etcd-directory.ts";
+import { isIncidental } from "../../server/persistence/incidental-files.ts";
 import { oneLine, usageError } from "../failure.ts";
 
 export interface DevSettings {
@@ -94,7 +95,7 @@ export function prepareDataDir(settings: DevSettings): void {
   let names: string[];
   try {
     makeDirectory(resolve(dataDir));
-    names = readdirSync(dataDir);
+    names = readdirSync(dataDir).filter((name) => !isIncidental(name));
   } catch (error) {
     throw usageError(`--data-dir ${JSON.stringify(dataDir)} cannot be used: ${oneLine(error)}`);
   }

@@ -7,6 +7,7 @@ import { type Rebuilt, rebuild } from "../../server/member/repair/rebuild.ts";
 import { type Salvaged, salvage } from "../../server/member/repair/salvage.ts";
 import { writeMember } from "../../server/member/repair/write-member.ts";
 import { corrupt } from "../../server/persistence/errors.ts";
+import { HeldFileDisk } from "../../server/persistence/held-files.ts";
 import { nodeEnvironment } from "../../shared/node/environment.ts";
 import { defaultRevision } from "../backup/revision.ts";
 import { populate } from "../backup/staging.ts";
@@ -30,7 +31,7 @@ export async function repair(directories: readonly string[], options: RepairOpti
   const environment = nodeEnvironment();
   const target = { directory: output, flag: "--output" };
   const inputs = distinctInputs(directories, output);
-  const { disk } = environment;
+  const disk = new HeldFileDisk(environment);
   const { repaired, rebuilt } = await populate(disk, target, {
     read: () => readInputs(disk, inputs, options),
     write: async (staging, input) => ({

@@ -12,6 +12,8 @@ import type { EngineOptions, Genesis } from "../consensus/engine.ts";
 import type { Engines } from "../consensus/engines.ts";
 import type { Checksum } from "../peers/checksum.ts";
 import { createTransport } from "../peers/links.ts";
+import { wrongDirectory } from "../persistence/errors.ts";
+import { HeldFileDisk, HeldFileError } from "../persistence/held-files.ts";
 import { reportEmptyBootstrap } from "../persistence/restore-traces.ts";
 import type { Storage, StorageEvents } from "../persistence/storage.ts";
 import { loadKeyspace } from "../replica/applier.ts";
@@ -29,7 +31,7 @@ import { DirectoryMonitor } from "./disk/directory-monitor.ts";
 import type { GuardedDisk } from "./disk/guarded-disk.ts";
 import { GuardedReplica } from "./disk/guarded-replica.ts";
 import { stallCheck } from "./disk/stall-check.ts";
-import { unlessDiskStaysFull } from "./disk-full-deadline.ts";
+import { unlessDiskStaysUnusable } from "./disk/start-deadline.ts";
 import { forceNewCluster, makeSoleMember } from "./force-new-cluster.ts";
 import { type Identity, identify } from "./identify.ts";
 import { JoinTransport } from "./join-transport.ts";
@@ -111,7 +113,7 @@ export async function assemble(options: MemberOptions, dependencies: MemberDepen
     return await build(options, dependencies, cleanups);
   } catch (error) {
     for (const undo of cleanups.reverse()) await undo().catch(() => {});
-    throw error;
+    throw error instanceof HeldFileError ? wrongDirectory(error.message) : error;
   }
 }
 
@@ -122,15 +124,17 @@ async function build(
 ): Promise<RunningMember> {
   const { clock, logger } = environment;
   const tuning = { ...defaultTuning, ...overrides };
-  if (options.forceNewCluster === true) await forceNewCluster(options, engines, environment, tuning.segmentBytes);
-  const identity = await identify(options, engines, environment);
+  // For the files that are read outside the storage, which handles its own held files.
+  const starting = { ...environment, disk: new HeldFileDisk(environment) };
+  if (options.forceNewCluster === true) await forceNewCluster(options, engines, starting, tuning.segmentBytes);
+  const identity = await identify(options, engines, starting);
   const failure = Promise.withResolvers<Error>();
   const fail = (error: unknown): void => failure.resolve(isError(error) ? error : new Error(String(error)));
 
   // The replica is created after its storage and transport, so their callbacks reach it through this variable.
   let replica: GroupReplica | null = null;
   let isDiskFull = false;
-  const storage = await openBootstrappedStorage(environment, engines, options, identity, tuning, {
+  const storage = await openBootstrappedStorage(starting, engines, options, identity, tuning, {
     durable: (_group, write) => replica?.durable(write),
     synced: (tookMs) => replica?.counters.onSync?.(tookMs),
     full: (isFull) => {
@@ -149,7 +153,8 @@ async function build(
   const { snapshot } = group.recovered;
   const keyspace = snapshot === null ? new Keyspace() : await loadKeyspace(group, snapshot);
   await reportRepeatedRestore(environment, storage.identity, group.recovered, keyspace.members);
-  const bootstrapId = await BootstrapId.load(environment, options.dataDir, keyspace);
+  const bootstrapId = await BootstrapId.load(starting, options.dataDir, keyspace);
+  await starting.disk.stop();
   cleanups.push(() => bootstrapId.stop());
 
   let isRemoved = false;
@@ -398,7 +403,7 @@ async function writeGenesis(
   });
   storage.group(GROUP).write({ number: 1, snapshot: null, truncateFrom: null, ...genesis });
   try {
-    await unlessDiskStaysFull(written.promise, { clock, dataDir, isFull: () => isFull });
+    await unlessDiskStaysUnusable(written.promise, { clock, dataDir, isFull: () => isFull });
   } finally {
     await storage.close();
   }

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { isDenied, wrongDirectory } from "../persistence/errors.ts";
 import { identityName } from "../persistence/identity.ts";
+import { isIncidental } from "../persistence/incidental-files.ts";
 
 /** Returns null unless the path is etcd's data directory or a part of one, and has no Quorate member's data. */
 export function etcdDataProblem(path: string, subject: string = path): string | null {
@@ -25,7 +26,7 @@ export function refuseEtcdData(path: string): void {
 export function holdsEtcdData(directory: string): boolean {
   return ["wal", "snap"].some((name) => {
     try {
-      return readdirSync(join(directory, "member", name)).length > 0;
+      return readdirSync(join(directory, "member", name)).some((entry) => !isIncidental(entry));
     } catch (error) {
       // etcd's directories are readable only by the user that runs etcd, so assume that an unreadable one holds its
       // data.

@@ -44,14 +44,14 @@ export async function startMemberWithServer(
   {
     memory = memoryLimits(),
     keyReserveBytes = 0,
-  }: { readonly memory?: MemoryLimits; readonly keyReserveBytes?: number } = {},
+    disk = new GuardedDisk(),
+  }: { readonly memory?: MemoryLimits; readonly keyReserveBytes?: number; readonly disk?: GuardedDisk } = {},
 ): Promise<RunningMember> {
   if (options.allowOtherFiles !== true) refuseEtcdData(options.dataDir);
   const { logger = nullLogger } = options;
   const { clients, peerNetwork, [Symbol.dispose]: disposeTls } = await stayAlive(openTlsContexts(options, logger));
   const start = async (): Promise<RunningMember> => {
     const tuning = tuningForCapacity(await diskCapacity(resolve(options.dataDir)));
-    const disk = new GuardedDisk();
     return await assemble(options, {
       environment: { ...nodeEnvironment({ logger, network: peerNetwork }), disk },
       guardedDisk: disk,

@@ -27,6 +27,11 @@ export function isBusy(error: unknown): boolean {
   return codeOf(error) === "EBUSY";
 }
 
+/** Returns true if an open, a rename or a removal may have failed only because another program has the file open. */
+export function isHeld(error: unknown): boolean {
+  return isBusy(error) || (isError(error) && "mayBeHeld" in error);
+}
+
 /** Returns true if a call was abandoned because the member is stopping. */
 export function isCanceled(error: unknown): boolean {
   return codeOf(error) === "ECANCELED" || (isError(error) && isCanceled(error.cause));

@@ -5,6 +5,7 @@ import type { CommitHint } from "./commit-hint.ts";
 import { asError, corrupt, isBusy, isDenied, repairAdvice, wrongDirectory } from "./errors.ts";
 import { GroupLog } from "./group-log.ts";
 import { LogGroup } from "./group-storage.ts";
+import { HeldFileDisk } from "./held-files.ts";
 import {
   describeIdentity,
   identityName,
@@ -13,6 +14,7 @@ import {
   sameIdentity,
   writeIdentityFile,
 } from "./identity.ts";
+import { isIncidental } from "./incidental-files.ts";
 import { type RecoveredGroup, type RecoveredLog, recoverLog } from "./recover.ts";
 import { defaultReusePolicy, type ReusePolicy, removeRecycled } from "./recycled-segments.ts";
 import { refuseUnfinishedRestore } from "./restore-traces.ts";
@@ -39,7 +41,7 @@ const unfinishedNames: readonly string[] = [newIdentityName, tailName, logName, 
  * certificates of --auto-tls.
  */
 export function isIgnoredName(name: string): boolean {
-  return name.startsWith("lock-") || name === "lost+found" || name === "fixtures";
+  return name.startsWith("lock-") || name === "fixtures" || isIncidental(name);
 }
 
 export interface StorageOptions {
@@ -84,18 +86,20 @@ export async function openStorage(
     throw new InvariantViolation(
       `segmentBytes is ${segmentBytes}: it must be a multiple of 8 from ${minSegmentBytes} to ${maxSegmentBytes}`,
     );
-  const { disk } = environment;
+  // Recovery ignores or deletes every file that the storage removes, so a removal may be late, or never happen.
+  const disk = new HeldFileDisk(environment, { defersRemovals: true });
   const lock = await lockDirectory(disk, directory);
   try {
-    return await open(environment, directory, options, segmentBytes, lock);
+    return await open({ ...environment, disk }, directory, options, segmentBytes, lock);
   } catch (error) {
+    await disk.stop();
     await lock.release();
     throw error;
   }
 }
 
 async function open(
-  environment: StorageEnvironment,
+  environment: StorageEnvironment & { readonly disk: HeldFileDisk },
   directory: string,
   options: StorageOptions,
   segmentBytes: number,
@@ -353,7 +357,7 @@ async function findUnexpectedEntry(
   if (unknown !== undefined) return unknown;
   const folders = [logName, snapshotsName].filter((name) => names.includes(name));
   for (const folder of folders) {
-    const [inside] = await disk.list(`${directory}/${folder}`);
+    const inside = (await disk.list(`${directory}/${folder}`)).find((name) => !isIncidental(name));
     if (inside !== undefined) return `${folder}/${inside}`;
   }
   return folders.length === 2 ? undefined : names.find((name) => !folders.includes(name));

@@ -4,7 +4,8 @@
  */
 import type { Clock, Disk, DiskFile, Scheduled } from "../../environment.ts";
 import { append } from "./append.ts";
-import { isFull } from "./errors.ts";
+import { isCanceled, isFull } from "./errors.ts";
+import { HeldFileError } from "./held-files.ts";
 
 /**
  * The spare is zeroed in small synced steps with pauses, so that it delays the log's own syncs only briefly and rarely.
@@ -76,7 +77,8 @@ export class Preallocator {
   }
 
   /**
-   * Preallocates a spare of this size in the background, unless one of any size exists. Retries while the disk is full.
+   * Preallocates a spare of this size in the background, unless one of any size exists. Retries while the disk is full
+   * or the file is held.
    */
   prepare(bytes: number): void {
     if (this.#closed || this.#ready !== null || this.#working !== null || this.#retry !== null) return;
@@ -86,9 +88,9 @@ export class Preallocator {
         this.#events.full(false);
       })
       .catch((error: unknown) => {
-        if (this.#closed) return;
-        if (!isFull(error)) return this.#events.failed(error);
-        this.#events.full(true);
+        if (this.#closed || isCanceled(error)) return;
+        if (isFull(error)) this.#events.full(true);
+        else if (!(error instanceof HeldFileError)) return this.#events.failed(error);
         this.#retry = this.#clock.after(retryMs, () => {
           this.#retry = null;
           this.prepare(bytes);

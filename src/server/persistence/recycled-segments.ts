@@ -8,6 +8,7 @@
  */
 import type { Clock, Disk, Scheduled } from "../../environment.ts";
 import { isFull } from "./errors.ts";
+import type { HeldFileDisk } from "./held-files.ts";
 import type { PreallocatedSegment } from "./preallocator.ts";
 
 const PREFIX = "recycled-";
@@ -26,7 +27,7 @@ export interface ReusePolicy {
 export const defaultReusePolicy: ReusePolicy = { batchBytes: 64 * 1024, busyMs: 30_000 };
 
 interface Context {
-  readonly disk: Disk;
+  readonly disk: HeldFileDisk;
   readonly clock: Clock;
   readonly directory: string;
   readonly segmentBytes: number;
@@ -73,15 +74,15 @@ export class RecycledSegments {
   }
 
   /**
-   * Keeps a released segment for reuse if the log is busy, the limit of `MAX_SEGMENTS` is not reached, and the disk has
-   * space for the rename. If this returns false, the caller must delete the segment.
+   * Keeps a released segment for reuse if the log is busy, the limit of `MAX_SEGMENTS` is not reached, and the file can
+   * be renamed. If this returns false, the caller must delete the segment.
    */
   async keep(segment: Released & { readonly sequence: number }): Promise<boolean> {
     const { disk, directory, segmentBytes } = this.#context;
     if (this.#expiry === null || this.bytes >= MAX_SEGMENTS * segmentBytes) return false;
     const path = `${directory}/${PREFIX}${segment.sequence}`;
     try {
-      await disk.rename(segment.path, path);
+      if (!(await disk.tryRename(segment.path, path))) return false;
     } catch (error) {
       if (isFull(error)) return false;
       throw error;
@@ -96,7 +97,11 @@ export class RecycledSegments {
 
   async take(): Promise<PreallocatedSegment | null> {
     const next = this.#files.shift();
-    return next === undefined ? null : { ...next, file: await this.#context.disk.open(next.path, "write") };
+    if (next === undefined) return null;
+    const file = await this.#context.disk.tryOpen(next.path, "write");
+    if (file !== null) return { ...next, file };
+    await this.#context.disk.remove(next.path);
+    return null;
   }
 
   /** Deletes the files, and keeps no more until the log fills another segment. Never rejects. */

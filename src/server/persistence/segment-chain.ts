@@ -5,11 +5,12 @@
  * the batch may be retried. After any other error the disk cannot be trusted.
  */
 
-import type { Clock, Disk, DiskFile, GroupId, Logger, Random } from "../../environment.ts";
+import type { Clock, DiskFile, GroupId, Logger, Random } from "../../environment.ts";
 import type { Position } from "../consensus/engine.ts";
 import { append } from "./append.ts";
 import { BatchEncoder, commitRecordBytes } from "./batch.ts";
 import { storageFailed } from "./errors.ts";
+import type { HeldFileDisk } from "./held-files.ts";
 import { Preallocator, type PreallocatorEvents, zeroPieces } from "./preallocator.ts";
 import { CheckpointFlag, type LogRecord, RecordType, ResetKind } from "./record.ts";
 import { RecycledSegments, type ReusePolicy } from "./recycled-segments.ts";
@@ -102,7 +103,7 @@ export interface ChainStart {
 }
 
 export interface ChainContext {
-  readonly disk: Disk;
+  readonly disk: HeldFileDisk;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -273,11 +274,14 @@ export class SegmentChain {
     return !hasNext && end <= 2 * this.#context.segmentBytes ? active : null;
   }
 
-  /** Starts the next segment. Its header and first batch are durable before the file is renamed to its final name. */
-  async #roll(): Promise<ActiveSegment> {
+  /**
+   * Starts the next segment. Its header and first batch are durable before the file is renamed to its final name. If
+   * another program holds the prepared file, a new one is used, so that writes do not wait.
+   */
+  async #roll(usesNewFile = false): Promise<ActiveSegment> {
     const { disk, directory, segmentBytes, random, identity } = this.#context;
-    const recycled = await this.#recycled.take();
-    const spare = recycled ?? this.#preallocator.take();
+    const recycled = usesNewFile ? null : await this.#recycled.take();
+    const spare = usesNewFile ? null : (recycled ?? this.#preallocator.take());
     const temporaryPath = spare?.path ?? `${directory}/hasty.new`;
     const capacity = spare?.bytes ?? Math.min(segmentBytes, onDemandSegmentBytes);
     const file = spare?.file ?? (await disk.open(temporaryPath, "write"));
@@ -297,19 +301,26 @@ export class SegmentChain {
     for (const record of this.#checkpointRecords()) this.#encoder.add(record);
     const first = this.#encoder.finish(this.#chain);
     const path = `${directory}/${segmentName(header.sequence)}`;
+    const abandon = async (): Promise<void> => {
+      if (spare !== null && recycled === null) return this.#preallocator.giveBack(spare);
+      await file.close();
+      await disk.remove(temporaryPath);
+    };
+    let isRenamed = true;
     try {
       // Zero-fill in a single write. Under load, each separate write would wait for a long event-loop iteration, and
       // the disk would appear stalled.
       if (spare === null) await file.writeAndSync(zeroPieces(capacity), 0);
       await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);
-      await disk.rename(temporaryPath, path);
+      if (spare === null) await disk.rename(temporaryPath, path);
+      else isRenamed = await disk.tryRename(temporaryPath, path);
     } catch (error) {
-      if (spare !== null && recycled === null) this.#preallocator.giveBack(spare);
-      else {
-        await file.close();
-        await disk.remove(temporaryPath);
-      }
+      await abandon();
       throw error;
+    }
+    if (!isRenamed) {
+      await abandon();
+      return await this.#roll(true);
     }
     try {
       await disk.syncDirectory(directory);
@@ -338,6 +349,8 @@ export class SegmentChain {
     if (replaced === null) {
       this.#cleanup = this.#events.rolled().then(() => this.#cleanUpAfterRecovery());
       await this.#cleanup;
+      // The start has succeeded, so a held file no longer fails it.
+      disk.liftLimit();
     } else {
       this.#sealed.push({ ...replaced, bytes: Math.max(replaced.capacity, replaced.offset) });
       this.#recycled.filled(this.#averageBatchBytes);
@@ -381,7 +394,8 @@ export class SegmentChain {
     for (const path of orphans) await disk.remove(path);
     if (orphans.length > 0) await disk.syncDirectory(directory);
     if (last === null || !endsCleanly) return;
-    const file = await disk.open(last.path, "write");
+    const file = await disk.tryOpen(last.path, "write");
+    if (file === null) return;
     try {
       await file.truncate(last.offset);
       await file.sync();

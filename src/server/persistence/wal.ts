@@ -157,14 +157,14 @@ export class Wal {
 
   /**
    * Stops accepting items, and resolves when the queued ones are durable or abandoned. On a full disk they are retried
-   * once, and then pending barriers are rejected. There is no timeout if the disk hangs.
+   * once, and then pending barriers are rejected. Waits for held files end. There is no timeout if the disk hangs.
    */
   async finish(): Promise<void> {
     if (this.#state.type === "open") {
       this.#state = { type: "closing" };
       this.#wakeRetry?.();
     }
-    await this.barrier().catch(() => undefined);
+    await Promise.all([this.#context.disk.stop(), this.barrier().catch(() => undefined)]);
   }
 
   /**

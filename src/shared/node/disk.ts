@@ -8,6 +8,7 @@ import { sleep } from "./clock.ts";
 import { NodeDirectDescriptor } from "./direct-descriptor.ts";
 import { lockDirectory } from "./directory-lock.ts";
 import { diskError } from "./disk-error.ts";
+import { isSameFile, rethrowMarkingHeld } from "./file-differences.ts";
 
 /** Maximum number of buffers in one system call (IOV_MAX on Linux and macOS). */
 const maxPiecesPerCall = 1024;
@@ -43,10 +44,10 @@ export const nodeDisk: Disk = {
     }
   },
   async rename(from: string, to: string): Promise<void> {
-    await fs.promises.rename(from, to);
+    await fs.promises.rename(from, to).catch(rethrowMarkingHeld);
   },
   async remove(path: string): Promise<void> {
-    await fs.promises.rm(path, { recursive: true, force: true });
+    await fs.promises.rm(path, { recursive: true, force: true }).catch(rethrowMarkingHeld);
   },
   async syncDirectory(directory: string): Promise<void> {
     // On Windows, fsync needs a handle with write access and fails with EPERM for a directory.
@@ -64,7 +65,7 @@ export const nodeDisk: Disk = {
 export async function openNodeFile(path: string, mode: "read" | "write" | "create"): Promise<NodeFile> {
   const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
   const flags = mode === "read" ? O_RDONLY : mode === "write" ? O_RDWR | O_CREAT : O_RDWR | O_CREAT | O_EXCL;
-  return new NodeFile(path, await openFile(path, flags, 0o600));
+  return new NodeFile(path, await openFile(path, flags, 0o600).catch(rethrowMarkingHeld));
 }
 
 function openFile(path: string, flags: number, mode?: number): Promise<number> {
@@ -119,11 +120,11 @@ export class NodeFile implements DiskFile {
 
   /** Returns true if `path` leads to this file. Rejects if nothing is there. */
   async isAt(path: string): Promise<boolean> {
-    const { dev, ino } = await statPath(path, { bigint: true });
-    if (this.#identity?.ino === ino && this.#identity.dev === dev) return true;
+    const found = await statPath(path, { bigint: true });
+    if (this.#identity !== null && isSameFile(this.#identity, found)) return true;
     // Ask again after a mismatch, because some file systems renumber an open file.
     this.#identity = await statFile(this.#descriptor, { bigint: true });
-    return this.#identity.ino === ino && this.#identity.dev === dev;
+    return isSameFile(this.#identity, found);
   }
 
   async read(into: Uint8Array, offset: number): Promise<number> {

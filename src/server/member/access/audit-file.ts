@@ -9,6 +9,7 @@ import { dirname, resolve } from "node:path";
 import { promisify } from "node:util";
 import type { Clock, Logger, Scheduled } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { isSameFile } from "../../../shared/node/file-differences.ts";
 
 const MAX_BUFFERED_BYTES = 16 * 2 ** 20;
 const BATCH_INTERVAL_MS = 10;
@@ -146,9 +147,9 @@ export class AuditFile {
    * truncation.
    */
   async #followRotation(): Promise<boolean> {
-    const opened = await promisify(fs.fstat)(this.#fd);
-    const named = await promisify(fs.stat)(this.#path).catch(() => null);
-    if (named?.ino === opened.ino && named.dev === opened.dev) return opened.isFile() && opened.size === 0;
+    const opened = await promisify(fs.fstat)(this.#fd, { bigint: true });
+    const named = await promisify(fs.stat)(this.#path, { bigint: true }).catch(() => null);
+    if (named !== null && isSameFile(named, opened)) return opened.isFile() && opened.size === 0n;
     const previous = this.#fd;
     this.#fd = await promisify(fs.open)(this.#path, FLAGS, MODE);
     await promisify(fs.close)(previous);

@@ -15,7 +15,7 @@ import { cachedPathCheck, type PathCheck } from "../../../shared/node/cached-pat
 import { claimDirectory } from "../../../shared/node/directory-lock.ts";
 import { type NodeFile, nodeDisk, openNodeFile } from "../../../shared/node/disk.ts";
 import { diskError } from "../../../shared/node/disk-error.ts";
-import { isMissing, isNotDirectory, wrongDirectory } from "../../persistence/errors.ts";
+import { isHeld, isMissing, isNotDirectory, wrongDirectory } from "../../persistence/errors.ts";
 import { sequenceOf } from "../../persistence/segment.ts";
 import { parseSnapshotName } from "../../persistence/snapshots.ts";
 import { detachFiles, stagingPathFor } from "./detach-files.ts";
@@ -41,12 +41,19 @@ export class GuardedDisk implements Disk {
   /** The directories, segments and snapshots that the member has opened or created, and not removed. */
   readonly #needed = new Set<string>();
   readonly #open = new Map<string, OpenFile>();
+  /** The intermediate paths of files that are halfway through `rename`, by their former paths. A held file stays there. */
+  readonly #staged = new Map<string, string>();
   #onMissing: ((path: string | null) => void) | null = null;
   /** Set while `path` is missing. `ended` resolves when nothing is missing any more, or the member stops. */
   #outage: { readonly path: string; readonly ended: PromiseWithResolvers<void> } | null = null;
   #isStopping = false;
   #backgroundCalls = 0;
   readonly #waiting: (() => void)[] = [];
+
+  /** The missing path that writes wait for, if any. */
+  get missingPath(): string | null {
+    return this.#outage?.path ?? null;
+  }
 
   /** Enables rule 1. `onMissing` is called with the first path found missing, and with null when all are back. */
   guard(onMissing: (path: string | null) => void, onDisplaced?: (error: Error) => void): void {
@@ -109,12 +116,17 @@ export class GuardedDisk implements Disk {
     if (sequenceOf(basename(to)) === null) return this.#rename(from, to);
     // A successor uses the same two names, so a rename that a suspension has delayed would overwrite its segment. The
     // unique name in between is deleted by the successor.
-    const staged = stagingPathFor(to);
-    await this.#rename(from, staged);
+    const staged = this.#staged.get(from) ?? stagingPathFor(to);
+    if (!this.#staged.has(from)) await this.#rename(from, staged);
+    this.#staged.set(from, staged);
     try {
       await this.#rename(staged, to);
+      this.#staged.delete(from);
     } catch (error) {
+      // A held file cannot be moved back either.
+      if (isHeld(error)) throw error;
       await this.#rename(staged, from);
+      this.#staged.delete(from);
       throw error;
     }
   }
@@ -134,9 +146,10 @@ export class GuardedDisk implements Disk {
   }
 
   remove(path: string): Promise<void> {
-    return this.#byPath(() => {
+    return this.#byPath(async () => {
       this.#forget(path);
-      return nodeDisk.remove(path);
+      await nodeDisk.remove(this.#staged.get(path) ?? path);
+      this.#staged.delete(path);
     });
   }
 
@@ -163,6 +176,7 @@ export class GuardedDisk implements Disk {
     });
     const release = (): Promise<void> => {
       ownership.end();
+      this.#staged.clear();
       if (this.ownership === ownership) this.ownership = null;
       return lock.release();
     };

@@ -7,19 +7,21 @@ import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { nullLogger } from "../../../shared/node/logger.ts";
-import type { Replica } from "../../replica/interface.ts";
 import type { RunningMember } from "../assemble.ts";
-import { unlessDiskStaysFull } from "../disk-full-deadline.ts";
+import { GuardedDisk } from "../disk/guarded-disk.ts";
 import { startMemberWithServer } from "../member.ts";
 import { capacityOf, fitDataLimits, keyReserveBytes } from "../memory-budget.ts";
 import { memoryLimits } from "../memory-limit.ts";
 import { type CallTable, startServer } from "../server.ts";
 import { serveSocket } from "../sharing/listener.ts";
 import { isStandalone } from "../standalone.ts";
+import { awaitLeadership } from "./first-election.ts";
 import { PortServer } from "./port-server.ts";
 import { type FromThread, type LogLevel, STOP, type ThreadConfig, type ToThread } from "./protocol.ts";
 import { serializeError } from "./serialized-error.ts";
 import { endStaleSessions } from "./stale-sessions.ts";
+
+const SLOW_START_MS = 30_000;
 
 const { options, logs, nodeFlags, calls, socketPath } = workerData as ThreadConfig;
 const callTable = Promise.withResolvers<CallTable>();
@@ -64,6 +66,7 @@ async function start(): Promise<RunningMember> {
       `quotaBackendBytes and historyBudgetBytes allow more than the ${capacityBytes} bytes that fit into memory: ${advice}`,
     );
   }
+  const disk = new GuardedDisk();
   const member = await startMemberWithServer(
     { ...options, ...limits, logger: log },
     (serverOptions) =>
@@ -74,7 +77,7 @@ async function start(): Promise<RunningMember> {
           return new PortServer({ ...table, port: calls, clock: serverOptions.environment.clock });
         },
       }),
-    { memory, keyReserveBytes: keyReserveBytes(options, memory) },
+    { memory, disk, keyReserveBytes: keyReserveBytes(options, memory) },
   );
   const { voters, learners } = member.replica.status().engine.membership;
   const members = voters.length + learners.length;
@@ -88,35 +91,17 @@ async function start(): Promise<RunningMember> {
   }
   // A single member becomes leader immediately, so wait for that here and spare the first calls the delay. In a larger
   // cluster, the peers may take a long time to start.
-  if (members === 1) await stayAlive(awaitLeadership(member));
+  if (members === 1) await stayAlive(awaitLeadership(member, disk, options.dataDir));
   if (isStandalone(options)) await stayAlive(endStaleSessions(member.replica, log));
   return member;
 }
 
-async function awaitLeadership(member: RunningMember): Promise<void> {
-  const { replica } = member;
-  const disk = { clock: nodeClock, dataDir: options.dataDir, isFull: (): boolean => replica.status().diskFull };
-  const elected = unlessDiskStaysFull(waitForLeader(replica), disk).catch(async (error: unknown) => {
-    await member.stop({ handOver: false });
-    throw error;
-  });
-  await Promise.race([elected, member.failed.then(raise)]);
-}
-
-function waitForLeader(replica: Replica): Promise<void> {
-  return new Promise((resolve) => {
-    const check = (): void => {
-      if (replica.status().engine.leader === 0n) return;
-      stop();
-      resolve();
-    };
-    const stop = replica.onStatusChange(check);
-    check();
-  });
-}
-
-function raise(error: Error): never {
-  throw error;
+/** A disk call that hangs cannot be interrupted, and may still succeed, so a slow start is only reported. */
+function reportSlowStart(): void {
+  logger().error(
+    {},
+    `the member in ${options.dataDir} has not started after ${SLOW_START_MS / 1000} s; unless it has much data to load, check that its disk and its peers respond`,
+  );
 }
 
 /**
@@ -130,7 +115,9 @@ function toStartupError(error: unknown): unknown {
 }
 
 async function run(): Promise<void> {
+  const slowStart = nodeClock.after(SLOW_START_MS, reportSlowStart);
   const member = await start();
+  slowStart.cancel();
   void member.failed.then(fail);
   const closeSocket =
     socketPath === null ? null : await serveSocket(socketPath, await callTable.promise, options.maxConcurrentStreams);
