@@ -92,7 +92,7 @@ for (const state of ["new", "used"]) {
           fs.rmSync(dataDir, { recursive: true, force: true });
         }
       };
-      await Promise.all(Array.from({ length: lasts ? 8 : 2 }, sweep));
+      await Promise.all(Array.from({ length: lasts ? 16 : 4 }, sweep));
       t.diagnostic(`${rejected} of ${next} starts rejected`);
       assert.ok(code === "EBUSY" ? next > 10 : rejected > 0);
     });

@@ -85,11 +85,11 @@ export const fastPaths: readonly Mutant[] = [
         file: chain,
         text:
           "      await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);\n" +
-          "      await disk.rename(temporaryPath, path);",
+          "      if (spare === null) await disk.rename(temporaryPath, path);\n      else ",
         replacement:
           "      if (recycled !== null) await disk.rename(temporaryPath, path);\n" +
           "      await append(file, [encodeSegmentHeader(header), ...first.pieces], 0);\n" +
-          "      if (recycled === null) await disk.rename(temporaryPath, path);",
+          "      if (spare === null) await disk.rename(temporaryPath, path);\n      else if (recycled === null) ",
       },
     ],
   },
