@@ -1,5 +1,6 @@
 /** `quorate serve` and `quorate dev` on Bun and Deno. */
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { connect } from "../../src/index.ts";
@@ -24,8 +25,8 @@ const MTLS = ["--", "--peer-"].flatMap((prefix) => [
 ]);
 
 /** Returns the client URL and the arguments of each member. */
-async function plan(size: number, scheme = "https") {
-  const urls = (await freePorts(2 * size)).map((port) => `${scheme}://127.0.0.1:${port}`);
+async function plan(size: number) {
+  const urls = (await freePorts(2 * size)).map((port) => `https://127.0.0.1:${port}`);
   const peers = urls.splice(size);
   return urls.map((url, at) => ({
     url,
@@ -65,7 +66,47 @@ for (const { name, program, flags } of [BUN, DENO]) {
     await healthy(plans[0]);
     await using restarted = await connect(plans[0].url, { tls });
     assert.ok((await restarted.kv.get("key"))?.value === value);
+    await Promise.all([survivor.close(), restarted.close()]);
     for (const member of members) assert.equal(await member.stop(), 0, member.output);
+  });
+
+  test(`${name}: allowed host names, pinned certificates, cipher suites and reloads`, options, async (t) => {
+    const [{ url, args }] = await plan(1);
+    const extensions = ["subjectAltName=DNS:app.test"];
+    const [pinned, caFile] = [pki.custom("pinned", pki.ca, extensions), pki.path()];
+    writeFileSync(caFile, tls.ca + pinned.cert);
+    const more = [
+      `--trusted-ca-file=${caFile}`,
+      "--client-cert-allowed-hostname=app.test,a.pods.test",
+      "--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+    ];
+    const member = new Application(t).start([...flags, ...args, ...MTLS, ...more], {}, program);
+    await member.prints(/ready to serve/);
+    const accepts = (client: object) => responds(`${url}/version`, { ca: tls.ca, ...client });
+    const issuer = pki.issue("intermediate", { isCa: true });
+    for (const [description, client, expected] of [
+      ["pinned", pinned, true],
+      ["issued by a pinned certificate", pki.custom("leaf", pinned, extensions), false],
+      ["issued by an intermediate", pki.issue("a", { hosts: ["App.test"], issuer }), true],
+      ["wildcard", pki.issue("a", { hosts: ["*.pods.test"] }), true],
+      ["too wide a wildcard", pki.issue("a", { hosts: ["*.test"] }), false],
+      ["only the CN", pki.issue("app.test", { hosts: [] }), false],
+      [
+        "a comma in a name",
+        pki.custom("a", pki.ca, ["subjectAltName=@list", "[list]", "URI=a:b, DNS:app.test"]),
+        false,
+      ],
+    ] as const) {
+      assert.equal(await accepts(client), expected, description);
+    }
+    const ignoresSuites = await accepts({ ...pinned, maxVersion: "TLSv1.2", ciphers: "ECDHE-ECDSA-AES256-GCM-SHA384" });
+    assert.equal(member.output.includes(`ignoring --cipher-suites because ${name}`), ignoresSuites);
+
+    const nextCa = pki.custom("next", null, ["basicConstraints=critical,CA:TRUE"]);
+    writeFileSync(caFile, nextCa.cert);
+    await member.prints(/reloaded the certificates/);
+    assert.deepEqual([await accepts(pki.custom("leaf", nextCa, extensions)), await accepts(pinned)], [true, false]);
+    assert.equal(await member.stop(), 0);
   });
 
   for (const [signal, size] of [

@@ -14,6 +14,7 @@ const MAX_INTERMEDIATES = 16;
 
 // Object identifiers are in hexadecimal DER.
 const KEY_USAGE = "551d0f";
+const ALTERNATIVE_NAMES = "551d11";
 const BASIC_CONSTRAINTS = "551d13";
 const NAME_CONSTRAINTS = "551d1e";
 /**
@@ -26,6 +27,7 @@ const WEAK_SIGNATURES: ReadonlySet<string> = new Set(["2a864886f70d010104", "2a8
 /** The minimum RSA key size that Go accepts. */
 const MIN_RSA_BITS = 1_024;
 const EXTENSIONS_TAG = 0xa3;
+const DNS_NAME_TAG = 0x82;
 
 /**
  * Returns the shortest path of currently valid certificates, leaf first, or null.
@@ -87,6 +89,19 @@ export function hasPathFor(
     );
   };
   return findPath(presented, anchors, accepts) !== null;
+}
+
+/**
+ * Returns the DNS names among the subject alternative names, without parsing the text of `subjectAltName`.
+ * @throws MalformedDer
+ */
+export function dnsNamesOf(certificate: X509Certificate): string[] {
+  const extension = fieldsOf(certificate).extensions.get(ALTERNATIVE_NAMES);
+  if (extension === undefined) return [];
+  const [names] = elements(extension.value);
+  return [...children(names)]
+    .filter(({ tag }) => tag === DNS_NAME_TAG)
+    .map(({ content }) => content.toString("latin1"));
 }
 
 function isCurrent({ validFromDate, validToDate }: X509Certificate): boolean {

@@ -4,8 +4,10 @@ import dns from "node:dns";
 import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { remoteIpOf } from "./bind.ts";
+import { dnsNamesOf } from "./certificate-path.ts";
 import { addressesOf } from "./host-addresses.ts";
 import type { RevocationList } from "./revocation-list.ts";
+import { runtime } from "./runtime.ts";
 
 export interface CertificatePolicy {
   readonly revoked: RevocationList | null;
@@ -62,15 +64,20 @@ export async function policyProblem(
 export function isValidFor(certificate: X509Certificate, host: string): boolean {
   const ip = host.replace(/^\[|\]$|%.*$/g, "");
   if (isIP(ip) !== 0) return certificate.checkIP(ip) !== undefined;
-  return certificate.checkHost(host.replace(/\.$/, ""), { subject: "never", partialWildcards: false }) !== undefined;
+  const name = host.replace(/\.$/, "").toLowerCase();
+  if (runtime() !== "Deno")
+    return certificate.checkHost(name, { subject: "never", partialWildcards: false }) !== undefined;
+  // Deno's `checkHost` accepts the CN, and knows no wildcards. As in OpenSSL, a wildcard needs two labels after it.
+  const wildcard = name.replace(/^[^.]+(?=\.[^.]+\.)/, "*");
+  return dnsNamesOf(certificate).some((one) => [name, wildcard].includes(one.toLowerCase()));
 }
 
 async function sourceProblem(certificate: X509Certificate, source: string): Promise<string | null> {
-  // Splitting at commas is safe, because Node escapes the commas within a name.
+  // Splitting at commas is safe, because Node escapes the commas within a name. Deno does not.
   const entries = certificate.subjectAltName?.split(", ") ?? [];
   const names = entries.flatMap((entry) => /^(?:DNS|IP Address):(.*)$/.exec(entry)?.[1] ?? []);
   if (names.length === 0 || isValidFor(certificate, source)) return null;
-  const hosts = names.filter((name) => isIP(name) === 0);
+  const hosts = runtime() === "Deno" ? dnsNamesOf(certificate) : names.filter((name) => isIP(name) === 0);
   if (hosts.length > 0 && (await resolvesTo(hosts, source))) return null;
   return `x509: certificate is valid for ${names.join(", ")}, not ${source}; add the source address to it, or set --peer-skip-client-san-verification`;
 }

@@ -23,9 +23,11 @@ import type { Address, Logger } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { socketHostName } from "../wire/urls.ts";
 import { checkedSocketPath, remoteIpOf } from "./bind.ts";
+import { findPath } from "./certificate-path.ts";
 import { type CertificatePolicy, policyProblem, presentedBy } from "./certificate-policy.ts";
 import { nodeClock } from "./clock.ts";
 import { loadPemFile, readPemFile } from "./pem-file.ts";
+import { runtime } from "./runtime.ts";
 import { SerialQueue } from "./serial-queue.ts";
 import { onceAMinute } from "./throttle.ts";
 import { Trust } from "./trust.ts";
@@ -176,6 +178,10 @@ export class Encryption implements Disposable {
   async verify(socket: TLSSocket, isIncoming: boolean): Promise<string | null> {
     const { policy, exchangesRejections = false, skipsVerification = false } = this.#options;
     socket.on("error", () => socket.destroy());
+    if (!skipsVerification && this.#lacksPath(socket)) {
+      socket.destroy();
+      return "the remote side's certificate was not issued by a trusted CA";
+    }
     if (!skipsVerification) this.#connections.add(socket, presentedBy(socket));
     if (policy === undefined) return null;
     if (exchangesRejections) this.#watchForRejection(socket);
@@ -186,6 +192,14 @@ export class Encryption implements Disposable {
       setTimeout(() => socket.destroy(), REJECTION_LINGER_MS).unref();
     } else socket.destroy();
     return problem;
+  }
+
+  /** Deno's handshake lets every certificate of the CA file issue others, even one that is not a CA. */
+  #lacksPath(socket: TLSSocket): boolean {
+    const { trust } = this.#credentials;
+    return (
+      runtime() === "Deno" && trust.options.ca !== undefined && findPath(presentedBy(socket), trust.anchors) === null
+    );
   }
 
   #watchForRejection(socket: TLSSocket): void {

@@ -1,5 +1,6 @@
 /** Translates etcd's TLS version and cipher suite flags from Go's names to OpenSSL's. */
 import type { SecureContextOptions, SecureVersion } from "node:tls";
+import { describeRuntime, runtime } from "../../../shared/node/runtime.ts";
 import type { MemberOptions } from "../member-options.ts";
 
 type ProtocolOptions = Pick<MemberOptions, "cipherSuites" | "tlsMinVersion" | "tlsMaxVersion">;
@@ -61,6 +62,11 @@ export function protocolProblems({ cipherSuites = [], tlsMinVersion, tlsMaxVersi
 }
 
 export function protocolWarnings({ cipherSuites = [] }: ProtocolOptions): string[] {
+  if (cipherSuites.length > 0 && runtime() === "Deno") {
+    return [
+      `ignoring --cipher-suites because ${describeRuntime()} cannot restrict them: use Node, or replace the flag with --tls-min-version=TLS1.3`,
+    ];
+  }
   const broken = cipherSuites.filter((name) => TLS12_SUITES.get(name) === null);
   return broken.length === 0 ? [] : [`ignoring ${broken.join(", ")} in --cipher-suites: RC4 and 3DES are insecure`];
 }
