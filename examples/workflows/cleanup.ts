@@ -7,16 +7,16 @@ const preview = q.tasks.define(
   async (branch: string, task) => {
     const destroy = (): void => console.log(`destroyed ${branch}`);
     task.onCancel("destroy", destroy);
-    await task.step("create", () => console.log(`created ${branch}`));
+    await task.step("create", () => console.log(`created ${branch}`), { attempts: 5 });
     await task.publish("url", `https://${branch}.example.com`);
     await task.sleep("a week", 604_800_000);
-    await task.step("destroy", destroy);
+    await task.step("destroy", destroy, { attempts: 5 });
   },
-  { onChangedPath: "wait" },
+  { onChangedPath: "wait", runMs: 60_000 },
 );
 await using _worker = preview.start();
 
 const handle = await preview.submit("login");
 console.log(await handle.published("url", { until: true }));
-await handle.cancel();
+await handle.cancel({ allDescendants: true });
 await handle.result().catch((error: { code: string }) => console.log(error.code));

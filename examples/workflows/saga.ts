@@ -27,7 +27,7 @@ const trip = q.tasks.define(
       throw error;
     }
   },
-  { errors: [SoldOut], onChangedPath: "wait" },
+  { errors: [SoldOut], onChangedPath: "wait", runMs: 300_000 },
 );
 await using _worker = trip.start();
 

@@ -139,6 +139,7 @@ export const CONTENTS = [
       "docs/reference/task-limit-rules.md",
       "docs/reference/task-edge-cases.md",
       "docs/reference/rewind.md",
+      "docs/reference/steps.md",
       "docs/reference/task-settings.md",
       "docs/reference/host-process.md",
       "docs/reference/locks.md",
