@@ -13,7 +13,7 @@ export interface RetryOptions {
   readonly factor?: number;
   /** Maximum delay in ms. Default 5 minutes. */
   readonly maxMs?: number;
-  /** Older name of `maxMs`. */
+  /** @deprecated Use `maxMs`. This older name stays. */
   readonly mostMs?: number;
 }
 
@@ -31,6 +31,7 @@ type UnlistedMaxMs = { readonly [Name in "maxMs" | SecondKey.maxMs]?: any };
 /**
  * Older name of `RetryOptions`, without the type check of `maxMs` and of unknown names, so that `Required<RetryPolicy>`
  * accepts the fields of both 0.1 and 0.2.
+ * @deprecated Use `RetryOptions`. This type stays.
  */
 export interface RetryPolicy extends Omit<RetryOptions, "maxMs">, UnlistedMaxMs {
   // oxlint-disable-next-line typescript/no-explicit-any -- interfaces and classes are assignable only to an index signature of `any`

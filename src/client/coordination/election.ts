@@ -167,7 +167,7 @@ export class Election {
     return await this.#waitQueue.contenders(options);
   }
 
-  /** Older name of `status`. */
+  /** @deprecated Use `status`. This older name stays. */
   async standing(options?: ReadOptions): Promise<readonly Contender[]> {
     return await this.status(checkOptions("election.standing", options, is.READ));
   }

@@ -74,7 +74,10 @@ export interface LockStatus {
   readonly waiting: readonly Contender[];
 }
 
-/** Older name of `LockStatus`. */
+/**
+ * Older name of `LockStatus`.
+ * @deprecated Use `LockStatus`. This type stays.
+ */
 export type Standing = LockStatus;
 
 /**
@@ -171,7 +174,7 @@ export class Mutex {
     return { holder, waiting };
   }
 
-  /** Older name of `status`. */
+  /** @deprecated Use `status`. This older name stays. */
   async standing(options?: ReadOptions): Promise<LockStatus> {
     return await this.status(checkOptions("lock.standing", options, is.READ));
   }

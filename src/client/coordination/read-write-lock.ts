@@ -147,7 +147,7 @@ export class ReadWriteLock {
     });
   }
 
-  /** Older name of `status`. */
+  /** @deprecated Use `status`. This older name stays. */
   async standing(options?: ReadOptions): Promise<readonly SideContender[]> {
     return await this.status(checkOptions("readWriteLock.standing", options, is.READ));
   }

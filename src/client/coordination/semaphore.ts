@@ -177,7 +177,7 @@ export class Semaphore {
     });
   }
 
-  /** Older name of `status`. */
+  /** @deprecated Use `status`. This older name stays. */
   async standing(options?: ReadOptions): Promise<readonly PermitContender[]> {
     return await this.status(checkOptions("semaphore.standing", options, is.READ));
   }

@@ -37,7 +37,7 @@ export interface ReceivedMessage<T = unknown> {
 export interface QueueMessage<T = unknown> extends ReceivedMessage<T> {
   /** The message ID, as returned by `send`. Every backend sets it. */
   readonly messageId?: string;
-  /** Older name of `messageId`. */
+  /** @deprecated Use `messageId`. This older name stays. */
   readonly token: string;
   /** When the message was sent, in Unix milliseconds by the sender's clock. */
   readonly sentAt: number;
@@ -136,7 +136,7 @@ export interface QueueDeadLetter<T> {
    * `JSON.stringify` omit it.
    */
   readonly messageId?: string;
-  /** Older name of `messageId`. */
+  /** @deprecated Use `messageId`. This older name stays. */
   readonly token: string;
   /** Null if the value cannot be decoded. */
   readonly value: T | null;
@@ -157,7 +157,7 @@ export interface MessageSendOptions extends CallOptions {
 export interface SentMessage {
   /** The message ID. Every backend sets it. It is not enumerable, so object spread and `JSON.stringify` omit it. */
   readonly messageId?: string;
-  /** Older name of `messageId`. */
+  /** @deprecated Use `messageId`. This older name stays. */
   readonly token: string;
 }
 

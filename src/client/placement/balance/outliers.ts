@@ -10,7 +10,7 @@ export interface OutlierOptions {
   readonly baseMs?: number;
   /** Maximum ejection time. Default 300,000 ms. */
   readonly maxMs?: number;
-  /** Older name of `maxMs`. */
+  /** @deprecated Use `maxMs`. This older name stays. */
   readonly mostMs?: number;
   /** Maximum fraction of instances ejected at once; the count is rounded down. Default 0.5. */
   readonly mostPart?: number;

@@ -57,7 +57,10 @@ export interface StepRetryOptions extends RetryOptions {
   readonly attempts?: number;
 }
 
-/** Older name of `StepRetryOptions`. Like `RetryPolicy`, it does not check `maxMs` and unknown names. */
+/**
+ * Older name of `StepRetryOptions`. Like `RetryPolicy`, it does not check `maxMs` and unknown names.
+ * @deprecated Use `StepRetryOptions`. This type stays.
+ */
 export interface StepRetry extends RetryPolicy, Pick<StepRetryOptions, "attempts"> {}
 
 const STEP_RETRY = nested<StepRetryOptions>({ ...RETRY, attempts: is.countLimit });

@@ -66,7 +66,7 @@ export interface SagaOptions {
   readonly uniqueKeys?: boolean;
   /** Maximum number of sagas that this process runs concurrently; default 100. */
   readonly concurrency?: number;
-  /** Older name of `concurrency`. */
+  /** @deprecated Use `concurrency`. This older name stays. */
   readonly capacity?: number;
 }
 

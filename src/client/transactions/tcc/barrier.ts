@@ -41,7 +41,10 @@ export type BarrierResult<T> =
   | { readonly did: "duplicate"; readonly result: T }
   | { readonly did: "empty" };
 
-/** Older name of `BarrierResult`. */
+/**
+ * Older name of `BarrierResult`.
+ * @deprecated Use `BarrierResult`. This type stays.
+ */
 export type Passed<T> = BarrierResult<T>;
 
 /**

@@ -38,7 +38,7 @@ export interface DeadLetter<T> {
    * it.
    */
   readonly messageId?: string;
-  /** Older name of `messageId`. */
+  /** @deprecated Use `messageId`. This older name stays. */
   readonly token: string;
   readonly value: T | null;
   readonly reason: string;

@@ -94,7 +94,7 @@ export class Delivery<T = unknown> {
   get messageId(): string {
     return this.#parts.message.messageId;
   }
-  /** Older name of `messageId`. */
+  /** @deprecated Use `messageId`. This older name stays. */
   get token(): string {
     return this.#parts.message.messageId;
   }

@@ -6,7 +6,7 @@ import { period } from "../../../shared/arguments/times.ts";
 export interface QueueOptions {
   /** Number of partitions, 1 to 32; default 16. Fixed by the first client that uses the queue. */
   readonly partitions?: number;
-  /** Older name of `partitions`. */
+  /** @deprecated Use `partitions`. This older name stays. */
   readonly lanes?: number;
   /** Queue length at which `send` waits or fails with `QUEUE_FULL`; default: no limit. */
   readonly maxLength?: number;

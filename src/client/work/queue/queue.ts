@@ -102,7 +102,7 @@ export interface QueueLength {
    * `JSON.stringify` omit it.
    */
   readonly grouped?: number;
-  /** Older name of `grouped`. */
+  /** @deprecated Use `grouped`. This older name stays. */
   readonly inLines: number;
   readonly delayed: number;
   /** Messages and message groups that consumers hold. */

@@ -44,7 +44,7 @@ import { type StoredSettings, storedSettingsOf } from "./stored-settings.ts";
 export interface Sent {
   /** The message ID. Not enumerable, so spreading and JSON omit it. */
   readonly messageId?: string;
-  /** Older name of `messageId`. */
+  /** @deprecated Use `messageId`. This older name stays. */
   readonly token: string;
   /** True if a message with this deduplication ID was already sent, so nothing was written. */
   readonly duplicate: boolean;

@@ -8,7 +8,10 @@ import type { TaskContext } from "./attempt-context.ts";
  * @deprecated Use `RunningStep`. This type stays, but gains no members.
  */
 export interface TaskStepContext {
-  /** An idempotency key for other services. It is unique to this step, and the same in every attempt and `retry()`. */
+  /**
+   * An idempotency key for other services. It is unique to this step, and the same in every attempt and `retry()`. Only
+   * `retry({ from })` and `rewind()` change it.
+   */
   readonly key: string;
   /** The task's signal. It is also aborted if the handler ends without this step. */
   readonly signal: AbortSignal;
@@ -52,7 +55,9 @@ export interface DurableContext<State = unknown> extends TaskContext<State> {
    * When the handler returns, the task first stores the steps that it has left running. It does not wait for those that
    * have lost a race or that an async function awaits, but aborts their `signal`.
    *
-   * After a suspension or a return, the run's unfinished and later steps stay pending. After any other end, they reject.
+   * After a suspension or a return, the run's unfinished and later steps stay pending, except that a running step
+   * rejects if its function throws. After any other end, they all reject.
+   *
    * Exceeding a limit fails the task, whatever the handler catches.
    * @throws what `run` throws; QuorateError `INVALID_ARGUMENT` inside another step
    */

@@ -56,7 +56,7 @@ export interface TaskWorkerOptions {
    * about 20 ms.
    */
   readonly concurrency?: number;
-  /** Older name of `concurrency`. */
+  /** @deprecated Use `concurrency`. This older name stays. */
   readonly capacity?: number;
   /**
    * Drains this client's earlier workers of the type, such as one that a hot reload left running; default false. Their
