@@ -4,7 +4,7 @@ import * as is from "../../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { bindToBranches } from "../state/branch-messages.ts";
 import { encodeCleanups } from "../state/cleanup-marker.ts";
-import { renewGeneration } from "../state/generations.ts";
+import { mayReorder, renewGeneration } from "../state/generations.ts";
 import type { StepKind, TaskReference } from "../state/record.ts";
 import { requestOf, withoutReply } from "../state/request-format.ts";
 import {
@@ -31,6 +31,7 @@ const MAX_LISTED_NAMES = 20;
 const UNFINISHED = {
   finished: undefined,
   finishedAt: undefined,
+  hidesOverlap: undefined,
   error: undefined,
   thrown: undefined,
   effects: undefined,
@@ -154,7 +155,7 @@ export function prepareRetry(
       put({ keepsDueAt });
     }
   }
-  if (first !== undefined) renewGeneration(data, stored, end, rewind?.mayBeRunning);
+  if (first !== undefined) renewGeneration(data, stored, end, rewind?.mayBeRunning ?? mayReorder(stored, end));
   data.delete(PATHS.suspendedAt);
   if (data.has(PATHS.cleanups)) data.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
   if (rewind) return orphans;

@@ -6,18 +6,18 @@ import { decodeJson } from "../../../kv/codec.ts";
 import { encodeJson } from "./record.ts";
 import { PATHS, type Step, type StepData } from "./step-format.ts";
 
-/** One for each retry, oldest first. Once a rewind has interrupted a run, they also apply to discarded steps. */
+/** One for each retry, oldest first. From the first with `renewsAll` on, they also apply to discarded steps. */
 type Entry = readonly [position: number, generation: number, coversDiscarded?: true];
 
 /**
  * Gives new keys to the steps that follow `position`, if steps of one name have overlapped.
- * @param mayBeRunning whether steps may be in flight, whose overlap the stored ones do not show
+ * @param renewsAll whether steps may have been in flight whose names and overlap the stored ones do not show
  */
-export function renewGeneration(data: StepData, steps: readonly Step[], position: number, mayBeRunning = false): void {
+export function renewGeneration(data: StepData, steps: readonly Step[], position: number, renewsAll: boolean): void {
   const entries = entriesIn(data);
-  if (entries.length === 0 && !mayBeRunning && !hasParallelNames(steps)) return;
+  if (entries.length === 0 && !renewsAll && !hasParallelNames(steps)) return;
   const last = Math.max(entries.at(-1)?.[1] ?? 0, ...steps.map(({ generation = 0 }) => generation));
-  const coversDiscarded = mayBeRunning || entries.at(-1)?.[2] === true;
+  const coversDiscarded = renewsAll || entries.at(-1)?.[2] === true;
   const entry: Entry = coversDiscarded ? [position, last + 1, true] : [position, last + 1];
   data.set(PATHS.generations, encodeJson([...entries.filter(([from]) => from < position), entry]));
 }
@@ -27,6 +27,25 @@ export function generationAfter(data: StepData, after: number, discarded?: Step)
   const entry = entriesIn(data).findLast(([position]) => position <= after);
   if (discarded === undefined) return entry?.[1];
   return entry?.[2] ? Math.max(entry[1], discarded.generation ?? 0) : discarded.generation;
+}
+
+/**
+ * Whether a step has finished at or after `position` while another call was open. When they are repeated, their results can
+ * come in another order, and so can the calls that follow them.
+ */
+export function mayReorder(steps: readonly Step[], position: number): boolean {
+  const endOf = ({ finished = Number.MAX_SAFE_INTEGER }: Step): number => finished;
+  const current = steps.filter(({ state, startedIn, generation }) => state !== "reset" || startedIn === generation);
+  let firstOpenCall = Number.POSITIVE_INFINITY;
+  for (const { started, finished, after = started, hidesOverlap } of current.sort((a, b) => endOf(b) - endOf(a))) {
+    if (finished !== undefined) {
+      if (finished < position) break;
+      // A position between its start and its finish is that of another step, even if that step is not stored.
+      if (firstOpenCall < finished || finished > started + 1 || hidesOverlap) return true;
+    }
+    firstOpenCall = Math.min(firstOpenCall, after);
+  }
+  return false;
 }
 
 function entriesIn(data: StepData): readonly Entry[] {

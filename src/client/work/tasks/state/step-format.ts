@@ -148,6 +148,8 @@ export interface Step extends StepIdentity {
   /** The positions of the start and the finish among those of all the task's steps. */
   readonly started: number;
   readonly finished?: number | undefined;
+  /** Set if those positions are adjacent although another step was running, of which a crash would leave no record. */
+  readonly hidesOverlap?: true | undefined;
   /** The position of the last result that the handler had got when it made the call, or 0. Absent before 0.5. */
   readonly after?: number | undefined;
   /** The positions of the failures that `retry()` has undone while it kept later steps, and of the start before the first. */

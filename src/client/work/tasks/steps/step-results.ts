@@ -124,7 +124,7 @@ export class StepResults {
   finish(started: Step, call: Call, { fields, consumed, writes }: Finish, tracer: StepTracer | null): void {
     const { log, delivery } = this.#parts;
     const attempt = fields.state === "failed" || call.resetsAttempts === false ? undefined : delivery.attempt;
-    const step = { ...started, ...fields, ...this.#finishTimes(call), attempt, restoredFrom: undefined };
+    const step = { ...started, ...fields, ...this.#finishTimes(started, call), attempt, restoredFrom: undefined };
     if (step.kind !== "step") this.#addBytes(step);
     else if (needsChunks(step)) {
       const split = log.split(step.value);
@@ -269,7 +269,7 @@ export class StepResults {
   }
 
   #failed(started: Step, call: Call, thrown: unknown): Step & { readonly finished: number } {
-    const plain = { ...started, ...failureOf(thrown), ...this.#finishTimes(call) };
+    const plain = { ...started, ...failureOf(thrown), ...this.#finishTimes(started, call) };
     this.#parts.errorClasses.remember(plain, thrown);
     return { ...this.#parts.typeContext.codec.cipher.storeStep(plain), finished: plain.finished };
   }
@@ -299,8 +299,10 @@ export class StepResults {
     return this.#parts.typeContext.store.clock.wallClock();
   }
 
-  #finishTimes(call: Call): { readonly finished: number; readonly finishedAt: number } {
-    return { finished: this.#scheduler.takeReserved(call) ?? ++this.#position, finishedAt: this.#now };
+  #finishTimes({ started }: Step, call: Call): Pick<Step, "finishedAt" | "hidesOverlap"> & { finished: number } {
+    const finished = this.#scheduler.takeReserved(call) ?? ++this.#position;
+    const others = this.#unrecorded.size - Number(this.#unrecorded.has(started));
+    return { finished, finishedAt: this.#now, hidesOverlap: (others > 0 && finished === started + 1) || undefined };
   }
 
   /** Returns the function that hands the result of a stored step to the handler. */
