@@ -4,7 +4,10 @@
 export const UNIX_ONLY = {
   "scripts/foreground.test.mjs": "signals",
   "scripts/tests/test-run.test.mjs": "signals",
+  "src/cli/backup/staging-lock.test.ts": "deleting a lock that is in use",
+  "src/cli/dev/layout.test.ts": "the error ENOTDIR",
   "src/cli/run-under-lock/process-group.test.ts": "sh and process groups",
+  "src/client/connection/errors-page.test.ts": "paths with forward slashes",
   "src/client/files/node/directory.test.ts": "symbolic links",
   "src/server/member/access/audit.test.ts": "file modes",
   "src/shared/node/directory-lock.test.ts": "signals and socket files",
@@ -13,6 +16,8 @@ export const UNIX_ONLY = {
   "src/shared/node/windows.test.ts": "socket files, which stand in for named pipes",
   "test/discovery/checks.test.ts": "sh and signals",
   "test/e2e/listeners.test.ts": "signals and socket files",
+  "test/examples/reserved-prefixes.test.ts": "paths with forward slashes",
+  "test/template/renderer.test.ts": "sh",
 };
 
 /** Returns why the file at `path`, relative to the checkout, cannot run on this system, or undefined if it can. */

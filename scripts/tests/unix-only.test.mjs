@@ -12,7 +12,7 @@ const quick = jobsOf(selectSuite(findStages(root, ["raft"], {}), "quick", root),
 
 const USES_UNIX = [
   /["'`]SIG(?!KILL)[A-Z12]+["'`]/,
-  /[[(]\s*"(ba)?sh"|#!\/bin\//,
+  /[[(]\s*"(ba)?sh"|"\$[A-Z]+\/|#!\/bin\//,
   /["'`]\/(proc|dev)\//,
   /\b(chmod|symlink|getuid)(Sync)?\(|\.mode & |mkfifo/,
   /support\/(cluster|member-process|server-process)\.ts/,

@@ -31,7 +31,10 @@ export class HeldFileDisk implements Disk {
   #isStopped = false;
 
   /** With `defersRemovals`, `remove` resolves although a held file is still there, and `stop` must be called. */
-  constructor(environment: Pick<Environment, "disk" | "clock" | "logger">, { defersRemovals = false } = {}) {
+  constructor(
+    environment: Pick<Environment, "disk" | "clock" | "logger">,
+    { defersRemovals = false }: { readonly defersRemovals?: boolean } = {},
+  ) {
     const { disk, clock, logger } = environment;
     // This instance's rules replace those of another, whose waits it could not end.
     this.#environment = { clock, logger, disk: disk instanceof HeldFileDisk ? disk.#environment.disk : disk };
