@@ -3,6 +3,7 @@
 /** What each file needs. unix-only.test.mjs looks for files that are missing here. */
 export const UNIX_ONLY = {
   "scripts/foreground.test.mjs": "signals",
+  "scripts/tests/suites.test.mjs": "paths with forward slashes",
   "scripts/tests/test-run.test.mjs": "signals",
   "src/cli/backup/staging-lock.test.ts": "deleting a lock that is in use",
   "src/cli/dev/layout.test.ts": "the error ENOTDIR",
@@ -12,6 +13,7 @@ export const UNIX_ONLY = {
   "src/server/member/access/audit.test.ts": "file modes",
   "src/shared/node/directory-lock.test.ts": "signals and socket files",
   "src/shared/node/pem-file.test.ts": "/dev/zero",
+  "src/shared/node/pipe/private-pipe.test.ts": "symbolic links, and socket files that stand in for named pipes",
   "src/shared/node/text-reader.test.ts": "/dev/zero",
   "src/shared/node/windows.test.ts": "socket files, which stand in for named pipes",
   "test/discovery/checks.test.ts": "sh and signals",
