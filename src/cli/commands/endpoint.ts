@@ -35,28 +35,53 @@ function addStatus(endpoint: Command, terminal: Terminal): void {
   const command = endpoint
     .command("status")
     .summary("print each endpoint's version, size and log position")
-    .option("--cluster", "query all cluster members");
+    .option("--cluster", "query all cluster members")
+    .option("--show-engine", "also print the consensus engine, as the last column");
   setHelp(command, "Print each endpoint's version, database size, leader status and log position.", [
     "quorate endpoint status --cluster -w table",
+    "quorate endpoint status --show-engine",
   ]);
-  addClientOptions(command).action(async (options: ClusterOption) => {
+  addClientOptions(command).action(async (options: ClusterOption & { readonly showEngine?: boolean }) => {
+    const withEngine = options.showEngine === true;
+    // etcd, PostgreSQL and members before 0.5 report no engine.
+    const engineOf = ({ engine }: StatusResponse): { Engine?: string } =>
+      withEngine ? { Engine: engine || "unknown" } : {};
     await withClient(terminal, command, async (context) => {
       const { status } = await import("../../shared/wire/methods.ts");
       const endpoints = await resolveEndpoints(context, options);
       const { responses, failed } = collectResponses(
-        await queryEachEndpoint(context, endpoints, (client) => client.call(status, {})),
+        await queryEachEndpoint(context, endpoints, (client) => client.call(status, { withEngine })),
         context,
       );
-      const rows = responses.map(({ endpoint: target, response }) => statusRow(target, response));
+      const rows = responses.map(({ endpoint: target, response }) => [
+        ...statusRow(target, response),
+        ...Object.values(engineOf(response)),
+      ]);
       context.print({
         plain: () => plainRows(rows, ", "),
         table: () =>
           table(
-            ["ENDPOINT", "ID", "VERSION", "DB SIZE", "LEADER", "LEARNER", "TERM", "INDEX", "APPLIED INDEX", "ERRORS"],
+            [
+              "ENDPOINT",
+              "ID",
+              "VERSION",
+              "DB SIZE",
+              "LEADER",
+              "LEARNER",
+              "TERM",
+              "INDEX",
+              "APPLIED INDEX",
+              "ERRORS",
+              ...(withEngine ? ["ENGINE"] : []),
+            ],
             rows,
           ),
         json: () =>
-          responses.map(({ endpoint: target, response }) => ({ Endpoint: target.text, Status: statusJson(response) })),
+          responses.map(({ endpoint: target, response }) => ({
+            Endpoint: target.text,
+            Status: statusJson(response),
+            ...engineOf(response),
+          })),
       });
       failIfAny(failed, endpoints.length);
     });

@@ -312,6 +312,7 @@ async function build(
     metricsListenUrls: options.listenMetricsUrls ?? [],
     options: {
       member: options,
+      engine: storage.identity.engine,
       surveyPeers: () => surveyPeers(running, environment),
       unconfirmedState,
       startup,

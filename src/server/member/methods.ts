@@ -27,15 +27,14 @@ import { healthMethods } from "./services/health.ts";
 import { kvMethods } from "./services/kv.ts";
 import { leaseMethods } from "./services/lease.ts";
 import { lockMethods } from "./services/lock.ts";
-import { maintenanceMethods } from "./services/maintenance.ts";
-import type { SnapshotOptions } from "./services/snapshot.ts";
+import { type MaintenanceOptions, maintenanceMethods } from "./services/maintenance.ts";
 import { watchMethods } from "./services/watch.ts";
 import type { WatchPacer } from "./services/watch-pacer.ts";
 import { logSlowRequests } from "./slow-requests.ts";
 import { StartupQueue } from "./startup-queue.ts";
 
 /** Configuration of a member's services. */
-export interface MethodOptions extends SnapshotOptions {
+export interface MethodOptions extends MaintenanceOptions {
   /** The member's whole configuration. Absent when a server is started on a bare replica. */
   readonly member?: MemberOptions;
   /**

@@ -29,12 +29,17 @@ import { execute, linearize, type ServiceContext } from "../service-context.ts";
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from "../version.ts";
 import { type SnapshotOptions, snapshotMethod } from "./snapshot.ts";
 
-export function maintenanceMethods(context: ServiceContext, options: SnapshotOptions = {}): Method[] {
+export interface MaintenanceOptions extends SnapshotOptions {
+  /** The cluster's consensus engine, in the string format of choose-engine.ts. */
+  readonly engine?: string;
+}
+
+export function maintenanceMethods(context: ServiceContext, options: MaintenanceOptions = {}): Method[] {
   const { replica, view, clock, limits, access } = context;
   const hashing = new Hashing(replica, clock);
   return [
     snapshotMethod(context, options),
-    unaryMethod("/etcdserverpb.Maintenance/Status", StatusRequestSchema, StatusResponseSchema, () => {
+    unaryMethod("/etcdserverpb.Maintenance/Status", StatusRequestSchema, StatusResponseSchema, ({ withEngine }) => {
       const { engine, liveBytes } = replica.status();
       // Reports the size of live data, which is what the quota counts. History is excluded, because it would look like
       // space to defragment. As in etcd, the size is never 0: since 3.6, `etcdctl endpoint status` divides by the size
@@ -58,6 +63,7 @@ export function maintenanceMethods(context: ServiceContext, options: SnapshotOpt
         raftTerm: BigInt(engine.epoch),
         isLearner: view.isLearner,
         errors,
+        engine: withEngine ? (options.engine ?? "") : "",
       };
     }),
     unaryMethod(
