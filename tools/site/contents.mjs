@@ -14,6 +14,7 @@ export const CONTENTS = [
       ["Overview", "README.md"],
       ["Tutorial", "docs/tutorial.md"],
       "docs/concepts.md",
+      "docs/methods.md",
       ["Comparison", "docs/comparison.md"],
       "docs/guarantees.md",
       "docs/performance.md",

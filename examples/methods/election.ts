@@ -1,0 +1,43 @@
+// Kills a process that leads two elections, and then starts it again. The candidates are in processes/candidate.ts.
+import type { ChildProcess } from "node:child_process";
+import { connect } from "quorate";
+import { startStore } from "./support/cluster.ts";
+import { Demo, kill } from "./support/demo.ts";
+import { until } from "./support/until.ts";
+
+await using demo = new Demo();
+const { url } = await startStore(demo);
+await using q = await connect(url);
+const byArrival = q.election("by-arrival");
+const byNumber = q.rankedElection("by-number");
+
+async function join(number: string): Promise<ChildProcess> {
+  const candidate = await demo.start("candidate", url, number);
+  await until(`candidate ${number}`, async () => (await byArrival.status()).some(({ label }) => label === number));
+  return candidate;
+}
+
+let fence = 0n;
+/** Prints both leaders, once the ranked election has a new one. Each new leader has a larger fencing token. */
+async function printLeaders(): Promise<void> {
+  const ranked = await until("a new leader", async () => {
+    const leader = await byNumber.leader();
+    return leader !== null && leader.fence > fence && leader;
+  });
+  fence = ranked.fence;
+  console.log(`  leader by arrival: ${(await byArrival.leader())?.value}, by highest number: ${ranked.value}`);
+}
+
+const nine = await join("9");
+await join("3");
+await join("7");
+console.log("candidates 9, 3 and 7 joined, in that order");
+await printLeaders();
+
+await kill(nine);
+console.log("killed 9; its session expires within 10 s");
+await printLeaders();
+
+await join("9");
+console.log("restarted 9");
+await printLeaders();

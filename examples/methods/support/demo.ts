@@ -1,0 +1,88 @@
+/** Runs the child processes of a demonstration, and removes them and their data when it ends. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { flushCompileCache } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+export const root: string = join(import.meta.dirname, "../../..");
+
+export class Demo implements AsyncDisposable {
+  readonly directory: string = mkdtempSync(join(tmpdir(), "quorate-demo-"));
+  readonly #cleanups: (() => Promise<void>)[] = [];
+  #closing: Promise<void> | undefined;
+
+  constructor() {
+    process.on("SIGINT", () => this.#exit(130));
+    process.on("SIGTERM", () => this.#exit(143));
+  }
+
+  /** Starts a program. If it exits before it is stopped, the demonstration fails with the program's error output. */
+  spawn(
+    file: string,
+    args: readonly string[],
+    variables: NodeJS.ProcessEnv = {},
+    stop: typeof kill = kill,
+  ): ChildProcess {
+    // Settings for your own cluster must not reach these processes.
+    const inherited = Object.entries(process.env).filter(([name]) => !/^(QUORATE|ETCD|ETCDCTL)_/.test(name));
+    const NODE_COMPILE_CACHE = join(root, "node_modules/.cache/compiled");
+    const child = spawn(file, args, {
+      env: { NODE_COMPILE_CACHE, ...Object.fromEntries(inherited), ...variables },
+      stdio: ["ignore", "ignore", "pipe", file === process.execPath ? "ipc" : "ignore"],
+    });
+    let errors = "";
+    child.stderr?.on("data", (chunk: Buffer) => (errors += chunk.toString()));
+    child.on("close", (code, signal) => {
+      if (child.killed || this.#closing !== undefined) return;
+      console.error(`${file} ${args.join(" ")} exited with ${signal ?? code}\n${errors}`);
+      this.#exit(1);
+    });
+    this.#cleanups.push(async () => {
+      if (child.exitCode === null && child.signalCode === null) await stop(child);
+    });
+    return child;
+  }
+
+  /** Starts a program of ../processes, and waits until it calls `ready()`. */
+  async start(name: string, ...args: readonly string[]): Promise<ChildProcess> {
+    const child = this.spawn(process.execPath, [
+      join(root, "scripts/example.mjs"),
+      `methods/processes/${name}`,
+      ...args,
+    ]);
+    await once(child, "message");
+    return child;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    while (this.#cleanups.length > 0) await this.#cleanups.pop()?.();
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  #exit(code: number): void {
+    // Calls in flight fail as their servers stop, which must not interrupt the cleanup.
+    process.on("uncaughtException", () => undefined);
+    void this[Symbol.asyncDispose]().finally(() => process.exit(code));
+  }
+}
+
+/** Ends a process as a crash would: it cannot flush, release or deregister anything. */
+export async function kill(child: ChildProcess): Promise<void> {
+  child.kill("SIGKILL");
+  await once(child, "exit");
+}
+
+/** Lets the parent's `start()` return, and keeps this process alive for as long as the parent. */
+export function ready(): void {
+  // Later processes start faster with the cache, which Node would write only on a normal exit.
+  flushCompileCache();
+  process.once("disconnect", () => process.exit());
+  process.send?.("ready");
+}

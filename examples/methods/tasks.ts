@@ -1,0 +1,20 @@
+// Kills a worker (processes/worker.ts) in the middle of a task on which another task depends.
+import { connect } from "quorate";
+import { startStore } from "./support/cluster.ts";
+import { Demo, kill } from "./support/demo.ts";
+
+await using demo = new Demo();
+const { url } = await startStore(demo);
+await using q = await connect(url);
+
+const report = await q.tasks.type<null, string>("report").submit(null, { delayMs: 1_000 });
+const mail = await q.tasks.type<null, string>("mail").submit(null, { after: [report] });
+console.log("scheduled a report to run in 1 s, and a mail to follow it");
+
+const first = await demo.start("worker", url, "worker 1", "render");
+await kill(first);
+console.log("killed worker 1 in the report's third step; its session expires within 10 s");
+await demo.start("worker", url, "worker 2");
+
+console.log("report:", await report.result({ timeoutMs: 90_000 }));
+console.log("mail:", await mail.result({ timeoutMs: 90_000 }));
