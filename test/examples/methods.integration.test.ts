@@ -4,7 +4,6 @@ import { globSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { describe, test } from "node:test";
-import manifest from "../../package.json" with { type: "json" };
 import { missing, NGINX, output } from "../support/programs.ts";
 import { blocksIn, read, root } from "./page.ts";
 
@@ -17,14 +16,17 @@ const shown = new Map(
 
 async function run(name: string, variables: Record<string, string> = {}): Promise<string> {
   const TMPDIR = mkdtempSync(join(tmpdir(), "methods-"));
-  const [, setup, ...args] = manifest.scripts.example.split(" ");
   // A demonstration must ignore the settings for the user's own cluster.
   const env = { TMPDIR, FORCE_COLOR: "0", QUORATE_ENDPOINTS: "not a URL", ...variables };
   try {
-    const printed = await output(process.execPath, [join(root, setup), ...args, `methods/${name}`], {
-      env,
-      timeoutMs: 600_000,
-    });
+    const printed = await output(
+      process.execPath,
+      [join(root, "scripts/setup.mjs"), "scripts/example.mjs", `methods/${name}`],
+      {
+        env,
+        timeoutMs: 600_000,
+      },
+    );
     assert.deepEqual(readdirSync(TMPDIR), [], "the demonstration left files behind");
     return printed;
   } finally {
