@@ -67,7 +67,7 @@ function usage(all) {
     ["npm test -- STAGE|PATH ...", "run these stages or paths, whichever suite they are in"],
     ["... -- --changed", "run the suite's files that use an uncommitted change, and the changed test files"],
     ["... -- --since COMMIT", "like --changed, with all changes since this commit or branch"],
-    ["... -- --package DIR", "run the behaviour and frameworks stages on the installed package in DIR"],
+    ["... -- --package DIR", "run behaviour, frameworks and platforms on the installed package in DIR"],
     ["... -- --resume", "skip the files that passed in the previous run"],
     ["... -- --results FILE", "where to log the results (default: test-results/tests.jsonl)"],
     ["... -- --record", `store the durations in ${DURATIONS}`],

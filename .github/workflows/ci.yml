@@ -1,4 +1,5 @@
 # Runs .ci/run in parallel parts: the usual run for each change, and the full run every night or on request.
+# Also runs the tour of the package (test/platforms) and the quick suite on real Windows and macOS.
 name: CI
 
 on:
@@ -57,3 +58,38 @@ jobs:
           name: results-${{ matrix.part }}
           path: test-results
           overwrite: true
+
+  platform:
+    name: ${{ matrix.os }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-2025, macos-15]
+    # npm still runs its scripts with cmd.exe on Windows.
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24.21.0
+      - name: Pack the package, and install it in a new project
+        run: |
+          mkdir "$RUNNER_TEMP/app"
+          npm pack --pack-destination "$RUNNER_TEMP/app"
+          cd "$RUNNER_TEMP/app"
+          npm init --yes
+          npm install ./quorate-*.tgz
+      - name: Run the tour
+        env:
+          QUORATE_TEST_PACKAGE: ${{ runner.temp }}/app/node_modules/quorate
+        run: node --test test/platforms/native.test.ts
+      - name: Run the quick suite
+        if: ${{ !cancelled() }}
+        run: npm test

@@ -39,7 +39,7 @@ export function prepare(directories, root, bridges) {
     writeFileSync(join(directory, path), replaceNodes(module.text, replacements));
     const env = path.startsWith("test/behaviour/") && release !== newest ? { QUORATE_TEST_TARGET: "embedded" } : {};
     // Without an installed package, these are reported as skipped. In CI mode they would not load.
-    if (path.startsWith("test/frameworks/") && process.env.QUORATE_TEST_PACKAGE === undefined) env.CI = "";
+    if (/^test\/(frameworks|platforms)\//.test(path) && process.env.QUORATE_TEST_PACKAGE === undefined) env.CI = "";
     return { release, path, directory, usesInternals, tier: tiers[at], env };
   });
 }

@@ -37,7 +37,7 @@ export const BRIDGES = [
 
 /** Files that start clusters, outside servers or many processes, or that search at length. */
 const SLOW = [
-  /^test\/(backends|chaos|conformance|e2e|etcd|frameworks|interop|operations|storage|store|transactions|transport)\//,
+  /^test\/(backends|chaos|conformance|e2e|etcd|frameworks|interop|operations|platforms|storage|store|transactions|transport)\//,
   /^test\/template\/(cli|escaping|haproxy|nginx)\./,
   /^test\/dashboard\/(commands|frameworks)\./,
   /\b(browser|swarm|processes|sql-barrier|exhaustion)(\.integration)?\.test\./,

@@ -95,7 +95,7 @@ export function findStages(root, engines, env) {
 }
 
 /**
- * Makes the behaviour stages test an installed package instead of the sources. The frameworks stage needs one.
+ * Makes the behaviour stages test an installed package instead of the sources. Frameworks and platforms need one.
  * @param {string} directory absolute path of the package, such as `/app/node_modules/quorate`
  * @returns {Stage[]}
  */
@@ -105,7 +105,7 @@ export function withPackage(stages, directory) {
     throw new Error(`--package ${directory} is not an installed package: give a project's node_modules/quorate`);
   }
   if (!stages.some(usesPackage)) {
-    throw new Error("--package applies only to the behaviour stages and to frameworks: select one of them");
+    throw new Error("--package applies only to the behaviour stages, frameworks and platforms: select one of them");
   }
   return stages.map((stage) => (usesPackage(stage) ? onPackage(stage, directory) : stage));
 }
@@ -123,7 +123,7 @@ export function allStages(root, engines, directory) {
 }
 
 function usesPackage({ name }) {
-  return ["behaviour", "frameworks"].includes(name.split("-")[0]);
+  return ["behaviour", "frameworks", "platforms"].includes(name.split("-")[0]);
 }
 
 function onPackage(stage, directory) {

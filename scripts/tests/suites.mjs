@@ -27,7 +27,7 @@ export const RULES = [
   ["quick", "behaviour-embedded"],
 
   // Stages that need more than `npm ci` provides, such as etcd, a database, openssl, root, tools/ or git history.
-  ["integration", "{backends,conformance,etcd,frameworks,interop,operations,release,store,transactions}"],
+  ["integration", "{backends,conformance,etcd,frameworks,interop,operations,platforms,release,store,transactions}"],
 
   // Stages that are too slow for the quick suite.
   ["integration", "{behaviour,behaviour-*,chaos,encryption,http,isolated,simulation}"],

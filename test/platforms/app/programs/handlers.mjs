@@ -1,0 +1,2 @@
+// The module for `quorate worker`.
+export default { increment: (n) => n + 1 };
