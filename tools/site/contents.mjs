@@ -171,6 +171,7 @@ export const CONTENTS = [
       "test/README.md",
       "src/server/consensus/scenarios/README.md",
       "test/mutation/README.md",
+      "test/platforms/README.md",
       "bench/README.md",
       ["License", "LICENSE"],
     ],
