@@ -49,7 +49,8 @@ export class Running {
   /** Asserts a graceful shutdown, except on Windows, where every signal from another process kills. */
   async stop() {
     if (IS_WINDOWS) return await this.kill();
-    this.child.kill("SIGTERM");
+    // After child.kill(), Deno reports the signal instead of the exit code.
+    process.kill(this.child.pid, "SIGTERM");
     assert.equal(await this.ended, 0);
   }
 }
