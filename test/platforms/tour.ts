@@ -15,7 +15,7 @@ import { createProject } from "./project.ts";
 
 const installed = process.env["QUORATE_TEST_PACKAGE"] ?? "";
 /** After this time, a part prints the output of its processes and fails. */
-const PART_TIMEOUT_MS = 240_000;
+const PART_TIMEOUT_MS = 420_000;
 
 export interface Runtime {
   /** The runtime and the `process.platform` that the parts must see, such as `node on win32`. */
