@@ -198,7 +198,7 @@ export class TxnBatcher {
     const pending = new PendingWrite(write, ctx ?? write.caller, awaitsSpace);
     const { promise, reject } = pending;
     this.#pending.push(pending);
-    ctx?.onEnd((reason) => reject(withdraw(this.#pending, pending) ? reason : outcomeUnknown("it", reason)));
+    ctx?.onEnd((reason) => reject(withdraw(this.#pending, pending) ? reason : outcomeUnknown("a write", reason)));
     if (!this.#scheduled[when]) {
       this.#scheduled[when] = true;
       // Defer the start, so that writes added in the same event-loop iteration share a batch.

@@ -7,6 +7,6 @@ export function describeExhaustion(errors: readonly AttemptFailure[], made: numb
   const lost = errors.filter(({ error }) => error.code === "ATTEMPT_LOST");
   // A deploy has lowered the limit, or a worker of version 0.1 has recorded no errors.
   if (lost.at(-1)?.attempt !== made) return `it has no attempt left: it has used ${made}, and the limit is ${limit}`;
-  const which = `${lost.length === made ? "each" : "the last"} of ${made} attempts`;
+  const which = made === 1 ? "its only attempt" : `${lost.length === made ? "each" : "the last"} of ${made} attempts`;
   return `its worker crashed or stalled in ${which}, or lost contact with the store`;
 }
