@@ -25,7 +25,7 @@ for (const call of CALLS.split(" ")) {
         const code = faults.getStore()?.(call, String(args[0]));
         if (!code) return Reflect.apply(real, self, args);
         const error = Object.assign(new Error(`${code}: ${call} ${args[0]}`), { code, syscall: call });
-        return api === fs ? setImmediate(args.at(-1), error) : sleep(0).then(() => Promise.reject(error));
+        return api === fs ? setImmediate(() => args.at(-1)(error)) : sleep(0).then(() => Promise.reject(error));
       },
     });
   }
