@@ -18,7 +18,7 @@
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { checkOptions, invalidArgument, type Spec } from "../../shared/arguments/check.ts";
+import { ADVICE, checkOptions, invalidArgument, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, Compare, KeyValue, LeaseId, RangeResult, RequestOp } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
@@ -39,7 +39,13 @@ export interface TransactionOptions extends CallOptions {
   readonly attempts?: number;
 }
 
-export const TRANSACTION: Spec<TransactionOptions> = { ...is.CALL, attempts: is.integer(1) };
+const UNFENCED =
+  'the transaction commits even if the lock is lost; check and store lock.fence in it, as in "Transactions under a lock" in the manual';
+
+/** Advice for the options with which users try to make a transaction conditional on a lock. */
+export const FENCING_ADVICE: Readonly<Record<string, string>> = { guard: UNFENCED, lock: UNFENCED, fence: UNFENCED };
+
+export const TRANSACTION: Spec<TransactionOptions> = { ...is.CALL, attempts: is.integer(1), [ADVICE]: FENCING_ADVICE };
 
 const DEFAULT_ATTEMPTS = 50;
 

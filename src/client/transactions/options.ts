@@ -1,8 +1,9 @@
 /** Options of distributed transactions. */
 
-import { MISPLACED, type Spec } from "../../shared/arguments/check.ts";
+import { ADVICE, MISPLACED, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { FENCING_ADVICE } from "../kv/transaction.ts";
 
 /** Settings for all distributed transactions of a `Quorate` client. */
 export interface TransactionsOptions {
@@ -42,5 +43,6 @@ export const RUN: Spec<GlobalTransactionOptions> = {
   ...is.CALL,
   protocol: is.oneOf("2pc", "3pc"),
   attempts: is.integer(1),
+  [ADVICE]: FENCING_ADVICE,
   [MISPLACED]: { isolation: ISOLATION, isolationlevel: ISOLATION },
 };

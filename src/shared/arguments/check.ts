@@ -42,7 +42,7 @@ export interface Rule {
  */
 export const MISPLACED: unique symbol = Symbol("misplaced options");
 
-/** Like `MISPLACED`, but only replaces the advice for a near miss whose nearest option behaves differently. */
+/** Like `MISPLACED`, but only replaces the advice: it does not decide whether the option is rejected or ignored. */
 export const ADVICE: unique symbol = Symbol("advice for near misses");
 
 /** Set in a spec that rejects every unknown key. */
@@ -280,5 +280,8 @@ function reportUnknown(
     return;
   }
   if (spec[STRICT]) throw invalidArgument(`${unknown}: leave it out; the options are ${listOptions(spec)}`);
-  warnOnce(`${unknown} is ignored; the options are ${listOptions(spec)}`);
+  const advice = spec[ADVICE] ?? {};
+  if (intended === undefined && Object.hasOwn(advice, stem(key)))
+    warnOnce(`${unknown} is ignored here: ${advice[stem(key)]}`);
+  else warnOnce(`${unknown} is ignored; the options are ${listOptions(spec)}`);
 }
