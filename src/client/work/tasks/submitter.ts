@@ -24,6 +24,7 @@ import { namesItself, requireDuplicate, warnAboutCycle } from "./changes/depende
 import { type QueueTimeouts, queueTimeoutsOf } from "./changes/queue-timeouts.ts";
 import { submitUnique } from "./changes/unique-submit.ts";
 import { TaskHandle } from "./handle.ts";
+import { submissionError } from "./state/errors.ts";
 import { locationOf, TASK_HEADER } from "./state/format.ts";
 import { encodeLimitKey } from "./state/keys.ts";
 import type { Job, TaskReference } from "./state/record.ts";
@@ -90,7 +91,11 @@ export class Submitter<In, Out> {
     const stored = this.#store("tasks.submit", input);
     if (this.#options.schema !== undefined) await this.#validate("tasks.submit", stored);
     if (input instanceof StoredInput && "success" in extraOps) return await this.#submitCopy(stored, options, extraOps);
-    return await this.#submitStored(stored, options, extraOps);
+    try {
+      return await this.#submitStored(stored, options, extraOps);
+    } catch (error) {
+      throw "success" in extraOps ? submissionError(error, this.#typeContext.type, [options]) : error;
+    }
   }
 
   /** A plain schedule that is left from a rollout passes the encryption mark, so that its runs wait instead of being missed. */
@@ -166,8 +171,8 @@ export class Submitter<In, Out> {
         handles.push(...(await submitting));
       } catch (error) {
         // A full key must not keep out the other keys' tasks in later batches.
-        if (!limitsKeys || !hasCode(error, "QUEUE_FULL")) throw error;
-        refusals.push(error);
+        if (limitsKeys && hasCode(error, "QUEUE_FULL")) refusals.push(error);
+        else throw staging === undefined ? submissionError(error, this.#typeContext.type, tasks) : error;
       }
     }
     if (refusals.length > 0) throw refusals[0];

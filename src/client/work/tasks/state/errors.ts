@@ -90,3 +90,17 @@ export function taskTimeout(which: "queue" | "start" | "run" | "heartbeat", ms: 
   }[which];
   return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, `${description} within ${ms} ms (${which} timeout)`);
 }
+
+/** Names the tasks in the `OUTCOME_UNKNOWN` of a submission. Returns any other error unchanged. */
+export function submissionError(error: unknown, type: string, tasks: readonly { readonly id?: string }[]): unknown {
+  if (!(error instanceof QuorateError) || error.code !== "OUTCOME_UNKNOWN") return error;
+  const id = tasks[0]?.id;
+  const one = id ? `the task ${JSON.stringify(id)}` : "the task";
+  const subject = tasks.length === 1 ? one : `each of the ${tasks.length} tasks`;
+  const remedy = tasks.every((task) => Boolean(task.id))
+    ? "repeat the call, since an id prevents a duplicate"
+    : "check list() before you repeat the call, and give tasks an id to make that safe";
+  const message = `task ${JSON.stringify(type)}: ${subject} may or may not have been submitted: ${remedy}`;
+  // Callers read the reason, such as `TIMEOUT`, from `cause`.
+  return new QuorateError(error.code, error.status, message, { cause: error.cause ?? error, retryable: false });
+}
