@@ -14,7 +14,6 @@ import { MAX_PAYLOAD_BYTES } from "../../chunks.ts";
 import type { Run } from "../../outage/outage.ts";
 import type { AdaptivePrefetch } from "../../queue/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import { warnIfKeyless } from "../limits/keyless-check.ts";
 import type { StartLimiter } from "../limits/start-limiter.ts";
 import { deadlinePassed, taskFailed, taskTimeout } from "../state/errors.ts";
 import { cancels } from "../state/format.ts";
@@ -163,7 +162,6 @@ export class TaskRunner {
       if (!delivery.held) return;
       // A drain that began during the reads above would neither count nor abort a handler that starts now.
       if (this.#parts.consumer.closing) return await task.handBack();
-      warnIfKeyless(this.#parts.typeContext, this.#parts.perKey, delivery.value);
       attempt = this.#newAttempt(task, run, checkpoint);
       outage.onHandlerStart(run);
       const onEnded = this.#measure(task);
