@@ -4,6 +4,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { spec } from "node:test/reporters";
+import { inspect } from "node:util";
 import { takeChildCpuSeconds } from "./cpu.mjs";
 import { runJob } from "./jobs.mjs";
 import { runInParallel } from "./parallel.mjs";
@@ -137,10 +138,12 @@ export class TestRun {
 
   #reportEvents({ path }, events) {
     const outcome = { passed: false, reasons: [], skipped: 0 };
+    const errors = [];
     for (const event of events) {
       const { type, data } = event;
       if (type === "test:fail" && data.details.error.failureType !== "subtestsFailed") {
         outcome.reasons.push(reasonOf(data));
+        errors.push(`\n${data.name}\n${inspect(data.details.error.cause ?? data.details.error)}\n`);
       }
       if (type === "test:pass" && data.skip !== undefined) {
         outcome.skipped++;
@@ -155,6 +158,8 @@ export class TestRun {
         this.#addToTotals(data.counts);
       }
     }
+    // The reporter prints errors only when the run ends, which can be hours later, or never if it is killed.
+    if (errors.length > 0) this.print(errors.join(""));
     return outcome;
   }
 

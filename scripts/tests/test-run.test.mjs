@@ -50,3 +50,19 @@ test("a deadline stops a running file, which neither passes nor fails", (t) => {
   assert.match(stdout, /stopped endless\.test\.mjs with 0 results/);
   assert.equal(status, 0);
 });
+
+test("a failure's whole error is printed before the run ends", (t) => {
+  const cwd = mkdtempSync(join(tmpdir(), "quorate-run-"));
+  t.after(() => rmSync(cwd, { recursive: true }));
+  const failing = 'import { test } from "node:test"; test("fails", () => { throw new Error("first\\nsecond"); });';
+  writeFileSync(join(cwd, "failing.test.mjs"), failing);
+  const program = `
+    import { jobsOf } from "${import.meta.resolve("./jobs.mjs")}";
+    import { ResultLog } from "${import.meta.resolve("./results.mjs")}";
+    import { TestRun } from "${import.meta.resolve("./test-run.mjs")}";
+    const stage = { name: "example", files: [process.cwd() + "/failing.test.mjs"], timeout: 60_000, env: {} };
+    await new TestRun(process.cwd(), new ResultLog("log", { resume: false })).run(jobsOf([stage], process.cwd()));`;
+  writeFileSync(join(cwd, "main.mjs"), program);
+  const { stdout } = spawnSync(process.execPath, ["main.mjs"], { cwd, encoding: "utf8" });
+  assert.match(stdout, /Error: first\nsecond\n +at .*failing\.test\.mjs/);
+});
