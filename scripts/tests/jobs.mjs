@@ -23,6 +23,7 @@ const ETCD_SUITE = { seconds: 330, cpuSeconds: 465 };
  * @property {string} file the absolute path
  * @property {string} path relative to the checkout, with forward slashes
  * @property {boolean} cpuBound
+ * @property {boolean} exclusive true for etcd's suites, beside which other tests run up to ten times slower
  * @property {number} seconds the expected elapsed time
  * @property {number} cpuSeconds the expected CPU time
  */
@@ -36,9 +37,10 @@ export function jobsOf(stages, root, durations = new Map()) {
     stage.files.map((file) => {
       const path = relative(root, file).replaceAll(sep, "/");
       const id = `${stage.name}${stage.env.QUORATE_TEST_PACKAGE === undefined ? "" : " (package)"}: ${path}`;
-      const known = /^test\/etcd\/suites\/.*\.soak\./.test(path) ? ETCD_SUITE : durations.get(id);
+      const isEtcdSuite = /^test\/etcd\/suites\/.*\.soak\./.test(path);
+      const known = isEtcdSuite ? ETCD_SUITE : durations.get(id);
       const expected = known ?? (path.includes(".soak.") ? UNRECORDED_SOAK : UNRECORDED);
-      return { id, stage, file, path, cpuBound: stage.cpuBound, ...expected };
+      return { id, stage, file, path, cpuBound: stage.cpuBound, exclusive: isEtcdSuite, ...expected };
     }),
   );
 }

@@ -1,5 +1,6 @@
 // Runs jobs in parallel. Most cluster tests wait for a lease, an election or a restart, so there is one more slot than
 // there are cores, and more are added while CPU time is spare. CPU-bound jobs use at most one slot per core.
+// Exclusive jobs would starve the others, so they run last, one at a time.
 import { spareMeter } from "./cpu.mjs";
 
 const MAX_SLOTS_PER_CORE = 5;
@@ -9,12 +10,18 @@ const SPARE_SHARE = 0.25;
 
 /**
  * Calls `runJob` for each job, in the given order within each kind, and resolves when all calls have ended.
- * @template {{ cpuBound: boolean }} Job
+ * @template {{ cpuBound: boolean, exclusive?: boolean }} Job
  * @param {readonly Job[]} jobs
  * @param {{ cores: number, signal: AbortSignal, spareShare?: () => number }} options after an abort, no job starts
  * @param {(job: Job) => Promise<void>} runJob
  */
-export function runInParallel(jobs, { cores, signal, spareShare = spareMeter() }, runJob) {
+export async function runInParallel(jobs, options, runJob) {
+  const shared = jobs.filter((job) => !job.exclusive);
+  await runInSlots(shared, options, runJob);
+  for (const job of jobs) if (job.exclusive && !options.signal.aborted) await runJob(job);
+}
+
+function runInSlots(jobs, { cores, signal, spareShare = spareMeter() }, runJob) {
   const cpu = { queue: jobs.filter((job) => job.cpuBound), running: 0 };
   const io = { queue: jobs.filter((job) => !job.cpuBound), running: 0 };
   return new Promise((resolve, reject) => {

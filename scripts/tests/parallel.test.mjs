@@ -7,7 +7,11 @@ import { runInParallel } from "./parallel.mjs";
 function start(t, kinds) {
   t.mock.timers.enable({ apis: ["setInterval"] });
   const jobs = kinds.flatMap((kind) =>
-    Array.from({ length: 20 }, (_, n) => ({ name: `${kind}${n}`, cpuBound: kind === "cpu" })),
+    Array.from({ length: 20 }, (_, n) => ({
+      name: `${kind}${n}`,
+      cpuBound: kind === "cpu",
+      exclusive: kind === "alone",
+    })),
   );
   const running = new Map();
   const machine = { spare: 0 };
@@ -55,8 +59,23 @@ test("CPU-bound jobs never outnumber the cores, and the run ends after the last 
   await ended;
 });
 
+test("exclusive jobs run after the others and one at a time, even on an idle machine", async (t) => {
+  const { machine, ended, end, names } = start(t, ["alone", "io"]);
+  machine.spare = 1;
+  for (let n = 0; n < 20; n++) {
+    assert.doesNotMatch(names().join(), /alone/);
+    await end(`io${n}`);
+  }
+  for (let n = 0; n < 20; n++) {
+    t.mock.timers.tick(2_000);
+    assert.deepEqual(names(), [`alone${n}`]);
+    await end(`alone${n}`);
+  }
+  await ended;
+});
+
 test("no job starts after an abort", async (t) => {
-  const { abort, ended, end, names } = start(t, ["io", "cpu"]);
+  const { abort, ended, end, names } = start(t, ["io", "cpu", "alone"]);
   abort.abort();
   for (const name of names()) await end(name);
   await ended;
