@@ -90,6 +90,12 @@ export interface TypeLimits {
   readonly rate?: NonNullable<KeyLimits["rate"]>;
 }
 
+/** Rounds a fraction down, and treats `Infinity` as no limit. */
+function typeConcurrency<T>(value: T, call: string, name: string): T {
+  const limit = Math.floor(Number(is.countLimit(value, call, name)));
+  return (Number.isSafeInteger(limit) ? limit : undefined) as T;
+}
+
 /** How long a finished task is retained in each state, in ms; default: `keepMs`. */
 export interface KeepMsByState {
   readonly done?: number;
@@ -207,7 +213,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   startMs: is.positiveLimit,
   heartbeatMs: is.positiveLimit,
   perKey: nested(KEY_LIMITS),
-  perType: addedLater(nested<TypeLimits>({ concurrency: is.integer(1), rate: rateLimit })),
+  perType: addedLater(nested<TypeLimits>({ concurrency: typeConcurrency, rate: rateLimit })),
   keepMs: period,
   keepMsByState: addedLater(nested<KeepMsByState>({ done: period, failed: period, cancelled: period })),
   keepLatest: addedLater(nested<KeepLatest>({ done: keptCount, failed: keptCount, cancelled: keptCount })),
