@@ -38,9 +38,6 @@ export const EXCEPTIONS: readonly Exception[] = [
       "A step that had done its work failed its task if the result exceeded 1.3 MB, and tx.complete() refused that " +
       "result. The limit was documented. It is now 14 MiB, at which the current tests assert the same refusals.",
     tests: {
-      "ec2a199:test/work/steps/step-values.test.ts": [
-        "a result that is too large fails the task without repeating the step",
-      ],
       "1eaccc7:test/work/steps/step-values.test.ts": [
         "a result that is too large fails the task without repeating the step",
       ],
