@@ -8,7 +8,9 @@ const MUTANT_DETECTION = "test/mutation/detection.soak.test.ts";
 /** This file runs in parts, as `released-<part>`, so that each fits a slice of CI. */
 const RELEASED_TESTS = "test/release/edited-tests.soak.test.ts";
 export const RELEASED_PARTS = 8;
-const CPU_BOUND_STAGES = ["simulation", "mutation"];
+const CPU_BOUND_STAGES = ["simulation", "mutation", "fuzz"];
+/** The timeout of long CPU-bound tests. At their low priority, they can take five times their CPU time. */
+const CPU_BOUND_MINUTES = 60;
 /** These stages run once per consensus engine: as `<stage>` with the default one, and as `<stage>-<engine>` with the others. */
 const ENGINE_STAGES = ["conformance", "interop", "behaviour", "chaos"];
 /**
@@ -53,7 +55,10 @@ export function findStages(root, engines, env) {
   const [detection] = globSync(MUTANT_DETECTION, { cwd: root }).map((file) => join(root, file));
   for (const file of globSync("test/mutation/mutants/*.ts", { cwd: root })) {
     const group = basename(file, ".ts");
-    stages.push({ ...cpuBoundStage(`mutants-${group}`, [detection], 15), env: { QUORATE_TEST_MUTANTS: group } });
+    stages.push({
+      ...cpuBoundStage(`mutants-${group}`, [detection], CPU_BOUND_MINUTES),
+      env: { QUORATE_TEST_MUTANTS: group },
+    });
   }
   const [released] = globSync(RELEASED_TESTS, { cwd: root }).map((file) => join(root, file));
   for (let part = 1; released !== undefined && part <= RELEASED_PARTS; part++) {
@@ -65,13 +70,9 @@ export function findStages(root, engines, env) {
     (file) => (isSteadyLoad(file) ? "steady-load" : relative(root, file).split(sep)[1]),
   );
   for (const [name, files] of byFolder) {
-    const stage =
-      name === "fuzz"
-        ? cpuBoundStage(name, files, 60)
-        : {
-            ...cpuBoundStage(name, files, name === "steady-load" ? 75 : 15),
-            cpuBound: CPU_BOUND_STAGES.includes(name),
-          };
+    const stage = CPU_BOUND_STAGES.includes(name)
+      ? cpuBoundStage(name, files, CPU_BOUND_MINUTES)
+      : { ...cpuBoundStage(name, files, name === "steady-load" ? 75 : 15), cpuBound: false };
     stages.push(stage);
     if (!ENGINE_STAGES.includes(name) || env.QUORATE_TEST_ENGINE !== undefined) continue;
     for (const engine of engines.slice(1)) {

@@ -14,7 +14,7 @@ export function simulate(...args: readonly string[]): string {
   const run = spawnSync(process.execPath, [quorate, "simulate", ...args], {
     encoding: "utf8",
     maxBuffer: 2 ** 28,
-    timeout: 14 * MINUTE_MS,
+    timeout: 59 * MINUTE_MS,
   });
   const report = `${run.stderr.trim()}\n${run.stdout.trim()}`;
   console.log(report);
