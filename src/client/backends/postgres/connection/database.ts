@@ -149,6 +149,8 @@ export class Database {
     const { identity } = this;
     const { generation, revision: seen } = identity;
     const sentAt = this.#options.clock.now();
+    // Nothing has been sent yet, so even a write can be repeated on another connection.
+    if (!connection.isOpen) throw new Error("the connection was closed before the statement was sent");
     ctx.beforeSending();
     attempt.isInFlight = true;
     let rows: readonly Row[];
