@@ -98,8 +98,8 @@ export function submissionError(error: unknown, type: string, tasks: readonly { 
   const one = id ? `the task ${JSON.stringify(id)}` : "the task";
   const subject = tasks.length === 1 ? one : `each of the ${tasks.length} tasks`;
   const remedy = tasks.every((task) => Boolean(task.id))
-    ? "repeat the call, since an id prevents a duplicate"
-    : "check list() before you repeat the call, and give tasks an id to make that safe";
+    ? "repeat the call, since an id prevents a duplicate for as long as its task is retained"
+    : "check list(), although the write can still arrive later; give tasks an id so that you can repeat the call";
   const message = `task ${JSON.stringify(type)}: ${subject} may or may not have been submitted: ${remedy}`;
   // Callers read the reason, such as `TIMEOUT`, from `cause`.
   return new QuorateError(error.code, error.status, message, { cause: error.cause ?? error, retryable: false });
