@@ -4,12 +4,21 @@ import { join } from "node:path";
 import { eventually } from "../../support/eventually.ts";
 import { fromMaven, type Installable } from "../../support/install.ts";
 import { freePort, freePorts } from "../../support/ports.ts";
-import { output, type Program } from "../../support/programs.ts";
+import { output, type Program, provide } from "../../support/programs.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import type { ControllerNetwork } from "./controller-network.ts";
 
-export const KAFKA: Installable = fromMaven("Kafka", ["org.apache.kafka:kafka_2.13:4.4.0"]);
+const BROKER = fromMaven("Kafka", ["org.apache.kafka:kafka_2.13:4.4.0"]);
 export const KCAT: Program = { name: "kcat", package: "kcat", probe: ["kcat", "-V"] };
+/** The broker and kcat, with which `start()` checks that the broker is ready. */
+export const KAFKA: Installable = {
+  ...BROKER,
+  advice: `apt-get install kcat; ${BROKER.advice}`,
+  install: () => {
+    provide(KCAT);
+    provide(BROKER);
+  },
+};
 
 const JAVA = [
   "-XX:TieredStopAtLevel=1",
@@ -119,7 +128,13 @@ export class KafkaServer {
       const metadata = await this.kcat(["-L", "-m", "1"]).catch(String);
       if (!metadata.includes(` at ${this.address}`)) throw new Error(`${metadata}\n${this.#process.log}`);
     };
-    await eventually("Kafka serves requests", isListed, { withinMs: 60_000, everyMs: 200 });
+    try {
+      await eventually("Kafka serves requests", isListed, { withinMs: 60_000, everyMs: 200 });
+    } catch (error) {
+      // A running broker would keep the test's process alive.
+      await this.kill();
+      throw error;
+    }
   }
 
   kcat(args: readonly string[], input?: string): Promise<string> {
