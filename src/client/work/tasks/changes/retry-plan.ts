@@ -94,16 +94,24 @@ export function prepareRetry(
   const waitsAgain = rewind ? undefined : first;
   const lastReceives = new Map(stored.filter(({ kind }) => kind === "receive").map((step) => [step.name, step]));
   const sent = totalsOf(data.get(PATHS.totals)).messages;
+  // An earlier retry has given these receives their messages back, and they have not taken them yet.
+  const served = new Set(
+    stored.filter(
+      ({ state, name, firstMessage }) =>
+        state === "waiting" && firstMessage !== undefined && data.has(PATHS.message(name, firstMessage)),
+    ),
+  );
   const firstMessageFor = (step: Step): number | undefined => {
     const { kind, name, state } = step;
     const receivesAgain =
       kind === "receive" && state !== "reset" && (isDiscarded(step) || (state === "waiting" && first !== undefined));
-    return receivesAgain
+    return receivesAgain && !served.has(step)
       ? firstMessageOf(step, step === waitsAgain, lastReceives.get(name) ?? step, sent)
       : step.firstMessage;
   };
-  const received = 1 + Math.max(-1, ...stored.map(({ message }) => (message ? PATHS.numberOf(message.path) : -1)));
-  const bound = bindToBranches(data, first === undefined ? [] : stored, (step) => firstMessageFor(step) ?? received);
+  const unreceived = firstUnreceived(stored);
+  const firstInBranch = (step: Step): number => firstMessageFor(step) ?? unreceived.get(step.name) ?? 0;
+  const bound = bindToBranches(data, first === undefined ? [] : stored, firstInBranch);
   for (const step of stored) {
     const { kind, state, child, message, value } = step;
     // A branch that gets here for the first time must not take the message of another.
@@ -208,6 +216,15 @@ function firstMessageOf(receive: Step, isSelected: boolean, lastOfName: Step, se
   if (message !== undefined && !isSelected) return PATHS.numberOf(message.path);
   const isFollowed = lastOfName !== receive && (lastOfName.after !== after || lastOfName.message !== undefined);
   return isFollowed || (state === "timedOut" && !isSelected) ? sent : firstMessage;
+}
+
+/** Returns the number after the last received message of each name. All names share one sequence of numbers. */
+function firstUnreceived(steps: readonly Step[]): Map<string, number> {
+  const numbers = new Map<string, number>();
+  for (const { name, message } of steps) {
+    if (message !== undefined) numbers.set(name, Math.max(numbers.get(name) ?? 0, PATHS.numberOf(message.path) + 1));
+  }
+  return numbers;
 }
 
 export function abandonRequest(data: StepData, path: ByteString): void {

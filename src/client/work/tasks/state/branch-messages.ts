@@ -6,7 +6,7 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { encodeJson } from "./record.ts";
 import { PATHS, type Step, type StepData, type StepIdentity } from "./step-format.ts";
-import { firstStartOf, triggersOf } from "./step-order.ts";
+import { firstStartOf, isUnplaced, triggersOf } from "./step-order.ts";
 
 /** Stored for the first step of a branch: the name and `firstMessage` of each of its receives, in order. */
 type Receives = [name: string, firstMessage: number][];
@@ -25,7 +25,7 @@ export function bindToBranches(
   firstMessageOf: (receive: Step) => number,
 ): Set<Step> {
   const bound = new Set<Step>();
-  for (const group of groupsOf(steps)) {
+  for (const group of groupsOf(steps.filter((step) => !isUnplaced(step)))) {
     // A receive after the join is in the chain of the branch that ended last.
     const ends = group.map((branch) => Math.max(...branch.steps.map(({ finished = Number.MAX_VALUE }) => finished)));
     const joinedAt = ends.sort((a, b) => b - a)[1] ?? 0;
@@ -41,11 +41,25 @@ export function bindToBranches(
     for (const { first, steps: own } of names.size === 0 ? [] : group) {
       const inBranch = own.filter(({ kind, name }) => kind === "receive" && names.has(name));
       const list: Receives = inBranch.map((receive) => [receive.name, firstMessageOf(receive)]);
-      data.set(PATHS.branch(first), encodeJson(list));
+      // A branch may not yet have repeated all receives since an earlier retry. It keeps their messages.
+      const unreached = storedReceives(data, first) ?? [];
+      for (const { name } of inBranch) takeFirst(unreached, name);
+      data.set(PATHS.branch(first), encodeJson([...list, ...unreached]));
       for (const receive of inBranch) bound.add(receive);
     }
   }
   return bound;
+}
+
+function storedReceives(data: StepData, first: StepIdentity): Receives | undefined {
+  const stored = data.get(PATHS.branch(first));
+  return stored === undefined ? undefined : (decodeJson(PATHS.branch(first), stored) as Receives);
+}
+
+/** Removes the first receive of a name, and returns its `firstMessage`. */
+function takeFirst(receives: Receives, name: string): number | undefined {
+  const at = receives.findIndex(([each]) => each === name);
+  return at < 0 ? undefined : receives.splice(at, 1)[0]?.[1];
 }
 
 function groupsOf(steps: readonly Step[]): Branch[][] {
@@ -81,12 +95,10 @@ export class BranchMessages {
 
   /** Returns the `firstMessage` of a receive that its branch has had before. */
   onCall(call: StepIdentity): number | undefined {
-    const stored = this.#data.get(PATHS.branch(call));
-    const receives = stored === undefined ? this.#current : (decodeJson(PATHS.branch(call), stored) as Receives);
+    const receives = storedReceives(this.#data, call) ?? this.#current;
     if (receives === undefined) return undefined;
     this.#branches.set(PATHS.step(call), receives);
-    const at = call.kind === "receive" ? receives.findIndex(([name]) => name === call.name) : -1;
-    return at < 0 ? undefined : receives.splice(at, 1)[0]?.[1];
+    return call.kind === "receive" ? takeFirst(receives, call.name) : undefined;
   }
 
   onResult(step: StepIdentity): void {

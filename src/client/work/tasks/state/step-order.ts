@@ -23,6 +23,11 @@ export function firstStartOf({ started, firstStarted = started }: Step): number 
   return firstStarted;
 }
 
+/** Whether a step was discarded and has not started again. Its position is then that of an earlier run. */
+export function isUnplaced({ state, startedIn, generation }: Step): boolean {
+  return state === "reset" && startedIn !== generation;
+}
+
 /** Returns the steps that the results of `roots` have led to, directly or through others. */
 export function descendantsOf(roots: Iterable<Step>, triggers: ReadonlyMap<Step, Step>): Set<Step> {
   const [sources, descendants] = [new Set(roots), new Set<Step>()];

@@ -6,7 +6,7 @@ import { BranchMessages } from "../state/branch-messages.ts";
 import { generationAfter } from "../state/generations.ts";
 import type { StepKind } from "../state/record.ts";
 import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
-import { descendantsOf, triggersOf } from "../state/step-order.ts";
+import { descendantsOf, isUnplaced, triggersOf } from "../state/step-order.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 import { warnChangedPath } from "./step-warnings.ts";
 
@@ -110,8 +110,8 @@ export class Replay {
     const firstMessage = this.#firstMessage ?? found?.firstMessage;
     const after = this.lastResult;
     // A discarded step's record keeps its old position, so a second rewind cannot tell from it whether to renew the key.
-    const isUnplaced = found === undefined || (found.state === "reset" && found.startedIn !== found.generation);
-    const renewed = isUnplaced && kind === "step" ? generationAfter(this.#parts.log.data, after, found) : undefined;
+    const isNew = found === undefined || isUnplaced(found);
+    const renewed = isNew && kind === "step" ? generationAfter(this.#parts.log.data, after, found) : undefined;
     const generation = renewed ?? found?.generation;
     const due = found?.keepsDueAt && { dueAt: found.dueAt };
     return { generation, startedIn: generation, after, failedAt, firstStarted, keepsPosition, firstMessage, ...due };

@@ -28,6 +28,7 @@ import {
   warnNullMessage,
   warnOvertakenReceive,
   warnUncaughtCopy,
+  warnWithheldMessage,
 } from "./step-warnings.ts";
 import { suspensionFor } from "./waits.ts";
 
@@ -467,6 +468,7 @@ export class StepRunner {
     if (this.#state === "running") {
       this.onLateWork = watchSuspension(this.parts, { calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
     }
+    warnWithheldMessage(this.parts.typeContext, waits, this.parts.log);
     this.replay.moveOn();
     this.tracer?.recordSuspension(waits);
     this.host.suspend(suspensionFor(waits));

@@ -1,0 +1,95 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setUpHandler } from "./handler-fixture.ts";
+
+const KEEP = { from: "plan", messages: "keep" } as const;
+const BRANCHES = ["ada", "bob"];
+
+/** Each branch receives two messages. After the first run, the branches' steps take `durations` milliseconds. */
+async function rewindTwice(durations, afterMs) {
+  const { start, run, world, pause } = setUpHandler();
+  let current = [10, 20];
+  let original = null;
+  const { task } = await start(async (_, { step, receive }) => {
+    await step("reserve", () => 1);
+    await step("plan", () => pause(20));
+    await step("quote", () => pause(20));
+    const approvals = await Promise.all(
+      BRANCHES.map(async (name, at) => {
+        await step(`draft ${name}`, () => pause(current[at]));
+        const first = await receive("approval");
+        await step(`revise ${name}`, () => pause(current[at]));
+        return [first, await receive("approval")];
+      }),
+    );
+    original ??= approvals.join();
+    await receive("end");
+    return approvals.join();
+  });
+  for (const number of [1, 2, 3, 4]) {
+    await world.advance(300);
+    await run(task.send("approval", number));
+  }
+  await world.advance(300);
+  assert.equal(original.split(",").sort().join(), "1,2,3,4");
+  current = durations;
+  await run(task.rewind(KEEP));
+  while ((await run(task.step("plan")))?.state !== "done") await world.advance(1);
+  await world.advance(afterMs);
+  assert.equal((await run(task.rewind(KEEP))).outcome, "rewound");
+  await run(task.send("end"));
+  const result = await run(task.result({ timeoutMs: 10_000 })).catch(({ code }) => code);
+  assert.equal(result, original, `the second rewind came after ${afterMs} ms`);
+}
+
+for (const durations of [
+  [10, 40],
+  [40, 10],
+  [15, 15],
+]) {
+  test(`branches of ${durations.join(" and ")} ms keep their messages whenever a second rewind comes`, async () => {
+    for (let afterMs = 0; afterMs < 130; afterMs += 3) await rewindTwice(durations, afterMs);
+  });
+}
+
+test("a waiting branch takes an unreceived message that is older than a received one of another name", async () => {
+  const { start, run } = setUpHandler();
+  let isBroken = true;
+  const handler = async (_, { step, receive, sleep, race }) => {
+    await receive("begin");
+    await step("plan", () => 1);
+    const waits = [receive("approval"), sleep("approval", 1_000)];
+    await step("approval", () => assert.equal(isBroken, false));
+    return await race(waits);
+  };
+  const { task, worker } = await start(handler, { attempts: 1 });
+  worker.on("failed", () => undefined);
+  await run(task.send("approval", "yes"));
+  await run(task.send("begin"));
+  await assert.rejects(run(task.result()), { code: "TASK_FAILED" });
+  isBroken = false;
+  assert.equal(await run(task.retry({ from: "plan" }).then(() => task.result())), "yes");
+});
+
+test("a receive after a join gets its message again, or warns if it may be another branch's", async () => {
+  for (const slowest of BRANCHES) {
+    const { start, run, world, pause, warnings } = setUpHandler();
+    let slow = "ada";
+    const { task } = await start(async (_, { step, receive }) => {
+      await step("plan", () => 1);
+      await Promise.all(
+        BRANCHES.map((name) => receive("approval").then(() => step(name, () => pause(name === slow ? 200 : 10)))),
+      );
+      return [await receive("approval"), await receive("end")];
+    });
+    for (const number of [1, 2, 3]) await run(task.send("approval", number));
+    await world.advance(1_000);
+    slow = slowest;
+    await run(task.rewind(KEEP));
+    await world.advance(5_000);
+    const isWithheld = slowest !== "ada";
+    assert.equal(/waits for a new message/.test(warnings().join()), isWithheld);
+    if (isWithheld) await run(task.send("approval", 4));
+    assert.deepEqual(await run(task.send("end", 0).then(() => task.result())), [isWithheld ? 4 : 3, 0]);
+  }
+});
