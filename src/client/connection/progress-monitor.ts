@@ -158,7 +158,8 @@ export class ProgressMonitor {
     const { since, activity, error } = oldest;
     const description = typeof activity === "string" ? activity : activity.description;
     this.#stalledSince = since;
-    this.#warn("QUORATE_STALLED", `no progress for ${STALL_MS / 1_000} s on ${description}: ${error.message}`);
+    const problem = error.message.startsWith(`${description}: `) ? error.message : `${description}: ${error.message}`;
+    this.#warn("QUORATE_STALLED", `no progress for ${STALL_MS / 1_000} s on ${problem}`);
     this.#publish({ is: "connecting", error });
   }
 

@@ -14,7 +14,7 @@
  */
 
 import { matchAcrossCopies } from "../../errors.ts";
-import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
+import { ADVICE, checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
 import { stoppable } from "../connection/stoppable.ts";
@@ -25,6 +25,7 @@ import { type Codec, type Encoded, encodeWith, plain } from "./codec.ts";
 import { type Condition, LEASE, leaseIdOf, type Scope } from "./conditions.ts";
 import { checkPlaintextCodec } from "./encryption.ts";
 import { type Change, type DecodeOptions, Entry } from "./entry.ts";
+import { GUARD_ADVICE } from "./errors.ts";
 import { type Key, type Keys, keyIn, keysIn, keysToDelete } from "./key-range.ts";
 import { entries, type RangeOptions } from "./pages.ts";
 import { putRequest, rangeRequest } from "./requests.ts";
@@ -47,7 +48,7 @@ export interface PutOptions extends CallOptions {
   readonly previous?: boolean;
 }
 
-const PUT: Spec<PutOptions> = { ...is.CALL, ...LEASE, previous: is.boolean };
+const PUT: Spec<PutOptions> = { ...is.CALL, ...LEASE, previous: is.boolean, [ADVICE]: GUARD_ADVICE };
 
 /** Options for `Kv.delete`. */
 export interface DeleteOptions extends CallOptions {
@@ -55,7 +56,7 @@ export interface DeleteOptions extends CallOptions {
   readonly previous?: boolean;
 }
 
-const DELETE: Spec<DeleteOptions> = { ...is.CALL, previous: is.boolean };
+const DELETE: Spec<DeleteOptions> = { ...is.CALL, previous: is.boolean, [ADVICE]: GUARD_ADVICE };
 
 const WATCH: Spec<WatchOptions> = {
   ...is.SIGNAL,

@@ -3,7 +3,7 @@
  * library.
  */
 
-import { checkOptions } from "../../shared/arguments/check.ts";
+import { ADVICE, checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { Compare, TxnRequest, TxnResult } from "../../shared/wire/kv.ts";
 import type { ReadOptions } from "../connection/store.ts";
@@ -17,7 +17,9 @@ import {
   type Scope,
   validOperations,
 } from "./conditions.ts";
-import { awaitedBuilder } from "./errors.ts";
+import { awaitedBuilder, GUARD_ADVICE } from "./errors.ts";
+
+const COMMIT: Spec<ReadOptions> = { ...is.READ, [ADVICE]: GUARD_ADVICE };
 
 /** The result of an if/then/else transaction. */
 export interface TxnOutcome<Out> {
@@ -78,7 +80,7 @@ export class TxnBuilder<In, Out> {
    * @throws QuorateError `OUTCOME_UNKNOWN`, as for any write
    */
   async commit(options?: ReadOptions): Promise<TxnOutcome<Out>> {
-    options = checkOptions("txn.commit", options, is.READ);
+    options = checkOptions("txn.commit", options, COMMIT);
     const result = await this.#scope.store.txn(this.request, options);
     return this.outcome(result, result.header.revision);
   }

@@ -88,8 +88,34 @@ test("a receive after a join gets its message again, or warns if it may be anoth
     await run(task.rewind(KEEP));
     await world.advance(5_000);
     const isWithheld = slowest !== "ada";
-    assert.equal(/waits for a new message/.test(warnings().join()), isWithheld);
+    assert.equal(new RegExp(`task ${task.id}, .* waits for a new message`).test(warnings().join()), isWithheld);
     if (isWithheld) await run(task.send("approval", 4));
     assert.deepEqual(await run(task.send("end", 0).then(() => task.result())), [isWithheld ? 4 : 3, 0]);
+  }
+});
+
+test("a discarding rewind keeps another branch's message only if its receive began before the step ended", async () => {
+  for (const [from, otherMs, expected] of [
+    ["ada", 10, ["new", "old"]],
+    ["ada", 200, ["new", "new"]],
+    ["plan", 10, ["new", "new"]],
+  ]) {
+    const { start, run, world, pause } = setUpHandler();
+    const { task } = await start(async (_, { step, receive }) => {
+      await step("plan", () => 1);
+      const approvals = await Promise.all(
+        BRANCHES.map((name) =>
+          step(name, () => pause(name === "ada" ? 100 : otherMs)).then(() => receive(`${name}'s`)),
+        ),
+      );
+      await receive("end");
+      return approvals;
+    });
+    await world.advance(1_000);
+    for (const name of BRANCHES) await run(task.send(`${name}'s`, "old"));
+    await world.advance(1_000);
+    await run(task.rewind({ from, messages: "discard" }));
+    for (const name of BRANCHES) await run(task.send(`${name}'s`, "new"));
+    assert.deepEqual(await run(task.send("end", 0).then(() => task.result())), expected);
   }
 });

@@ -175,7 +175,7 @@ function handshake(
   // A failed plaintext handshake often means that the server expects TLS, or that this is its peer port.
   const hint =
     encryption === null && hostHeader === undefined
-      ? "; use https:// for a TLS server, and the client port rather than the peer port"
+      ? "; if the server is running, use https:// for a TLS server, and the client port rather than the peer port"
       : "";
   const client = new GrpcClient(connectionOver(socket), {
     clock: nodeClock,

@@ -203,7 +203,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
    */
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("processor.drain", options, is.CALL);
-    using ctx = new OperationContext(this.#host.clock, options);
+    using ctx = new OperationContext(this.#host.clock, { ...options, label: "processor.drain" });
     using _monitor = monitorDrain(this.#host, this.#pool);
     try {
       await ctx.race(Promise.all([this.#consumer.close(), this.ended]));

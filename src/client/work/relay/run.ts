@@ -88,7 +88,8 @@ export class RelayRun implements Relay {
   }
 
   async drain(options?: CallOptions): Promise<void> {
-    using ctx = new OperationContext(this.#store.clock, checkOptions("relay.drain", options, is.CALL));
+    options = checkOptions("relay.drain", options, is.CALL);
+    using ctx = new OperationContext(this.#store.clock, { ...options, label: "relay.drain" });
     this.#stop.abort();
     await ctx.race(this.ended);
   }

@@ -270,7 +270,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   async drain(options?: CallOptions): Promise<void> {
     options = checkOptions("worker.drain", options, type.CALL);
     const { consumer, typeContext } = this.#parts;
-    using ctx = new OperationContext(typeContext.store.clock, options);
+    const label = `worker.drain of ${JSON.stringify(typeContext.type)}`;
+    using ctx = new OperationContext(typeContext.store.clock, { ...options, label });
     using _monitor = monitorDrain(typeContext.store, this.#pool);
     if (options.timeoutMs !== undefined) this.#runner.stopWithin(options.timeoutMs);
     try {
