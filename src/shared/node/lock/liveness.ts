@@ -28,9 +28,12 @@ export async function livenessOf(other: Claimant, folder: string, own: Claim): P
   const socketFolder = own.hasSocket ? folder : (own.tempFolder ?? folder);
   if (await accepts(socketFolder, other.name)) return "alive";
   if (process.platform === "linux") {
-    // A process on this mount may have begun to listen since the first attempt.
-    if (await listensThroughAnotherMount(other, own))
-      return (await accepts(socketFolder, other.name)) ? "alive" : "elsewhere";
+    if ((await listenerOf(other, own)) !== "none") {
+      // A process on this mount may have begun to listen since the first attempt.
+      if (await accepts(socketFolder, other.name)) return "alive";
+      // It may also be withdrawing or dying, in which case the caller's next attempt finds it gone.
+      return (await listenerOf(other, own)) === "linked" ? "elsewhere" : "alive";
+    }
   } else if (isSameMount && other.name.startsWith(prefixOf(pid)) && exists(pid)) {
     const suspended = await isSuspended(other);
     // The process may have resumed since the first attempt.
@@ -61,20 +64,21 @@ function exists(pid: number): boolean {
 
 /**
  * Looks the socket up in Linux's table. Its directory is the same as ours, and not the original of a copy, if our own
- * claim appears there.
+ * claim appears there. The table keeps a socket whose file was unlinked until it is closed.
  */
-async function listensThroughAnotherMount({ pid, name }: Claimant, own: Claim): Promise<boolean> {
+async function listenerOf({ pid, name }: Claimant, own: Claim): Promise<"linked" | "unlinked" | "none"> {
   const proc = `/proc/${pid}`;
   const table = await fs.promises.readFile(`${proc}/net/unix`, "utf8").catch(() => "");
   const row = table.split("\n").find((line) => line.endsWith(name));
-  if (row === undefined) return false;
+  if (row === undefined) return "none";
   const bound = dirname(row.replace(/^(\S+ +){7}/, ""));
   const folder = bound.startsWith("/proc/self/")
     ? bound.replace("/proc/self", proc)
     : `${proc}/${isAbsolute(bound) ? "root" : "cwd"}/${bound}`;
   const names = await namesIn(folder).catch((): string[] => []);
   // A process that is starting on this mount has bound its socket, but may not listen yet.
-  return names.some((entry) => entry.startsWith(own.name)) && row.split(/ +/)[3] === "00010000";
+  if (row.split(/ +/)[3] !== "00010000" || !names.some((entry) => entry.startsWith(own.name))) return "none";
+  return names.includes(name) ? "linked" : "unlinked";
 }
 
 /** Returns true if the process is stopped and older than its claim, so that its PID was not reused. Null if unknown. */
