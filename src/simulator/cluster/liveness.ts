@@ -7,6 +7,7 @@
  * take the next one.
  *
  * Then all faults are removed. All members must converge to the same state, and all watchers must receive their events.
+ * If the first phase had no quorum, a voter that has been added must also join.
  */
 
 import type { MemberId } from "../../environment.ts";
@@ -89,6 +90,15 @@ export class Liveness {
       () => [],
     );
     if (world.violation !== null) return;
+    // A cluster that can commit nothing until its new voter joins has converged too.
+    if (quorum === null && this.#describeUnjoinedVoters().length > 0) {
+      await this.#expectWithinBound(
+        () => this.#describeUnjoinedVoters().length === 0,
+        "an added voter joins",
+        () => this.#describeUnjoinedVoters(),
+      );
+    }
+    if (world.violation !== null) return;
     this.#stopUnjoinedMembers();
     await this.#expectWithinBound(
       () => this.#describeLaggingWatchers().length === 0,
@@ -142,6 +152,20 @@ export class Liveness {
       if (observed !== undefined) known.push(...knownMemberships(observed.engine));
     }
     return known;
+  }
+
+  /** Describes each voter that a running member counts, but whose ID no process has taken. */
+  #describeUnjoinedVoters(): string[] {
+    const world = this.#world;
+    // A member that refuses to start never joins.
+    if (world.observer.reference.index === 0 || world.members.some(({ state }) => state === "refusing")) return [];
+    return world.members
+      .filter((member) => world.isInCluster(member))
+      .flatMap(({ name, replica }) =>
+        (replica?.status().engine.membership.voters ?? [])
+          .filter((voter) => !world.members.some(({ id }) => id === voter))
+          .map((voter) => `${name} waits for the voter ${voter.toString(16)}`),
+      );
   }
 
   /**
