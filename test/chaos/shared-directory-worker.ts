@@ -20,7 +20,10 @@ const session = await q.session({ ttlMs: 600_000 });
 await report({ is: "ready", lease: session.id });
 void (async () => {
   for await (const state of q.status()) {
-    if (state.is === "connected" && state.endpoint.startsWith("embedded:")) await report({ is: "host" });
+    if (state.is !== "connected" || !state.endpoint.startsWith("embedded:")) continue;
+    // Report only once, because the host is `connected` again after a stall.
+    await report({ is: "host" });
+    break;
   }
 })();
 // Revokes the killed process's lease instead of waiting for it to expire, so that no process needs a short TTL.
