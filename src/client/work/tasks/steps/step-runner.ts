@@ -468,7 +468,7 @@ export class StepRunner {
     if (this.#state === "running") {
       this.onLateWork = watchSuspension(this.parts, { calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
     }
-    warnWithheldMessage(this.parts, waits);
+    warnWithheldMessage(this.parts.typeContext, this.parts.delivery.value.id, waits, this.parts.log);
     this.replay.moveOn();
     this.tracer?.recordSuspension(waits);
     this.host.suspend(suspensionFor(waits));

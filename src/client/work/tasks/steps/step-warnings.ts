@@ -3,7 +3,7 @@ import { logOf } from "../../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { MAX_CHUNKED_BYTES, type Step, type StepIdentity } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import type { StepRunnerParts } from "./run-parts.ts";
+import type { StepLog } from "./step-log.ts";
 import { MessageIndex } from "./waits.ts";
 
 function warn({ type, store }: TaskTypeContext, code: string, topic: string, problem: string): void {
@@ -50,13 +50,18 @@ export function warnOvertakenReceive(typeContext: TaskTypeContext, name: string)
 }
 
 /** Warns if a task is suspended, without a due time, on a receive that a retry keeps from the messages in the inbox. */
-export function warnWithheldMessage({ typeContext, log, delivery }: StepRunnerParts, waits: readonly Step[]): void {
+export function warnWithheldMessage(
+  typeContext: TaskTypeContext,
+  id: string,
+  waits: readonly Step[],
+  log: StepLog,
+): void {
   const bounded = waits.filter(({ firstMessage }) => firstMessage !== undefined);
   if (bounded.length === 0 || waits.some(({ dueAt }) => dueAt !== undefined)) return;
   const messages = new MessageIndex(log);
   for (const { name, firstMessage } of bounded) {
     if (messages.first(name) === messages.first(name, firstMessage)) continue;
-    const problem = `after a retry or rewind of the task ${delivery.value.id}, receive(${JSON.stringify(name)}) waits for a new message, because the older ones may belong to another receive of that name. Send one with a new ID. To avoid this, give the receives different names`;
+    const problem = `after a retry or rewind of the task ${id}, receive(${JSON.stringify(name)}) waits for a new message, because the older ones may belong to another receive of that name. Send one with a new ID. To avoid this, give the receives different names`;
     warn(typeContext, "QUORATE_AMBIGUOUS_RECEIVE", "withheld message", problem);
   }
 }
