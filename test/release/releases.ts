@@ -20,7 +20,8 @@ export const V0_1 = ["e0cf9c7", "597440a"] as const;
 export const V0_2 = ["ec2a199"] as const;
 export const V0_3 = ["c2809dd"] as const;
 export const V0_4 = ["1eaccc7"] as const;
-const RELEASES: readonly string[] = [...V0_1, ...V0_2, ...V0_3, ...V0_4];
+export const V0_5 = ["1bd7da4"] as const;
+const RELEASES: readonly string[] = [...V0_1, ...V0_2, ...V0_3, ...V0_4, ...V0_5];
 /** The release whose workers must run beside current ones. */
 export const LATEST: string = RELEASES.at(-1) as string;
 
