@@ -5,8 +5,8 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { engineNames } from "../src/server/consensus/engine-names.ts";
 import { changedFiles, selectChanged } from "./tests/changed.mjs";
-import { jobsOf, longestFirst } from "./tests/jobs.mjs";
-import { DURATIONS, ResultLog, readDurations, recordDurations } from "./tests/results.mjs";
+import { jobsOf } from "./tests/jobs.mjs";
+import { PASSES, ResultLog, readPasses } from "./tests/results.mjs";
 import { findStages, select, withPackage } from "./tests/stages.mjs";
 import { SUITES, selectSuite } from "./tests/suites.mjs";
 import { TestRun } from "./tests/test-run.mjs";
@@ -15,10 +15,9 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 const { jobs, values } = await parseCommandLine();
 const log = new ResultLog(resolve(values.results), { resume: values.resume });
-const run = new TestRun(root, log);
-await run.run(longestFirst(jobs));
+const run = new TestRun(root, log, values);
+await run.run(jobs);
 await run.finish();
-if (values.record) recordDurations(root, log.results.values());
 
 async function parseCommandLine() {
   const all = findStages(root, engineNames, process.env);
@@ -44,7 +43,7 @@ async function parseCommandLine() {
     const isByChange = values.changed || values.since !== undefined;
     const selected = isByChange ? await affectedStages(named ?? all, values) : (named ?? suite);
     const stages = values.package === undefined ? selected : withPackage(selected, resolve(values.package));
-    const jobs = jobsOf(stages, root, readDurations(root));
+    const jobs = jobsOf(stages, root, readPasses(root));
     if (values.list) await exitWith(jobs.map(({ id }) => id));
     return { jobs, values };
   } catch (error) {
@@ -70,7 +69,7 @@ function usage(all) {
     ["... -- --package DIR", "run behaviour, frameworks and platforms on the installed package in DIR"],
     ["... -- --resume", "skip the files that passed in the previous run"],
     ["... -- --results FILE", "where to log the results (default: test-results/tests.jsonl)"],
-    ["... -- --record", `store the durations in ${DURATIONS}`],
+    ["... -- --record", `record the passes and their durations in ${PASSES}`],
     ["... -- --list", "list the selected files without running them"],
   ];
   return [

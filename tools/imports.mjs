@@ -25,6 +25,8 @@ export async function checkImports(root) {
       ruleSet: { forbidden: rules() },
       doNotFollow: { path: "node_modules" },
       tsPreCompilationDeps: true,
+      // src/package.json lists no dependencies.
+      combinedDependencies: true,
     },
     {
       extensions: [".ts", ".d.ts", ".js"],

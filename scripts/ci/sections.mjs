@@ -12,26 +12,34 @@ const CHECKS = {
   layers: "npm run -s check:layers && node --test --test-reporter=dot tools/*.test.mjs",
   documentation: "npm run -s docs && node --test --test-reporter=dot tools/site/*.test.mjs",
 };
-const PACKAGE = 'npm run -s build && node scripts/package-check.mjs --keep "$QUORATE_TEST_APPLICATION"';
+const packageCheck = (flags) =>
+  `npm run -s build && node ${flags} scripts/package-check.mjs --keep "$QUORATE_TEST_APPLICATION"`;
+const COMMANDS = {
+  ...CHECKS,
+  package: packageCheck(""),
+  installation: packageCheck("--test-name-pattern='^the tarball'"),
+};
 
 /**
- * Runs the checks one after another, beside the package's section. A section that the log shows as passed is skipped,
- * unless tests need the installation that it makes. Resolves when the checks have ended, so that tests can start.
+ * With `checks`, runs the checks one after another, beside those of the package, and skips those that the log shows as
+ * passed. Resolves when the static checks have ended, so that tests can start.
  * @param {import("../tests/test-run.mjs").TestRun} run
  * @param {import("../tests/results.mjs").ResultLog} log
- * @param {{ root: string, application: string, checks: boolean, installation: boolean }} options
- * @returns {Promise<{ isInstalled: Promise<boolean> | false }>} whether the package was installed in `application`
+ * @param {{ root: string, application: string, checks: boolean, deadline?: AbortSignal }} options
+ * @returns {Promise<{ install: () => Promise<boolean>, ended: Promise<unknown> | undefined }>} `install` installs the
+ *   package in `application` once, and returns whether that succeeded
  */
-export async function runSections(run, log, { root, application, checks, installation }) {
-  const isDue = (name) => checks && !log.hasPassed(`section: ${name}`) && !run.signal.aborted;
-  const runSection = (name, command) =>
-    run.measure(`section: ${name}`, () => shell(run, command, root, { QUORATE_TEST_APPLICATION: application }));
-  const isInstalled = (installation || isDue("package")) && runSection("package", PACKAGE);
-  for (const [name, command] of Object.entries(CHECKS)) if (isDue(name)) await runSection(name, command);
-  return { isInstalled };
+export async function runSections(run, log, { root, application, checks, deadline = run.signal }) {
+  const signal = AbortSignal.any([run.signal, deadline]);
+  const isDue = (name) => checks && !log.hasPassed(`section: ${name}`) && !signal.aborted;
+  const options = { cwd: root, env: { QUORATE_TEST_APPLICATION: application }, signal };
+  const runSection = (name) => run.measure(`section: ${name}`, () => shell(run, COMMANDS[name], options));
+  let installed = isDue("package") ? runSection("package") : undefined;
+  for (const name of Object.keys(CHECKS)) if (isDue(name)) await runSection(name);
+  return { install: () => (installed ??= runSection("installation")), ended: installed };
 }
 
-async function shell(run, command, cwd, env) {
+async function shell(run, command, { cwd, env, signal }) {
   // A process group of its own, so that a signal also ends the programs that the shell has started.
   const child = spawn("sh", ["-c", `exec 2>&1; ${command}`], {
     cwd,
@@ -40,14 +48,15 @@ async function shell(run, command, cwd, env) {
     detached: true,
   });
   const stop = () => process.kill(-Number(child.pid));
-  run.signal.addEventListener("abort", stop);
-  const [output, [code, signal]] = await Promise.all([
+  signal.addEventListener("abort", stop);
+  const [output, [code, killedBy]] = await Promise.all([
     child.stdout.setEncoding("utf8").toArray(),
     once(child, "close"),
   ]);
-  run.signal.removeEventListener("abort", stop);
+  signal.removeEventListener("abort", stop);
+  if (signal.aborted) return undefined;
   return () => {
     run.print(output.join(""));
-    return { passed: code === 0, reasons: [`${command.split("\n")[0]}: exited with ${code ?? signal}`] };
+    return [{ reasons: code === 0 ? [] : [`${command.split("\n")[0]}: exited with ${code ?? killedBy}`] }];
   };
 }

@@ -16,7 +16,8 @@ const READERS = [
   [/\.md$/, "test/examples/documents.test.ts"],
   [/\.md$/, "test/examples/snippets.slow.test.ts"],
   [/^src\//, "test/mutation/mutants.test.ts"],
-  [/\.test\.\w+$|^test\/durations\.tsv$/, "scripts/tests/suites.test.mjs"],
+  [/\.test\.\w+$/, "scripts/tests/suites.test.mjs"],
+  [/\.test\.\w+$|^README\.md$/, "scripts/ci/runs.test.mjs"],
 ];
 /** A change to one of these can affect any test. */
 const GLOBAL = ["package.json", "package-lock.json"];

@@ -25,6 +25,13 @@ export function takeChildCpuSeconds() {
   return attributedSeconds - before;
 }
 
+/** Returns the CPU time of this process and of the descendants that have exited, or undefined except on Linux. */
+export function totalCpuSeconds() {
+  takeChildCpuSeconds();
+  const { user, system } = process.cpuUsage();
+  return existsSync(STAT) ? attributedSeconds + (user + system) / 1e6 : undefined;
+}
+
 /**
  * Returns a function that returns the share of CPU time, from 0 to 1, that was spare since its previous call. That is the
  * idle time, and half of the time of low-priority jobs: the other half is reserved for them, or they would time out.

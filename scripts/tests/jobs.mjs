@@ -26,28 +26,36 @@ const ETCD_SUITE = { seconds: 330, cpuSeconds: 465 };
  * @property {boolean} exclusive true for etcd's suites, beside which other tests run up to ten times slower
  * @property {number} seconds the expected elapsed time
  * @property {number} cpuSeconds the expected CPU time
+ * @property {Job[]} [members] the jobs of a group that shares one process
  */
 
 /**
- * @param {Map<string, import("./results.mjs").Duration>} durations
+ * @param {Map<string, import("./results.mjs").Pass>} passes
  * @returns {Job[]}
  */
-export function jobsOf(stages, root, durations = new Map()) {
+export function jobsOf(stages, root, passes = new Map()) {
   return stages.flatMap((stage) =>
     stage.files.map((file) => {
       const path = relative(root, file).replaceAll(sep, "/");
       const id = `${stage.name}${stage.env.QUORATE_TEST_PACKAGE === undefined ? "" : " (package)"}: ${path}`;
       const isEtcdSuite = /^test\/etcd\/suites\/.*\.soak\./.test(path);
-      const known = isEtcdSuite ? ETCD_SUITE : durations.get(id);
-      const expected = known ?? (path.includes(".soak.") ? UNRECORDED_SOAK : UNRECORDED);
-      return { id, stage, file, path, cpuBound: stage.cpuBound, exclusive: isEtcdSuite, ...expected };
+      const known = isEtcdSuite ? ETCD_SUITE : passes.get(id);
+      const { seconds, cpuSeconds } = known ?? (path.includes(".soak.") ? UNRECORDED_SOAK : UNRECORDED);
+      return { id, stage, file, path, cpuBound: stage.cpuBound, exclusive: isEtcdSuite, seconds, cpuSeconds };
     }),
   );
 }
 
-/** Orders jobs so that short ones fill the idle slots at the end of a run. */
+/** Orders jobs so that short ones fill the idle slots at the end of a run. Exclusive jobs follow. */
 export function longestFirst(jobs) {
-  return jobs.toSorted((a, b) => b.seconds - a.seconds || b.stage.timeout - a.stage.timeout);
+  return jobs.toSorted(
+    (a, b) => a.exclusive - b.exclusive || b.seconds - a.seconds || b.stage.timeout - a.stage.timeout,
+  );
+}
+
+/** Returns the file with which a job's process starts. */
+export function entryOf({ file, members }) {
+  return members === undefined ? file : join(import.meta.dirname, "shared-process.mjs");
 }
 
 /**
@@ -57,9 +65,11 @@ export function longestFirst(jobs) {
  * @param {Job} job
  * @param {{ cwd: string, signal: AbortSignal, forceExit?: boolean, testSkipPatterns?: string[] }} options
  */
-export async function runJob({ file, stage }, { cwd, signal, ...runOptions }) {
+export async function runJob(job, { cwd, signal, ...runOptions }) {
+  const { stage, members } = job;
+  const file = entryOf(job);
   const { timeout } = stage;
-  const execArgv = preloadsOf(file, stage, cwd).flatMap((url) => ["--import", url]);
+  const execArgv = preloadsOf(members ?? [job], stage, cwd).flatMap((url) => ["--import", url]);
   if (runOptions.forceExit) execArgv.push("--import", import.meta.resolve("./blocking-output.mjs"));
   const idle = new AbortController();
   const running = new Set();
@@ -74,7 +84,7 @@ export async function runJob({ file, stage }, { cwd, signal, ...runOptions }) {
     concurrency: 1,
     timeout,
     cwd,
-    env: { ...process.env, ...stage.env },
+    env: { ...process.env, ...stage.env, QUORATE_TEST_FILES: JSON.stringify(members?.map(({ path }) => path)) },
     execArgv,
     ...runOptions,
     signal: AbortSignal.any([signal, idle.signal]),
@@ -84,6 +94,8 @@ export async function runJob({ file, stage }, { cwd, signal, ...runOptions }) {
     const { type, data } = event;
     // Node reports the file itself as a test too.
     if ((type !== "test:dequeue" && type !== "test:complete") || data.name === file) continue;
+    // Each file of a group is a suite, which can hang while it loads.
+    if (members !== undefined && data.nesting === 0) continue;
     const id = `${data.nesting} ${data.name}`;
     if (type === "test:dequeue") running.add(id);
     else running.delete(id);
@@ -93,9 +105,9 @@ export async function runJob({ file, stage }, { cwd, signal, ...runOptions }) {
   return events;
 }
 
-function preloadsOf(file, stage, root) {
+function preloadsOf(jobs, stage, root) {
   const preloads = stage.cpuBound ? [LOWER_PRIORITY] : [];
-  if (usesFastCheck(file)) preloads.push(pathToFileURL(join(root, SEEDED_PROPERTIES)).href);
+  if (jobs.some(({ file }) => usesFastCheck(file))) preloads.push(pathToFileURL(join(root, SEEDED_PROPERTIES)).href);
   if (stage.env.QUORATE_TEST_PACKAGE !== undefined) preloads.push(pathToFileURL(join(root, USE_PACKAGE)).href);
   return preloads;
 }

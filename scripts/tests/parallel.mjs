@@ -1,6 +1,6 @@
 // Runs jobs in parallel. Most cluster tests wait for a lease, an election or a restart, so there is one more slot than
 // there are cores, and more are added while CPU time is spare. CPU-bound jobs use at most one slot per core.
-// Exclusive jobs would starve the others, so they run last, one at a time.
+// Exclusive jobs would starve the others, so each runs alone.
 import { spareMeter } from "./cpu.mjs";
 
 const MAX_SLOTS_PER_CORE = 5;
@@ -16,9 +16,13 @@ const SPARE_SHARE = 0.25;
  * @param {(job: Job) => Promise<void>} runJob
  */
 export async function runInParallel(jobs, options, runJob) {
-  const shared = jobs.filter((job) => !job.exclusive);
-  await runInSlots(shared, options, runJob);
-  for (const job of jobs) if (job.exclusive && !options.signal.aborted) await runJob(job);
+  const batch = [];
+  for (const job of jobs) {
+    if (job.exclusive) await runInSlots(batch.splice(0), options, runJob);
+    batch.push(job);
+    if (job.exclusive) await runInSlots(batch.splice(0), options, runJob);
+  }
+  await runInSlots(batch, options, runJob);
 }
 
 function runInSlots(jobs, { cores, signal, spareShare = spareMeter() }, runJob) {

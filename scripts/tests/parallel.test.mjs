@@ -59,8 +59,8 @@ test("CPU-bound jobs never outnumber the cores, and the run ends after the last 
   await ended;
 });
 
-test("exclusive jobs run after the others and one at a time, even on an idle machine", async (t) => {
-  const { machine, ended, end, names } = start(t, ["alone", "io"]);
+test("exclusive jobs wait for the earlier jobs and run one at a time, even on an idle machine", async (t) => {
+  const { machine, ended, end, names } = start(t, ["io", "alone"]);
   machine.spare = 1;
   for (let n = 0; n < 20; n++) {
     assert.doesNotMatch(names().join(), /alone/);
@@ -72,6 +72,16 @@ test("exclusive jobs run after the others and one at a time, even on an idle mac
     await end(`alone${n}`);
   }
   await ended;
+});
+
+test("an exclusive job keeps its position, so that a run with a time limit reaches it", async (t) => {
+  const { end, names } = start(t, ["alone", "io"]);
+  await settle();
+  for (let n = 0; n < 20; n++) {
+    assert.deepEqual(names(), [`alone${n}`]);
+    await end(`alone${n}`);
+  }
+  assert.deepEqual(names(), ["io0", "io1", "io2"]);
 });
 
 test("no job starts after an abort", async (t) => {

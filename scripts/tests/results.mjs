@@ -1,17 +1,20 @@
-// The results of this checkout's runs, which let a run resume, and the committed durations, which order and plan runs.
+// The results of this checkout's runs, which let a run resume, and the committed record of passes, which orders runs.
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-export const DURATIONS = "test/durations.tsv";
-const HEADER = "seconds\tCPU seconds\tjob";
+export const PASSES = "test/passes.tsv";
+const HEADER = "last pass\tcommit\tseconds\tCPU seconds\tjob";
+const ROW = /^(-|\d{4}-[\dT:-]+Z)\t(\w+)\t(\d+(?:\.\d+)?)\t(\d+(?:\.\d+)?)\t(.+)$/;
 
 /**
- * @typedef {object} Duration
+ * @typedef {object} Pass
+ * @property {string} time in UTC, or "-" if only the durations are known
+ * @property {string} commit later changes have not been tested by this job
  * @property {number} seconds elapsed time
  * @property {number} cpuSeconds CPU time, including child processes
  */
 
-/** @typedef {Duration & { id: string, passed: boolean, skipped: number, commit: string }} Result */
+/** @typedef {Pass & { id: string, passed: boolean, ran?: number, skipped: number }} Result */
 
 /** A file with one JSON line for each finished job. Each line is written at once, so a killed run loses no result. */
 export class ResultLog {
@@ -49,32 +52,39 @@ export class ResultLog {
   }
 }
 
-/** @returns {Map<string, Duration>} by job ID */
-export function readDurations(root) {
-  const rows = readFileSync(join(root, DURATIONS), "utf8").trim().split(/\r?\n/).slice(1);
+/** @returns {Map<string, Pass>} by job ID */
+export function readPasses(root) {
+  const rows = readFileSync(join(root, PASSES), "utf8").trim().split(/\r?\n/).slice(1);
   return new Map(
     rows.map((row, index) => {
-      const [, seconds, cpuSeconds, id] = /^(\d+(?:\.\d+)?)\t(\d+(?:\.\d+)?)\t(.+)$/.exec(row) ?? [];
+      const [, time, commit, seconds, cpuSeconds, id] = ROW.exec(row) ?? [];
       if (id === undefined) {
-        const format = "seconds, CPU seconds and a job, separated by tabs";
-        throw new Error(`${DURATIONS}:${index + 2} is ${JSON.stringify(row)}: write ${format}, or delete the line`);
+        const format = "a time, a commit, seconds, CPU seconds and a job, separated by tabs";
+        throw new Error(`${PASSES}:${index + 2} is ${JSON.stringify(row)}: write ${format}, or delete the line`);
       }
-      return [id, { seconds: Number(seconds), cpuSeconds: Number(cpuSeconds) }];
+      return [id, { time, commit, seconds: Number(seconds), cpuSeconds: Number(cpuSeconds) }];
     }),
   );
 }
 
 /**
- * Stores the durations of the jobs that passed, and drops those of test files that no longer exist.
+ * Records the jobs that passed, unless they skipped every test. A job that failed loses the time of its last pass, so
+ * that it runs early. Drops the test files that no longer exist.
  * @param {Iterable<Result>} results
  */
-export function recordDurations(root, results) {
-  const durations = readDurations(root);
-  for (const result of results) if (result.passed) durations.set(result.id, result);
+export function recordPasses(root, results) {
+  const passes = readPasses(root);
+  for (const { id, passed, ran, ...pass } of results) {
+    if (passed && ran !== 0) passes.set(id, pass);
+    else if (!passed && passes.has(id)) passes.get(id).time = "-";
+  }
   const exists = (id) => !id.includes("/") || existsSync(join(root, id.slice(id.indexOf(": ") + 2)));
-  const rows = [...durations.keys()]
-    .filter(exists)
-    .sort()
-    .map((id) => `${durations.get(id).seconds.toFixed(1)}\t${durations.get(id).cpuSeconds.toFixed(1)}\t${id}`);
-  writeFileSync(join(root, DURATIONS), `${[HEADER, ...rows].join("\n")}\n`);
+  const rowOf = (id) => {
+    const { time, commit, seconds, cpuSeconds } = passes.get(id);
+    return [time, commit.replace("-dirty", ""), seconds.toFixed(1), cpuSeconds.toFixed(1), id].join("\t");
+  };
+  const path = join(root, PASSES);
+  // Tests of the runner read the file while a run records.
+  writeFileSync(`${path}.partial`, `${[HEADER, ...[...passes.keys()].filter(exists).sort().map(rowOf)].join("\n")}\n`);
+  renameSync(`${path}.partial`, path);
 }

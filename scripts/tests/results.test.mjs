@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { DURATIONS, ResultLog, readDurations, recordDurations } from "./results.mjs";
+import { PASSES, ResultLog, readPasses, recordPasses } from "./results.mjs";
 
 function directory(t) {
   const root = mkdtempSync(join(tmpdir(), "quorate-results-"));
@@ -34,26 +34,30 @@ test("a new run starts with an empty log, and keeps the previous one", (t) => {
   assert.equal(new ResultLog(`${path}.previous`, { resume: true }).hasPassed("a"), true);
 });
 
-test("recording stores the durations of passed jobs, keeps the others, and drops deleted files", (t) => {
+test("recording stores passes, keeps the durations of other jobs, and drops deleted files", (t) => {
   const root = directory(t);
-  for (const name of ["a", "b"]) writeFileSync(join(root, "test", name), "");
-  const rows = ["x: test/a", "x: test/b", "x: test/gone", "section: lint"].map((id) => `1\t2\t${id}\r\n`);
-  writeFileSync(join(root, DURATIONS), `header\r\n${rows.join("")}`);
-  recordDurations(root, [
-    { id: "x: test/a", passed: true, seconds: 3.04, cpuSeconds: 4 },
-    { id: "x: test/b", passed: false, seconds: 900, cpuSeconds: 9 },
+  for (const name of ["a", "b", "c"]) writeFileSync(join(root, "test", name), "");
+  const old = { time: "2020-01-01T00:00:00Z", commit: "abc", seconds: 1, cpuSeconds: 2 };
+  const ids = ["x: test/a", "x: test/b", "x: test/c", "x: test/gone", "section: lint"];
+  writeFileSync(join(root, PASSES), `header\r\n${ids.map((id) => `${old.time}\tabc\t1\t2\t${id}\r\n`).join("")}`);
+  const now = { time: "2020-01-02T00:00:00Z", commit: "def-dirty", seconds: 3.04, cpuSeconds: 4 };
+  recordPasses(root, [
+    { ...now, id: "x: test/a", passed: true, ran: 1 },
+    { ...now, id: "x: test/b", passed: false, ran: 1 },
+    { ...now, id: "x: test/c", passed: true, ran: 0 },
   ]);
-  assert.deepEqual(Object.fromEntries(readDurations(root)), {
-    "section: lint": { seconds: 1, cpuSeconds: 2 },
-    "x: test/a": { seconds: 3, cpuSeconds: 4 },
-    "x: test/b": { seconds: 1, cpuSeconds: 2 },
+  assert.deepEqual(Object.fromEntries(readPasses(root)), {
+    "section: lint": old,
+    "x: test/a": { time: now.time, commit: "def", seconds: 3, cpuSeconds: 4 },
+    "x: test/b": { ...old, time: "-" },
+    "x: test/c": old,
   });
 });
 
-test("a malformed duration is reported with its line", (t) => {
+test("a malformed record is reported with its line", (t) => {
   const root = directory(t);
-  writeFileSync(join(root, DURATIONS), "header\n1\t2\ta\n<<<<<<< HEAD\n");
-  assert.throws(() => readDurations(root), /durations\.tsv:3 is "<<<<<<< HEAD": write seconds/);
+  writeFileSync(join(root, PASSES), "header\n-\tabc\t1\t2\ta\n<<<<<<< HEAD\n");
+  assert.throws(() => readPasses(root), /passes\.tsv:3 is "<<<<<<< HEAD": write a time/);
 });
 
 test("--resume runs only the files that have not passed", (t) => {

@@ -5,7 +5,7 @@ import { basename, join, relative, resolve, sep } from "node:path";
 const MINUTE_MS = 60_000;
 /** This file runs once per file of mutants, as `mutants-<file>`. */
 const MUTANT_DETECTION = "test/mutation/detection.soak.test.ts";
-/** This file runs in parts, as `released-<part>`, so that each fits a slice of CI. */
+/** This file runs in parts, as `released-<part>`, so that each fits a run with a time limit. */
 const RELEASED_TESTS = "test/release/edited-tests.soak.test.ts";
 export const RELEASED_PARTS = 8;
 const CPU_BOUND_STAGES = ["simulation", "mutation", "fuzz"];

@@ -4,7 +4,7 @@ import { matchesGlob, relative } from "node:path";
 /** The command that runs each suite. */
 export const SUITES = { quick: "npm test", integration: "npm run test:integration", soak: "npm run test:soak" };
 
-/** Self-contained tests of up to 20 CPU seconds. `npm test` has no time for them, but `--changed` and every CI run do. */
+/** Self-contained tests of up to 20 CPU seconds. `npm test` has no time for them, but `--changed` and the gate do. */
 export const SLOW = marked("slow");
 
 /**
@@ -41,9 +41,15 @@ function marked(marker) {
   return `**/@(*.${marker}|${marker}.*).test.*`;
 }
 
+/** Node compiles a glob again for each match. */
+const matched = new Map();
+
 /** Whether a rule's glob matches a stage's name or a path relative to the checkout. */
 export function matches(glob, stage, path) {
-  return matchesGlob(glob.includes("/") ? path : stage.name, glob);
+  const subject = glob.includes("/") ? path : stage.name;
+  const key = `${glob} ${subject}`;
+  if (!matched.has(key)) matched.set(key, matchesGlob(subject, glob));
+  return matched.get(key);
 }
 
 export function suiteOf(stage, path) {

@@ -5,10 +5,15 @@ import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { spec } from "node:test/reporters";
 import { inspect } from "node:util";
-import { takeChildCpuSeconds } from "./cpu.mjs";
-import { runJob } from "./jobs.mjs";
+import { takeChildCpuSeconds, totalCpuSeconds } from "./cpu.mjs";
+import { entryOf, longestFirst, runJob } from "./jobs.mjs";
+import { isFailure, outcomesOf } from "./outcomes.mjs";
 import { runInParallel } from "./parallel.mjs";
+import { recordPasses } from "./results.mjs";
+import { shareProcesses } from "./sharing.mjs";
 import { skipReason } from "./unix-only.mjs";
+
+/** @typedef {import("./jobs.mjs").Job} Job */
 
 const SIGNALS = { SIGINT: 130, SIGTERM: 143 };
 
@@ -16,6 +21,7 @@ export class TestRun {
   #root;
   #log;
   #commit;
+  #records;
   #abort = new AbortController();
   #started = performance.now();
   #totals = { tests: 0, suites: 0, passed: 0, failed: 0, cancelled: 0, skipped: 0, todo: 0 };
@@ -25,11 +31,18 @@ export class TestRun {
   #reporter = new PassThrough({ objectMode: true });
   #printed = print(this.#reporter.compose(spec));
 
-  /** @param {import("./results.mjs").ResultLog} log */
-  constructor(root, log) {
+  /**
+   * @param {import("./results.mjs").ResultLog} log
+   * @param {{ record?: boolean }} [options] with `record`, each result updates the committed record of passes
+   */
+  constructor(root, log, { record = false } = {}) {
+    this.#records = record;
     this.#root = root;
     this.#log = log;
-    const described = spawnSync("git", ["describe", "--always", "--dirty"], { cwd: root, encoding: "utf8" });
+    const described = spawnSync("git", ["describe", "--always", "--dirty", "--exclude=*"], {
+      cwd: root,
+      encoding: "utf8",
+    });
     this.#commit = described.stdout?.trim() || "unknown";
     // The set-up's CPU time belongs to no job.
     takeChildCpuSeconds();
@@ -53,15 +66,16 @@ export class TestRun {
 
   /**
    * Runs the jobs that the log does not show as passed. A failure does not stop the others.
-   * @param {readonly import("./jobs.mjs").Job[]} jobs
-   * @param {(job: import("./jobs.mjs").Job) => boolean | Promise<boolean>} [mayStart] called when it is the job's turn
-   * @param {(job: import("./jobs.mjs").Job) => AbortSignal | undefined} [deadlineOf] stops a job, which then has no
-   *   result unless one of its tests has already failed
-   * @returns {Promise<import("./jobs.mjs").Job[]>} the jobs that were stopped without a result
+   * @param {readonly Job[]} jobs
+   * @param {object} [options]
+   * @param {(jobs: Job[]) => Job[]} [options.order]
+   * @param {(job: Job) => boolean | Promise<boolean>} [options.mayStart] called when it is the job's turn
+   * @param {(job: Job) => boolean} [options.isRequired] such a job fails unless all its tests run
+   * @param {AbortSignal} [options.deadline] stops the jobs, which then have no result unless a test has already failed
+   * @returns {Promise<Job[]>} the jobs that have neither passed nor failed
    */
-  async run(jobs, mayStart = () => true, deadlineOf = () => undefined) {
-    const { signal } = this;
-    const stopped = [];
+  async run(jobs, { order = longestFirst, mayStart = () => true, isRequired = () => false, deadline } = {}) {
+    const signal = AbortSignal.any([this.signal, deadline ?? this.signal]);
     const remaining = jobs.filter(({ id }) => !this.#log.hasPassed(id));
     if (remaining.length < jobs.length) {
       this.print(`\nresuming: ${jobs.length - remaining.length} of ${jobs.length} files have already passed\n`);
@@ -69,49 +83,53 @@ export class TestRun {
     for (const { id, passed, skipped } of this.#log.results.values()) {
       if (passed && skipped > 0) this.#skipped.add(`${skipped} in the earlier run of ${id}`);
     }
-    await runInParallel(remaining, { cores: availableParallelism(), signal }, async (job) => {
-      const reason = skipReason(job.path);
-      if (reason !== undefined) {
-        this.#skipped.add(`${job.path}: ${reason}`);
-        return;
-      }
-      if (!(await mayStart(job))) return;
+    const runnable = remaining.filter(({ path }) => {
+      const reason = skipReason(path);
+      if (reason !== undefined) this.#skipped.add(`${path}: ${reason}`);
+      return reason === undefined;
+    });
+    await runInParallel(order(shareProcesses(runnable)), { cores: availableParallelism(), signal }, async (job) => {
+      if (!(await mayStart(job)) || signal.aborted) return;
       await this.measure(job.id, async () => {
-        const deadline = deadlineOf(job);
-        const events = await runJob(job, { cwd: this.#root, signal: AbortSignal.any([signal, deadline ?? signal]) });
-        const hasFailed = events.some(({ type, data }) => type === "test:fail" && data.name !== job.file);
-        if (hasFailed || !deadline?.aborted) return () => this.#reportEvents(job, events);
-        stopped.push(job);
-        return undefined;
+        const events = await runJob(job, { cwd: this.#root, signal });
+        const hasFailed = events.some((event) => isFailure(event) && event.data.name !== entryOf(job));
+        return hasFailed || !deadline?.aborted ? () => this.#report(job, events, isRequired) : undefined;
       });
     });
-    return stopped;
+    const left = remaining.filter(({ id }) => !this.#log.hasPassed(id) && !this.#failed.has(id));
+    for (const { id } of left.filter(isRequired)) this.#failed.set(id, ["it did not run"]);
+    return left;
   }
 
   /**
-   * Times `work`, and logs and reports its result under `id`. Output is printed only afterwards, so that the output of
-   * parallel jobs does not interleave.
-   * @param {() => Promise<() => { passed: boolean, reasons: string[], skipped?: number }>} work resolves with a
-   *   function that prints the output and returns the outcome, or with undefined if there is none
+   * Times `work`, logs and reports its results, and returns whether it passed. Output is printed only afterwards, so that
+   * the output of parallel jobs does not interleave.
+   * @param {() => Promise<() => Partial<import("./outcomes.mjs").Outcome>[]>} work resolves with a function that prints
+   *   the output and returns the outcomes, or with undefined if there are none
    */
-  async measure(id, work) {
+  async measure(title, work) {
     const started = performance.now();
     // An error must not escape: while a file runs, node:test catches it and fails that file without a reason.
-    const report = await work().catch((error) => () => ({
-      passed: false,
-      reasons: [`cannot run it: ${error.message}`],
-    }));
+    const report = await work().catch((error) => () => [{ reasons: [`cannot run it: ${error.message}`] }]);
     const seconds = (performance.now() - started) / 1_000;
     const cpuSeconds = takeChildCpuSeconds();
     if (report === undefined) return false;
-    this.print(`\n== ${id}, ${seconds.toFixed(1)} s\n`);
-    const { passed, reasons, skipped = 0 } = report();
+    this.print(`\n== ${title}, ${seconds.toFixed(1)} s\n`);
+    const when = { time: `${new Date().toISOString().slice(0, 19)}Z`, commit: this.#commit };
+    const results = report().map(({ job: { id } = { id: title }, reasons, ran, skips = [], share = 1 }) => {
+      for (const skip of skips) this.#skipped.add(skip);
+      if (reasons.length > 0) {
+        this.#failed.set(id, reasons);
+        this.print(`\nFAILED ${id}\n${reasons.map((reason) => `    ${reason}\n`).join("")}`);
+      }
+      const durations = { seconds: seconds * share, cpuSeconds: cpuSeconds * share };
+      return { id, passed: reasons.length === 0, ran, skipped: skips.length, ...durations, ...when };
+    });
     // A job that was interrupted has no result.
-    if (!this.signal.aborted) this.#log.add({ id, passed, skipped, seconds, cpuSeconds, commit: this.#commit });
-    if (passed) return true;
-    this.#failed.set(id, reasons);
-    this.print(`\nFAILED ${id}\n${reasons.map((reason) => `    ${reason}\n`).join("")}`);
-    return false;
+    if (this.signal.aborted) return false;
+    for (const result of results) this.#log.add(result);
+    if (this.#records) recordPasses(this.#root, results);
+    return results.every(({ passed }) => passed);
   }
 
   print(message) {
@@ -124,6 +142,8 @@ export class TestRun {
     // The summary event makes the reporter list the failed tests again.
     this.#reporter.end({ type: "test:summary", data: {} });
     await this.#printed;
+    const cpuSeconds = totalCpuSeconds();
+    if (cpuSeconds !== undefined) console.log(`\nused ${cpuSeconds.toFixed(0)} CPU seconds`);
     if (this.#skipped.size > 0) {
       console.log(`\nSKIPPED (${this.#skipped.size}):`);
       for (const line of this.#skipped) console.log(`  - ${line}`);
@@ -136,31 +156,24 @@ export class TestRun {
     process.exitCode ??= this.#failed.size > 0 ? 1 : 0;
   }
 
-  #reportEvents({ path }, events) {
-    const outcome = { passed: false, reasons: [], skipped: 0 };
-    const errors = [];
+  #report(job, events, isRequired) {
     for (const event of events) {
       const { type, data } = event;
-      if (type === "test:fail" && data.details.error.failureType !== "subtestsFailed") {
-        outcome.reasons.push(reasonOf(data));
-        errors.push(`\n${data.name}\n${inspect(data.details.error.cause ?? data.details.error)}\n`);
-      }
-      if (type === "test:pass" && data.skip !== undefined) {
-        outcome.skipped++;
-        this.#skipped.add(`${data.name} (${path})${data.skip === true ? "" : `: ${data.skip}`}`);
-      }
       // Omit each file's totals: the totals of the whole run are printed at the end.
       if (type === "test:diagnostic" && data.nesting === 0 && data.file === undefined) continue;
-      if (type !== "test:summary") {
-        this.#reporter.write(event);
-      } else if (data.file === undefined) {
-        outcome.passed = data.success && data.counts.tests > 0;
-        this.#addToTotals(data.counts);
-      }
+      if (type !== "test:summary") this.#reporter.write(event);
+      else if (data.file === undefined) this.#addToTotals(data.counts);
     }
     // The reporter prints errors only when the run ends, which can be hours later, or never if it is killed.
-    if (errors.length > 0) this.print(errors.join(""));
-    return outcome;
+    for (const { data } of events.filter(isFailure)) {
+      this.print(`\n${data.name}\n${inspect(data.details.error.cause ?? data.details.error)}\n`);
+    }
+    const outcomes = outcomesOf(job, events);
+    for (const { ran, skips, reasons } of outcomes.filter((outcome) => isRequired(outcome.job))) {
+      reasons.push(...skips.map((skip) => `this test must run, but was skipped: ${skip}`));
+      if (ran === 0 && reasons.length === 0) reasons.push("it ran no test");
+    }
+    return outcomes;
   }
 
   #addToTotals(counts) {
@@ -178,16 +191,6 @@ export class TestRun {
       this.#reporter.write({ type: "test:diagnostic", data: { nesting: 0, message, level: "info" } });
     }
   }
-}
-
-/** Returns the first line of the error and of each cause, for a summary that survives when a CI log is truncated. */
-function reasonOf({ name, details }) {
-  const lines = [];
-  for (let error = details.error; error instanceof Error; error = error.cause) {
-    const [line] = error.message.split("\n");
-    if (!lines.includes(line)) lines.push(line);
-  }
-  return `${name}: ${lines.join(" < ").slice(0, 500)}`;
 }
 
 async function print(texts) {

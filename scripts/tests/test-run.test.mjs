@@ -42,7 +42,7 @@ test("a deadline stops a running file, which neither passes nor fails", (t) => {
     const stage = { name: "example", files: [process.cwd() + "/endless.test.mjs"], timeout: 60_000, env: {} };
     const log = new ResultLog("log", { resume: false });
     const run = new TestRun(process.cwd(), log);
-    const stopped = await run.run(jobsOf([stage], process.cwd()), () => true, () => deadline.signal);
+    const stopped = await run.run(jobsOf([stage], process.cwd()), { deadline: deadline.signal });
     await run.finish();
     console.log("stopped", stopped[0].path, "with", log.results.size, "results");`;
   writeFileSync(join(cwd, "main.mjs"), program);

@@ -1,0 +1,92 @@
+// Orders the jobs of a run that has a time limit.
+import { posix } from "node:path";
+import { changedFiles } from "../tests/changed.mjs";
+
+const REPLICATION = ["consensus", "replica", "persistence", "peers"].map((name) => `src/server/${name}`);
+const ETCD_API = ["src/server/member", "src/server/state-machine", "src/shared/grpc", "src/shared/wire"];
+const FILES = ["src/client/backends/files", "src/client/files"];
+const DRIVERS = ["consul", "kafka", "kubernetes", "postgres", "rabbitmq", "redis", "zookeeper"];
+
+/** The folders that each folder of test/ is about. Imports would not tell, because most tests load the whole library. */
+export const SUBJECTS = {
+  ...Object.fromEntries(
+    DRIVERS.map((name) => [`backends/${name}`, [`src/client/backends/${name}`, "src/client/drivers"]]),
+  ),
+  ...Object.fromEntries(["file-sets", "files", "hdfs", "s3"].map((name) => [`backends/${name}`, FILES])),
+  "backends/cli": ["src/cli", "src/client/drivers"],
+  "backends/conformance": ["src/client/coordination", "src/client/drivers"],
+  "backends/messages": ["src/client/work"],
+  behaviour: ["coordination", "discovery", "kv", "session", "transactions", "work"].map((name) => `src/client/${name}`),
+  chaos: [...REPLICATION, "src/client/session"],
+  conformance: ETCD_API,
+  coordinator: ["src/client/transactions"],
+  dashboard: ["dashboard", "src/dashboard"],
+  discovery: ["src/client/discovery", "src/client/placement"],
+  e2e: ["bin", "src/cli"],
+  embedded: ["src/client/api", "src/server/member"],
+  encryption: ["src/encryption"],
+  etcd: [...ETCD_API, "src/cli/etcd-snapshot", "src/client/connection"],
+  examples: ["docs", "examples"],
+  files: FILES,
+  frameworks: ["scripts/package", "src/nestjs"],
+  fuzz: ["src/server/peers", "src/server/persistence", "src/shared/grpc", "src/shared/wire"],
+  http: ["src/http"],
+  interop: ETCD_API,
+  isolated: ["src/isolated"],
+  mutation: ["src/simulator"],
+  operations: ["deploy", "src/cli/backup", "src/cli/serve", "src/server/member"],
+  outages: ["src/client/work"],
+  platforms: ["scripts/package", "src/shared/node"],
+  release: [...REPLICATION, "scripts/released-tests", "src/client/work"],
+  replay: ["src/client/work/tasks"],
+  sagas: ["src/client/transactions"],
+  simulation: [
+    ...REPLICATION,
+    "src/client/coordination",
+    "src/client/transactions",
+    "src/client/work",
+    "src/simulator",
+  ],
+  storage: ["src/server/persistence", "src/shared/direct-io", "src/shared/node"],
+  store: ["src/client/connection"],
+  telemetry: ["src/client/telemetry", "src/monitoring"],
+  template: ["src/cli/template"],
+  transactions: ["src/client/transactions"],
+  transport: ["src/server/peers"],
+  work: ["src/client/context", "src/client/work"],
+};
+
+/** Returns the folders in which a change makes a test file urgent: its own, and those that it is about. */
+export function foldersOf(path) {
+  const folder = Object.keys(SUBJECTS).find((name) => path.startsWith(`test/${name}/`));
+  return folder === undefined ? [posix.dirname(path)] : [`test/${folder}`, ...SUBJECTS[folder]];
+}
+
+/**
+ * Returns first the jobs whose folders have changed since their last pass, and then the others. In both parts, the oldest
+ * pass comes first. Uncommitted changes count.
+ * @param {readonly import("../tests/jobs.mjs").Job[]} jobs
+ * @param {Map<string, import("../tests/results.mjs").Pass>} passes
+ */
+export function mostUrgentFirst(jobs, passes, root) {
+  const commits = new Set(jobs.flatMap(({ id }) => passes.get(id)?.commit ?? []));
+  const changes = new Map(Array.from(commits, (commit) => [commit, changesSince(commit, root)]));
+  const ranked = jobs.map((job) => {
+    const { commit, time = "-" } = passes.get(job.id) ?? {};
+    const folders = foldersOf(job.path);
+    const hasChanged = changes.get(commit)?.some((path) => folders.some((folder) => path.startsWith(`${folder}/`)));
+    return { job, hasChanged: hasChanged ?? true, passedMs: time === "-" ? 0 : Date.parse(time) };
+  });
+  return ranked
+    .sort((a, b) => b.hasChanged - a.hasChanged || a.passedMs - b.passedMs || a.job.seconds - b.job.seconds)
+    .map(({ job }) => job);
+}
+
+function changesSince(commit, root) {
+  try {
+    return changedFiles(root, commit);
+  } catch {
+    console.error(`git does not know commit ${commit}, so the files that last passed on it count as changed`);
+    return undefined;
+  }
+}

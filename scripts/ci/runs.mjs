@@ -1,0 +1,72 @@
+// Assigns every job to one of three runs: the gate, the searches, or the rest. CONTRIBUTING.md describes them.
+import { isSlow, matches, suiteOf } from "../tests/suites.mjs";
+
+const inFolder = (folder, names) => names.map((name) => `${folder}/${name}.test.ts`);
+
+/** The stages and files that test the main promise of each backend in the README's table, on its real server. */
+export const BACKENDS = {
+  Embedded: ["behaviour-embedded"],
+  "a Quorate cluster": ["behaviour"],
+  etcd: ["test/backends/conformance/etcd.test.ts"],
+  PostgreSQL: ["behaviour-postgres", ...inFolder("test/backends/postgres", ["complete", "guard", "inbox"])],
+  Redis: ["test/backends/redis/conformance.test.ts"],
+  ZooKeeper: ["test/backends/zookeeper/conformance.test.ts"],
+  Consul: inFolder("test/backends/consul", ["conformance", "services"]),
+  Kubernetes: ["test/backends/kubernetes/conformance.test.ts"],
+  RabbitMQ: ["test/backends/rabbitmq/smoke.test.ts"],
+  Kafka: ["test/backends/kafka/smoke.test.ts"],
+  "A directory": ["test/backends/files/directory.test.ts"],
+  GlusterFS: ["test/backends/files/gluster-smoke.test.ts"],
+  HDFS: ["test/backends/hdfs/smoke.test.ts"],
+  S3: ["test/backends/s3/s3.test.ts"],
+};
+
+/** The gate is `npm test`, the `*.slow.test.ts` files, and these stages and files on the default engine. */
+const GATE = [
+  ...Object.values(BACKENDS).flat(),
+  // Quorate responds as a real etcd does, and imports its snapshots.
+  ...inFolder("test/conformance", ["requests", "watch"]),
+  ...inFolder("src/cli/etcd-snapshot", ["keyspace.integration"]),
+  "test/etcd/snapshots/samples.test.ts",
+  // Two- and three-phase commit on real databases.
+  "test/transactions/smoke.test.ts",
+  // The data and the programs of every release, and a rolling upgrade from the latest.
+  ...inFolder("test/release", ["data", "postgres-data", "surface", "types", "flag-defaults", "member-defaults"]),
+  ...inFolder("test/release", ["differential", "edited-tests", "planted-change", "generated-programs"]),
+  ...inFolder("test/release", ["mixed-scenarios", "rolling-upgrade"]),
+  ...inFolder("test/simulation", ["partition-latency", "recipes", "seeds", "steps", "three-phase", "work"]),
+];
+
+/** The searches are the soak tests that these globs match, by stage name or path. */
+const SEARCHES = [
+  "{fuzz,mutants-*,mutation,properties,simulation,steady-load}",
+  "**/{swarm,*exhaustive,generated-programs}.soak.test.ts",
+];
+
+/** @typedef {import("../tests/jobs.mjs").Job} Job */
+
+/**
+ * @param {Job} job
+ * @returns {"gate" | "search" | "rest"}
+ */
+export function runOf({ stage, path }) {
+  const suite = suiteOf(stage, path);
+  if (suite === "soak") return SEARCHES.some((glob) => matches(glob, stage, path)) ? "search" : "rest";
+  // The quick suite's behaviour tests run a second time, on the package.
+  if (suite === "quick") return stage.env.QUORATE_TEST_PACKAGE === undefined ? "gate" : "rest";
+  return isSlow(stage, path) || GATE.includes(path) || GATE.includes(stage.name) ? "gate" : "rest";
+}
+
+/** Returns the entries of the gate's list that would run nothing, such as a file that was renamed. */
+export function unmatched(jobs) {
+  const found = new Set(jobs.filter((job) => runOf(job) === "gate").flatMap(({ stage, path }) => [stage.name, path]));
+  return GATE.filter((entry) => !found.has(entry));
+}
+
+/**
+ * Deals the jobs into `count` parts. The parts do not depend on the record of passes, which a run changes.
+ * @param {readonly Job[]} jobs
+ */
+export function split(jobs, count) {
+  return Array.from({ length: count }, (_, part) => jobs.filter((_job, index) => index % count === part));
+}
