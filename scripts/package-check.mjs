@@ -179,10 +179,14 @@ for (const [version, path] of [
   test(`Node ${version}: the CLI works`, () => checkCli(app, path));
 }
 
-for (const engine of ["raft", "paxos", "zab"]) {
-  test(`the bundled server gives the same simulation trace as its sources, with ${engine}`, () => {
+for (const [part, subject, flags] of [
+  ...["raft", "paxos", "zab"].map((engine) => ["server", engine, `--engine ${engine} --seed 1 --minutes 0.1`]),
+  // Tasks store their errors, whose stack frames differ between the two builds.
+  ["client", "tasks that fail", "--work --seed 10 --members 2 --faults none --minutes 0.02"],
+]) {
+  test(`the bundled ${part} gives the same simulation trace as its sources, with ${subject}`, () => {
     const [bundled, sources] = [app.cli, join(root, "bin/quorate")].map((cli) => {
-      app.run(node, [cli, ...`simulate --engine ${engine} --seed 1 --minutes 0.1 --trace trace.log`.split(" ")]);
+      app.run(node, [cli, ...`simulate ${flags} --trace trace.log`.split(" ")]);
       return readFileSync(app.path("trace.log"), "utf8");
     });
     assert.ok(sources.length > 0 && bundled === sources);

@@ -1,6 +1,5 @@
 /** Runs one simulation from a seed: a workload under faults, then the liveness check, then all history checkers. */
 
-import { isError } from "../../errors.ts";
 import { historyCheckers } from "./checkers/index.ts";
 import { leaseExpiry } from "./checkers/lease-expiry.ts";
 import { leaseOutages } from "./checkers/lease-outages.ts";
@@ -13,6 +12,7 @@ import { outagesOf } from "./plan/draw-outages.ts";
 import type { Plan } from "./plan/plan.ts";
 import { RecipeRun } from "./recipes/run.ts";
 import { settle } from "./settle.ts";
+import { fullStackOf, hideStackFrames } from "./stack-frames.ts";
 import { World } from "./world/world.ts";
 
 export interface SeedOptions extends PlanOptions {
@@ -46,13 +46,11 @@ export function runSeed(options: SeedOptions): Promise<SeedResult> {
 
 /** Runs a plan, which the caller may have modified after generating it from a seed. */
 export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
+  using _hidden = hideStackFrames();
   const world = new World({ plan, keepLines, settle });
   const workload = new Workload(world);
   const nemesis = new Nemesis(world);
   const recipes = plan.recipes === null ? null : new RecipeRun(world, plan.recipes);
-  const { stackTraceLimit } = Error;
-  // The library stores the stacks of its timeouts, and their paths would make a seed's run depend on the directory.
-  if (plan.recipes?.recipes.includes("scenarios") === true) Error.stackTraceLimit = 0;
   try {
     workload.start();
     nemesis.start();
@@ -71,9 +69,7 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
     // Recipes make writes that are not recorded as calls, which the history checkers would report as violations.
     if (world.violation === null && recipes === null) checkHistory(world);
   } catch (error) {
-    world.violated("no exception", isError(error) ? (error.stack ?? error.message) : String(error));
-  } finally {
-    Error.stackTraceLimit = stackTraceLimit;
+    world.violated("no exception", fullStackOf(error));
   }
   const { observer } = world;
   const { calls } = observer.recorder;

@@ -6,7 +6,7 @@
 
 import { rangeRequest } from "../../../client/kv/requests.ts";
 import { TRANSACTIONS } from "../../../client/transactions/options.ts";
-import { isError, QuorateError } from "../../../errors.ts";
+import { QuorateError } from "../../../errors.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { pick } from "../../../shared/arguments/check.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
@@ -15,6 +15,7 @@ import { streamFrom } from "../../virtual/random.ts";
 import { type ClientIncarnation, ClientProcess } from "../client-processes/client-process.ts";
 import type { EventTime } from "../history.ts";
 import type { OperationName, RecipePlan } from "../plan/recipe-plan.ts";
+import { fullStackOf } from "../stack-frames.ts";
 import { StepsHistory } from "../steps/history.ts";
 import { TransactionRecorder } from "../transactions/recorder.ts";
 import { SimDatabase } from "../transactions/sim-database.ts";
@@ -215,7 +216,7 @@ export class RecipeWorkload implements SharedContext {
   }
 
   reportUnexpected(incarnation: ClientIncarnation, description: string, error: unknown): void {
-    const text = isError(error) ? (error.stack ?? error.message) : String(error);
+    const text = fullStackOf(error);
     const code = error instanceof QuorateError ? `${error.code}: ` : "";
     this.#world.violated(
       "recipes fail only with documented errors",

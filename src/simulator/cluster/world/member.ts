@@ -12,6 +12,7 @@ import type { MemberTuning } from "../../../server/member/member-tuning.ts";
 import type { GroupReplica } from "../../../server/replica/replica.ts";
 import type { VirtualMachine } from "../../virtual/machine.ts";
 import type { VirtualProcess } from "../../virtual/process.ts";
+import { fullStackOf } from "../stack-frames.ts";
 import { MemberEndpoint } from "./member-endpoint.ts";
 
 export type MemberState =
@@ -222,8 +223,7 @@ export class WorldMember {
     this.#events.onLifecycleEvent(this, `exits: ${text}`);
     const code = error instanceof QuorateError ? error.code : null;
     if (error instanceof InvariantViolation || !isError(error) || isProgrammingError(error)) {
-      const where = isError(error) ? (error.stack ?? text) : text;
-      this.#events.violated(this, "invariants hold", `${this.name} stopped itself: ${where}`);
+      this.#events.violated(this, "invariants hold", `${this.name} stopped itself: ${fullStackOf(error)}`);
     } else if (code === "DATA_CORRUPT" && !this.damaged) {
       this.#events.violated(this, "undamaged data is accepted", `${this.name} refuses its own data: ${text}`);
     }
