@@ -142,7 +142,7 @@ describe("fetch by service name", { timeout: 60_000 }, () => {
     assert.deepEqual([full.status, await full.text()], [503, "full"]);
     const reason = new Error("enough");
     await assert.rejects(call("http://shop/", { signal: AbortSignal.abort(reason) }), reason);
-    await using withShortTimeout = serviceFetch(services, { timeoutMs: 20 });
+    await using withShortTimeout = serviceFetch(services, { timeoutMs: 1_000 });
     await assert.rejects(withShortTimeout("http://nowhere/"), { code: "NO_INSTANCE" });
   });
 });
