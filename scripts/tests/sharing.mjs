@@ -4,13 +4,15 @@ import { existsSync, readFileSync } from "node:fs";
 import { isSlow, suiteOf } from "./suites.mjs";
 
 const FILES_PER_PROCESS = 30;
-/** The stages whose quick and slow files run in memory. */
-const STAGES = ["arguments", "coordinator", "files", "sagas", "unit", "work"];
+/** The stages whose quick and slow files need no other process. */
+const STAGES = ["arguments", "behaviour-embedded", "coordinator", "files", "sagas", "unit", "work"];
 /** A file that matches reads or changes state of the whole process, and gets its own. */
 const PROCESS_STATE = [
   /\bprocess\.(env\b|chdir|exit|emit\b|argv|std|umask|getActive|memoryUsage|listener|remove|(on|once)\((?!"warning"))/,
   /\bglobalThis\b|\bmock\.timers\b|\bsyncBuiltinESMExports\b|\bassert\.snapshot\b/,
   /"node:(async_hooks|diagnostics_channel|module|v8)"|"@opentelemetry\//,
+  // The named exports of a built-in module can keep a mock after it has been restored.
+  /\bmock\.\w+\((crypto|dns|fs|http|net|os|tls)\b/,
   /^\/\/ Needs its own process: /m,
 ];
 
@@ -45,6 +47,7 @@ export function groupOf(members) {
 function canShare({ stage, file, path }) {
   const isShort = () => suiteOf(stage, path) === "quick" || isSlow(stage, path);
   if (!STAGES.includes(stage.name) || !isShort() || !existsSync(file)) return false;
+  if (stage.env.QUORATE_TEST_PACKAGE !== undefined) return false;
   const source = readFileSync(file, "utf8");
   return !PROCESS_STATE.some((pattern) => pattern.test(source));
 }
