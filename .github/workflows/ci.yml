@@ -1,4 +1,4 @@
-# Runs .ci/run in parallel parts: the usual run for each change, and the full run every night or on request.
+# Runs .ci/run in parallel parts: the gate for each change, and also the rest and the searches every night or on request.
 # Also runs the tour of the package (test/platforms) and the quick suite on real Windows and macOS.
 name: CI
 
@@ -17,17 +17,15 @@ concurrency:
   group: ${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
-env:
-  FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
-
 jobs:
   test:
-    name: part ${{ matrix.part }}
+    name: ${{ matrix.run }}, part ${{ matrix.part }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
+        run: ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '["gate", "rest", "search"]' || '["gate"]') }}
         part: [1, 2, 3, 4]
     # The tests use Debian 12's servers. Those of GlusterFS and of full disks mount file systems.
     container:
@@ -49,14 +47,17 @@ jobs:
       - name: Run the tests
         shell: bash
         env:
-          PART: ${{ matrix.part }}/${{ strategy.job-total }}
+          PART: ${{ matrix.part }}/4
+          RUN: ${{ matrix.run }}
         run: |
-          if [[ $FULL == true ]]; then .ci/run --full --part "$PART"; else .ci/run --part "$PART"; fi
+          if [[ $RUN == gate ]]; then .ci/run --part "$PART"; else .ci/run "--$RUN" --minutes 170 --part "$PART"; fi
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
-          name: results-${{ matrix.part }}
-          path: test-results
+          name: results-${{ matrix.run }}-${{ matrix.part }}
+          path: |
+            test-results
+            test/passes.tsv
           overwrite: true
 
   platform:

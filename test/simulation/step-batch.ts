@@ -1,4 +1,4 @@
-/** Tests durable steps on simulated clusters with seeds 1 to 1,000. Each batch has its own file, so that it fits a slice of CI. */
+/** Tests durable steps on simulated clusters with seeds 1 to 1,000. Each batch has its own file, so that it fits a time limit. */
 import { test } from "node:test";
 import { assertReached, simulate } from "./simulate.ts";
 

@@ -1,5 +1,5 @@
 /**
- * Preloaded into test files that use fast-check (scripts/tests/parallel.mjs), so that failures reproduce. The seed is fixed,
+ * Preloaded into test files that use fast-check (scripts/tests/jobs.mjs), so that failures reproduce. The seed is fixed,
  * unless `QUORATE_PROPERTY_SEED` is another integer or `sources` (a hash of src/, as in the soak suite).
  */
 import fc from "fast-check";
