@@ -3,9 +3,11 @@ import { createHash } from "node:crypto";
 import type { KeyValue, Quorate } from "../../src/index.ts";
 import { completions } from "./scenarios/completions.ts";
 import { coordination } from "./scenarios/coordination.ts";
+import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { requests } from "./scenarios/requests.ts";
+import { rewinds } from "./scenarios/rewinds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
 import { stepRecords } from "./scenarios/step-records.ts";
 import { taskFeatures } from "./scenarios/task-features.ts";
@@ -26,6 +28,8 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...encryption,
   ...stepRecords,
   "large-steps": largeSteps,
+  ...rewinds,
+  ...deploys,
   ...workOptions,
   ...work,
 };

@@ -24,16 +24,6 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
-    unpromised:
-      "The test constructs the internal CircuitBreaker. The worker now backs off, and handler-keys.slow.test.ts " +
-      "asserts the same trials and warnings through httpHandler.",
-    tests: {
-      "1eaccc7:test/http/handler-outages.test.ts": [
-        "an outage gets one trial in 10 s and one warning a minute, however many tasks wait",
-      ],
-    },
-  },
-  {
     corrected:
       "A step that had done its work failed its task if the result exceeded 1.3 MB, and tx.complete() refused that " +
       "result. The limit was documented. It is now 14 MiB, at which the current tests assert the same refusals.",

@@ -3,15 +3,27 @@ import { test } from "node:test";
 import * as current from "../../src/index.ts";
 import { CLIENT, OPTIONS } from "./fixture.ts";
 import { CURRENT, checkOut, importEntryPoint, LATEST, missingHistory } from "./releases.ts";
+import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { requests } from "./scenarios/requests.ts";
+import { rewinds } from "./scenarios/rewinds.ts";
 import { stepRecords } from "./scenarios/step-records.ts";
+import { uniqueKeys } from "./scenarios/unique-keys.ts";
 import { workOptions } from "./scenarios/work-options.ts";
 import { Server } from "./server.ts";
 
 /** These do not need time to pass between `write` and `resume`. */
-const SCENARIOS = Object.entries({ ...requests, ...encryption, ...stepRecords, ...workOptions, largeSteps });
+const SCENARIOS = Object.entries({
+  ...requests,
+  ...encryption,
+  ...stepRecords,
+  ...workOptions,
+  ...rewinds,
+  ...deploys,
+  largeSteps,
+  uniqueKeys,
+});
 
 test(`${LATEST} takes over`, { ...OPTIONS, skip: missingHistory(LATEST) }, async (t) => {
   const checkout = checkOut(LATEST, ["src", "package.json"]);

@@ -1,4 +1,6 @@
 /** Checks that the current code opens the PostgreSQL schema of each release, and resumes the work stored in it. */
+import assert from "node:assert/strict";
+import { globSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "../../src/client/backends/postgres/index.ts";
@@ -6,7 +8,7 @@ import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";
 import { assertWhole, CLIENT, OPTIONS, openFixture, resumeAll } from "./fixture.ts";
 import { assertInboxRowsRun, loadAsRestarted } from "./postgres.ts";
-import { releasesWith } from "./releases.ts";
+import { FIXTURES, releasesWith } from "./releases.ts";
 
 for (const release of releasesWith("quorate/postgres")) {
   test(`opens the PostgreSQL schema of ${release}`, { ...OPTIONS, skip: missing(POSTGRES) }, async (t) => {
@@ -14,8 +16,13 @@ for (const release of releasesWith("quorate/postgres")) {
     await using stack = new AsyncDisposableStack();
     const server = stack.adopt(await PostgresServer.start(), (started) => started.stop());
     await loadAsRestarted(server, join(directory, "dump.sql"));
+    const version = globSync("*.sql", { cwd: join(FIXTURES, release, "migrations") }).length;
+    assert.deepEqual(await server.query("SELECT version FROM quorate.meta"), [{ version }]);
     const q = stack.use(await connect(server.connectionString, { ...CLIENT, connectTimeoutMs: 60_000 }));
     await assertWhole(q, contents);
+    // The function of schema 5, from the dump or from a migration.
+    const keys = await server.query("SELECT quorate.inspect_task_key('task/postgres-tasks//t/limited') AS key");
+    assert.deepEqual(keys, [{ key: "k" }]);
     await assertInboxRowsRun(q);
     await resumeAll(t, q, contents);
   });

@@ -1,6 +1,6 @@
 /** State that only 0.4 and later releases write: encrypted values, and the marks of their types. The reader has rotated the key. */
 import assert from "node:assert/strict";
-import { collect, notAgain, type Scenario, suspend, WAIT } from "./scenario.ts";
+import { collect, notAgain, type Scenario, suspend, until, WAIT } from "./scenario.ts";
 
 const OLD = { id: "old", secret: "8f1c6b0e57d2a9437c5e90b1f6a83d24e07b4c91d8a5326f1b9e70c4a2d6f358" };
 const NEW = { id: "new", secret: "3a7d92e4c0b85f16d94e27a1b6c3f0857e2d1a98c4f60b35a8e1d7c29f4b6053" };
@@ -24,6 +24,11 @@ function workflow(q, name, codec, version) {
     return [input, first, caught, task.state, input === "open" && (await task.receive("go"))];
   };
   return q.tasks.define(name, handler, { codec, attempts: 1 });
+}
+
+async function echo(q, name, load, stage) {
+  const codec = (await load("./encryption")).encrypted({ keys: [OLD], ...stage });
+  return q.tasks.define(name, (input) => input, { codec, attempts: 1 });
 }
 
 export const encryption: Readonly<Record<string, Scenario>> = {
@@ -52,6 +57,23 @@ export const encryption: Readonly<Record<string, Scenario>> = {
         assert.partialDeepStrictEqual(await handle.logs(), { lines: [{ message: "old" }] });
       }
       await assert.rejects(type.handle("failed").result(WAIT), { code: "TASK_FAILED", message: /no disk/ });
+    },
+  },
+  // Only 0.5 and later releases record a rollout. Without that record, the strict worker would fail the plain task.
+  "encryption-rollout": {
+    async write({ q, name, load }) {
+      await (await echo(q, name, load, { decryptOnly: true })).submit("plain", { id: "plain" });
+      await (await echo(q, name, load, { allowPlaintext: true })).submit("secret", { id: "secret" });
+    },
+    async resume({ q, name, load }) {
+      const strict = await echo(q, name, load, {});
+      await using early = strict.start();
+      assert.equal(await strict.handle("secret").result(WAIT), "secret");
+      await until("the plain task waits", async () => assert.ok((await strict.handle("plain").status()).postponed));
+      await early.drain();
+      const tolerant = await echo(q, name, load, { allowPlaintext: true });
+      await using _worker = tolerant.start();
+      assert.equal(await tolerant.handle("plain").result(WAIT), "plain");
     },
   },
   "encrypted-messages": {
