@@ -5,15 +5,14 @@
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { applyPatches, filesOf } from "../test/mutation/patch.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { median, medianInterval } from "./median.ts";
-import { OPTIMIZATIONS, type Optimization, patchesOf } from "./queue-optimizations/catalogue.ts";
+import { OPTIMIZATIONS, type Optimization } from "./queue-optimizations/catalogue.ts";
 import { describe, type Run } from "./queue-optimizations/workloads.ts";
 import { formatNumber, table } from "./table.ts";
+import { patchedSources } from "./variants.ts";
 
 /** An optimization must be worth this ratio. */
 const MIN_GAIN = 1.1;
@@ -69,11 +68,8 @@ async function compare(optimization: Optimization, rounds: number, seconds: numb
 
 /** Fails before anything is measured if a patch no longer matches the sources. */
 function checkPatches(optimization: Optimization): void {
-  const change = { name: optimization.name, patches: patchesOf(optimization, false) };
   try {
-    for (const file of filesOf(change)) {
-      applyPatches(change, file, readFileSync(new URL(`../${file}`, import.meta.url), "utf8"));
-    }
+    patchedSources(`${optimization.name} off`);
   } catch (error) {
     exitWithUsageError(`bench/queue-optimizations/catalogue.ts is out of date: ${String(error)}`);
   }

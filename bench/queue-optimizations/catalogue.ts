@@ -43,7 +43,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
   {
     name: "partition-assignment",
     workload: FOUR_WORKERS,
-    off: [patch("partitions.ts", "partition.own = this.rankFor(", "partition.own = true || this.rankFor(")],
+    off: [patch("partitions.ts", "ignoresOwners = false;", "ignoresOwners = true;")],
   },
   {
     name: "steal-counting",

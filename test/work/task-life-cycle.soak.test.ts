@@ -1,12 +1,11 @@
 /** Tasks obey the life cycle: another action for any event that they use fails a test in `task-life-cycle.test.ts`. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { actionOf } from "../../src/client/work/attempts/life-cycle.ts";
+import { TABLE, tableWith } from "./life-cycle-mutant.ts";
 
-const TABLE = readFileSync(new URL("../../src/client/work/attempts/life-cycle.ts", import.meta.url), "utf8");
 const EVENTS = Array.from(TABLE.matchAll(/case "(\w+)":/g), ([, event]) => event);
 /** Only the messages of queues, topics and brokers get these. */
 const UNUSED = ["hostTimeout", "expire"];
@@ -14,11 +13,7 @@ const FACTS = { source: "task", onShutdown: "default", hasStarted: true, isLast:
 const VARIANTS = { "": FACTS, " last": { ...FACTS, isLast: true }, " batch": { ...FACTS, isInBatch: true } };
 
 function runWith(title: string, event: string, from: string, to: string): string {
-  const source = `${TABLE.replace("export function advance(", "function original(")}
-    export function advance(phase, event, facts) {
-      const next = original(phase, event, facts);
-      return event === "${event}" && next?.action === "${from}" ? { ...next, action: "${to}" } : next;
-    }`;
+  const source = tableWith(event, from, to);
   const loader = `import { registerHooks } from "node:module";
     const changed = { format: "module-typescript", source: ${JSON.stringify(source)}, shortCircuit: true };
     registerHooks({ load: (url, context, next) => (url.endsWith("/attempts/life-cycle.ts") ? changed : next(url, context)) });`;
