@@ -3,18 +3,35 @@ import assert from "node:assert/strict";
 import { compare } from "./compare.ts";
 import type { History } from "./history.ts";
 import type { Library } from "./library.ts";
-import { violationsOf } from "./rules/index.ts";
+import { knownFaultsOf, violationsOf } from "./rules/index.ts";
 import { explain, runSeeds, shrunk } from "./seeds.ts";
 
-/** Asserts that the seeds keep the rules, and returns their histories. */
-export async function assertClean(tree: Library, start: number, count: number): Promise<History[]> {
+/** The result of `knownFaultsOf` for each seed that has a known fault. */
+export type PinnedFaults = Readonly<Record<number, readonly string[]>>;
+
+/** Asserts that the seeds keep the rules, apart from exactly the pinned faults, and returns their histories. */
+export async function assertRules(
+  tree: Library,
+  start: number,
+  count: number,
+  pinned: PinnedFaults,
+): Promise<History[]> {
   const histories: History[] = [];
   for await (const [seed, history] of runSeeds(tree, start, count)) {
     const [violation] = violationsOf(history);
     if (violation) assert.fail(`${commandFor(seed)}\n${explain(await shrunk(tree, history, violation.kind))}`);
     histories.push(history);
   }
+  assertPinned(histories, start, pinned);
   return histories;
+}
+
+/** Fails if a known fault is new, or has vanished. */
+export function assertPinned(histories: readonly History[], start: number, pinned: PinnedFaults): void {
+  const faults = histories.map((history, index) => [start + index, knownFaultsOf(history)] as const);
+  const found = Object.fromEntries(faults.filter(([, { length }]) => length > 0));
+  const advice = "the known faults have changed: read docs/internals/generated-programs.md before you pin them";
+  assert.deepEqual(found, pinned, `${advice}\nfound: ${JSON.stringify(found)}\npinned: ${JSON.stringify(pinned)}`);
 }
 
 /** Asserts that the release does the same for these seeds, unless it breaks a rule or timing explains it. */
@@ -31,7 +48,9 @@ export async function assertUnchanged(
     if (verdict === "different") assert.fail([commandFor(seed), ...differences, explain(history)].join("\n"));
     if (verdict === "same") same++;
   }
-  assert.ok(same >= 0.75 * histories.length, `only ${same} of ${histories.length} programs needed no excuse`);
+  // 0.4 breaks rules in many programs.
+  const share = release.isLegacy ? 0.75 : 0.85;
+  assert.ok(same >= share * histories.length, `only ${same} of ${histories.length} programs needed no excuse`);
 }
 
 function commandFor(seed: number): string {

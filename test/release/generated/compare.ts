@@ -24,11 +24,11 @@ export interface Comparison {
 /** A fact is a difference if it holds in every run of one version, and in no run of the other. */
 export async function compare(release: Version, tree: Version): Promise<Comparison> {
   const [before, after] = [[release.history], [tree.history]];
-  const differences = (): string[] => differencesOf(before, after);
+  const differences = (): string[] => differencesOf(release.library, before, after);
   if (differences().length === 0) return { verdict: "same", differences: [] };
   const copies = Array(REPEATS).fill(tree.history.program);
   for (const jitterMs of [...JITTERS_MS, null]) {
-    if (before.some(isWrong)) return { verdict: "the release broke a rule", differences: [] };
+    if (isExcused(release.library, before)) return { verdict: "the release broke a rule", differences: [] };
     if (differences().length === 0) return { verdict: "depends on timing", differences: [] };
     if (jitterMs === null) break;
     before.push(...(await runPrograms(release.library, copies, { jitterMs })));
@@ -45,7 +45,7 @@ export async function shrunkDifference(
   let smallest = { history, differences: [] as string[] };
   const differs = async (program: Program): Promise<boolean> => {
     const [before, after] = [await runPrograms(release, [program]), await runPrograms(library, [program])];
-    const differences = before.some(isWrong) ? [] : differencesOf(before, after);
+    const differences = isExcused(release, before) ? [] : differencesOf(release, before, after);
     if (differences.length > 0) smallest = { history: after[0] as History, differences };
     return differences.length > 0;
   };
@@ -53,18 +53,22 @@ export async function shrunkDifference(
   return smallest;
 }
 
-function differencesOf(before: readonly History[], after: readonly History[]): string[] {
-  // The rule on effects tolerates and counts these.
-  const warned = after.flatMap((history) => history.effects.filter(({ execution }) => history.isAmbiguous(execution)));
+function differencesOf({ isLegacy }: Library, before: readonly History[], after: readonly History[]): string[] {
+  // Release 0.4 makes other guesses about the owners of these effects.
+  const warned = (isLegacy ? after : []).flatMap((history) =>
+    history.effects.filter(({ execution }) => history.isAmbiguous(execution)),
+  );
   return [
     ...onlyIn(before, after).map((fact) => `only the release: ${fact}`),
     ...onlyIn(after, before).map((fact) => `only the tree: ${fact}`),
   ].filter((fact) => !warned.some(({ key }) => fact.includes(`the effect ${key} is`)));
 }
 
-/** A false warning excuses no difference. A tolerated finding does, because the tree may do better. */
-function isWrong(history: History): boolean {
-  return check(history).some(({ kind }) => !kind.startsWith("path:"));
+/** A broken rule excuses a difference, unless it is a false warning. For 0.4, any other finding does too. */
+function isExcused({ isLegacy }: Library, histories: readonly History[]): boolean {
+  return histories
+    .flatMap(check)
+    .some(({ kind, verdict }) => (isLegacy || verdict === "broken") && !kind.startsWith("path:"));
 }
 
 function onlyIn(these: readonly History[], others: readonly History[]): string[] {

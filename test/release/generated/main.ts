@@ -9,6 +9,7 @@ import { runPrograms } from "./runner.ts";
 import { explain, runSeeds, shrunk } from "./seeds.ts";
 
 const LISTED_SEEDS = 8;
+const LABELS = { broken: "BROKEN", "known fault": "KNOWN FAULT", tolerated: "tolerated" };
 
 const { values: flags } = parseArgs({
   options: {
@@ -51,10 +52,12 @@ const seedsByRow = new Map<string, number[]>();
 /** The shortest history for each kind of finding that is to be shrunk. */
 const examples = new Map<string, [number, History]>();
 let failed = 0;
+let faulty = 0;
 for await (const [seed, history] of historiesOn(library)) {
   const findings = check(history);
-  const violation = findings.find(({ isTolerated }) => !isTolerated);
-  const rows = new Set(violation ? [`BROKEN ${violation.kind}`] : findings.map(({ kind }) => `tolerated ${kind}`));
+  const violation = findings.find(({ verdict }) => verdict === "broken");
+  const rows = new Set(findings.map(({ verdict, kind }) => `${LABELS[verdict]} ${kind}`));
+  if (findings.some(({ verdict }) => verdict === "known fault")) faulty++;
   rows.add(
     `ended ${history.tasks.get("root")?.state}${history.retries.some(({ isRewind }) => !isRewind) ? " after retry()" : ""}`,
   );
@@ -79,7 +82,9 @@ for await (const [seed, history] of historiesOn(library)) {
   if ((seed - start) % 1_000 === 999) console.error(`${seed - start + 1} programs, ${failed} failed`);
 }
 const { user, system } = process.cpuUsage();
-console.log(`${failed} of ${count} programs failed, in ${Math.round((user + system) / 1e6)} CPU seconds`);
+console.log(
+  `${failed} of ${count} programs failed and ${faulty} had a known fault, in ${Math.round((user + system) / 1e6)} CPU seconds`,
+);
 for (const [row, seeds] of [...seedsByRow].sort(([a], [b]) => a.localeCompare(b))) {
   console.log(`${String(seeds.length).padStart(6)}  ${row} (${seeds.slice(0, LISTED_SEEDS).join(", ")})`);
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compare } from "./compare.ts";
 import { loadLibrary } from "./library.ts";
-import { RULES, violationsOf } from "./rules/index.ts";
+import { knownFaultsOf, RULES, violationsOf } from "./rules/index.ts";
 import { runPrograms } from "./runner.ts";
 
 process.removeAllListeners("warning");
@@ -179,6 +179,7 @@ const faulty = await runPrograms(library, programs, { plant });
 for (const [index, [kind]] of PLANTED.entries()) {
   test(`planted bug ${index} is reported as "${kind}"`, () => {
     assert.deepEqual(violationsOf(correct[index]), []);
+    assert.deepEqual(knownFaultsOf(correct[index]), []);
     const kinds = violationsOf(faulty[index]).map((finding) => finding.kind);
     assert.ok(kinds.includes(kind), [...kinds, ...faulty[index].trace].join("\n"));
   });

@@ -45,7 +45,7 @@ export async function shrunk(library: Library, history: History, kind: string): 
 /** Returns the findings, the program as source, and its plan as JSON. */
 export function explain(history: History): string {
   const { script: _script, ...settings } = history.program;
-  const findings = new Set(check(history).map(({ kind, detail }) => `// ${kind}: ${detail}`));
+  const findings = new Set(check(history).map(({ verdict, kind, detail }) => `// (${verdict}) ${kind}: ${detail}`));
   return [
     ...findings,
     `// with ${literal(settings)}`,

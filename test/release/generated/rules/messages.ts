@@ -1,7 +1,7 @@
 /** The rules about messages and requests, which only the top-level task receives. */
 import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
 import { type Event, type History, ROOT_ID, successive } from "../history.ts";
-import { broken, type Findings, tolerated } from "./finding.ts";
+import { broken, type Findings, knownFault } from "./finding.ts";
 
 /** A message is taken once and in order, or stays pending. It never moves to a wait that had ended before it was sent. */
 export function* messages(history: History): Findings {
@@ -10,7 +10,7 @@ export function* messages(history: History): Findings {
   const pending = history.tasks.get(ROOT_ID)?.pendingMessages ?? [];
   for (const [first, next] of successive(taken, ({ value }) => value)) {
     if (first.at === next.at || history.mayBeDiscarded(first, next.time)) continue;
-    yield broken("taken twice", `${first.value} by ${first.at} and ${next.at}`);
+    yield broken("taken twice", `${first.value} by ${first.at} and ${next.at}`, first.at, next.at);
   }
   for (const message of history.messages) {
     for (const taking of taken.filter(({ value }) => value === message.id)) {
@@ -20,7 +20,7 @@ export function* messages(history: History): Findings {
       if (ended && history.retriesBetween(ended.time, message.acceptedAt ?? Infinity).length === 0) {
         const detail = `${message.id} to ${taking.at}`;
         yield isOnlyCandidate(history, ended, message.name, taking.time)
-          ? tolerated("a late message went to the loser of a race that a retry had reopened", detail)
+          ? knownFault("lateMessage", detail, taking.at)
           : broken("moved to a wait that had ended", detail);
       }
       if (pending.includes(message.id) && !history.mayBeDiscarded(taking, Infinity))

@@ -2,13 +2,13 @@
 import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
 import { executionIn, isInjected } from "../errors.ts";
 import { type Decision, type Event, type History, positionIn, ROOT_ID, successive } from "../history.ts";
-import { broken, type Findings, tolerated } from "./finding.ts";
+import { broken, type Findings, knownFault, tolerated } from "./finding.ts";
 
 /** A step whose result the handler saw runs again if, and only if, `retry({ from })` discards it. */
 export function* once(history: History): Findings {
   for (const { at, time, id } of history.executions) {
     const seen = history.results.findLast((each) => each.at === at && each.time < time);
-    if (seen && !history.mayBeDiscarded(seen, time)) yield broken("a finished step ran again", id);
+    if (seen && !history.mayBeDiscarded(seen, time)) yield broken("a finished step ran again", id, at);
   }
   for (const { value, run } of history.results) {
     const execution = history.execution(value);
@@ -23,23 +23,31 @@ export function* identity(history: History): Findings {
   for (const result of history.ofKind(results, "step", "call", "spawn", "race")) {
     const { at, value } = result;
     if (positionIn(String(value)) !== at)
-      yield (wasStopped(history, result) ? tolerated : broken)("a call got another's result", `${at} got ${value}`);
+      yield (wasStopped(history, result) ? tolerated : broken)(
+        "a call got another's result",
+        `${at} got ${value}`,
+        at,
+        positionIn(String(value)),
+      );
     if (history.execution(value)?.end?.isSuccess === false) yield broken("a failed attempt gave a result", `${value}`);
   }
   for (const { at, run, time, error = "" } of history.decisions) {
     const origin = history.execution(executionIn(error));
     if (origin?.run.scope !== run.scope) continue;
-    const isCalled = calls.some((call) => call.run === run && call.at === origin.at && call.time < time);
-    if (!isCalled || !history.contains(at, origin.at))
-      yield broken("a call got another's error", `${at} caught ${error}`);
+    const earlier = calls.filter((call) => call.run === run && call.time < time);
+    if (earlier.some((call) => call.at === origin.at) && history.contains(at, origin.at)) continue;
+    const taker = earlier.findLast(
+      (call) => history.contains(at, call.at) && history.nameAt(call.at) === history.nameAt(origin.at),
+    );
+    yield broken("a call got another's error", `${at} caught ${error}`, ...(taker ? [taker.at, origin.at] : []));
   }
   for (const [first, next] of successive(results, ({ at }) => at)) {
     if (first.value === next.value || history.mayBeDiscarded(first, next.time)) continue;
-    yield broken("a result changed", `${first.at} gave ${first.value}, then ${next.value}`);
+    yield broken("a result changed", `${first.at} gave ${first.value}, then ${next.value}`, first.at);
   }
   for (const [first, next] of successive(executions, ({ at }) => at)) {
     if (first.key !== next.key && !history.mayBeDiscarded(first, next.time)) {
-      yield broken("a key changed", `${first.at} had ${first.key}, then ${next.key}`);
+      yield broken("a key changed", `${first.at} had ${first.key}, then ${next.key}`, first.at);
     }
     if (
       first.key === next.key &&
@@ -50,7 +58,7 @@ export function* identity(history: History): Findings {
     }
   }
   for (const [first, next] of successive(executions, ({ key }) => key)) {
-    if (first.at !== next.at) yield broken("two steps shared a key", `${first.id} and ${next.id}`);
+    if (first.at !== next.at) yield broken("two steps shared a key", `${first.id} and ${next.id}`, first.at, next.at);
   }
   const children = runs.filter(({ taskId }) => taskId !== ROOT_ID);
   for (const [first, next] of successive(children, ({ scope }) => positionIn(scope))) {
@@ -87,13 +95,10 @@ export function* decisions(history: History): Findings {
     if (isLossy && !hasConsequence) yield tolerated("a replay stopped at what an error's copy has lost", detail);
     else if (isLossy && isOnlyWarned(history, next, warned.has(next.error ?? ""))) {
       if (next.error !== undefined) warned.add(next.error);
-      yield tolerated("a lost part of an error changed a catch without steps, with a warning", detail);
+      yield knownFault("changedCatch", detail, next.at);
     } else if (next.at.endsWith("/input")) yield broken("the input changed", detail);
-    else
-      yield broken(
-        first.error && first.error === next.error ? "the test of an error changed" : "a decision changed",
-        detail,
-      );
+    else if (first.error && first.error === next.error) yield broken("the test of an error changed", detail, next.at);
+    else yield broken("a decision changed", detail);
   }
 }
 

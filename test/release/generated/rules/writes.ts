@@ -1,13 +1,13 @@
 /** The rules about what a task writes: effects, streams and published values. */
 import { FINAL_STATES } from "../final-state.ts";
 import type { Effect, History } from "../history.ts";
-import { broken, type Finding, type Findings, tolerated } from "./finding.ts";
+import { broken, type Finding, type Findings, knownFault } from "./finding.ts";
 
 /** An effect commits once, if and only if its owner does: a step that succeeded, or the run that completed the task. */
 export function* effects(history: History): Findings {
   const report = (kind: string, { key, value, execution }: Effect): Finding =>
     history.isAmbiguous(execution)
-      ? tolerated("task.effect through a limiter was misattributed, with a warning", `${kind}: ${key}`)
+      ? knownFault(kind === "lost" ? "lostEffect" : "strayEffect", `${kind}: ${key}`, key)
       : broken(kind, `${key} = ${value}`);
   for (const [key, { value, version }] of history.committed) {
     const effect = history.effects.findLast((each) => each.key === key && each.value === value);
