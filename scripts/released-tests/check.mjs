@@ -3,6 +3,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
+import { SKIPS } from "../../test/release/skips.ts";
 import { runJob } from "../tests/jobs.mjs";
 import { Checkout } from "./checkout.mjs";
 import { copyOnInternals, link } from "./link.mjs";
@@ -31,12 +32,11 @@ export function prepare(directories, root, bridges) {
   for (const [release, checkout] of releases) link(checkout, tree, bridgesOf(release, bridges));
   return selections.map(({ release, checkout, path, others, usesInternals }, at) => {
     const directory = usesInternals ? onInternals : checkout.root;
-    const module = checkout.module(path);
     const replacements = [
       ...(SEQUENTIAL.test(path) ? [] : others.map((node) => [node, ";"])),
-      ...(REWORDED.includes(release) ? withoutWording(module) : []),
+      ...(REWORDED.includes(release) ? withoutWording(checkout.module(path)) : []),
     ];
-    writeFileSync(join(directory, path), replaceNodes(module.text, replacements));
+    writeFileSync(join(directory, path), replaceNodes(checkout.text(path), replacements));
     const env = path.startsWith("test/behaviour/") && release !== newest ? { QUORATE_TEST_TARGET: "embedded" } : {};
     // Without an installed package, these are reported as skipped. In CI mode they would not load.
     if (/^test\/(frameworks|platforms)\//.test(path) && process.env.QUORATE_TEST_PACKAGE === undefined) env.CI = "";
@@ -63,7 +63,7 @@ export function idOf({ release, path }) {
 
 /**
  * Runs a prepared file. A failure of the file itself, such as an import that cannot be resolved, has no exception, unless
- * the file tests internals.
+ * the file tests internals. A skipped test is a problem unless `SKIPS` lists it.
  * @returns {Promise<{ problems: string[], passed: number, skipped: string[] }>}
  */
 export async function runFile(prepared, exceptions, signal) {
@@ -83,7 +83,7 @@ export async function runFile(prepared, exceptions, signal) {
   const dataOf = (wanted) => events.filter(({ type }) => type === wanted).map(({ data }) => data);
   const failed = dataOf("test:fail").filter(({ details }) => details.error.failureType !== "subtestsFailed");
   const ended = dataOf("test:pass").filter(({ name }) => name !== file);
-  const skipped = ended.filter(({ skip }) => skip !== undefined).map(({ name, skip }) => `${name}: ${skip}`);
+  const skipped = ended.filter(({ skip }) => skip !== undefined);
   const passed = ended.filter(({ skip, details }) => skip === undefined && details.type !== "suite");
 
   const matches = (title, name) => (title instanceof RegExp ? title.test(name) : title === name);
@@ -100,8 +100,17 @@ export async function runFile(prepared, exceptions, signal) {
     if (omitted.includes(title) || isIn(failed) || (isIn(passed) ? flaky : skipped.length > 0)) continue;
     problems.push(`stale exception: "${title}" does not fail; remove it from ${EXCEPTIONS}`);
   }
+  for (const { name, skip } of skipped.filter((test) => !maySkip(path, String(test.skip)))) {
+    problems.push(`"${name}" was skipped (${skip}): make it run, or list it in test/release/skips.ts`);
+  }
   if (failed.length + ended.length + omitted.length === 0) problems.push("the file ran no test");
-  return { problems, passed: passed.length, skipped };
+  return { problems, passed: passed.length, skipped: skipped.map(({ name, skip }) => `${name}: ${skip}`) };
+}
+
+function maySkip(path, message) {
+  // As in the working tree's tests, only CI requires every server. The copy must always have the git history.
+  if (process.env.CI !== "true" && /^(?!commit ).* is missing: /.test(message)) return true;
+  return SKIPS.some((skip) => skip.files.test(path) && skip.message.test(message));
 }
 
 /** Gives a short timeout to the tests that are known to hang. Returns the titles of those that a helper defines. */

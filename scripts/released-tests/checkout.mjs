@@ -1,4 +1,5 @@
 // Reads the modules of a release or of the working tree. Paths are relative to its root, with forward slashes.
+import { hash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, posix, relative, sep } from "node:path";
 import { entryPoints } from "../../test/release/releases.ts";
@@ -9,10 +10,18 @@ export function isTestCode(path) {
   return /^test\/|\/testing\/|\.test\./.test(path);
 }
 
+/** These only shorten Node's search for the module type. A test that names a package.json means another one. */
+const MODULE_MARKERS = ["src/package.json", "test/package.json"];
+const USUAL_NAME = /^[\w.-]+\.\w+$/;
+/** Any string in a test may name a file. Those that do not look like a name are recorded as this one read. */
+const UNUSUAL_NAMES = "*";
+
 export class Checkout {
   #modules = new Map();
   #texts = new Map();
+  #digests = new Map();
   #byName;
+  #reads;
 
   constructor(root) {
     this.root = root;
@@ -20,18 +29,55 @@ export class Checkout {
       .filter((top) => existsSync(join(root, top)))
       .flatMap((top) => readdirSync(join(root, top), { recursive: true, withFileTypes: true }))
       .filter((entry) => entry.isFile())
-      .map(({ parentPath, name }) => relative(root, join(parentPath, name)).replaceAll(sep, "/"));
+      .map(({ parentPath, name }) => relative(root, join(parentPath, name)).replaceAll(sep, "/"))
+      .filter((path) => !MODULE_MARKERS.includes(path));
     this.paths = new Set(files.sort((a, b) => a.localeCompare(b)));
     this.#byName = Map.groupBy(files, (path) => posix.basename(path));
   }
 
+  /** Returns the result of `compute`, and the files and file names that it has looked up. */
+  recordReads(compute) {
+    const reads = new Set();
+    this.#reads = reads;
+    try {
+      return { result: compute(), reads: [...reads] };
+    } finally {
+      this.#reads = undefined;
+    }
+  }
+
+  /** Returns a hash that is the same for two checkouts if recorded reads have the same results in both. */
+  digestOf(reads) {
+    for (const read of reads) if (!this.#digests.has(read)) this.#digests.set(read, hash("sha1", this.#resultOf(read)));
+    return hash("sha1", reads.map((read) => this.#digests.get(read)).join());
+  }
+
+  /** @param {string} read a path for a file's text, a name for the files that have it, or `UNUSUAL_NAMES` */
+  #resultOf(read) {
+    if (read === UNUSUAL_NAMES) return [...this.paths].filter((path) => !USUAL_NAME.test(posix.basename(path))).join();
+    if (!read.includes("/")) return this.#byName.get(read)?.join() ?? "";
+    return this.paths.has(read) ? `text ${this.text(read)}` : "";
+  }
+
+  #named(path) {
+    const name = path.slice(path.lastIndexOf("/") + 1);
+    this.#reads?.add(USUAL_NAME.test(name) ? name : UNUSUAL_NAMES);
+    return this.#byName.get(name) ?? [];
+  }
+
+  has(path) {
+    return this.#named(path).includes(path);
+  }
+
   text(path) {
+    this.#reads?.add(path);
     if (!this.#texts.has(path)) this.#texts.set(path, readFileSync(join(this.root, path), "utf8"));
     return this.#texts.get(path);
   }
 
   /** @returns {import("./syntax.mjs").Module} */
   module(path) {
+    this.#reads?.add(path);
     if (!this.#modules.has(path)) this.#modules.set(path, parseModule(this.text(path), path));
     return this.#modules.get(path);
   }
@@ -39,12 +85,13 @@ export class Checkout {
   /** Returns the path of an imported file, or undefined if it is outside `src/` and `test/`. */
   resolve(importer, specifier) {
     const path = posix.join(importer, "..", specifier);
-    return specifier.startsWith(".") && this.paths.has(path) ? path : undefined;
+    return specifier.startsWith(".") && this.has(path) ? path : undefined;
   }
 
   /** Returns the test programs and data that a string in a file may name, by its last part. */
   filesNamed(path, string) {
-    const named = this.#byName.get(string.slice(string.lastIndexOf("/") + 1)) ?? [];
+    const named = this.#named(string);
+    if (named.length === 0) return named;
     const candidates = named.filter(isTestCode);
     const isNear = (file) => file.startsWith(`${posix.dirname(path)}/`) || file === posix.join(path, "..", string);
     if (candidates.some(isNear)) return candidates.filter(isNear);

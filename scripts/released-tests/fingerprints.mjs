@@ -98,6 +98,6 @@ function trace(checkout, start, shapes, followsImports) {
   }
 
   for (const shape of shapes) visitShape(start, shape);
-  if (checkout.paths.has(`${start}.snapshot`)) visitFile(`${start}.snapshot`);
+  if (checkout.has(`${start}.snapshot`)) visitFile(`${start}.snapshot`);
   return { digest: hash("sha1", parts.join()), uses };
 }

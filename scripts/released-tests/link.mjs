@@ -4,7 +4,6 @@
 import { cpSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { temporaryDirectory } from "../../test/release/releases.ts";
 import { isTestCode } from "./checkout.mjs";
 import { declaredBy, replaceNodes, shapeOf } from "./syntax.mjs";
 
@@ -22,9 +21,9 @@ export function link(release, tree, bridges) {
   for (const path of commandOf(release)) replaceWithLink(release.root, tree, path);
 }
 
-/** Returns the directory of a copy of the release in which only the test code is as released. Call it before `link`. */
+/** Returns a copy of the release, next to it, in which only the test code is as released. Call it before `link`. */
 export function copyOnInternals(release, tree) {
-  const root = temporaryDirectory();
+  const root = `${release.root}-on-internals`;
   cpSync(release.root, root, { recursive: true });
   for (const path of release.paths) {
     if (isTestCode(path) || !path.endsWith(".ts")) continue;

@@ -1,18 +1,22 @@
-// Says which released tests are checked, which count as tests of public behaviour, and which CI's core runs.
+// Says which released tests are checked, which count as tests of public behaviour, and which the gate runs.
 
 /**
- * Tests of the simulator and of the repository. `examples.test.ts` runs released examples. List no folder of the library or
+ * Tests of the simulator and of the repository. `examples.ts` runs released examples. List no folder of the library or
  * the server here: a test of any internal can be the only one that asserts a default.
  */
 const OUT_OF_SCOPE = [
   /^src\/simulator\/(cluster|virtual)\//,
   /^test\/(examples|fuzz|mutation|release|support)\//,
   /^test\/simulation\/(?!partition-latency)/,
+  // These install the repository's HEAD, and expect the version of their own checkout.
+  /^test\/frameworks\/(git-install|package-managers)\./,
   // Tests of pages of the manual. `flag-defaults.test.ts` compares the defaults in the configuration reference.
   /\/(errors-page|serve\/reference)\.test\./,
   // The simulator in the layout of e0cf9c7.
   /^src\/(sim|virtual)\//,
 ];
+
+const PROCESS_OR_SOURCE = /^node:child_process |src\/.*\.ts/;
 
 /** Exports that tests of internals use too. */
 const VOCABULARY = /^(QuorateError|InvariantViolation|GrpcStatus|Compare(Result|Target)|Sort(Order|Target))$/;
@@ -49,29 +53,30 @@ export const SEQUENTIAL = /^test\/(conformance|interop|store)\//;
 /** The releases before every message was reworded. Wording is not promised, so their tests do not compare it. */
 export const REWORDED = ["e0cf9c7", "597440a"];
 
-/** The core runs tests of this many releases, so that it does not grow with each new one. */
-export const RELEASES_IN_CORE = 2;
+/** The gate runs tests of this many releases, so that it does not grow with each new one. */
+export const RELEASES_IN_GATE = 2;
 
-/** One edit of a common helper selects hundreds of files. The core runs this many, and the rotation the others. */
-const HELPER_FILES_IN_CORE = 20;
+/** One edit of a common helper selects hundreds of files. The gate runs this many quick ones, and the rest the others. */
+const HELPER_FILES_IN_GATE = 20;
 
 /**
- * Says where each selected file runs. Every new edit changes a test of the newest release, so the core runs those at any cost.
+ * Says where each selected file runs. Every new edit changes a test of the newest release, so the gate runs those at any cost.
  * @param {import("./select.mjs").Selection[]} selections
- * @returns {("core" | "rotation" | "manual")[]}
+ * @returns {("gate" | "rest" | "manual")[]}
  */
 export function tiersOf(selections, newestFirst) {
   const [newest] = newestFirst;
   let helperFiles = 0;
   return selections.map(({ release, path, isEdited }) => {
     const isSlow = SLOW.some((pattern) => pattern.test(path));
-    if (path.includes(".soak.")) return release === newest && isEdited ? "rotation" : "manual";
+    if (path.includes(".soak.")) return release === newest && isEdited ? "rest" : "manual";
     if (release === newest) {
-      const isCore = isEdited || (!isSlow && helperFiles++ < HELPER_FILES_IN_CORE);
-      return isCore ? "core" : "rotation";
+      const isQuick = !isSlow && !/\b(integration|slow)\./.test(path);
+      const isInGate = isEdited || (isQuick && helperFiles++ < HELPER_FILES_IN_GATE);
+      return isInGate ? "gate" : "rest";
     }
-    if (isSlow) return isEdited && !REWORDED.includes(release) ? "rotation" : "manual";
-    return isEdited && newestFirst.indexOf(release) < RELEASES_IN_CORE ? "core" : "rotation";
+    if (isSlow) return isEdited && !REWORDED.includes(release) ? "rest" : "manual";
+    return isEdited && newestFirst.indexOf(release) < RELEASES_IN_GATE ? "gate" : "rest";
   });
 }
 
@@ -87,5 +92,10 @@ export function isInScope(path) {
 export function isPublic(uses, linked) {
   const names = [...linked, "*"].filter((name) => !VOCABULARY.test(name));
   if (names.some((name) => uses.has(`import ${name}`))) return true;
-  return uses.values().some((string) => /^node:child_process |src\/.*\.ts/.test(string));
+  return uses.values().some((string) => PROCESS_OR_SOURCE.test(string));
+}
+
+/** Whether `isPublic` can depend on one of a test's uses. */
+export function canBePublic(use) {
+  return use.startsWith("import ") || PROCESS_OR_SOURCE.test(use);
 }

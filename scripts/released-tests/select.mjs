@@ -1,5 +1,5 @@
 // Selects the released tests that the working tree no longer has unchanged.
-import { testsOf } from "./fingerprints.mjs";
+import { cachedTestsOf } from "./fingerprint-cache.mjs";
 import { bridgesOf, isInScope, isPublic } from "./scope.mjs";
 
 /**
@@ -7,7 +7,7 @@ import { bridgesOf, isInScope, isPublic } from "./scope.mjs";
  * @property {string} release
  * @property {import("./checkout.mjs").Checkout} checkout
  * @property {string} path
- * @property {object[]} others the statements of the file's other tests
+ * @property {object[]} others the positions of the file's other tests
  * @property {boolean} isEdited false if only helpers in other files have changed
  * @property {boolean} usesInternals whether it must run on the tree's internals, and not only on its exports
  */
@@ -19,7 +19,8 @@ import { bridgesOf, isInScope, isPublic } from "./scope.mjs";
  * @returns {Selection[]}
  */
 export function selectTests(releases, tree, bridges) {
-  const filesOf = (checkout) => [...checkout.paths].filter(isInScope).map((path) => [path, testsOf(checkout, path)]);
+  const filesOf = (checkout) =>
+    [...checkout.paths].filter(isInScope).map((path) => [path, cachedTestsOf(checkout, path)]);
   const [newest] = releases.keys();
   const known = new Set();
   const remember = (files) => {

@@ -1,13 +1,15 @@
 // Registers the check of this repository's releases as tests, one for each released file.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { symlinkSync } from "node:fs";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
+import { reserveDirectory } from "../../test/release/cache.ts";
 import { EXCEPTIONS } from "../../test/release/exceptions.ts";
-import { CURRENT, checkOut, missingHistory, releases } from "../../test/release/releases.ts";
+import { CURRENT, copyRelease, git, missingHistory, releases } from "../../test/release/releases.ts";
 import { idOf, invalidExceptions, prepare, runFile } from "./check.mjs";
-import { BRIDGES, RELEASES_IN_CORE } from "./scope.mjs";
+import { withFingerprintFile } from "./fingerprint-cache.mjs";
+import { BRIDGES, RELEASES_IN_GATE } from "./scope.mjs";
 
 /** Registers the files of a tier, or one of `parts` shares of them. `QUORATE_RELEASED` selects from every tier instead. */
 export function releasedTests(tier, part = 1, parts = 1) {
@@ -20,8 +22,9 @@ export function releasedTests(tier, part = 1, parts = 1) {
   process.env.NODE_COMPILE_CACHE ??= join(CURRENT, "node_modules", ".cache", "compile");
   const pattern = process.env.QUORATE_RELEASED;
   const newestFirst = releases().reverse();
-  const omitted = tier === "core" && !pattern ? newestFirst.splice(RELEASES_IN_CORE) : [];
-  const files = prepare(checkOutReleases(newestFirst), CURRENT, BRIDGES);
+  const omitted = tier === "gate" && !pattern ? newestFirst.splice(RELEASES_IN_GATE) : [];
+  const fingerprints = join(CURRENT, "node_modules", ".cache", `fingerprints-since-${newestFirst.at(-1)}.json`);
+  const files = withFingerprintFile(fingerprints, () => prepare(copyReleases(newestFirst), CURRENT, BRIDGES));
   const chosen = files.filter((file) =>
     pattern ? new RegExp(pattern).test(`${file.tier} ${idOf(file)}`) : file.tier === tier,
   );
@@ -52,10 +55,21 @@ async function runWithServers(file, signal) {
   }
 }
 
-function checkOutReleases(newestFirst) {
-  const directories = new Map(newestFirst.map((release) => [release, checkOut(release)]));
+function copyReleases(newestFirst) {
+  const root = reserveDirectory("copies");
+  const directories = new Map(newestFirst.map((release) => [release, copyRelease(release, [], join(root, release))]));
   for (const directory of directories.values()) {
     symlinkSync(join(CURRENT, "tools", "node_modules"), join(directory, "tools", "node_modules"));
+    shareHistory(directory);
   }
   return directories;
+}
+
+/** Makes a copy a git repository that can read this one's commits, so that its tests can check out earlier releases. */
+function shareHistory(directory) {
+  const repository = join(directory, ".git");
+  for (const folder of ["refs", "objects/info"]) mkdirSync(join(repository, folder), { recursive: true });
+  const objects = git("rev-parse", "--path-format=absolute", "--git-path", "objects");
+  writeFileSync(join(repository, "objects/info/alternates"), `${objects}\n`);
+  writeFileSync(join(repository, "HEAD"), `${git("rev-parse", "HEAD")}\n`);
 }

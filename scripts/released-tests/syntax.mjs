@@ -95,7 +95,11 @@ export function shapeOf(root, omitted) {
   let text = "";
   const visit = (node) => {
     if (node === null || typeof node !== "object") text += typeof node === "string" ? JSON.stringify(node) : `${node},`;
-    else if (node === omitted || TYPE_DECLARATION.test(node.type)) return;
+    else if (Array.isArray(node)) {
+      text += "(";
+      for (const item of node) visit(item);
+      text += ")";
+    } else if (node === omitted || TYPE_DECLARATION.test(node.type)) return;
     else if (TYPE_WRAPPER.test(node.type)) visit(node.expression);
     else if (node.type === "Identifier") {
       if (!names.has(node.name)) names.set(node.name, names.size);

@@ -30,13 +30,13 @@ function unleased(keys: readonly StoredKey[]): Record<string, string> {
   return Object.fromEntries(keys.filter(({ lease }) => lease === "0").map(({ key, valueHash }) => [key, valueHash]));
 }
 
-/** Whether CI's core opens a fixture. It has time for one data directory of each earlier release. */
-function tierOf(release: string, fixture: string): "core" | "rotation" {
-  return release === LATEST || fixture === "raft" ? "core" : "rotation";
+/** Whether the gate opens a fixture. It has time for one data directory of each earlier release. */
+function tierOf(release: string, fixture: string): "gate" | "rest" {
+  return release === LATEST || fixture === "raft" ? "gate" : "rest";
 }
 
 /** Registers a test for each of the release's fixtures in a tier. */
-export function dataTests(release: string, tier: "core" | "rotation"): void {
+export function dataTests(release: string, tier: "gate" | "rest"): void {
   const withFixture = (name, title, check) => {
     if (tierOf(release, name) === tier) void test(title, OPTIONS, (t) => check(t, openFixture(release, name)));
   };

@@ -1,3 +1,3 @@
 import { releasedTests } from "../../scripts/released-tests/suite.mjs";
 
-releasedTests("core");
+releasedTests("gate");

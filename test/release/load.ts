@@ -28,18 +28,31 @@ export class Load implements AsyncDisposable {
   readonly #sent: string[] = [];
   readonly #heldKeys: string[] = [];
   #holders = 0;
+  #stepsPerPhase = STEPS_PER_PHASE;
+  #pause: Promise<unknown> = Promise.resolve();
 
   /** Starts one client of each library version. */
-  static async start(versions: readonly Library[], urls: readonly string[]): Promise<Load> {
+  static async start(
+    versions: readonly Library[],
+    urls: readonly string[],
+    stepsPerPhase: number = STEPS_PER_PHASE,
+  ): Promise<Load> {
     const load = new Load();
+    load.#stepsPerPhase = stepsPerPhase;
     for (const [index, version] of versions.entries()) await load.#startClient(version, urls, `client${index}`);
     return load;
   }
 
-  /** Waits until every loop of operations has completed `STEPS_PER_PHASE` more steps. */
+  /** Waits until every loop of operations has completed the steps of another phase. */
   async progress(): Promise<void> {
-    const goals = this.#loops.map((loop) => ({ loop, goal: loop.steps + STEPS_PER_PHASE }));
+    const goals = this.#loops.map((loop) => ({ loop, goal: loop.steps + this.#stepsPerPhase }));
     await this.#until("the load continues", async () => assert.ok(goals.every(({ loop, goal }) => loop.steps >= goal)));
+  }
+
+  /** Starts no further operation until `work` has ended. */
+  async pauseUntil(work: Promise<void>): Promise<void> {
+    this.#pause = Promise.allSettled([work]);
+    await work;
   }
 
   async stopAndVerify(): Promise<void> {
@@ -127,6 +140,7 @@ export class Load implements AsyncDisposable {
       for (; !this.#stop.signal.aborted; loop.steps++) {
         await operation(loop.steps);
         await delay(10);
+        await this.#pause;
       }
     };
     loop.ended = this.#recordFailure(run());

@@ -1,26 +1,30 @@
-/** A worker of 0.4 ranks all workers for each key, so beside it none may leave its keys to the admitters. */
+/** A worker of 0.4 ranks all workers for each key, so beside it none may leave its keys to the admitters. Later releases need no such help. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { assertStarted, FAIR, settledFleet } from "../work/keyed-fleet.ts";
-import { checkOut, missingHistory } from "./releases.ts";
+import { checkOut, LATEST, missingHistory, V0_4 } from "./releases.ts";
 
-const V0_4 = "1eaccc7c";
-
-test("every worker admits while workers of 0.4 run", { skip: missingHistory(V0_4) }, async () => {
-  const old = await import(pathToFileURL(`${checkOut(V0_4, ["src", "package.json"])}/src/core.ts`).href);
-  const { fleet, watching } = await settledFleet(FAIR, 8);
-  const handler = ({ at }) => void fleet.starts.push({ waitedMs: fleet.timeline.now - at });
-  const workers = Array.from({ length: 4 }, () =>
-    new old.Quorate(fleet.client().store).tasks.type("job", { perKey: FAIR }).work(handler, { concurrency: 10 }),
-  );
-  await fleet.advance(2_000);
-  assert.equal(watching().length, 8);
-  await fleet.flow(20, 20, (n) => fleet.submit({ key: `k${n}` }));
-  await fleet.advance(500);
-  assertStarted(fleet, 20, 40);
-  await fleet.runUntil(Promise.all(workers.map((worker) => worker.drain())));
-  await fleet.advance(11_000);
-  assert.equal(watching().length, 4);
-});
+for (const release of [...V0_4, LATEST]) {
+  const ranksAll = V0_4.includes(release);
+  test(`${ranksAll ? "every worker admits" : "at most four workers admit"} while workers of ${release} run`, {
+    skip: missingHistory(release),
+  }, async () => {
+    const old = await import(pathToFileURL(`${checkOut(release, ["src", "package.json"])}/src/core.ts`).href);
+    const { fleet, watching } = await settledFleet(FAIR, 8);
+    const handler = ({ at }) => void fleet.starts.push({ waitedMs: fleet.timeline.now - at });
+    const workers = Array.from({ length: 4 }, () =>
+      new old.Quorate(fleet.client().store).tasks.type("job", { perKey: FAIR }).work(handler, { concurrency: 10 }),
+    );
+    await fleet.advance(2_000);
+    if (ranksAll) assert.equal(watching().length, 8);
+    else assert.ok(watching().length <= 4);
+    await fleet.flow(20, 20, (n) => fleet.submit({ key: `k${n}` }));
+    await fleet.advance(500);
+    assertStarted(fleet, 20, 40);
+    await fleet.runUntil(Promise.all(workers.map((worker) => worker.drain())));
+    await fleet.advance(11_000);
+    assert.equal(watching().length, 4);
+  });
+}

@@ -5,7 +5,7 @@ import { globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } 
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { invalidExceptions, prepare, runFile } from "../../scripts/released-tests/check.mjs";
-import { checkOut, missingHistory, temporaryDirectory } from "./releases.ts";
+import { copyRelease, missingHistory, temporaryDirectory } from "./releases.ts";
 
 function edit(root, path, before, after) {
   const text = readFileSync(join(root, path), "utf8");
@@ -14,7 +14,7 @@ function edit(root, path, before, after) {
 }
 
 async function problemsOf(t, release, tree, exceptions = []) {
-  const files = prepare(new Map([["1.0", release]]), tree, []).filter(({ tier }) => tier === "core");
+  const files = prepare(new Map([["1.0", release]]), tree, []).filter(({ tier }) => tier === "gate");
   const problems = invalidExceptions(files, exceptions);
   for (const file of files) problems.push(...(await runFile(file, exceptions, t.signal)).problems);
   return problems.join("\n");
@@ -23,7 +23,7 @@ async function problemsOf(t, release, tree, exceptions = []) {
 /** Returns two checkouts of a release, without its other test files. */
 function withOneTest(release, path) {
   return [1, 2].map(() => {
-    const root = checkOut(release, ["package.json", "bin", "src", dirname(path)]);
+    const root = copyRelease(release, ["package.json", "bin", "src", dirname(path)]);
     for (const file of globSync("{src,test}/**/*.test.ts", { cwd: root })) if (file !== path) rmSync(join(root, file));
     return root;
   });
@@ -139,11 +139,11 @@ test("an internal may move, but removing it needs an exception", async (t) => {
   assert.equal(await check({}, [{ unpromised: "An unused internal.", tests: { [`1.0:${TEST}`]: ["default"] } }]), "");
 });
 
-test("the core runs the edited tests of the two newest releases, and those of earlier ones rotate", () => {
+test("the gate runs the edited tests of the two newest releases, and the rest those of earlier ones", () => {
   const releases = [4, 3, 2].map((n) => [`${n}.0`, project({ [TEST]: PROJECT[TEST].replace("[1]", `[${n}]`) })]);
   assert.deepEqual(
     prepare(new Map(releases), project(), []).map(({ tier }) => tier),
-    ["core", "core", "rotation"],
+    ["gate", "gate", "rest"],
   );
 });
 
@@ -168,6 +168,27 @@ test("an exception needs a reason and a test that fails", async (t) => {
   assert.match(await check({ ...CHANGED, [TEST]: "" }, ""), /needs one of corrected/);
   assert.match(await check({ [TEST]: "" }, "It counted half."), /stale exception: "default" does not fail/);
   assert.match(await check({}, "It counted half."), /stale exception: no test of/);
+});
+
+test("a released test that skips itself fails, unless its file and its reason are listed", async (t) => {
+  const check = (path, skip) => {
+    const text = `import { test } from "node:test"; test("a", { skip: "${skip}" }, () => {});`;
+    return problemsOf(t, project({ [path]: text }), project());
+  };
+  const [listed, reason] = ["test/embedded/exhaustion.integration.test.ts", "needs unshare and mount namespaces"];
+  assert.equal(await check(listed, reason), "");
+  assert.match(await check("test/embedded/other.test.ts", reason), /^"a" was skipped/);
+  assert.match(await check(listed, "commit e0cf9c7 is missing: use a full git clone"), /^"a" was skipped/);
+});
+
+test("an edited helper puts at most 20 quick files into the gate", () => {
+  const names = ["a.integration", "a.slow", ...Array.from({ length: 30 }, (_, n) => `b${n}`)];
+  const files = Object.fromEntries(names.map((name) => [`src/${name}.test.ts`, PROJECT[TEST]]));
+  const tree = project(files);
+  edit(tree, "src/testing/helper.ts", "attempts()", "attempts(3)");
+  const { gate, rest } = Object.groupBy(prepare(new Map([["1.0", project(files)]]), tree, []), ({ tier }) => tier);
+  assert.deepEqual([gate.length, rest.length], [20, 13]);
+  assert.ok(gate.every(({ path }) => path.startsWith("src/b")));
 });
 
 test("a file that cannot load, a removed export and a missing bridge fail", async (t) => {

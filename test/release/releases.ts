@@ -3,10 +3,21 @@
  * named after its commit.
  */
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { missing } from "../support/programs.ts";
+import { cached } from "./cache.ts";
 
 /** The root of the current checkout. */
 export const CURRENT: string = join(import.meta.dirname, "..", "..");
@@ -67,19 +78,43 @@ export function missingHistory(release: string): string | false {
 }
 
 /**
- * Extracts `paths` (default: everything) of a release from git into a temporary directory, links the current
- * node_modules into it, and returns the directory.
+ * Returns a checkout of a commit, with the current node_modules. All tests share it, so they must not write to it.
+ * @param entries the files and folders in its root that the caller needs. Default: all.
  */
-export function checkOut(release: string, paths: readonly string[] = []): string {
-  const archive = join(temporaryDirectory(), "source.tar");
-  execFileSync("git", ["-C", CURRENT, "archive", "--output", archive, release, ...paths]);
-  const checkout = unpack(archive);
-  symlinkSync(join(CURRENT, "node_modules"), join(checkout, "node_modules"));
+export function checkOut(release: string, entries?: readonly string[]): string {
+  const commit = git("rev-parse", "--verify", `${release}^{commit}`).slice(0, 12);
+  const checkout = cached(commit, (directory) => copyRelease(commit, ["package.json"], directory));
+  for (const entry of entries ?? git("ls-tree", "--name-only", commit).split("\n")) {
+    cached(join(commit, entry), (path) => renameSync(join(copyRelease(commit, [entry], `${path}.root`), entry), path));
+  }
   return checkout;
 }
 
-export function unpack(archive: string): string {
-  const directory = temporaryDirectory();
+/** Like `checkOut`, but returns a private copy of `paths` (default: everything), which the caller may change. */
+export function copyRelease(
+  release: string,
+  paths: readonly string[] = [],
+  directory: string = temporaryDirectory(),
+): string {
+  const archive = join(temporaryDirectory(), "source.tar");
+  git("archive", "--output", archive, release, ...paths);
+  mkdirSync(directory, { recursive: true });
+  unpack(archive, directory);
+  rmSync(archive);
+  symlinkSync(join(CURRENT, "node_modules"), join(directory, "node_modules"));
+  // For each import, Node decodes the nearest package.json again, and the one in the root is long.
+  for (const folder of ["src", "test"].map((name) => join(directory, name))) {
+    const manifest = join(folder, "package.json");
+    if (existsSync(folder) && !existsSync(manifest)) writeFileSync(manifest, '{ "type": "module" }\n');
+  }
+  return directory;
+}
+
+export function git(...args: readonly string[]): string {
+  return execFileSync("git", ["-C", CURRENT, ...args], { encoding: "utf8" }).trim();
+}
+
+export function unpack(archive: string, directory: string = temporaryDirectory()): string {
   execFileSync("tar", ["-xf", archive, "-C", directory]);
   return directory;
 }

@@ -1,4 +1,11 @@
-import { releasesSince, V0_2 } from "./releases.ts";
-import { rollingUpgradeTests } from "./rolling-upgrade.ts";
+/** The rolling upgrade of the gate. Each release also has a file with every engine, snapshots and a constant load. */
+import { test } from "node:test";
+import { LATEST, missingHistory } from "./releases.ts";
+import { upgradeUnderLoad } from "./rolling-upgrade.ts";
 
-for (const release of releasesSince(V0_2[0])) rollingUpgradeTests(release);
+test(`a Raft cluster of ${LATEST} is upgraded member by member, and clients of both versions lose nothing`, {
+  skip: missingHistory(LATEST),
+  timeout: 900_000,
+}, async (t) => {
+  await upgradeUnderLoad(t, LATEST, "raft", { isLight: true });
+});

@@ -9,6 +9,8 @@ import { CURRENT, checkOut, ENGINES, missingHistory } from "./releases.ts";
 import { Server } from "./server.ts";
 
 const SNAPSHOT_COUNT = 10;
+const LIGHT_STEPS = 3;
+const COMMAND = ["bin", "src", "package.json"];
 
 interface Status {
   readonly header: { readonly member_id: string; readonly revision: string };
@@ -95,11 +97,36 @@ class MixedCluster {
   }
 }
 
+/** A light load has shorter phases, and pauses while a member starts. */
+export async function upgradeUnderLoad(
+  t: TestContext,
+  release: string,
+  engine: string,
+  { isLight = false } = {},
+): Promise<void> {
+  const released = checkOut(release, COMMAND);
+  const cluster = await MixedCluster.create(t, engine, 200);
+  await Promise.all(cluster.servers.map((server) => cluster.start(server, released)));
+  const urls = cluster.servers.map(({ url }) => url);
+  const old = await import(pathToFileURL(`${released}/src/index.ts`).href);
+  await using load = await Load.start([old, current], urls, isLight ? LIGHT_STEPS : undefined);
+  await load.progress();
+  for (const [index, server] of cluster.servers.entries()) {
+    await server.kill(index === 1 ? "SIGKILL" : "SIGTERM");
+    await load.progress();
+    const started = cluster.start(server, CURRENT);
+    await (isLight ? load.pauseUntil(started) : started);
+    await load.progress();
+  }
+  await load.stopAndVerify();
+  await cluster.assertWorksUnder(cluster.servers[0]);
+}
+
 export function rollingUpgradeTests(release: string): void {
   void describe(`a cluster with members of ${release}`, { skip: missingHistory(release), timeout: 900_000 }, () => {
     let released: string;
     before(() => {
-      released = checkOut(release);
+      released = checkOut(release, COMMAND);
     });
 
     for (const engine of ENGINES) {
@@ -118,20 +145,7 @@ export function rollingUpgradeTests(release: string): void {
       });
 
       void test(`${engine}: a rolling upgrade under load from clients of both versions loses nothing`, async (t) => {
-        const cluster = await MixedCluster.create(t, engine, 200);
-        await Promise.all(cluster.servers.map((server) => cluster.start(server, released)));
-        const urls = cluster.servers.map(({ url }) => url);
-        const old = await import(pathToFileURL(`${released}/src/index.ts`).href);
-        await using load = await Load.start([old, current], urls);
-        await load.progress();
-        for (const [index, server] of cluster.servers.entries()) {
-          await server.kill(index === 1 ? "SIGKILL" : "SIGTERM");
-          await load.progress();
-          await cluster.start(server, CURRENT);
-          await load.progress();
-        }
-        await load.stopAndVerify();
-        await cluster.assertWorksUnder(cluster.servers[0]);
+        await upgradeUnderLoad(t, release, engine);
       });
     }
 

@@ -6,9 +6,6 @@ import { eventually } from "../support/eventually.ts";
 import { freeUrl } from "../support/ports.ts";
 import { CURRENT, temporaryDirectory } from "./releases.ts";
 
-/** A separate compile cache. Entries are keyed by path, so temporary checkouts would fill the project's own cache. */
-const compileCache = temporaryDirectory();
-
 process.prependOnceListener("exit", () => RunningCommand.killAll());
 
 export class Server implements AsyncDisposable {
@@ -72,9 +69,6 @@ export class Server implements AsyncDisposable {
   }
 }
 
-function commandOf(checkout: string): { bin: string; env: Record<string, string> } {
-  return {
-    bin: join(checkout, "bin", "quorate"),
-    env: checkout === CURRENT ? {} : { NODE_COMPILE_CACHE: compileCache },
-  };
+function commandOf(checkout: string): { bin?: string } {
+  return checkout === CURRENT ? {} : { bin: join(checkout, "bin", "quorate") };
 }

@@ -2,11 +2,20 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, test } from "node:test";
+import { after, before, describe, test } from "node:test";
 import { output } from "../support/programs.ts";
 import { CURRENT, checkOut, FIXTURES, missingHistory, releases } from "./releases.ts";
 import { Server } from "./server.ts";
 import { commandsOf, exportsOf, metricsOf, servedRoutes } from "./surface.ts";
+
+let server: Server;
+let metrics: string[];
+before(async () => {
+  server = await Server.create();
+  await server.start(CURRENT);
+  metrics = await metricsOf(server);
+});
+after(() => server?.kill());
 
 for (const release of releases()) {
   describe(`the interfaces of ${release}`, { timeout: 600_000 }, () => {
@@ -24,9 +33,7 @@ for (const release of releases()) {
     test("all subcommands, arguments and flags still exist", async () => assertKept("cli", await commandsOf(CURRENT)));
 
     test("all HTTP routes, gRPC methods and metrics still exist", async () => {
-      await using server = await Server.create();
-      await server.start(CURRENT);
-      assertKept("metric", await metricsOf(server));
+      assertKept("metric", metrics);
       assertKept("route", await servedRoutes(server, released("route")));
       const unknown = ["route GET /none", "route POST /v3/kv/none", "route gRPC /etcdserverpb.KV/None"];
       assert.deepEqual(await servedRoutes(server, unknown), []);

@@ -123,9 +123,6 @@ function current(write) {
     .replace(/\b\d{12,13}\b/g, "0")
     .replace(/(\/\/a\/\S+ )\+1$/, "$10.0")
     .replace(/,"r":0|,"s":1/g, "")
-    // Steps have these optional fields since 0.5, which also change their sizes in an archive.
-    .replace(/,"(after|omittedBytes)":\d+/g, "")
-    .replace(/(?<=\/\/archive\/\w+\/|"stepBytes":)\d+|\d+(?= \{"run":)/g, "0")
     .replace(/x{100,}/g, (run) => `<${run.length} bytes>`);
   const [, head, json] = /^(put \S+\/\/(?:t|n\/\w+|g\/j)\/\S+ (?:leased )?)(.*)$/.exec(masked) ?? [];
   if (json === undefined) return masked;

@@ -1,15 +1,18 @@
 /** Checks that programs that compiled against a release's type declarations also compile against the current ones. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { appendFileSync, cpSync, globSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { output, run } from "../support/programs.ts";
+import { run } from "../support/programs.ts";
+import { cached } from "./cache.ts";
 import { compatibilityChecks, eraseClasses, exportedMethods, type OneWayTypes } from "./declarations.ts";
 import {
   CURRENT,
-  checkOut,
+  copyRelease,
   entryPoints,
   missingHistory,
+  readJson,
   releases,
   temporaryDirectory,
   V0_1,
@@ -67,6 +70,17 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   ec2a199: ["stubs-0.2.ts", "retry-0.2.ts", "unions-0.1.ts"],
   c2809dd: [...SINCE_0_3, "contexts-0.3.ts", "unions-0.3.ts"],
   "1eaccc7": [...SINCE_0_3, "retry-0.2.ts", "stubs-0.4.ts", "contexts-0.4.ts"],
+  "1bd7da4": [
+    ...SINCE_0_3,
+    "casts-0.1.ts",
+    "unions-0.1.ts",
+    "retry-0.2.ts",
+    "contexts-0.3.ts",
+    "unions-0.3.ts",
+    "stubs-0.4.ts",
+    "contexts-0.4.ts",
+    "contexts-0.5.ts",
+  ],
 };
 
 /** What a later version might add, in the way that `workflow-context.ts` prescribes. */
@@ -92,10 +106,23 @@ function mocksOf(release: string): string {
     .replaceAll(": TaskWorker", ": TaskWorker<number>");
 }
 
-/** Emits a checkout's published declarations. Returns the file for each import specifier. */
-async function emitDeclarations(checkout: string, outDir: string): Promise<Record<string, string>> {
-  const config = join(checkout, "tsconfig.build.json");
-  await output(TSC, ["-p", config, "--outDir", outDir, "--emitDeclarationOnly", "--noCheck"], LIMIT);
+/** Emits a checkout's published declarations, and returns `outDir`. */
+function emitDeclarations(checkout: string, outDir: string): string {
+  const args = ["-p", join(checkout, "tsconfig.build.json"), "--outDir", outDir, "--emitDeclarationOnly", "--noCheck"];
+  execFileSync(TSC, args, { stdio: ["ignore", 2, 2], timeout: LIMIT.timeoutMs });
+  return outDir;
+}
+
+/** Adds a release's declarations to a copy of it. They are emitted once for each version of the compiler. */
+function releasedDeclarations(release: string, project: string): Record<string, string> {
+  const { version } = readJson<{ version: string }>(CURRENT, "node_modules/typescript/package.json");
+  const declarations = cached(`declarations-${release}-${version}`, (outDir) => emitDeclarations(project, outDir));
+  cpSync(declarations, join(project, "released"), { recursive: true });
+  return publicDeclarations(project, join(project, "released"));
+}
+
+/** Removes the private members from emitted declarations, and returns the file for each import specifier. */
+function publicDeclarations(checkout: string, outDir: string): Record<string, string> {
   // Private members would make the two versions of a class incompatible whatever their public members are.
   for (const file of globSync(join(outDir, "**/*.d.ts"))) {
     writeFileSync(file, readFileSync(file, "utf8").replace(/^ +(#private;|protected (?!constructor).*;)$/gm, ""));
@@ -125,10 +152,10 @@ function emptyProject(): string {
   return project;
 }
 
-let emitted: Promise<Record<string, string>> | undefined;
+let emitted: Record<string, string> | undefined;
 
-function currentDeclarations(): Promise<Record<string, string>> {
-  emitted ??= emitDeclarations(CURRENT, join(emptyProject(), "current"));
+function currentDeclarations(): Record<string, string> {
+  emitted ??= publicDeclarations(CURRENT, emitDeclarations(CURRENT, join(emptyProject(), "current")));
   return emitted;
 }
 
@@ -154,7 +181,7 @@ function makeReceiveRequestOptional(file: string): void {
 }
 
 test("a library can emit the declaration of every method that it exports with an inferred type", async () => {
-  const current = await currentDeclarations();
+  const current = currentDeclarations();
   const app = install(current);
   const lines = exportedMethods(current);
   writeFileSync(join(app, "library.ts"), lines.join("\n"));
@@ -165,7 +192,7 @@ test("a library can emit the declaration of every method that it exports with an
 });
 
 test("every program compiles, also after the contexts have gained members", async () => {
-  const app = install(await currentDeclarations());
+  const app = install(currentDeclarations());
   cpSync(join(import.meta.dirname, "programs"), join(app, "programs"), { recursive: true });
   for (const release of releases()) writeFileSync(join(app, `programs/mocks-${release}.ts`), mocksOf(release));
   const today = await typeCheck(app, {}, ["programs"]);
@@ -180,8 +207,8 @@ for (const release of releases()) {
   test(`the types, class members, stubs and examples of ${release} type-check against the current declarations`, {
     skip: missingHistory(release),
   }, async () => {
-    const project = checkOut(release);
-    const released = await emitDeclarations(project, join(project, "released"));
+    const project = copyRelease(release);
+    const released = releasedDeclarations(release, project);
     for (const program of PROGRAMS[release] ?? ALL_PROGRAMS) {
       cpSync(join(import.meta.dirname, "programs", program), join(project, "programs", program));
     }
@@ -190,7 +217,7 @@ for (const release of releases()) {
     assert.equal(onRelease.code, 0, `the programs must compile on ${release} itself:\n${onRelease.stdout}`);
     if (V0_4.includes(release)) makeReceiveRequestOptional(join(project, "released", CONTEXTS));
     eraseClasses(released, UNOBTAINABLE_CLASSES);
-    const current = await currentDeclarations();
+    const current = currentDeclarations();
     const checks = compatibilityChecks(released, V0_1.includes(release) ? ONE_WAY_IN_0_1 : ONE_WAY);
     writeFileSync(join(project, "checks.ts"), checks);
     const { code, stdout, stderr } = await typeCheck(project, current, ["checks.ts", "examples", "programs"]);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { connect } from "../../../src/client/backends/postgres/index.ts";
-import { checkOut, importEntryPoint, missingHistory, V0_4 } from "../../release/releases.ts";
+import { checkOut, importEntryPoint, LATEST, missingHistory } from "../../release/releases.ts";
 import { largeSteps } from "../../release/scenarios/large-steps.ts";
 import { untilHanging, untilSuspended } from "../../release/scenarios/scenario.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
@@ -11,9 +11,9 @@ import { application, LIMIT } from "./guard-support.ts";
 
 const LARGE = "0123456789a".repeat(130_000);
 // A checkout blocks the event loop, so it must precede the sessions.
-const released = missingHistory(V0_4[0])
+const released = missingHistory(LATEST)
   ? null
-  : await importEntryPoint(checkOut(V0_4[0], ["src", "package.json"]), "./postgres");
+  : await importEntryPoint(checkOut(LATEST, ["src", "package.json"]), "./postgres");
 
 describe("large steps", { skip: missing(POSTGRES), concurrency: 2, timeout: 240_000 }, () => {
   let server;
@@ -51,10 +51,10 @@ describe("large steps", { skip: missing(POSTGRES), concurrency: 2, timeout: 240_
     assert.deepEqual([await countSteps(app.q, "z/"), await countSteps(app.q, "s/")], [6, 2]);
   });
 
-  for (const version of ["this version", "0.4"]) {
+  for (const version of ["this version", "the latest release"]) {
     for (const ending of ["COMMIT", "ROLLBACK"]) {
-      test(`${version} resolves a ${ending} after a crash`, { skip: missingHistory(V0_4[0]) }, async () => {
-        const api = version === "0.4" ? released : { connect };
+      test(`${version} resolves a ${ending} after a crash`, { skip: missingHistory(LATEST) }, async () => {
+        const api = version === "the latest release" ? released : { connect };
         await using app = await application(server.connectionString);
         const options = { schema: app.schema, connectTimeoutMs: 60_000, sessionTtlMs: 10_000 };
         const crashing = await connect(server.connectionString, options);

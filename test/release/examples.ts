@@ -8,15 +8,15 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { programsOn } from "../examples/page.ts";
 import { run } from "../support/programs.ts";
-import { CURRENT, checkOut, entryPoints, missingHistory, releases } from "./releases.ts";
+import { CURRENT, copyRelease, entryPoints, missingHistory } from "./releases.ts";
 import { Server } from "./server.ts";
 
-for (const release of releases()) {
-  test(`the examples of ${release} run unchanged and print the expected output`, {
+export function exampleTests(release: string): void {
+  void test(`the examples of ${release} run unchanged and print the expected output`, {
     skip: missingHistory(release),
     timeout: 900_000,
   }, async (t) => {
-    const project = checkOut(release, ["examples", "docs", "README.md", "test/examples"]);
+    const project = copyRelease(release, ["examples", "docs", "README.md", "test/examples"]);
     // Node resolves "quorate" through the enclosing package.json, so link the current sources next to it.
     for (const name of ["src", "bin"]) symlinkSync(join(CURRENT, name), join(project, name));
     const manifest = { name: "quorate", type: "module", exports: entryPoints(CURRENT) };
