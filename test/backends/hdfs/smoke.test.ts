@@ -5,7 +5,7 @@ import { hdfs } from "../../../src/client/backends/files/index.ts";
 import { missing } from "../../support/programs.ts";
 import { httpProxy, refusals } from "../files/http-proxy.ts";
 import { assertOutlastsOutages } from "../files/policy.ts";
-import { chunked, LONG_TIMEOUTS } from "../files/remote-support.ts";
+import { chunked, LONG_TIMEOUTS, namesIn } from "../files/remote-support.ts";
 import { filesConformance } from "../files/suite.ts";
 import { HADOOP, HdfsCluster, SUPERUSER } from "./server.ts";
 
@@ -27,6 +27,13 @@ describe("HDFS", { skip: missing(HADOOP) }, () => {
   after(() => cluster?.[Symbol.asyncDispose]());
 
   filesConformance({ name: "HDFS", storage: (label) => ["hdfs", cluster.urls(`/${label}`), OPTIONS] });
+
+  test("a listing continues through the pages of a folder and of its shards", async () => {
+    const storage = hdfs(cluster.urls("/paged"), OPTIONS);
+    const names = ["f/a.1", "f/a.2", "f/a.3", "f/b", "f/c"];
+    for (const name of names) await storage.write(name, chunked(""));
+    assert.deepEqual((await namesIn(storage, "f")).sort(), names);
+  });
 
   const proxyOf = (t) => httpProxy(t, Number(cluster.nameNodes[0].http.split(":")[1]));
   const isForDataNode = ({ url }) => url.startsWith("/to-");
