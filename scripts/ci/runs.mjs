@@ -5,19 +5,19 @@ const inFolder = (folder, names) => names.map((name) => `${folder}/${name}.test.
 
 /** The stages and files that test the main promise of each backend in the README's table, on its real server. */
 export const BACKENDS = {
-  Embedded: ["behaviour-embedded"],
+  Embedded: ["behaviour-embedded", "test/embedded/restart.integration.test.ts"],
   "a Quorate cluster": ["behaviour"],
-  etcd: ["test/backends/conformance/etcd.test.ts"],
+  etcd: ["test/backends/conformance/etcd.test.ts", "test/etcd/smoke.test.ts"],
   PostgreSQL: ["behaviour-postgres", ...inFolder("test/backends/postgres", ["complete", "guard", "inbox"])],
-  Redis: ["test/backends/redis/conformance.test.ts"],
-  ZooKeeper: ["test/backends/zookeeper/conformance.test.ts"],
-  Consul: inFolder("test/backends/consul", ["conformance", "services"]),
-  Kubernetes: ["test/backends/kubernetes/conformance.test.ts"],
+  Redis: inFolder("test/backends/redis", ["conformance", "persistence", "renewal"]),
+  ZooKeeper: inFolder("test/backends/zookeeper", ["client", "conformance"]),
+  Consul: inFolder("test/backends/consul", ["conformance", "consul", "services"]),
+  Kubernetes: ["test/backends/kubernetes/smoke.test.ts"],
   RabbitMQ: ["test/backends/rabbitmq/smoke.test.ts"],
   Kafka: ["test/backends/kafka/smoke.test.ts"],
   "A directory": ["test/backends/files/directory.test.ts"],
-  GlusterFS: ["test/backends/files/gluster-smoke.test.ts"],
-  HDFS: ["test/backends/hdfs/smoke.test.ts"],
+  GlusterFS: ["test/backends/files/gluster.test.ts"],
+  HDFS: inFolder("test/backends/hdfs", ["faults", "smoke"]),
   S3: ["test/backends/s3/s3.test.ts"],
 };
 
@@ -26,14 +26,14 @@ const GATE = [
   ...Object.values(BACKENDS).flat(),
   // Quorate responds as a real etcd does, and imports its snapshots.
   ...inFolder("test/conformance", ["requests", "watch"]),
-  ...inFolder("src/cli/etcd-snapshot", ["keyspace.integration"]),
+  ...inFolder("src/cli/etcd-snapshot", ["commands.integration", "keyspace.integration"]),
   "test/etcd/snapshots/samples.test.ts",
   // Two- and three-phase commit on real databases.
   "test/transactions/smoke.test.ts",
   // The data and the programs of every release, and a rolling upgrade from the latest.
   ...inFolder("test/release", ["data", "postgres-data", "surface", "types", "flag-defaults", "member-defaults"]),
   ...inFolder("test/release", ["differential", "edited-tests", "planted-change", "generated-programs"]),
-  ...inFolder("test/release", ["mixed-scenarios", "rolling-upgrade"]),
+  ...inFolder("test/release", ["mixed-scenarios", "releases", "rolling-upgrade"]),
   ...inFolder("test/simulation", ["partition-latency", "recipes", "seeds", "steps", "three-phase", "work"]),
 ];
 
