@@ -140,7 +140,8 @@ function typeCheck(project: string, entries: Record<string, string>, include: st
   const paths = Object.fromEntries(Object.entries(entries).map(([specifier, file]) => [specifier, [file]]));
   const compilerOptions = { paths, noUnusedLocals: false, isolatedDeclarations: false };
   writeFileSync(join(project, "checks.json"), JSON.stringify({ extends: "./tsconfig.json", compilerOptions, include }));
-  return run(TSC, ["-p", join(project, "checks.json")], LIMIT);
+  // Parallel checkers would each resolve the same declarations, and so short a process needs little garbage collection.
+  return run(TSC, ["-p", join(project, "checks.json"), "--singleThreaded"], { ...LIMIT, env: { GOGC: "400" } });
 }
 
 /** Returns a directory with the settings and dependencies of the current checkout. */
