@@ -18,8 +18,9 @@ const OUT_OF_SCOPE = [
 
 const PROCESS_OR_SOURCE = /^node:child_process |src\/.*\.ts/;
 
-/** Exports that tests of internals use too. */
-const VOCABULARY = /^(QuorateError|InvariantViolation|GrpcStatus|Compare(Result|Target)|Sort(Order|Target))$/;
+/** Exports and bridges that tests of internals use too. */
+const VOCABULARY =
+  /^(QuorateError|InvariantViolation|GrpcStatus|Compare(Result|Target)|Sort(Order|Target)|SCHEMA_VERSION|schemaNamed)$/;
 
 /**
  * Internals through which released tests reach public behaviour, or that share state with public classes. Each is found by its
@@ -29,6 +30,7 @@ const VOCABULARY = /^(QuorateError|InvariantViolation|GrpcStatus|Compare(Result|
 export const BRIDGES = [
   { folder: /\/drivers\//, names: ["createClient"], except: ["597440a", "ec2a199"] },
   { folder: /\/backends\//, names: ["parseRedisUrl", "settingsOf"] },
+  { folder: /\/postgres\/sql\//, names: ["SCHEMA_VERSION", "migrationScript", "schemaNamed"] },
   {
     folder: /^src\/(?!client\/(backends|drivers))/,
     names: ["SharedSession", "connectStore", "logOf", "nextTime", "fromQuorate"],

@@ -1,7 +1,7 @@
 // Registers the check of this repository's releases as tests, one for each released file.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { reserveDirectory } from "../../test/release/cache.ts";
@@ -59,7 +59,9 @@ function copyReleases(newestFirst) {
   const root = reserveDirectory("copies");
   const directories = new Map(newestFirst.map((release) => [release, copyRelease(release, [], join(root, release))]));
   for (const directory of directories.values()) {
-    symlinkSync(join(CURRENT, "tools", "node_modules"), join(directory, "tools", "node_modules"));
+    // Otherwise each copy would build etcd again.
+    rmSync(join(directory, "tools", "etcd"), { recursive: true, force: true });
+    for (const tool of ["tools/node_modules", "tools/etcd"]) symlinkSync(join(CURRENT, tool), join(directory, tool));
     shareHistory(directory);
   }
   return directories;

@@ -24,6 +24,14 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
+    flaky: "The test gives the first lookup of a service 20 ms of real time. A later response is a TIMEOUT.",
+    tests: {
+      "1bd7da4:test/discovery/service-fetch.test.ts": [
+        "returns the last 503 if every attempt fails, and rejects on abort or when no instance exists",
+      ],
+    },
+  },
+  {
     corrected:
       "A step that had done its work failed its task if the result exceeded 1.3 MB, and tx.complete() refused that " +
       "result. The limit was documented. It is now 14 MiB, at which the current tests assert the same refusals.",
