@@ -5,6 +5,7 @@ import { faultCount } from "../../simulator/cluster/plan/draw.ts";
 import { describeClientFault } from "../../simulator/cluster/plan/recipe-plan.ts";
 import { runSeed, type SeedOptions, type SeedResult } from "../../simulator/cluster/run-seed.ts";
 import { shrink } from "../../simulator/cluster/shrink.ts";
+import { restoreFrames } from "../../simulator/cluster/stack-frames.ts";
 import { table } from "../format/table.ts";
 import type { Terminal } from "../terminal.ts";
 import { hideClientWarnings } from "./client-warnings.ts";
@@ -24,6 +25,7 @@ const SHRINK_MS = 60_000;
 /** @returns true if no run violated a guarantee */
 export async function simulate(run: Run, terminal: Terminal): Promise<boolean> {
   hideClientWarnings();
+  process.on("uncaughtExceptionMonitor", restoreFrames);
   const totals = new Totals();
   const startedAt = performance.now();
   let next = run.first;

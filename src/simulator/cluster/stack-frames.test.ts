@@ -24,8 +24,9 @@ test("frames return when the last of two overlapping runs ends", () => {
 });
 
 test("an unhandled rejection is printed with its frames", () => {
-  const program = `import { hideStackFrames } from ${JSON.stringify(import.meta.resolve("./stack-frames.ts"))};
+  const program = `import { hideStackFrames, restoreFrames } from ${JSON.stringify(import.meta.resolve("./stack-frames.ts"))};
     hideStackFrames();
+    process.on("uncaughtExceptionMonitor", restoreFrames);
     (async function faulty() { throw new Error("wrong"); })();`;
   assert.match(spawnSync(process.execPath, ["-e", program], { encoding: "utf8" }).stderr, /wrong\n +at faulty /);
 });

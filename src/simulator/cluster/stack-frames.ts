@@ -16,13 +16,11 @@ export function hideStackFrames(): Disposable {
       hidden.set(error, frames);
       return Error.prototype.toString.call(error);
     };
-    process.on("uncaughtExceptionMonitor", restoreFrames);
   }
   return {
     [Symbol.dispose]() {
       if (--users > 0) return;
       Reflect.set(Error, "prepareStackTrace", original);
-      process.off("uncaughtExceptionMonitor", restoreFrames);
     },
   };
 }
@@ -35,6 +33,7 @@ export function fullStackOf(error: unknown): string {
   return [stack, ...(hidden.get(error) ?? []).map(String)].join("\n    at ");
 }
 
-function restoreFrames(error: unknown): void {
+/** Gives an error its hidden frames back. Call it for an uncaught error, before that is printed. */
+export function restoreFrames(error: unknown): void {
   if (isError(error) && Reflect.set(error, "stack", fullStackOf(error))) hidden.delete(error);
 }
