@@ -12,11 +12,13 @@ const CHECKS = {
   layers: "npm run -s check:layers && node --test --test-reporter=dot tools/*.test.mjs",
   documentation: "npm run -s docs && node --test --test-reporter=dot tools/site/*.test.mjs",
 };
+/** The gate leaves these checks to test/frameworks/node-versions.test.ts. */
+export const FEATURES_ON_OTHER_NODES = `^Node (?!${process.versions.node})[0-9.]+: (?!the library works|the CLI)`;
 const packageCheck = (flags) =>
   `npm run -s build && node ${flags} scripts/package-check.mjs --keep "$QUORATE_TEST_APPLICATION"`;
 const COMMANDS = {
   ...CHECKS,
-  package: packageCheck(""),
+  package: packageCheck(`--test-skip-pattern='${FEATURES_ON_OTHER_NODES}'`),
   installation: packageCheck("--test-name-pattern='^the tarball'"),
 };
 

@@ -1,12 +1,7 @@
 /** Tests queues, tasks and schedules on simulated clusters of every engine, with fixed seeds. */
 import { test } from "node:test";
-import { engines } from "../../src/server/consensus/engines.ts";
-import { HANDOFF_COUNTER } from "../../src/simulator/cluster/work/handoffs.ts";
-import { assertReached, simulate } from "./simulate.ts";
-
-/** Number of seeds per engine; `QUORATE_TEST_WORK_SEEDS` overrides it. */
-const DEFAULT_SEEDS = 4;
-const seedsOverride = Number(process.env["QUORATE_TEST_WORK_SEEDS"] ?? 0);
+import { simulate } from "./simulate.ts";
+import { testWorkBatch } from "./work-batch.ts";
 
 /** Regression seeds for a bug that left a claim without a consumer. */
 const REGRESSION_SEEDS = [
@@ -22,10 +17,4 @@ for (const [engine, seed] of REGRESSION_SEEDS) {
   });
 }
 
-for (const engine of engines.keys()) {
-  test(`no work is lost on ${engine}, in a fixed batch of seeds that reaches direct handoffs`, () => {
-    const seeds = seedsOverride || DEFAULT_SEEDS;
-    const report = simulate("--work", "--engine", engine, "--seed", "1", "--seeds", String(seeds));
-    if (seeds >= DEFAULT_SEEDS) assertReached(report, [HANDOFF_COUNTER]);
-  });
-}
+testWorkBatch("raft");

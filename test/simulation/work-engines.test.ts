@@ -1,0 +1,5 @@
+/** Runs the fixed batch of `work.test.ts` on the other engines. */
+import { engines } from "../../src/server/consensus/engines.ts";
+import { testWorkBatch } from "./work-batch.ts";
+
+for (const engine of engines.keys()) if (engine !== "raft") testWorkBatch(engine);
