@@ -4,6 +4,7 @@
 // instances of the fixture modules. After each, mocks are restored, and the library forgets the warnings that it has
 // emitted. A file fails if it leaves the process changed.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 import { after, describe, mock } from "node:test";
 import { setImmediate } from "node:timers/promises";
@@ -63,7 +64,7 @@ async function importWith(target, code) {
   const hooks = registerHooks({
     load(url, context, next) {
       const loaded = next(url, context);
-      return url === target ? { ...loaded, source: `${String(loaded.source)}\n${code}` } : loaded;
+      return url === target ? { ...loaded, source: `${readFileSync(new URL(url), "utf8")}\n${code}` } : loaded;
     },
   });
   const module = await import(target);

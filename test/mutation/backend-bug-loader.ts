@@ -2,6 +2,7 @@
  * Plants one of `BACKEND_BUGS` as Node loads the sources. The name is in this module's URL, because the members that
  * tests start inherit `NODE_OPTIONS`, but no `QUORATE_*` variable.
  */
+import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 import { BACKEND_BUGS } from "./backend-bugs.ts";
 import { applyPatches, filesOf } from "./patch.ts";
@@ -15,6 +16,8 @@ registerHooks({
   load(url, context, nextLoad) {
     const loaded = nextLoad(url, context);
     const file = files.get(url);
-    return file === undefined ? loaded : { ...loaded, source: applyPatches(bug, file, String(loaded.source)) };
+    return file === undefined
+      ? loaded
+      : { ...loaded, source: applyPatches(bug, file, readFileSync(new URL(url), "utf8")) };
   },
 });

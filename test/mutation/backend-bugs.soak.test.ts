@@ -21,7 +21,7 @@ for (const { name, testFile, testName, error } of BACKEND_BUGS) {
     const loader = new URL(`backend-bug-loader.ts?${name}`, import.meta.url);
     const flags = ["--test-reporter=tap", "--test-force-exit", `--test-name-pattern=${testName}`];
     const { stdout, stderr } = await run(process.execPath, [...flags, join(import.meta.dirname, "../..", testFile)], {
-      env: { NODE_OPTIONS: `--import=${loader}`, NODE_TEST_CONTEXT: "" },
+      env: { NODE_OPTIONS: `--import=${loader.href}`, NODE_TEST_CONTEXT: "" },
       timeoutMs: INSTALL_TIMEOUT_MS,
     });
     const failures = failuresIn(stdout).filter(({ title }) => testName.test(title));
