@@ -87,6 +87,17 @@ test("beside a released worker, a repeated call rewinds once wherever the first 
   }
 });
 
+test("a caller whose clock is behind the workers' rewinds a running task", async () => {
+  for (const behindMs of [10_000, 50 * 60_000]) {
+    const { run, operator, finish } = await setUpOrder({ count: 0, isRunning: true });
+    const { store, handle } = operator();
+    const wallClock = store.clock.wallClock.bind(store.clock);
+    store.clock.wallClock = () => wallClock() - behindMs;
+    assert.equal((await run(handle.rewind({ ...FIX, timeoutMs: 10_000 }))).outcome, "rewound");
+    assert.deepEqual(await finish(), ["yes", 2]);
+  }
+});
+
 test("a lost response at any write rewinds once, even without an id", async () => {
   for (const outcome of ["lost", "applied", { lateMs: 30 }] as const) {
     for (const count of [0, 1]) {

@@ -59,6 +59,8 @@ const REWIND: Spec<TaskRewindOptions> = {
 const MAX_OUTRUN_PLANS = 2;
 /** A task that keeps changing must not delay the error for a wrong name. */
 const MAX_REFUSALS = 5;
+/** Limits the delay of an interrupted task to 51 minutes. */
+const MAX_DOUBLINGS = 10;
 
 export async function rewindTask(
   typeContext: TaskTypeContext,
@@ -89,6 +91,7 @@ class Rewind {
   #createRevision: number | undefined;
   #outrunPlans = 0;
   #refusals = 0;
+  #endedClaims = 0;
   #readMs = 0;
   #lastLock = { modRevision: 0, seenAt: 0 };
 
@@ -188,8 +191,13 @@ class Rewind {
   async #interrupt(task: Unfinished): Promise<null> {
     const { store, layout } = this.#typeContext;
     const [count] = (await readKeys(store, [layout.attempts(task.record.messageId)], this.#ctx)).values();
-    const dueMs = store.clock.wallClock() + REWIND_GRACE_MS + Math.ceil(2 * this.#readMs);
-    if (await this.#commit(interrupt(this.#typeContext, task, attemptCountOf(count), dueMs))) this.#outrunPlans = 0;
+    // Workers whose clocks are ahead of this client's claim the task again at once, until the delay exceeds the difference.
+    const graceMs = REWIND_GRACE_MS * 2 ** Math.min(this.#endedClaims, MAX_DOUBLINGS);
+    const dueMs = store.clock.wallClock() + graceMs + Math.ceil(2 * this.#readMs);
+    if (await this.#commit(interrupt(this.#typeContext, task, attemptCountOf(count), dueMs))) {
+      this.#outrunPlans = 0;
+      if (task.position === "claimed") this.#endedClaims += 1;
+    }
     return null;
   }
 
