@@ -10,6 +10,7 @@ import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";
 import { CLIENT, openFixture } from "./fixture.ts";
 import { releases } from "./releases.ts";
+import { LARGE } from "./scenarios/large-steps.ts";
 
 test("the view of tasks agrees with status()", { skip: missing(POSTGRES) }, async (t) => {
   const server = await PostgresServer.start();
@@ -38,6 +39,11 @@ test("the view of tasks agrees with status()", { skip: missing(POSTGRES) }, asyn
       for (const row of rows) {
         // Without the key, the view shows an error's ciphertext, and status() a placeholder.
         const error = row.error?.replace(/^quorate\.enc:1:(\w+):.*/, '[encrypted with the key "$1"]') ?? null;
+        if (row.type === "embedded-large-steps") {
+          // The view omits an input over 1.3 MB from continueWith(), as its page says.
+          assert.equal(row.input, null);
+          row.input = LARGE;
+        }
         await assertAgrees(q, { ...row, error });
       }
     });

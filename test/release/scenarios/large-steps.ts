@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { notAgain, type Scenario, suspend, WAIT } from "./scenario.ts";
 
 /** Each of its chunks differs. */
-const LARGE = "0123456789a".repeat(125_000);
+export const LARGE: string = "0123456789a".repeat(125_000);
 
 function define(q, name, produce, last) {
   const handler = async (input, task) => {
