@@ -60,6 +60,29 @@ describe("a process with an embedded member", { timeout: 300_000 }, () => {
     assert.deepEqual([lines, code], [["connected", "a1", "closed", "CLOSED", "done"], 0]);
   });
 
+  test("does not exit while close() waits for a participant that cannot commit", async () => {
+    const participants = import.meta.resolve("../../src/client/transactions/testing/memory-participant.ts");
+    const outcome = await run(
+      "in-doubt",
+      `
+      import { MemoryDatabase, MemoryParticipant } from ${JSON.stringify(participants)};
+      const q = await start({ dataDir });
+      const ledger = new MemoryParticipant(new MemoryDatabase("ledger"), q.store.clock);
+      const caller = new AbortController();
+      ledger.commit = async () => {
+        caller.abort();
+        throw new Error("unreachable");
+      };
+      const transfer = (tx) => Promise.all([tx.on(ledger).set("a", "1"), tx.on(q.kv).put("a", "1")]);
+      await q.transaction(transfer, { signal: caller.signal });
+      await q.transactions.close({ timeoutMs: 1_000 });
+      await q.close();
+      console.log("closed");
+    `,
+    );
+    assert.deepEqual(outcome, { lines: ["closed"], code: 0 });
+  });
+
   test("exits when idle without calling close(), and loses no data", async () => {
     const idle = await run(
       "idle",

@@ -290,11 +290,11 @@ export class Transactions implements AsyncDisposable {
     const call = { timeoutMs, ...(signal === undefined ? {} : { signal }) };
     using ctx = new OperationContext(clock, call);
     const ended = Promise.all([this.#recovery.close(), this.#threePhase.drain(), ...this.#inFlight.values()]);
-    await ctx.race(ended).catch(() => undefined);
+    await ctx.raceKeepingAlive(ended).catch(() => undefined);
     this.#threePhase.stop();
     if (ctx.isDone) return;
     await ctx
-      .race(Promise.all([this.#slots.close(), this.#outcomeLog.flush(ctx.callOptions())]))
+      .raceKeepingAlive(Promise.all([this.#slots.close(), this.#outcomeLog.flush(ctx.callOptions())]))
       .catch(() => undefined);
   }
 
