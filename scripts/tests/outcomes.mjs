@@ -36,13 +36,20 @@ export function outcomesOf(job, events) {
   const summaries = events.filter(({ type }) => type === "test:summary").map(({ data }) => data);
   const isExplained = ofProcess.length > 0 || outcomes.some(({ reasons }) => reasons.length > 0);
   if (!isExplained && summaries.some(({ success }) => !success)) ofProcess.push("the process failed outside its tests");
-  if (ofProcess.length === 0 && summaries.length < 2) ofProcess.push("the process exited before it had run its tests");
+  if (ofProcess.length === 0 && summaries.length < 2 && !hasEndedItsTests(outcomes, events))
+    ofProcess.push("the process exited before it had run its tests");
   const totalMs = outcomes.reduce((sum, { ms }) => sum + ms, 0);
   return outcomes.map(({ ms, reasons, ...rest }) => ({
     ...rest,
     reasons: [...reasons, ...ofProcess],
     share: ms / totalMs,
   }));
+}
+
+/** A file may call `process.exit()` after its last test. */
+function hasEndedItsTests(outcomes, events) {
+  const count = (wanted) => events.filter(({ type }) => type === wanted).length;
+  return outcomes.every(({ ran }) => ran > 0) && count("test:complete") >= count("test:enqueue");
 }
 
 /** Whether the event reports a failure, and does not merely repeat that of a subtest. */

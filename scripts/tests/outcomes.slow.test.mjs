@@ -66,6 +66,18 @@ for (const [fault, fixture] of [
   });
 }
 
+test("a file may exit after its last test, but not during it", (t) => {
+  const exit = "setTimeout(() => process.exit(), 1_000)";
+  const after = `test("passes", () => void ${exit});`;
+  const during = `${PASSES} test("exits", () => new Promise(() => ${exit}));`;
+  assert.deepEqual(run(t, "other", { after, during }).names, ["during"]);
+});
+
+test("any file in a process can wait for an unreferenced timer", (t) => {
+  const waits = 'test("waits", () => new Promise((resolve) => setTimeout(resolve, 50).unref()));';
+  assert.deepEqual(run(t, "unit", { a: waits, b: waits }).failed, {});
+});
+
 test("a file that uses the state of the process gets its own", (t) => {
   const a = 'test("sets", () => { process.env.LEAK = "1"; });';
   const { stdout, failed } = run(t, "unit", { a, b: `\n// Needs its own process: example\n${PASSES}`, c: PASSES });

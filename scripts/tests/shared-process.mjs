@@ -29,6 +29,8 @@ registerHooks({
   },
 });
 
+// node:test keeps a process alive only until its first suite has ended.
+const keepAlive = setInterval(() => undefined, 60_000);
 for (const path of paths) {
   instance++;
   const listeners = process.listeners("warning");
@@ -49,6 +51,7 @@ for (const path of paths) {
   mock.reset();
   warnings.forget();
 }
+clearInterval(keepAlive);
 
 function processState() {
   const functions = { process: ["emitWarning"], console: ["log", "warn", "error"], Date: ["now"], Math: ["random"] };
