@@ -42,43 +42,28 @@ import { BlockedError } from "../connection/errors.ts";
 import type { Store } from "../connection/store.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../context/caller.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
-import { deleteOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { deleteOp, isCreatedAt, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { BatchGuard } from "./batch-guard.ts";
+import { TxnCapacity, type WakeUps, wakeOps } from "./combine-writes.ts";
 import { isRefusal, outcomeUnknown } from "./errors.ts";
 import { inferOutcome } from "./infer-outcome.ts";
 import type { Session } from "./session.ts";
 import { SharedState } from "./shared-state.ts";
-import { addTxn, containsAnyKey, type Tally } from "./write-footprint.ts";
+import { addTxn, type Tally } from "./write-footprint.ts";
 
-export { containsAnyKey, footprintOf } from "./write-footprint.ts";
+export { footprintOf } from "./write-footprint.ts";
 
 /** One conditional write of a batch. */
-export interface BatchedWrite {
+export interface BatchedWrite extends WakeUps {
   readonly request: TxnRequest;
   /** Replaces the batcher's guard, so it must refuse whatever that does. */
   readonly guard?: BatchGuard | undefined;
-  /**
-   * Wake-up keys to put in the same transaction, whether or not the conditions of `request` hold. Each key is put once
-   * per batch.
-   */
-  readonly wakeKeys?: readonly ByteString[];
-  /** A hint to store in one of the wake-up keys. A wake-up key without hints has an empty value. */
-  readonly wakeHint?: WakeHint | null;
   /** How many writes this one counts as towards `MAX_BATCH_WRITES`. Default 1. */
   readonly weight?: number;
   /** The write is not sent after this has given up. Unlike with the `ctx` of `add`, its outcome is still reported. */
   readonly caller?: Caller | undefined;
   /** Called if the write is taken out of its batch unapplied, which may be after `add` has reported an unknown outcome. */
   readonly onWithdrawn?: () => unknown;
-}
-
-/**
- * A message name to store in a wake-up key. The value of that key is the names from all writes of the
- * batch, separated by spaces.
- */
-export interface WakeHint {
-  readonly key: ByteString;
-  readonly messageName: ByteString;
 }
 
 /** The outcome of a batched write. `responses` are those of the branch taken, or null if the response was lost. */
@@ -117,11 +102,6 @@ class PendingWrite implements Tally {
   }
 }
 
-/**
- * etcd's limit on operations per transaction. It covers the writes, the wake-up keys, the session's marker and the
- * operations of the largest write.
- */
-const MAX_TXN_OPS = 128;
 /** The maximum number of operations in one write. */
 export const MAX_OPS_PER_WRITE = 64;
 /**
@@ -133,7 +113,6 @@ const GROUP_SIZE = 32;
  * The maximum number of writes per batch. It bounds the size of the response, in which each write may return a message.
  */
 export const MAX_BATCH_WRITES = 256;
-const MAX_BATCH_BYTES = 1_000_000;
 /** The delay between retries while the store is out of space, which may last until an operator intervenes. */
 const NO_SPACE_PAUSE_MS = 500;
 /** The longest delay between retries of a blocked write. */
@@ -256,62 +235,26 @@ export class TxnBatcher {
    * twice. Taking a prefix preserves their order.
    */
   #takeBatch(): readonly PendingWrite[] {
-    const written = new Set<ByteString>();
-    const batchWakeKeys = new Set<ByteString>();
-    const deletedRanges: DeleteRangeRequest[] = [];
-    let bytes = 0;
-    let maxOps = 0;
+    const capacity = new TxnCapacity();
     let count = 0;
     let weight = 0;
     for (const pending of this.#pending) {
-      const { wakeKeys = [] } = pending.write;
-      maxOps = Math.max(maxOps, pending.ops);
-      bytes += pending.bytes;
       weight += pending.write.weight ?? 1;
-      if (count > 0) {
-        if (pending.blocked !== null || this.#pending[0]?.blocked !== null) break;
-        const newWakeKeys = wakeKeys.length - countIn(batchWakeKeys, wakeKeys);
-        const width = Math.min(count + 1, Math.ceil((count + 1) / GROUP_SIZE) + GROUP_SIZE);
-        if (
-          weight > MAX_BATCH_WRITES ||
-          width + batchWakeKeys.size + newWakeKeys + 1 + maxOps > MAX_TXN_OPS ||
-          bytes > MAX_BATCH_BYTES
-        )
-          break;
-        if (countIn(written, wakeKeys) + countIn(written, pending.keys) + countIn(batchWakeKeys, pending.keys) > 0)
-          break;
-        if (
-          containsAnyKey(deletedRanges, pending.keys) ||
-          containsAnyKey(deletedRanges, wakeKeys) ||
-          containsAnyKey(pending.ranges, written)
-        )
-          break;
-      }
+      const isAlone = pending.blocked !== null || this.#pending[0]?.blocked !== null;
+      if (count > 0 && (isAlone || weight > MAX_BATCH_WRITES)) break;
+      const width = Math.min(count + 1, Math.ceil((count + 1) / GROUP_SIZE) + GROUP_SIZE);
+      // The session's marker is one more operation.
+      if (!capacity.add(pending, pending.write, width + 1)) break;
       count += 1;
-      deletedRanges.push(...pending.ranges);
-      for (const key of pending.keys) written.add(key);
-      for (const key of wakeKeys) batchWakeKeys.add(key);
     }
     return this.#pending.splice(0, count);
   }
 
   async #run(batch: readonly PendingWrite[], slot: number): Promise<void> {
     const { session } = this;
-    const wakeValues = new Map<ByteString, ByteString[]>();
-    for (const { write } of batch) {
-      for (const key of write.wakeKeys ?? []) if (!wakeValues.has(key)) wakeValues.set(key, []);
-      if (write.wakeHint) wakeValues.get(write.wakeHint.key)?.push(write.wakeHint.messageName);
-    }
-    // A wake-up names all of its messages or none, so that a consumer that has claimed them need not scan.
-    for (const { write } of batch) {
-      for (const key of write.wakeKeys ?? []) if (key !== write.wakeHint?.key) wakeValues.get(key)?.splice(0);
-    }
     const writes = batch.map(({ write }): RequestOp => ({ type: "txn", request: write.request }));
     const isGrouped = writes.length > GROUP_SIZE + 1;
-    const success = [
-      ...(isGrouped ? grouped(writes) : writes),
-      ...[...wakeValues].map(([key, names]) => putOp(key, names.join(" "))),
-    ];
+    const success = [...(isGrouped ? grouped(writes) : writes), ...wakeOps(batch.map(({ write }) => write))];
     const marker = {
       key: `${this.#prefix}${session.id.toString(16)}.${slot}`,
       value: `${session.nextNumber()}`,
@@ -464,11 +407,4 @@ function grouped(writes: readonly RequestOp[]): readonly RequestOp[] {
     });
   }
   return groups;
-}
-
-function countIn(set: ReadonlySet<ByteString>, keys: readonly ByteString[]): number {
-  if (set.size === 0) return 0;
-  let count = 0;
-  for (const key of keys) if (set.has(key)) count++;
-  return count;
 }

@@ -3,7 +3,7 @@ import type { ByteString, DeleteRangeRequest, RequestOp, TxnRequest } from "../.
 
 const OVERHEAD_BYTES = 64;
 
-interface WriteFootprint {
+export interface WriteFootprint {
   readonly bytes: number;
   /** The number of operations, as counted for etcd's limit. */
   readonly ops: number;

@@ -1,11 +1,12 @@
 /** Reads and writes for operations on a whole backlog. Each request is bounded, however large the backlog is. */
 import { badValue, type Rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import type { ByteString, DeleteRangeRequest, KeyValue, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
-import { getOp, prefixEnd, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
-import { containsAnyKey, footprintOf } from "../session/txn-batcher.ts";
+import { getOp, prefixEnd, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { TxnCapacity, type WakeUps, wakeOps } from "../session/combine-writes.ts";
+import { footprintOf } from "../session/write-footprint.ts";
 
 /** Options of a call that changes many messages or tasks. Unknown options are rejected. */
 export interface BulkOptions extends CallOptions {
@@ -27,14 +28,10 @@ export function oneOrMore(...values: readonly string[]): Rule {
 }
 
 const KEYS_PER_PAGE = 512;
-/** With up to 32 wake-up keys and 32 operations in a write, a transaction stays within etcd's 128 operations. */
 const WRITES_PER_TXN = 64;
-export const BYTES_PER_TXN = 1_000_000;
 
-export interface ConditionalWrite {
+export interface ConditionalWrite extends WakeUps {
   readonly request: TxnRequest;
-  /** Keys that several writes may put. Each is put once per transaction, even if the conditions fail. */
-  readonly wakeKeys?: readonly ByteString[];
 }
 
 /**
@@ -88,10 +85,7 @@ export async function* commitEach<Write extends ConditionalWrite>(
 ): AsyncGenerator<readonly [Write, boolean], void, undefined> {
   for (let from = 0, size = WRITES_PER_TXN; from < writes.length; ) {
     const batch = fittingWrites(writes.slice(from, from + size));
-    const success = [
-      ...batch.map(({ request }): RequestOp => ({ type: "txn", request })),
-      ...[...new Set(batch.flatMap(({ wakeKeys = [] }) => wakeKeys))].map((key) => putOp(key, "")),
-    ];
+    const success = [...batch.map(({ request }): RequestOp => ({ type: "txn", request })), ...wakeOps(batch)];
     const txn = (batch.length > 1 ? store.databaseServer?.txnIfLight : undefined) ?? store.txn.bind(store);
     const reply = await ctx.raceWrite("the change", () =>
       txn({ compare: [], success, failure: [] }, ctx.callOptions()),
@@ -109,20 +103,11 @@ export async function* commitEach<Write extends ConditionalWrite>(
   }
 }
 
-/** Returns the first writes that fit in one transaction, in which none may write in a range that another deletes. */
+/** Returns the first writes that fit in one transaction. */
 function fittingWrites<Write extends ConditionalWrite>(writes: readonly Write[]): readonly Write[] {
-  const written: ByteString[] = [];
-  const deleted: DeleteRangeRequest[] = [];
-  let total = 0;
-  for (const [at, { request }] of writes.entries()) {
-    const { bytes, keys, ranges } = footprintOf(request);
-    total += bytes;
-    const overlaps = containsAnyKey(deleted, keys) || containsAnyKey(ranges, written);
-    if (at > 0 && (total > BYTES_PER_TXN || overlaps)) return writes.slice(0, at);
-    written.push(...keys);
-    deleted.push(...ranges);
-  }
-  return writes;
+  const capacity = new TxnCapacity();
+  const end = writes.findIndex((write, at) => !capacity.add(footprintOf(write.request), write, at + 1));
+  return end === -1 ? writes : writes.slice(0, end);
 }
 
 /** Like `commitEach`, but returns the number of writes whose conditions held. */

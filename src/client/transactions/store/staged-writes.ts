@@ -6,6 +6,7 @@ import { hasCode, type OperationContext } from "../../context/operation-context.
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixEnd, putOp, rangeAt } from "../../kv/requests.ts";
 import type { StagedWrite } from "../../kv/staging.ts";
+import { wakeOps } from "../../session/combine-writes.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import { sharedLeases, type TtlLeases } from "../../session/ttl-leases.ts";
 import { malformed } from "../errors.ts";
@@ -80,7 +81,7 @@ function operationsOf(
   orderedIds: OrderedIds,
 ): readonly RequestOp[] {
   const nested: RequestOp[] = [];
-  const unconditional = [...new Set(writes.flatMap(({ wakeKeys }) => wakeKeys))].map((key) => putOp(key, ""));
+  const unconditional = wakeOps(writes);
   for (const { uniqueKey, puts, append } of writes) {
     const ops = puts.map(({ key, value, keepMs }) => putOp(key, value, leases.get(keepMs)));
     if (append !== null) ops.push(putOp(`${append.prefix}${orderedIds.next()}${append.suffix}`, append.value));

@@ -2,7 +2,7 @@
 
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import { deleteOp, getOp, isAbsent, prefixEnd } from "../../kv/requests.ts";
-import type { WakeHint } from "../../session/txn-batcher.ts";
+import type { WakeHint } from "../../session/combine-writes.ts";
 import type { Envelope } from "./envelope.ts";
 import { isHidden, type Layout } from "./layout.ts";
 

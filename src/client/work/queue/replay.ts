@@ -5,7 +5,8 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import { keyPart } from "../../kv/names.ts";
 import type { OrderedIds } from "../../kv/ordered-ids.ts";
 import { deleteOp, isCreatedAt, putOp, rangeAt } from "../../kv/requests.ts";
-import { BYTES_PER_TXN, readValues } from "../bulk.ts";
+import { BYTES_PER_TXN, type WakeUps, wakeOps } from "../../session/combine-writes.ts";
+import { readValues } from "../bulk.ts";
 import { entryOf, type QueueEntry } from "./entry.ts";
 import { decodeLenient, encodeStored } from "./envelope.ts";
 import { type Layout, messageIdOf, sequenceOf } from "./layout.ts";
@@ -31,7 +32,7 @@ export async function replayLetters(
       return at === 0 || bytes <= BYTES_PER_TXN;
     });
     const success: RequestOp[] = [];
-    const wakeKeys = new Set<ByteString>();
+    const wakeUps: WakeUps[] = [];
     /** The first entry of each message group. Later ones have higher sequence numbers, so they need no comparison. */
     const firsts = new Map<ByteString, QueueEntry>();
     for (const { key, value } of letters) {
@@ -40,7 +41,7 @@ export async function replayLetters(
       const groupKey = envelope.k === undefined ? null : keyPart(envelope.k, "a message's key");
       const entry = entryOf(layout, envelope, groupKey, orderedIds.next(), messageIdOf(key), 0);
       success.push(deleteOp(key), putOp(entry.key, encodeStored({ envelope, payload: stored.payload })));
-      for (const wakeKey of entry.wakeKeys) wakeKeys.add(wakeKey);
+      wakeUps.push({ wakeKeys: entry.wakeKeys });
       if (groupKey !== null && !firsts.has(groupKey)) firsts.set(groupKey, entry);
     }
     const request = {
@@ -48,7 +49,7 @@ export async function replayLetters(
         ...letters.map(({ key, createRevision }) => isCreatedAt(key, createRevision)),
         ...[...firsts.values()].flatMap(({ compare }) => compare),
       ],
-      success: [...success, ...[...wakeKeys].map((wakeKey) => putOp(wakeKey, ""))],
+      success: [...success, ...wakeOps(wakeUps)],
       failure: [...firsts.values()].flatMap(({ readLast }) => readLast ?? []),
     };
     const { succeeded, responses } = await ctx.raceWrite("the replay", () => store.txn(request, ctx.callOptions()));

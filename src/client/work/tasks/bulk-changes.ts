@@ -54,11 +54,17 @@ type Apply = (
 export async function cancelAll(typeContext: TaskTypeContext, options?: CancelAllOptions): Promise<number> {
   const [spec, now] = [specFor("blocked", "waiting", "running"), typeContext.store.clock.wallClock()];
   const checked = checkFilter("tasks.cancelAll", options, spec, now, ["blocked", "waiting"]);
-  // A running task whose cancellation was already requested is not counted again.
-  const isPending = ({ state, cancellation }: StoredTask): boolean => state === "running" && cancellation !== undefined;
-  return await changeSelected(typeContext, checked, (ids, select, ctx) =>
-    cancelTasks(typeContext, ids, (task) => !isPending(task), ctx, select),
-  );
+  // A task that runs or has steps may not finish at once, and a later page can find it again.
+  const unfinished = new Set<string>();
+  return await changeSelected(typeContext, checked, async (ids, select, ctx) => {
+    const counted = new Set(ids.filter((id) => unfinished.has(id)));
+    const isSelected = ({ id, state, position, record, cancellation }: StoredTask): boolean => {
+      if (cancellation !== undefined && (state === "running" || counted.has(id))) return false;
+      if (position === "claimed" || (record.state === "open" && record.hasSteps)) unfinished.add(id);
+      return true;
+    };
+    return await cancelTasks(typeContext, ids, isSelected, ctx, select);
+  });
 }
 
 export async function purgeTasks(typeContext: TaskTypeContext, options: Partial<TaskPurgeOptions>): Promise<number> {

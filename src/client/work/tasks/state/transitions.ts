@@ -20,6 +20,7 @@
 
 import type { ByteString, RequestOp, TxnRequest } from "../../../../shared/wire/kv.ts";
 import { comparison, deleteOp, deletePrefixOp, isAbsent, prefixEnd, putOp } from "../../../kv/requests.ts";
+import { wakeOps } from "../../../session/combine-writes.ts";
 import { decodeLenient } from "../../queue/envelope.ts";
 import { returnTicketOps } from "../../queue/return-ticket.ts";
 import { continuation } from "./continuation.ts";
@@ -87,10 +88,9 @@ export function transition(space: KeySpace, task: Task, event: TaskEvent, now: n
   return { ...writes, compare: compare === undefined ? task.unchanged : [...task.unchanged, ...compare], wakeKeys };
 }
 
-/** Returns changes of different tasks as one transaction. */
+/** Returns changes of different tasks as one transaction. Send it as it is: its wake-ups could collide with other writes. */
 export function requestOf(...changes: readonly Change[]): TxnRequest {
-  const wakeUps = [...new Set(changes.flatMap(({ wakeKeys }) => wakeKeys))].map((key) => putOp(key, ""));
-  const success = [...changes.flatMap((change) => change.success), ...wakeUps];
+  const success = [...changes.flatMap((change) => change.success), ...wakeOps(changes)];
   return { compare: changes.flatMap(({ compare }) => compare), success, failure: [] };
 }
 

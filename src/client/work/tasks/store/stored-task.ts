@@ -58,7 +58,9 @@ export async function changeTasks(
     const planned = await Promise.all(
       tasks.map(async (task) => {
         const planned = await change(task);
-        return planned === null ? [] : [{ id: task.id, request: requestOf(planned) }];
+        if (planned === null) return [];
+        const { compare, success, wakeKeys } = planned;
+        return [{ id: task.id, request: { compare, success, failure: [] }, wakeKeys }];
       }),
     );
     const writes = planned.flat();
