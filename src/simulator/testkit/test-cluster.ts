@@ -292,7 +292,16 @@ export class TestCluster implements AsyncDisposable {
 
   #machine(host: string): VirtualMachine {
     const { timeline } = this.#time;
-    return new VirtualMachine({ name: host, host, timeline, random: streamFrom(this.#random), network: this.#network });
+    const machine = new VirtualMachine({
+      name: host,
+      host,
+      timeline,
+      random: streamFrom(this.#random),
+      network: this.#network,
+    });
+    // A new machine's clock starts at 0, however much time has passed for the others.
+    machine.jump(timeline.now);
+    return machine;
   }
 
   #makeMember(slot: number, members: number, kind: EngineKind): WorldMember {
