@@ -9,6 +9,7 @@ import type { Clock, Scheduled } from "../../environment.ts";
 import { isError } from "../../errors.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
+import type { WarningCode } from "../../shared/arguments/warning-codes.ts";
 import { messageOf } from "../context/error-message.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { States } from "./remote/states.ts";
@@ -200,7 +201,7 @@ export class ProgressMonitor {
     this.#schedulePing();
   }
 
-  #warn(code: string, text: string): void {
+  #warn(code: WarningCode, text: string): void {
     if (!this.isSilent)
       logOf(this.clock).warn(escapeControls(`${this.endpoint}: ${text}`), code, { endpoint: this.endpoint });
   }

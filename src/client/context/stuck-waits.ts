@@ -7,11 +7,12 @@
  */
 import type { Clock, Scheduled } from "../../environment.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
+import type { WarningCode } from "../../shared/arguments/warning-codes.ts";
 import type { BackgroundHost } from "./background.ts";
 import { hasCode, OperationContext } from "./operation-context.ts";
 
 export interface WaitCause {
-  readonly code: string;
+  readonly code: WarningCode;
   /** What blocks the wait, such as `task type "mail"`. Each code and subject is reported once. */
   readonly subject: string;
   /** Names the wait, the cause and the remedy. */

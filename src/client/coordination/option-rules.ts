@@ -65,6 +65,9 @@ export function sessionSourceOf(
   const source = session ?? shared;
   if (ttlMs === undefined) return source;
   if (source.withTtl !== undefined) return source.withTtl(ttlMs);
-  warnOnce(`${call}: ttlMs is ignored, because the given session has its own TTL: use q.session({ ttlMs })`);
+  warnOnce(
+    `${call}: ttlMs is ignored, because the given session has its own TTL: use q.session({ ttlMs })`,
+    "QUORATE_UNKNOWN_OPTION",
+  );
   return source;
 }

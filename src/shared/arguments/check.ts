@@ -263,7 +263,7 @@ function reportUnknown(
   if (Object.hasOwn(misplaced, stem(key))) {
     const advice = misplaced[stem(key)];
     if (!SHARED.has(key)) throw invalidArgument(`${unknown}: ${advice}`);
-    warnOnce(`${unknown} is ignored here: ${advice}`);
+    warnOnce(`${unknown} is ignored here: ${advice}`, "QUORATE_UNKNOWN_OPTION");
     return;
   }
   const intended = intendedOption(key, names);
@@ -276,12 +276,12 @@ function reportUnknown(
       spec[ADVICE]?.[stem(key)] ?? `use ${path}${intended}${intended.endsWith("Ms") ? " (milliseconds)" : ""}`;
     if (!(SHARED.has(key) || spec[intended]?.isAddedLater) || spec[STRICT])
       throw invalidArgument(`${unknown}: ${advice}`);
-    warnOnce(`${unknown} is ignored here: ${advice}`);
+    warnOnce(`${unknown} is ignored here: ${advice}`, "QUORATE_UNKNOWN_OPTION");
     return;
   }
   if (spec[STRICT]) throw invalidArgument(`${unknown}: leave it out; the options are ${listOptions(spec)}`);
   const advice = spec[ADVICE] ?? {};
   if (intended === undefined && Object.hasOwn(advice, stem(key)))
-    warnOnce(`${unknown} is ignored here: ${advice[stem(key)]}`);
-  else warnOnce(`${unknown} is ignored; the options are ${listOptions(spec)}`);
+    warnOnce(`${unknown} is ignored here: ${advice[stem(key)]}`, "QUORATE_UNKNOWN_OPTION");
+  else warnOnce(`${unknown} is ignored; the options are ${listOptions(spec)}`, "QUORATE_UNKNOWN_OPTION");
 }

@@ -67,7 +67,7 @@ function search(value: unknown, name: string, dates: DateWarning | undefined): L
   const loss = findLoss(value, "", walk);
   if (!walk.hasDate || dates === undefined || (loss !== null && !loss.keepsData)) return loss;
   const subject = `${dates.owner} has a Date`;
-  if (hasWarned(subject)) return loss;
+  if (hasWarned("QUORATE_DATE_AS_STRING", subject)) return loss;
   const path = findLoss(value, "", { ancestors: [], stopsAtDate: true, hasDate: false })?.path ?? "";
   const problem = `${path === "" ? "is a Date" : `has a Date at ${path}`}, which is read back as a string`;
   warnOnce(`${dates.owner}: ${name} ${problem}: ${dates.remedy}`, "QUORATE_DATE_AS_STRING", subject);

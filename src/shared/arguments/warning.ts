@@ -7,6 +7,8 @@
 import type { Clock, Logger } from "../../environment.ts";
 import { isError } from "../../errors.ts";
 import { type Fields, type Level, writeEntry } from "./log-entry.ts";
+import { SUBJECTS_PER_CODE, SUPPRESSION_MS, WarningBudget } from "./warning-budget.ts";
+import type { WarningCode } from "./warning-codes.ts";
 
 interface Host {
   readonly process?: {
@@ -17,15 +19,10 @@ interface Host {
   readonly console?: { warn(message: string): void; error(message: string): void };
 }
 
-/** Maximum number of distinct warnings, which bounds memory and output if an application generates option names. */
-const MAX_WARNINGS = 1_000;
-
-const DEFAULT_CODE = "QUORATE_UNKNOWN_OPTION";
-
-type Warning = readonly [fields: Fields, message: string];
+type Warning = readonly [fields: Fields & { readonly code: WarningCode }, message: string];
 
 /** The subjects that have been emitted as process warnings. */
-const warned = new Set<string>();
+const warned = new WarningBudget();
 /** The warnings of the plain `warnOnce`. They do not recur, so they are kept for the loggers of later clients. */
 const processWarnings: Warning[] = [];
 /** How many of `processWarnings` each logger has received. */
@@ -36,17 +33,22 @@ const logs = new WeakMap<Clock, ClientLog>();
 
 /** Returns a client's log. Each client has its own clock object, which all its parts share, so the clock identifies it. */
 export function logOf(clock: Clock): ClientLog {
-  const log = logs.get(clock) ?? new ClientLog();
+  const log = logs.get(clock) ?? new ClientLog(clock);
   logs.set(clock, log);
   return log;
 }
 
 /** Routes one client's warnings and failures to its loggers. */
 export class ClientLog {
+  readonly #clock: Clock;
   readonly #attachments = new Set<{ readonly logger: Logger }>();
-  readonly #warned = new Set<string>();
+  readonly #warned = new WarningBudget();
   /** The warnings of a client that is still connecting. Null after `attach`. */
   #early: Warning[] | null = [];
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   /** Call it when the client has connected, with or without a logger. Returns a function that detaches the logger. */
   attach(logger: Logger | undefined): () => void {
@@ -79,36 +81,42 @@ export class ClientLog {
   }
 
   /** Emits and logs a warning that may recur, such as the start or end of an outage. */
-  warn(message: string, code: string, fields?: Fields): void {
+  warn(message: string, code: WarningCode, fields?: Fields): void {
     emit(message, code);
     this.#log({ code, ...fields }, message);
   }
 
   /** Emits a warning once per process, and logs it once per client. */
-  warnOnce(message: string, code: string = DEFAULT_CODE, subject: string = message, fields?: Fields): void {
-    emitOnce(message, code, subject);
-    if (addNew(this.#warned, subject)) this.#log({ code, ...fields }, message);
+  warnOnce(message: string, code: WarningCode, subject: string = message, fields?: Fields): void {
+    const now = this.#clock.wallClock();
+    const emitted = admit(warned, [{ code }, message], subject, now);
+    if (emitted !== null) emit(emitted[1], emitted[0].code);
+    const logged = admit(this.#warned, [{ code, ...fields }, message], subject, now);
+    if (logged !== null) this.#log(...logged);
   }
 
-  #log(fields: Fields, message: string): void {
+  #log(...[fields, message]: Warning): void {
     if (this.#early === null) this.write("warn", fields, message);
-    else if (this.#early.length < MAX_WARNINGS) this.#early.push([fields, message]);
+    else if (this.#early.filter(([{ code }]) => code === fields.code).length < SUBJECTS_PER_CODE)
+      this.#early.push([fields, message]);
   }
 }
 
 /**
- * Emits a warning and passes it to every logger. Does nothing if `subject` was already reported or `MAX_WARNINGS` is
- * reached.
+ * Emits a warning and passes it to every logger. Does nothing if `subject` was already reported or the code has
+ * reached its limit.
  * @param subject the deduplication key; pass it if the message varies with the data
  */
-export function warnOnce(message: string, code: string = DEFAULT_CODE, subject: string = message): void {
-  if (!emitOnce(message, code, subject)) return;
-  processWarnings.push([{ code, scope: "process" }, message]);
+export function warnOnce(message: string, code: WarningCode, subject: string = message): void {
+  const warning = admit(warned, [{ code }, message], subject);
+  if (warning === null) return;
+  emit(warning[1], warning[0].code);
+  processWarnings.push([{ ...warning[0], scope: "process" }, warning[1]]);
   for (const logger of loggersOf(attachments)) catchUp(logger);
 }
 
 /** Emits a warning that may recur, and passes it to the logger of every open client. */
-export function warn(message: string, code: string): void {
+export function warn(message: string, code: WarningCode): void {
   emit(message, code);
   for (const logger of loggersOf(attachments)) logSafely(logger, "warn", { code, scope: "process" }, message);
 }
@@ -129,23 +137,29 @@ export function logSafely(logger: Logger, level: Level, fields: Fields, message:
 }
 
 /** Emits a process warning, unless `subject` has had one, and returns whether it did. No logger receives it. */
-export function emitOnce(message: string, code: string, subject: string = message): boolean {
-  const isNew = addNew(warned, subject);
-  if (isNew) emit(message, code);
-  return isNew;
+export function emitOnce(message: string, code: WarningCode, subject: string = message): boolean {
+  const warning = admit(warned, [{ code }, message], subject);
+  if (warning !== null) emit(warning[1], warning[0].code);
+  return warning?.[0].code === code;
 }
 
 /** Emits a process warning in Node, and writes to the console elsewhere. */
-function emit(message: string, code: string): void {
+function emit(message: string, code: WarningCode): void {
   const host = globalThis as Host;
   if (host.process?.emitWarning === undefined) host.console?.warn(`QuorateWarning: ${message}`);
   else host.process.emitWarning(message, { type: "QuorateWarning", code });
 }
 
-function addNew(subjects: Set<string>, subject: string): boolean {
-  if (subjects.has(subject) || subjects.size >= MAX_WARNINGS) return false;
-  subjects.add(subject);
-  return true;
+/** Returns the warning if it is new, a notice instead of the first one over its code's limit, and otherwise null. */
+function admit(budget: WarningBudget, warning: Warning, subject: string, now?: number): Warning | null {
+  const [{ code }] = warning;
+  const verdict = budget.add(code, subject, now);
+  if (verdict !== "suppress") return verdict === "report" ? warning : null;
+  const duration = now === undefined ? "" : ` for ${SUPPRESSION_MS / 60_000} minutes`;
+  return [
+    { code: "QUORATE_WARNINGS_SUPPRESSED", suppressedCode: code },
+    `${code} was reported for ${SUBJECTS_PER_CODE} subjects, so further ones are suppressed${duration}: fix their cause`,
+  ];
 }
 
 function loggersOf(attached: typeof attachments): Set<Logger> {
@@ -159,8 +173,8 @@ function catchUp(logger: Logger): void {
 }
 
 /** Whether `warnOnce` would ignore this subject. Check it before building a costly message. */
-export function hasWarned(subject: string): boolean {
-  return warned.has(subject) || warned.size >= MAX_WARNINGS;
+export function hasWarned(code: WarningCode, subject: string): boolean {
+  return warned.ignores(code, subject);
 }
 
 /** Warns once about an argument that has the wrong type but a clear meaning. */

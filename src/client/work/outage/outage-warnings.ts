@@ -2,6 +2,7 @@
 import type { Clock } from "../../../environment.ts";
 import type { Fields } from "../../../shared/arguments/log-entry.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
+import type { WarningCode } from "../../../shared/arguments/warning-codes.ts";
 
 const REPEAT_MS = 60_000;
 
@@ -56,7 +57,7 @@ export class OutageWarnings {
     );
   }
 
-  #warn(problem: string, code: string): void {
+  #warn(problem: string, code: WarningCode): void {
     logOf(this.#clock).warn(`${this.#subject.source}: ${problem}`, code, this.#subject.fields);
   }
 }

@@ -57,17 +57,23 @@ export function checkSchedule<T extends object>(given: T): T {
   if ("cron" in options === "everyMs" in options)
     throw invalidArgument(`${CALL}: give exactly one of cron and everyMs`);
   if ("everyMs" in options && "timeZone" in options)
-    warnOnce(`${CALL}: timeZone is ignored with everyMs; use cron for local times`);
+    warnOnce(`${CALL}: timeZone is ignored with everyMs; use cron for local times`, "QUORATE_UNKNOWN_OPTION");
   for (const [key] of extra) {
     const meant = intendedOption(key, OPTIONS);
     const advice = meant === undefined ? `the options are ${OPTIONS.join(", ")}` : `did you mean ${meant}?`;
     const hint = BOUND_NAMES.test(key) ? "; to limit the runs, use bounds: { startAt, endAt, maxRuns }" : "";
-    warnOnce(`${CALL}: unknown option ${describe(key)} is stored but has no effect; ${advice}${hint}`);
+    warnOnce(
+      `${CALL}: unknown option ${describe(key)} is stored but has no effect; ${advice}${hint}`,
+      "QUORATE_UNKNOWN_OPTION",
+    );
   }
   for (const [key, { isValid, expected }] of Object.entries(LATER_OPTIONS)) {
     const value: unknown = Reflect.get(options, key);
     if (value === undefined || value === null || isValid(value)) continue;
-    warnOnce(`${CALL}: ${key} is ${describe(value)}, which is stored but has no effect; give ${expected}`);
+    warnOnce(
+      `${CALL}: ${key} is ${describe(value)}, which is stored but has no effect; give ${expected}`,
+      "QUORATE_UNKNOWN_OPTION",
+    );
     extra.push([key, value]);
     Reflect.deleteProperty(options, key);
   }

@@ -121,7 +121,10 @@ class S3Storage implements FileStorage {
       }
     } catch (error) {
       if (!hasCode(error, "PERMISSION_DENIED")) throw error;
-      warnOnce(`${this.name}: abandoned multipart uploads are not removed: allow s3:ListBucketMultipartUploads`);
+      warnOnce(
+        `${this.name}: abandoned multipart uploads are not removed: allow s3:ListBucketMultipartUploads`,
+        "QUORATE_UPLOADS_NOT_REMOVED",
+      );
     }
     return uploads;
   }

@@ -105,7 +105,8 @@ export const startOptions: Rule = ignoringFalsy((value, call, name) => {
 });
 /** Earlier releases ignored this option with a warning. */
 const ignoredStart: Rule = (value, call, name) => {
-  if (value) warnOnce(`${call}: ${name} is ignored, because it is not an object; give { input }`);
+  if (value)
+    warnOnce(`${call}: ${name} is ignored, because it is not an object; give { input }`, "QUORATE_UNKNOWN_OPTION");
   return undefined as typeof value;
 };
 const SEND: Spec<TaskMessageOptions> = {

@@ -188,7 +188,10 @@ function checkValues(call: string, given: object, spec: object, path: string, no
   for (const name of new Set([...Object.keys(given), ...Object.keys(spec).filter((each) => each in given)])) {
     const value: unknown = Reflect.get(given, name);
     if (!Object.hasOwn(spec, name)) {
-      warnOnce(`${call}: unknown option ${describe(path + name)} is ignored, so it excludes no task: leave it out`);
+      warnOnce(
+        `${call}: unknown option ${describe(path + name)} is ignored, so it excludes no task: leave it out`,
+        "QUORATE_UNKNOWN_OPTION",
+      );
     } else if (Object.hasOwn(FILTER, name) && (value ?? "") === "") {
       const remedy = "give a value, or leave the option out";
       // Released programs may rely on these three.

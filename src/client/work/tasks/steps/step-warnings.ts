@@ -1,12 +1,13 @@
 /** Warns about handlers that work, but probably not as intended. Each warning appears once per task type. */
 import { logOf } from "../../../../shared/arguments/warning.ts";
+import type { WarningCode } from "../../../../shared/arguments/warning-codes.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { MAX_CHUNKED_BYTES, type Step, type StepIdentity } from "../state/step-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { StepLog } from "./step-log.ts";
 import { MessageIndex } from "./waits.ts";
 
-function warn({ type, store }: TaskTypeContext, code: string, topic: string, problem: string): void {
+function warn({ type, store }: TaskTypeContext, code: WarningCode, topic: string, problem: string): void {
   logOf(store.clock).warnOnce(`task ${JSON.stringify(type)}: ${problem}`, code, `${topic} in task ${type}`, {
     taskType: type,
   });

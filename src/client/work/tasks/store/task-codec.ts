@@ -83,6 +83,7 @@ export function separateSchema(type: string, options: Partial<ValidatedTaskOptio
   if (parts.schema !== undefined && parts.schema !== schema) {
     warnOnce(
       `task ${JSON.stringify(type)}: the codec's schema is ignored, because the option schema is set; remove one`,
+      "QUORATE_UNKNOWN_OPTION",
     );
   }
   return { ...others, ...(parts.format && { codec: parts.format }), ...(schema && { schema }) };

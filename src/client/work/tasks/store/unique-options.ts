@@ -38,7 +38,11 @@ function isUniqueOption(value: unknown): value is Partial<UniqueOptions> {
 export const uniqueOptions: Rule = addedLater(<T>(value: T, call: string, name: string): T => {
   if (isUniqueOption(value)) return validUnique(value, call, name);
   // Without the index in `submitAll`, a repeated mistake warns once.
-  if (value) warnOnce(`${call.split(":")[0]}: ${name} is ignored; give { key, until: "started" or "finished" }`);
+  if (value)
+    warnOnce(
+      `${call.split(":")[0]}: ${name} is ignored; give { key, until: "started" or "finished" }`,
+      "QUORATE_UNKNOWN_OPTION",
+    );
   return undefined as T;
 });
 

@@ -1,0 +1,53 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { logOf, warnOnce } from "../../src/shared/arguments/warning.ts";
+import { WARNING_CODES } from "../../src/shared/arguments/warning-codes.ts";
+
+/** `take` returns the number of new warnings by code, which must be the same for the process and the logger. */
+function setUp(t) {
+  const [emitted, logged] = [[], []];
+  t.mock.method(process, "emitWarning", (_message, { code }) => emitted.push(code));
+  const clock = { ms: 0, wallClock: () => clock.ms };
+  const log = logOf(clock);
+  t.after(log.attach({ debug() {}, info() {}, error() {}, warn: ({ code }) => logged.push(code) }));
+  logged.length = 0;
+  const take = () => {
+    assert.deepEqual(logged.splice(0), emitted);
+    return Object.fromEntries(Array.from(Map.groupBy(emitted.splice(0), String), ([code, all]) => [code, all.length]));
+  };
+  return { clock, log, take };
+}
+
+test("a frequent warning is suppressed for ten minutes, says so, and hides no other code", (t) => {
+  const { clock, log, take } = setUp(t);
+  for (let n = 0; n < 1_500; n++) log.warnOnce(`task ${n}`, "QUORATE_LISTENER_ERROR");
+  assert.deepEqual(take(), { QUORATE_LISTENER_ERROR: 1_000, QUORATE_WARNINGS_SUPPRESSED: 1 });
+  for (const [ms, expected] of [
+    [599_999, { QUORATE_CLEANUP_FAILED: 1 }],
+    [600_000, { QUORATE_LISTENER_ERROR: 1 }],
+    [6_000_000, {}],
+  ]) {
+    clock.ms = ms;
+    log.warnOnce("task 1", "QUORATE_CLEANUP_FAILED");
+    log.warnOnce("a later task", "QUORATE_LISTENER_ERROR");
+    assert.deepEqual(take(), expected);
+  }
+});
+
+test("generated option names hide no other warning", (t) => {
+  const { take } = setUp(t);
+  for (let n = 0; n < 1_500; n++) warnOnce(`option ${n}`, "QUORATE_UNKNOWN_OPTION");
+  warnOnce("a date", "QUORATE_DATE_AS_STRING");
+  assert.deepEqual(take(), {
+    QUORATE_UNKNOWN_OPTION: 1_000,
+    QUORATE_WARNINGS_SUPPRESSED: 1,
+    QUORATE_DATE_AS_STRING: 1,
+  });
+});
+
+test("the reference explains exactly the declared warnings", () => {
+  const page = readFileSync(new URL("../../docs/reference/warnings.md", import.meta.url), "utf8");
+  const listed = page.match(/^\| `[^|]*/gm).flatMap((cell) => cell.match(/QUORATE_\w+/g));
+  assert.deepEqual(new Set(listed), new Set(WARNING_CODES));
+});
