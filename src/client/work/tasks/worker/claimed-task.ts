@@ -100,6 +100,7 @@ export class ClaimedTask {
   readonly #resumer: Pick<Resumer, "hasNotices">;
   /** Why the previous attempt failed. Valid after `load`. */
   #lastReason: StoredText | undefined;
+  #droppedHistory: History | undefined;
   /** Why the task was postponed, until its handler runs again. */
   #postponed: OpenRecord["postponed"];
   /** Null until the task's steps are loaded or used. */
@@ -442,6 +443,7 @@ export class ClaimedTask {
 
   /** Discards the history. Used when the store rejects a write that includes it. */
   dropHistory(): void {
+    this.#droppedHistory = this.#history;
     this.#history = {};
   }
 
@@ -453,6 +455,17 @@ export class ClaimedTask {
     if (event.type !== "defer") event = { ...event, delayMs: Math.min(event.delayMs, this.remainingMs) };
     if (event.type === "snooze") event = { keepsSlot: this.keepsSlot, ...event };
     await this.delivery.settleWith(this.#changeOf(event, this.#taskWith(reason ?? this.#lastReason)));
+  }
+
+  /**
+   * Delays a task that cannot be finished. Neither its deadline nor a cancellation brings it back earlier. It uses an attempt
+   * only if its handler has run, so that work is neither repeated without end nor skipped.
+   */
+  async setAside(reason: TaskPostponement, delayMs: number): Promise<void> {
+    this.#history = this.#droppedHistory ?? this.#history;
+    this.recordPostponement(reason, true);
+    const event: TaskEvent = this.hasRun ? { type: "retry", delayMs } : { type: "snooze", delayMs, keepsSlot: true };
+    await this.delivery.settleWith(this.#changeOf(event));
   }
 
   /** Counts a postponement, and adds it to the record that the next transition writes. */

@@ -60,7 +60,7 @@ export async function finishTask(task: FinishingTask, record: FinishedRecord, op
         await delivery.write(log === null ? [] : [delaySendersOp(keys, delivery.value.id)]);
         task = { ...task, hasNotices: true };
       } else if (hasCode(error, "PERMISSION_DENIED") && parent !== undefined && record.state !== "done") {
-        // Otherwise the task could never finish, and would stop every worker. A retry reports its next outcome.
+        // Otherwise the task could never finish. A retry reports its next outcome.
         parent = undefined;
       } else if (hasCode(error, "LEASE_NOT_FOUND") && delivery.held && !hasLostLease) {
         hasLostLease = true;

@@ -4,7 +4,7 @@ import { assert, QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../context/error-message.ts";
-import { hasCode } from "../../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
@@ -36,6 +36,9 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** How long the cleanup of a cancelled task waits for steps that ignore their signal. */
 const ABORTED_STEPS_MS = 30_000;
+/** How long a task waits after the store has refused its outcome: as a delayed task, or else under its claim. */
+const REFUSED_DELAY_MS = 30_000;
+const REFUSED_HOLD_MS = 2_000;
 
 export class TaskSettler {
   readonly counts = { done: 0, failed: 0, cancelled: 0, retried: 0 };
@@ -297,10 +300,10 @@ export class TaskSettler {
     if (!delivery.held) return;
     if (!isRefusal(error) && !hasCode(error, "MALFORMED")) return await task.onStoreError(undefined, error);
     // Try to record the failure with its history. If the store rejects that, try without the history. If it rejects
-    // that too, stop the worker.
+    // that too, keep the task for later.
     if (refusals === 0) task.recordFailure(error);
     else if (refusals === 1) task.dropHistory();
-    else throw error;
+    else return await this.#setAside(task, error);
     const reason = `it could not be started or completed: ${error.message}`;
     try {
       // A failed task must keep its commits for `retry()`, because the database forgets them.
@@ -308,6 +311,28 @@ export class TaskSettler {
       await this.fail(task, reason, delivery.attempt, error);
     } catch (nextError) {
       await this.handleError(task, nextError, refusals + 1);
+    }
+  }
+
+  /** Delays a task that can neither finish nor fail. */
+  async #setAside(task: ClaimedTask, error: QuorateError): Promise<void> {
+    const { type, store } = this.#parts.typeContext;
+    const { delivery } = task;
+    const subject = `task ${JSON.stringify(type)}: the store refuses the outcome of the task ${JSON.stringify(delivery.value.id)}`;
+    logOf(store.clock).warnOnce(
+      `${subject}, which stays unfinished and is tried again until the cause is fixed: ${error.message}`,
+      "QUORATE_OUTCOME_REFUSED",
+      `${subject} ${error.code}`,
+      { taskType: type, taskId: delivery.value.id },
+    );
+    try {
+      await task.setAside(error, REFUSED_DELAY_MS);
+    } catch (nextError) {
+      if (!(nextError instanceof QuorateError) || hasCode(nextError, "CLOSED")) throw nextError;
+      // The task cannot be delayed either, so only its claim keeps it from returning at once.
+      using ctx = new OperationContext(store.clock, { signal: delivery.signal });
+      await ctx.sleep(REFUSED_HOLD_MS).catch(() => undefined);
+      if (delivery.held) await task.handBack(task.hasRun).catch(() => undefined);
     }
   }
 }
