@@ -32,7 +32,7 @@ for (const [name, isRefused, options, state, maxRefusals, concurrency = 1] of [
   ["outcome after its deadline", isOutcome, { deadlineMs: 10_000 }, "failed", 30],
   // A task that cannot even be delayed occupies a slot. It cannot start again either, so it keeps an attempt.
   ["every write", ({ key }) => key.includes("refused"), {}, "done", 400, 2],
-]) {
+] as const) {
   test(`a task whose ${name} is refused stops no other task, keeps its limit of attempts, and ends after the repair`, async (t) => {
     const { world, worker, producer, fault, wait } = setUp(t, isRefused);
     const runs = [];
@@ -57,7 +57,7 @@ for (const [name, isRefused, options, state, maxRefusals, concurrency = 1] of [
 for (const [name, isRefused] of [
   ["own outcome", isOutcome],
   ["child's cancellation", ({ key }) => key.includes("/seat/")],
-]) {
+] as const) {
   test(`a cancelled workflow whose ${name} is refused says why it waits, and runs its cleanup once`, async (t) => {
     const { world, worker, producer, fault, wait } = setUp(t, isRefused);
     let refunds = 0;

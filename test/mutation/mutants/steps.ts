@@ -141,9 +141,9 @@ export const steps: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/work/bulk.ts",
-        text: '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request })),',
+        text: '...batch.map(({ request }): RequestOp => ({ type: "txn", request })),',
         replacement:
-          '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request: request.success.some((op) => op.type === "put") ? request : { ...request, success: request.success.filter((op) => op.type !== "txn") } })),',
+          '...batch.map(({ request }): RequestOp => ({ type: "txn", request: request.success.some((op) => op.type === "put") ? request : { ...request, success: request.success.filter((op) => op.type !== "txn") } })),',
       },
     ],
   },

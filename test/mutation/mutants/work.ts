@@ -365,9 +365,9 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/work/bulk.ts",
-        text: '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request })),',
+        text: '...batch.map(({ request }): RequestOp => ({ type: "txn", request })),',
         replacement:
-          '      ...batch.map(({ request }): RequestOp => ({ type: "txn", request: request.success.some((op) => op.type === "put") ? request : { ...request, compare: [] } })),',
+          '...batch.map(({ request }): RequestOp => ({ type: "txn", request: request.success.some((op) => op.type === "put") ? request : { ...request, compare: [] } })),',
       },
     ],
   },
