@@ -1,4 +1,5 @@
 /** Remembers which subjects have had a warning. Each code has its own limit, so that a frequent warning hides no other. */
+import type { Clock } from "../../environment.ts";
 import type { WarningCode } from "./warning-codes.ts";
 
 /** Bounds memory and output, for example if an application generates option names, or its errors contain IDs. */
@@ -17,11 +18,12 @@ export class WarningBudget {
 
   /**
    * Returns `report` for a new subject, `suppress` for the first one over the limit, and otherwise `ignore`.
-   * @param now in Unix milliseconds. Only a caller with a clock can end a suppression.
+   * @param clock only a caller with a clock can end a suppression.
    */
-  add(code: WarningCode, subject: string, now?: number): "report" | "suppress" | "ignore" {
+  add(code: WarningCode, subject: string, clock?: Clock): "report" | "suppress" | "ignore" {
+    const now = (): number => clock?.wallClock() ?? 0;
     let usage = this.#byCode.get(code);
-    if (usage === undefined || (now !== undefined && usage.suppressedUntil !== null && now >= usage.suppressedUntil)) {
+    if (usage === undefined || (usage.suppressedUntil !== null && now() >= usage.suppressedUntil)) {
       usage = { subjects: new Set(), suppressedUntil: null };
       this.#byCode.set(code, usage);
     }
@@ -30,7 +32,7 @@ export class WarningBudget {
       usage.subjects.add(subject);
       return "report";
     }
-    usage.suppressedUntil = (now ?? 0) + SUPPRESSION_MS;
+    usage.suppressedUntil = now() + SUPPRESSION_MS;
     return "suppress";
   }
 

@@ -88,10 +88,9 @@ export class ClientLog {
 
   /** Emits a warning once per process, and logs it once per client. */
   warnOnce(message: string, code: WarningCode, subject: string = message, fields?: Fields): void {
-    const now = this.#clock.wallClock();
-    const emitted = admit(warned, [{ code }, message], subject, now);
+    const emitted = admit(warned, [{ code }, message], subject, this.#clock);
     if (emitted !== null) emit(emitted[1], emitted[0].code);
-    const logged = admit(this.#warned, [{ code, ...fields }, message], subject, now);
+    const logged = admit(this.#warned, [{ code, ...fields }, message], subject, this.#clock);
     if (logged !== null) this.#log(...logged);
   }
 
@@ -151,11 +150,11 @@ function emit(message: string, code: WarningCode): void {
 }
 
 /** Returns the warning if it is new, a notice instead of the first one over its code's limit, and otherwise null. */
-function admit(budget: WarningBudget, warning: Warning, subject: string, now?: number): Warning | null {
+function admit(budget: WarningBudget, warning: Warning, subject: string, clock?: Clock): Warning | null {
   const [{ code }] = warning;
-  const verdict = budget.add(code, subject, now);
+  const verdict = budget.add(code, subject, clock);
   if (verdict !== "suppress") return verdict === "report" ? warning : null;
-  const duration = now === undefined ? "" : ` for ${SUPPRESSION_MS / 60_000} minutes`;
+  const duration = clock === undefined ? "" : ` for ${SUPPRESSION_MS / 60_000} minutes`;
   return [
     { code: "QUORATE_WARNINGS_SUPPRESSED", suppressedCode: code },
     `${code} was reported for ${SUBJECTS_PER_CODE} subjects, so further ones are suppressed${duration}: fix their cause`,
