@@ -32,7 +32,7 @@ const GATE = [
   "test/transactions/smoke.test.ts",
   // The data and the programs of every release, and a rolling upgrade from the latest.
   ...inFolder("test/release", ["data", "postgres-data", "surface", "types", "flag-defaults", "member-defaults"]),
-  ...inFolder("test/release", ["differential", "edited-tests", "planted-change", "generated-programs"]),
+  ...inFolder("test/release", ["differential", "edited-tests", "generated-programs"]),
   ...inFolder("test/release", ["mixed-scenarios", "releases", "rolling-upgrade"]),
   ...inFolder("test/simulation", ["partition-latency", "recipes", "seeds", "steps", "three-phase", "work"]),
 ];

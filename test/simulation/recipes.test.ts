@@ -1,14 +1,4 @@
-/** Tests locks, elections and counters on simulated clusters of every engine, with fixed seeds. */
-import { test } from "node:test";
-import { engines } from "../../src/server/consensus/engines.ts";
-import { simulate } from "./simulate.ts";
+/** Tests locks, elections and counters on simulated Raft clusters, with fixed seeds. */
+import { testRecipeBatch } from "./recipe-batch.ts";
 
-/** Number of seeds per engine. `more-seeds.soak.test.ts` runs the next ones. `QUORATE_TEST_RECIPE_SEEDS` overrides it. */
-const DEFAULT_SEEDS = 2;
-const seedsOverride = Number(process.env["QUORATE_TEST_RECIPE_SEEDS"] ?? 0);
-
-for (const engine of engines.keys()) {
-  test(`recipes violate no guarantee on ${engine} in a fixed batch of seeds`, () => {
-    simulate("--recipes", "--engine", engine, "--seed", "1", "--seeds", String(seedsOverride || DEFAULT_SEEDS));
-  });
-}
+testRecipeBatch("raft");

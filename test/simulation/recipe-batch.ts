@@ -1,0 +1,13 @@
+/** Tests locks, elections and counters on simulated clusters of one engine, with fixed seeds. */
+import { test } from "node:test";
+import { simulate } from "./simulate.ts";
+
+/** Number of seeds per engine. `more-seeds.soak.test.ts` runs the next ones. `QUORATE_TEST_RECIPE_SEEDS` overrides it. */
+const DEFAULT_SEEDS = 2;
+const seedsOverride = Number(process.env["QUORATE_TEST_RECIPE_SEEDS"] ?? 0);
+
+export function testRecipeBatch(engine: string): void {
+  test(`recipes violate no guarantee on ${engine} in a fixed batch of seeds`, () => {
+    simulate("--recipes", "--engine", engine, "--seed", "1", "--seeds", String(seedsOverride || DEFAULT_SEEDS));
+  });
+}
