@@ -58,6 +58,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
             {live.data.stage === "suspended" && <Wake task={{ type, id }} />}
             <TaskActions
               task={{ type, id, state: live.data.state, stage: live.data.stage }}
+              waits={live.data.waitingFor}
               onRemoved={() => navigate("tasks", { type, state: live.data?.state })}
             />
           </>

@@ -1,7 +1,8 @@
 /** How task states are shown, and the actions that each state allows. */
 import type { ReactNode } from "react";
-import type { TaskHolder, TaskStage, TaskState, TaskSummary } from "../../../src/index.ts";
+import type { TaskHolder, TaskStage, TaskState, TaskSummary, TaskWait } from "../../../src/index.ts";
 import { Action, Badge, href, post, type Tone } from "../../components/index.ts";
+import { mayHaveStepBackoff } from "./task-waits.tsx";
 
 export const STATES: readonly { state: TaskState; label: string; tone: Tone }[] = [
   { state: "running", label: "Running", tone: "info" },
@@ -51,9 +52,11 @@ export function isFinished(state: TaskState): boolean {
 
 export function TaskActions({
   task: { type, id, state, stage },
+  waits,
   onRemoved,
 }: {
   task: Omit<TaskSummary, "stage"> & { stage?: TaskStage | undefined };
+  waits: readonly TaskWait[] | undefined;
   onRemoved?: () => void;
 }): ReactNode {
   const change = async (operation: "retry" | "remove" | "cancel"): Promise<void> => {
@@ -61,6 +64,10 @@ export function TaskActions({
   };
   const runNow = async (): Promise<void> => {
     if (!(await post("runTaskNow", { type, id }))) throw new Error(`task "${id}" is no longer delayed`);
+  };
+  const runSteps = async (): Promise<void> => {
+    if (!(await post("runTaskNow", { type, id, steps: true })))
+      throw new Error(`task "${id}" is running, or none of its steps is backing off`);
   };
   if (!isFinished(state))
     return (
@@ -71,6 +78,14 @@ export function TaskActions({
             confirm={`End the delay of task "${id}"? Its per-key limits still apply.`}
             run={runNow}
             done={`Ended the delay of ${id}`}
+          />
+        )}
+        {mayHaveStepBackoff(waits) && (
+          <Action
+            label="Run steps now"
+            confirm={`End the backoff of the steps of task "${id}"? They keep their idempotency keys. Sleeps and timeouts do not change.`}
+            run={runSteps}
+            done={`Ended the step backoffs of ${id}`}
           />
         )}
         <Action

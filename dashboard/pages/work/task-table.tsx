@@ -1,10 +1,10 @@
 /** The table of tasks, and the actions on its selected rows. */
 import type { ReactNode } from "react";
 import type { TaskRow } from "../../../src/dashboard/routes/tasks.ts";
-import { formatDuration, href, type RowAction, SelectableTable, send, Time } from "../../components/index.ts";
+import { Badge, formatDuration, href, type RowAction, SelectableTable, send, Time } from "../../components/index.ts";
 import { OneLine, plural } from "./parts.tsx";
 import { isFinished, StateBadge, TaskActions, WorkerLink } from "./task-state.tsx";
-import { summarizeWaits } from "./task-waits.tsx";
+import { hasStepBackoff, mayHaveStepBackoff, summarizeWaits } from "./task-waits.tsx";
 
 const ACTIONS: readonly RowAction<TaskRow>[] = [
   {
@@ -20,6 +20,13 @@ const ACTIONS: readonly RowAction<TaskRow>[] = [
     confirm: (count) => `End the delay of ${plural(count, "task")}? Per-key limits still apply.`,
     done: (count) => `Ended the delay of ${plural(count, "task")}`,
     run: ({ type, id }) => send("runTaskNow", { type, id }),
+  },
+  {
+    label: "Run steps of selected",
+    appliesTo: ({ waitingFor }) => mayHaveStepBackoff(waitingFor),
+    confirm: (count) => `End the step backoffs of ${plural(count, "task")}? The steps keep their idempotency keys.`,
+    done: (count) => `Ended the step backoffs of ${plural(count, "task")}`,
+    run: ({ type, id }) => send("runTaskNow", { type, id, steps: true }),
   },
   {
     label: "Cancel selected",
@@ -81,7 +88,7 @@ export function TaskTable({
         },
         { header: "Duration", numeric: true, cell: (task) => <Duration task={task} /> },
         { header: "Attempts", numeric: true, cell: (task) => task.attempts },
-        { header: "Actions", cell: (task) => <TaskActions task={task} /> },
+        { header: "Actions", cell: (task) => <TaskActions task={task} waits={task.waitingFor} /> },
       ]}
     />
   );
@@ -91,6 +98,11 @@ function State({ task: { state, stage, dueAt = 0, waitingFor, worker } }: { task
   return (
     <>
       <StateBadge state={state} stage={stage} />
+      {hasStepBackoff(waitingFor) && (
+        <div>
+          <Badge tone="warn">step backing off</Badge>
+        </div>
+      )}
       {worker && (
         <div className="muted">
           <small>

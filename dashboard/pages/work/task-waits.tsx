@@ -38,6 +38,15 @@ export function Waits({ waits }: { waits: readonly TaskWait[] }): ReactNode {
   );
 }
 
+export function hasStepBackoff(waits: readonly TaskWait[] | undefined): boolean {
+  return waits?.some(({ kind }) => kind === "step") ?? false;
+}
+
+/** A full list may leave out a step. */
+export function mayHaveStepBackoff(waits: readonly TaskWait[] | undefined): boolean {
+  return hasStepBackoff(waits) || waits?.length === MAX_WAITS;
+}
+
 /** Returns one line for a list of tasks. */
 export function summarizeWaits(waits: readonly TaskWait[]): string {
   return `for ${waits.map(({ kind, name }) => `${NOUNS[kind]} ${name}`).join(", ")}`;

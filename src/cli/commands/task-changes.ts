@@ -120,26 +120,34 @@ function addReschedule(task: Command, terminal: Terminal): void {
     .argument("<type>", "task type")
     .argument("<id>", "task ID")
     .option("--delay <duration>", "new delay from now; 0s ends a delay or retry backoff", longDuration(0))
+    .option("--steps", "apply --delay also to steps that are backing off; they keep their idempotency keys")
     .option("--priority <number>", "new priority, from 0 (highest) to 9", wholeNumber(0));
   setHelp(command, "Change the delay or priority of a task that is blocked or waiting.", [
     "quorate task reschedule remind meeting-7 --delay 2h",
     "quorate task reschedule resize 17 --delay 0s --priority 0",
+    "quorate task reschedule order 42 --delay 0s --steps",
   ]);
   addClientOptions(command).action(
     (
       type: string,
       id: string,
-      { delay: delayMs, priority }: { readonly delay?: number; readonly priority?: number },
+      {
+        delay: delayMs,
+        priority,
+        steps,
+      }: { readonly delay?: number; readonly priority?: number; readonly steps?: true },
     ) => {
+      if (steps && delayMs === undefined) throw usageError("--steps needs --delay, such as --delay 0s");
       if ((delayMs ?? priority) === undefined) throw usageError("give --delay, --priority or both");
       return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
         const handle = q.tasks.type(type).handle(id);
-        if (!(await handle.reschedule({ ...withoutUndefined({ delayMs, priority }), ...call }))) {
+        if (!(await handle.reschedule({ ...withoutUndefined({ delayMs, priority, steps }), ...call }))) {
           const status = await handle.status(call);
           if (status.state === "waiting" && status.waitingFor !== undefined) {
-            throw invalidArgument(
-              `task ${jsonText(id)} is suspended, so its waits decide when it resumes: omit --delay`,
-            );
+            const hasBackoff = !steps && status.waitingFor.some(({ kind }) => kind === "step");
+            const remedy = hasBackoff ? "add --steps to move the backoff of its steps" : "omit --delay";
+            const found = steps ? "is suspended and no step is backing off" : "is suspended";
+            throw invalidArgument(`task ${jsonText(id)} ${found}, so its waits decide when it resumes: ${remedy}`);
           }
           const { state } = status;
           const found =

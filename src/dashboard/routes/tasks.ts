@@ -155,12 +155,14 @@ export const submitTask: Action<
   },
 );
 
-/** Ends a task's delay or backoff. Returns false if it is suspended, running or finished. */
-export const runTaskNow: Action<TaskReference, boolean> = action(TASK, ({ type, id }, { q, call }) =>
-  q.tasks
-    .type(type)
-    .handle(id)
-    .reschedule({ ...call, delayMs: 0 }),
+/** Ends a task's delay or backoff, and with `steps` those of its steps. Returns what `reschedule()` does. */
+export const runTaskNow: Action<TaskReference & { steps?: boolean }, boolean> = action(
+  { ...TASK, steps: is.exactBoolean },
+  ({ type, id, steps = false }, { q, call }) =>
+    q.tasks
+      .type(type)
+      .handle(id)
+      .reschedule({ ...call, delayMs: 0, steps }),
 );
 
 export const setTaskTypePaused: Action<{ type: string; paused: boolean }, null> = action(

@@ -1,18 +1,25 @@
-/** Changes when a task starts, or its priority, wherever its message waits. */
+/** Changes when a task or its retried steps start, or its priority, wherever its message waits. */
 
-import { checkOptions, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
+import { addedLater, checkOptions, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { delay, period } from "../../../../shared/arguments/times.ts";
 import type { ByteString, KeyValue, RangeRequest } from "../../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
+import { rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
+import { commitAll } from "../../bulk.ts";
 import { readChunks } from "../../chunks.ts";
 import { decodeStored } from "../../queue/envelope.ts";
 import { SEND } from "../../queue/send-options.ts";
 import { taskUnknown } from "../state/errors.ts";
+import type { Change, MovedBackoffs, Rescheduling } from "../state/events.ts";
 import type { Job } from "../state/record.ts";
+import type { StoredTask } from "../state/stage.ts";
+import { type BackoffPage, backoffPages } from "../state/step-backoffs.ts";
+import { PATHS } from "../state/step-format.ts";
+import { readerFor, readSteps } from "../store/read-steps.ts";
 import { changeOf, changeTasks, type TaskChange } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { queueTimeoutsOf } from "./queue-timeouts.ts";
@@ -23,36 +30,93 @@ export interface RescheduleOptions extends CallOptions {
   readonly delayMs?: number;
   /** The new priority, 0 (highest) to 9. */
   readonly priority?: number;
+  /**
+   * Applies `delayMs` also to the steps that wait for their next attempt. They keep their idempotency keys and attempt
+   * counts. Sleeps and timeouts do not change. Default false.
+   */
+  readonly steps?: boolean;
 }
 
 const CALL = "task.reschedule";
-const RESCHEDULE: Spec<RescheduleOptions> = { ...is.CALL, delayMs: delay, priority: SEND.priority };
+const RESCHEDULE: Spec<RescheduleOptions> = {
+  ...is.CALL,
+  delayMs: delay,
+  priority: SEND.priority,
+  steps: addedLater(is.exactBoolean),
+};
 
 export async function rescheduleTask(
   typeContext: TaskTypeContext,
   id: string,
   options: RescheduleOptions,
 ): Promise<boolean> {
-  const { delayMs, priority, ...call } = checkOptions(CALL, options, RESCHEDULE);
+  const { delayMs, priority, steps = false, ...call } = checkOptions(CALL, options, RESCHEDULE);
   if (delayMs === undefined && priority === undefined) throw invalidArgument(`${CALL}: give delayMs, priority or both`);
   const { store } = typeContext;
   const timeouts = queueTimeoutsOf(typeContext);
   using ctx = clusterContext(store, call);
-  const reschedule: TaskChange = async (task) => {
+  const moveTask = async (task: StoredTask, event: Rescheduling): Promise<Change | null> => {
     const { record, message } = task;
     if (record.state !== "open" || message === undefined) return null;
-    const event = { type: "reschedule", delayMs, priority } as const;
     const change = changeOf(typeContext, task, event);
-    if (change === null || delayMs === undefined) return change;
+    if (change === null || event.delayMs === undefined) return change;
     const queueMs = await readQueueMs(typeContext, message, record.messageId, ctx);
     if (queueMs === undefined) return change;
-    const deadline = await timeouts.deadline(period(delayMs + queueMs, CALL, "queueMs plus delayMs"), ctx);
+    const deadline = await timeouts.deadline(period(event.delayMs + queueMs, CALL, "queueMs plus delayMs"), ctx);
     return changeOf(typeContext, task, { ...event, deadline });
   };
+  let isOutdated = false;
+  const reschedule: TaskChange = async (task) => {
+    isOutdated = false;
+    const event = { type: "reschedule", delayMs, priority } as const;
+    const plan = steps && delayMs !== undefined ? await planBackoffs(typeContext, task, delayMs, ctx) : null;
+    if (plan === null) return await moveTask(task, event);
+    const { earlier, last, backoffs, hasOwnDelay } = plan;
+    const change = await moveTask(task, { ...event, backoffs, delayMs: hasOwnDelay ? delayMs : undefined });
+    if (change === null) return null;
+    // The task moves last, so that no worker takes it between the pages.
+    const writes = earlier.map(({ compare, success }) => ({
+      request: { compare: [...task.unchanged, ...compare], success, failure: [] },
+    }));
+    isOutdated = (await commitAll(store, writes, ctx)) < writes.length;
+    if (isOutdated) return null;
+    return { ...change, compare: [...change.compare, ...last.compare], success: [...change.success, ...last.success] };
+  };
   const changeOptions = { withValues: true, onLeaseLost: () => timeouts.retire() };
-  const { changed, missing } = await changeTasks(typeContext, [id], reschedule, ctx, changeOptions);
-  if (missing > 0) throw taskUnknown(id);
-  return changed > 0;
+  for (;;) {
+    const { changed, missing } = await changeTasks(typeContext, [id], reschedule, ctx, changeOptions);
+    if (missing > 0) throw taskUnknown(id);
+    if (!isOutdated) return changed > 0;
+  }
+}
+
+interface BackoffPlan {
+  readonly earlier: readonly BackoffPage[];
+  readonly last: BackoffPage;
+  readonly backoffs: MovedBackoffs;
+  /** Whether the task itself is delayed too. Delaying any other task would also hold up its sleeps and messages. */
+  readonly hasOwnDelay: boolean;
+}
+
+/** Returns null unless the task has steps whose backoffs can move. */
+async function planBackoffs(
+  typeContext: TaskTypeContext,
+  { id, record, position, stage }: StoredTask,
+  delayMs: number,
+  ctx: OperationContext,
+): Promise<BackoffPlan | null> {
+  if (record.state !== "open" || position === "claimed") return null;
+  const [read, root] = [readerFor(typeContext, ctx), typeContext.keys.steps(id)];
+  const [{ data }, firstStart] = await Promise.all([
+    readSteps(read, root, PATHS.steps),
+    read(rangeRequest(root + PATHS.firstStart)),
+  ]);
+  const now = typeContext.store.clock.wallClock();
+  const earlier = backoffPages(root, record, data, { delayMs, now });
+  const last = earlier.pop();
+  if (last === undefined) return null;
+  const hasOwnDelay = record.waits === undefined && (delayMs === 0 || (position === "delay" && stage !== "ready"));
+  return { earlier, last, backoffs: { dueAt: now + delayMs, hasDeadline: firstStart.length > 0 }, hasOwnDelay };
 }
 
 async function readQueueMs(

@@ -50,10 +50,19 @@ export interface Suspending extends Yielding {
   readonly isCleaningUp?: boolean;
 }
 
+export interface MovedBackoffs {
+  /** When the steps are due now, by the caller's clock. */
+  readonly dueAt: number;
+  /** Whether the task has a `deadlineMs`. */
+  readonly hasDeadline: boolean;
+}
+
 export interface Rescheduling {
   readonly type: "reschedule";
   readonly delayMs: number | undefined;
   readonly priority: number | undefined;
+  /** Set if the caller also writes new due times of steps. */
+  readonly backoffs?: MovedBackoffs | undefined;
   readonly deadline?: Deadline | undefined;
 }
 

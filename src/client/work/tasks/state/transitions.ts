@@ -41,6 +41,7 @@ import { encodeLimitKey } from "./keys.ts";
 import { generationOf, splitValue } from "./large-value.ts";
 import { encodeJson, MAX_LISTED_WAITS, needsInbox, type OpenRecord, type TaskLocation } from "./record.ts";
 import { claimKeyOf, type KeySpace, type Position, type Task } from "./stage.ts";
+import { withBackoffs } from "./step-backoffs.ts";
 import { takeKeyOp } from "./unique-marker.ts";
 
 const UNCLAIMED = ["dependencies", "delay", "limits", "queue"] as const;
@@ -400,8 +401,11 @@ class OpenTask {
     return this.#release({ success, wakeKeys: this.#yieldTarget(event, 0).wakeKeys }, "uncounted", event);
   }
 
-  #reschedule({ delayMs, priority = this.#record.priority, deadline }: Rescheduling): Writes | null {
+  #reschedule({ delayMs, priority = this.#record.priority, deadline, backoffs }: Rescheduling): Writes | null {
     const { dueMs: oldDueMs, ...others } = this.#record;
+    if (backoffs !== undefined && others.waits !== undefined && this.#task.position === "delay") {
+      return this.#moveTo(withBackoffs({ ...this.#record, priority }, backoffs));
+    }
     // The waits of a suspended task decide when it resumes.
     if (this.#task.cancellation !== undefined || (others.waits !== undefined && delayMs !== undefined)) return null;
     const dueMs = delayMs === undefined ? oldDueMs : delayMs > 0 ? this.#now + delayMs : undefined;
@@ -412,6 +416,11 @@ class OpenTask {
   #moveTo(next: OpenRecord): Writes {
     const [space, message, now] = [this.#space, this.#message, this.#now];
     const { blocked, slot, position } = this.#task;
+    if (position === "delay" && next.waits !== undefined && (next.dueMs ?? 0) <= now) {
+      // A holder that finds waits takes their due time for the present, and this client's clock may be ahead.
+      const { waits: _, dueMs: __, ...resumed } = next;
+      return this.#moveTo(resumed);
+    }
     const fields = next.priority === this.#record.priority ? {} : { priority: next.priority };
     if (blocked !== undefined) {
       const putBlocked = putOp(

@@ -1,6 +1,7 @@
 /** Decides how the sleeps, receives and calls of a task end, from its inbox and the time. */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { MAX_LISTED_WAITS, NEVER, type Suspension } from "../state/record.ts";
+import { isBackoffEnded } from "../state/step-backoffs.ts";
 import { type ChildOutcome, decodeItem, type Message, PATHS, type Step } from "../state/step-format.ts";
 import type { StepLog } from "./step-log.ts";
 
@@ -106,8 +107,11 @@ export function suspensionFor(waits: readonly Step[]): Suspension {
   };
 }
 
-function endOfSleep({ dueAt = NEVER }: Step, now: number): Ending | null {
-  return dueAt <= now ? { at: dueAt, fields: { state: "done" }, consumed: [] } : null;
+function endOfSleep(step: Step, now: number): Ending | null {
+  const { dueAt = NEVER } = step;
+  // A timeout or message that is pending may have won a race before the backoff was ended.
+  const at = isBackoffEnded(step) ? NEVER : dueAt;
+  return dueAt <= now ? { at, fields: { state: "done" }, consumed: [] } : null;
 }
 
 /** Gives the message at `path` to one of the receives of its name, and times out those for which it is too late. */
