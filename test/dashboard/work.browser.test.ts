@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import type { Browser, Locator, Page } from "playwright-core";
+import { eventually } from "../support/eventually.ts";
 import { missing } from "../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
@@ -120,6 +121,34 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     } finally {
       release.resolve();
     }
+  });
+
+  it("marks a task whose step is backing off, and runs the step from the list, a selection and the task", async () => {
+    const keys: string[] = [];
+    const charge = ({ key }: { key: string }) => assert.equal(keys.push(key), 4);
+    const type = d.q.tasks.define("declined", (_, task) => task.step("charge", charge, { retry: () => 3_600_000 }));
+    await using _worker = type.start();
+    const task = await type.submit(null, { id: "1" });
+    const backsOff = (runs: number) =>
+      eventually("the step backs off", async () =>
+        assert.deepEqual([keys.length, (await task.status()).stage], [runs, "suspended"]),
+      );
+    await backsOff(1);
+    await visit("tasks", "All tasks", { type: "declined" });
+    await see("step backing off");
+    await confirm("Run steps now");
+    await backsOff(2);
+    await page
+      .getByRole("row", { name: /step backing off/ })
+      .getByRole("checkbox")
+      .check();
+    await page.getByRole("button", { name: "Run steps of selected" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Run steps of selected" }).click();
+    await backsOff(3);
+    await visit("tasks", "Status", { type: "declined", id: "1" });
+    await confirm("Run steps now");
+    await task.result();
+    assert.equal(new Set(keys).size, 1);
   });
 
   it("submits a delayed task, runs it now, and shows its log, its step's backoff and the throughput", async () => {

@@ -209,6 +209,19 @@ test("a task's waits and steps are printed, and it is sent messages and retried"
   assert.deepEqual(order.runs, [1, 2, 2]);
 });
 
+test("reschedule --steps ends the backoff of a step", { timeout: 600_000 }, async () => {
+  const type = q.tasks.define("declined", (_, task) =>
+    task.step("charge", ({ attempt }) => assert.equal(attempt, 2), { retry: () => 3_600_000 }),
+  );
+  await using _worker = type.start();
+  const task = await type.submit(null, { id: "1" });
+  await eventually("it backs off", async () => assert.equal((await task.status()).stage, "suspended"));
+  assert.match((await cli("task reschedule declined 1 --steps")).stderr, /--steps needs --delay/);
+  assert.match((await cli("task reschedule declined 1 --delay 0s")).stderr, /add --steps/);
+  assert.equal(await output("task reschedule declined 1 --delay 0s --steps"), "1 rescheduled\n");
+  await task.result();
+});
+
 test("tasks are debounced, rescheduled, cancelled and purged", { timeout: 600_000 }, async () => {
   const type = q.tasks.type("bulk");
   await type.submitAll(["a1", "a2", "b1"].map((id) => ({ id, input: null })));

@@ -9,6 +9,7 @@ import { largeSteps } from "./scenarios/large-steps.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
+import { endedBackoff } from "./scenarios/step-backoffs.ts";
 import { stepRecords } from "./scenarios/step-records.ts";
 import { taskFeatures } from "./scenarios/task-features.ts";
 import { transactions } from "./scenarios/transactions.ts";
@@ -29,6 +30,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...stepRecords,
   "large-steps": largeSteps,
   ...rewinds,
+  "ended-backoff": endedBackoff,
   ...deploys,
   ...workOptions,
   ...work,

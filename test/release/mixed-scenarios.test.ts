@@ -8,6 +8,7 @@ import { encryption } from "./scenarios/encryption.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
+import { endedBackoff } from "./scenarios/step-backoffs.ts";
 import { stepRecords } from "./scenarios/step-records.ts";
 import { uniqueKeys } from "./scenarios/unique-keys.ts";
 import { workOptions } from "./scenarios/work-options.ts";
@@ -21,6 +22,7 @@ const SCENARIOS = Object.entries({
   ...workOptions,
   ...rewinds,
   ...deploys,
+  endedBackoff,
   largeSteps,
   uniqueKeys,
 });

@@ -176,4 +176,11 @@ export const WORK: readonly Probe[] = [
   [result, (c, value) => scheduled(c, { cron: "0 9 * * *", tz: "UTC", extra: value })],
   [input, (c, own) => scheduled(c, { everyMs: 1_000, key: { own }, priority: { own }, overlap: { own } })],
   [short, (c, everyMs) => scheduled(c, { everyMs })],
+  [
+    flag,
+    async ({ q }, steps) => {
+      const handle = await q.tasks.type("t").submit(null, { delayMs: 60_000 });
+      return await handle.reschedule({ delayMs: 0, steps });
+    },
+  ],
 ];

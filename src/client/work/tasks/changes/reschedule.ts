@@ -42,7 +42,7 @@ const RESCHEDULE: Spec<RescheduleOptions> = {
   ...is.CALL,
   delayMs: delay,
   priority: SEND.priority,
-  steps: addedLater(is.exactBoolean),
+  steps: addedLater(is.boolean),
 };
 
 export async function rescheduleTask(
