@@ -322,7 +322,7 @@ export type { TaskPage, TaskPageOptions } from "./client/work/tasks/listing/page
 export type { TaskPageEntry } from "./client/work/tasks/listing/page-details.ts";
 export type { RunnableTasks } from "./client/work/tasks/listing/runnable.ts";
 export type { TaskDetails, TaskHolder, TaskStatus } from "./client/work/tasks/listing/status.ts";
-export type { PendingMessage, TaskStep, TaskTimeline } from "./client/work/tasks/listing/timeline.ts";
+export type { PendingMessage, TaskRewind, TaskStep, TaskTimeline } from "./client/work/tasks/listing/timeline.ts";
 export { isRequestError, type TaskRequestError } from "./client/work/tasks/request-error.ts";
 export type { TaskLog, TaskLogLine } from "./client/work/tasks/state/log-format.ts";
 export type { OutputSource } from "./client/work/tasks/state/output-format.ts";

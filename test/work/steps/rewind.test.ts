@@ -247,3 +247,19 @@ test("retry() refuses a dry run instead of repeating steps", async () => {
   await assert.rejects(settle(task.retry({ from: "quote", dryRun: true })), /only rewind\(\) has a dry run/);
   assert.deepEqual([(await settle(task.status())).state, keys.length], ["failed", 1]);
 });
+
+test("a rewind to the wait after an added step runs that step, and repeats no other", async () => {
+  let isDeployed = false;
+  const handler = async (task, quote) => {
+    await quote();
+    const added = isDeployed && (await task.step("added", () => "ran"));
+    await task.receive("end");
+    return added;
+  };
+  const { task, keys, settle, finish } = await start(handler, { onChangedPath: "wait" });
+  isDeployed = true;
+  await settle(task.wake());
+  assert.equal((await settle(task.status())).postponed.code, "CHANGED_PATH");
+  await settle(task.rewind({ from: "end", messages: "keep", sleeps: "keep" }));
+  assert.deepEqual([await finish(), keys.length], ["ran", 1]);
+});

@@ -8,6 +8,7 @@ import { rangeRequest } from "../../kv/requests.ts";
 import { BULK, type BulkOptions, oneOrMore } from "../bulk.ts";
 import { cancelTasks } from "./changes/cancel.ts";
 import { removal } from "./changes/remove.ts";
+import { warnIfRefused } from "./changes/retried-children.ts";
 import { type FailedTask, readFailed, resubmit } from "./changes/retry.ts";
 import { countTasks } from "./listing/counts.ts";
 import { checkFilter, isUnfinished, isUnindexed, SCAN, type Search, type TaskScanOptions } from "./listing/filter.ts";
@@ -195,6 +196,8 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
     const task = await readFailed(typeContext, id, ctx);
     return typeof task === "string" || (await matcher.confirm(task.stored)) === null ? null : task;
   };
+  const retry = (task: FailedTask): Promise<boolean> =>
+    resubmit(typeContext, task, call, ctx).catch((error: unknown) => warnIfRefused(typeContext, error));
   const dependents = new Set<string>();
   let [examined, retried] = [0, 0];
   for await (const page of pages(typeContext, search, () => Math.min(BATCH, limit - retried), ctx)) {
@@ -204,9 +207,9 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
       if (task.history.after?.some(({ type }) => type === typeContext.type)) dependents.add(task.id);
       else if ((task.history.chunks?.count ?? 0) <= 1 && (task.history.stepBytes ?? 0) <= SMALL_BYTES) small.push(task);
       // Tasks with large inputs or steps are resubmitted one at a time, to bound memory use.
-      else if (await resubmit(typeContext, task, call, ctx)) retried++;
+      else if (await retry(task)) retried++;
     }
-    retried += await countTrue(small.map((task) => resubmit(typeContext, task, call, ctx)));
+    retried += await countTrue(small.map(retry));
     examined += page.examined;
     onProgress?.({ examined, matched: retried });
   }
@@ -218,7 +221,7 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
     for (const dependency of task.history.after ?? []) {
       if (dependency.type === typeContext.type) await retryInOrder(dependency.id);
     }
-    if (retried < limit && (await resubmit(typeContext, task, call, ctx))) retried++;
+    if (retried < limit && (await retry(task))) retried++;
     onProgress?.({ examined, matched: retried });
   };
   for (const id of dependents) await retryInOrder(id);

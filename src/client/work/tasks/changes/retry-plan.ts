@@ -8,11 +8,8 @@ import { mayReorder, renewGeneration } from "../state/generations.ts";
 import type { StepKind, TaskReference } from "../state/record.ts";
 import { requestOf, withoutReply } from "../state/request-format.ts";
 import {
-  type ChildOutcome,
   chunkPathsOf,
-  decodeItem,
   encodeItem,
-  hasLargeResult,
   PATHS,
   type Step,
   type StepData,
@@ -22,6 +19,7 @@ import {
   unfinishedChildren,
 } from "../state/step-format.ts";
 import { descendantsOf, firstStartOf, triggersOf, withTriggers } from "../state/step-order.ts";
+import { type ChildCall, RetriedChildren } from "./retried-children.ts";
 
 /** A step's name, which means its first occurrence, or a step of the timeline. Without `kind`, any kind matches. */
 export type StepSelector = string | { readonly name: string; readonly occurrence?: number; readonly kind?: StepKind };
@@ -40,6 +38,7 @@ const UNFINISHED = {
   checksum: undefined,
   digest: undefined,
   failures: undefined,
+  isReplaceable: undefined,
   value: "",
 } as const;
 const UNORDERED = {
@@ -59,18 +58,36 @@ export const stepSelector: Rule = (value, call, name) => {
   return value;
 };
 
+export interface RetryContext {
+  /**
+   * The late outcomes of a failed task's children. Null if the task is unfinished: its kept steps, their children and its
+   * deadline then continue as they are.
+   */
+  readonly late: StepData | null;
+  /** In a rewind, a selected receive gets its message back like the later ones. */
+  readonly rewind?: { readonly keepsSleeps: boolean; readonly mayBeRunning: boolean };
+}
+
+export interface RetryPlan {
+  /** The unfinished children whose calls were discarded. */
+  readonly orphans: readonly TaskReference[];
+  /** The steps that are not discarded, and run again with their keys. */
+  readonly retried: readonly Step[];
+  /** See `RetriedChildren`. */
+  readonly required: readonly ChildCall[];
+}
+
 /**
- * Changes `data` into what the retried task starts with. Returns the children whose calls were discarded.
- * @param rewind set if the task is unfinished. Its kept steps, their children and its deadline then continue as they are,
- * and a selected receive gets its message back like the later ones.
+ * Changes `data` into what the retried task starts with.
  * @throws QuorateError `INVALID_ARGUMENT` if the task has no such step
  */
 export function prepareRetry(
   id: string,
   data: StepData,
   from: StepSelector | undefined,
-  rewind?: { readonly keepsSleeps: boolean; readonly mayBeRunning: boolean },
-): TaskReference[] {
+  { late, rewind }: RetryContext,
+): RetryPlan {
+  const isOpen = late === null;
   const stored = withTriggers(stepsIn(data));
   const steps = stored.filter(({ state }) => state !== "reset");
   const selectable = stored.filter(({ state, failedAt }) => state !== "reset" || failedAt !== undefined);
@@ -85,12 +102,18 @@ export function prepareRetry(
   const kept = stored.filter((step) => !isDiscarded(step));
   const cancelled = new Set(kept.flatMap(({ cancels }) => cancels ?? []));
   const isLast = ({ finished = 0, child }: Step): boolean =>
-    !rewind && finished > lastStart && !cancelled.has(child?.id ?? "");
+    !isOpen && finished > lastStart && !cancelled.has(child?.id ?? "");
   const repeated = new Set(
     kept.filter((step) => hasFailed(step) && (step === first || step.isFatal === true || isLast(step))),
   );
   const orderOf = orderAfter(repeated, kept);
   const orphans = unfinishedChildren(steps.filter(isDiscarded), data);
+  const children = late && new RetriedChildren(data, late);
+  const restore = (step: Step, child: TaskReference): Step["restoredFrom"] => {
+    if (children === null) return step.state === "failed" ? "failed" : "waiting";
+    const isCancelledByHandler = cancelled.has(child.id);
+    return children.restore({ ...step, child }, { isSelected: step === first, isCancelledByHandler });
+  };
   const waitsAgain = rewind ? undefined : first;
   const lastReceives = new Map(stored.filter(({ kind }) => kind === "receive").map((step) => [step.name, step]));
   const sent = totalsOf(data.get(PATHS.totals)).messages;
@@ -117,7 +140,7 @@ export function prepareRetry(
     // A branch that gets here for the first time must not take the message of another.
     const firstMessage = bound.has(step) && isDiscarded(step) ? sent : firstMessageFor(step);
     // The count starts at 1 again, so a rewind need not write most of the steps that it keeps.
-    const attempt = rewind && step.attempt === 1 ? 1 : undefined;
+    const attempt = isOpen && step.attempt === 1 ? 1 : undefined;
     const keepsDueAt = (kind === "sleep" && rewind?.keepsSleeps) || undefined;
     const put = (changes: Partial<Step>): void =>
       void data.set(
@@ -141,6 +164,7 @@ export function prepareRetry(
         state: "reset",
         generation,
         keepsDueAt,
+        firstStartedAt: kind === "receive" ? (step.firstStartedAt ?? step.startedAt) : undefined,
         sharedEffects: guessed.length > 0 ? guessed : undefined,
       });
       for (const path of chunkPathsOf(step)) data.delete(path);
@@ -150,15 +174,15 @@ export function prepareRetry(
       } else if (message !== undefined) abandonRequest(data, PATHS.messageId(message.id));
     } else if (repeated.has(step)) {
       // It keeps its idempotency key, because it may have had its effect.
-      const restoredFrom = state === "failed" ? "failed" : "waiting";
+      const restoredFrom = child && restore(step, child);
       const order = step === first && undoneAt !== undefined ? { ...UNORDERED, after: step.after } : {};
       put({ ...UNFINISHED, ...order, ...(child ? { state: "waiting", restoredFrom } : { state: "reset" }) });
-    } else if (state === "waiting" && rewind) {
+    } else if (state === "waiting" && isOpen) {
       put({});
     } else if (state === "waiting" && kind === "step") {
       put({ ...UNFINISHED, state: "reset" });
     } else if (state !== "reset" || step.startedIn === step.generation) {
-      put(state === "waiting" && child !== undefined ? { restoredFrom: step.restoredFrom ?? "waiting" } : {});
+      put(state === "waiting" && child !== undefined ? { restoredFrom: restore(step, child) } : {});
     } else if (step.keepsDueAt && rewind) {
       put({ keepsDueAt });
     }
@@ -166,15 +190,8 @@ export function prepareRetry(
   if (first !== undefined) renewGeneration(data, stored, end, rewind?.mayBeRunning ?? mayReorder(stored, end));
   data.delete(PATHS.suspendedAt);
   if (data.has(PATHS.cleanups)) data.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
-  if (rewind) return orphans;
-  data.delete(PATHS.firstStart);
-  // Children that have failed are retried with their parent.
-  for (const [path, outcome] of data) {
-    if (!path.startsWith(PATHS.outcomes)) continue;
-    const lacksResult = hasLargeResult(path, outcome) && !data.has(PATHS.largeResult(PATHS.childOf(path)));
-    if (lacksResult || decodeItem<ChildOutcome>(path, outcome).error) data.delete(path);
-  }
-  return orphans;
+  if (!isOpen) data.delete(PATHS.firstStart);
+  return { orphans, retried: [...repeated], required: children?.required ?? [] };
 }
 
 /**

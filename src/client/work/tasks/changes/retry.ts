@@ -11,14 +11,18 @@ import type { Delivery } from "../../queue/delivery.ts";
 import type { ExtraOps } from "../../queue/new-message.ts";
 import { taskUnknown } from "../state/errors.ts";
 import { decodeHistory } from "../state/format.ts";
-import { encodeJson, type History, type Job } from "../state/record.ts";
+import { encodeJson, type History, type Job, type TaskReference } from "../state/record.ts";
 import { type StoredTask, storedTask } from "../state/stage.ts";
+import { hasCalls } from "../state/step-archive.ts";
+import type { StepData } from "../state/step-format.ts";
 import { readInput } from "../store/history.ts";
+import { readLateOutcomes } from "../store/late-outcomes.ts";
 import { readArchive } from "../store/read-steps.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { cancelChildren } from "./cancel.ts";
 import { checkParent } from "./parent-check.ts";
 import { restoreSteps } from "./restore.ts";
+import { requireChildren } from "./retried-children.ts";
 import { prepareRetry, type StepSelector, stepSelector } from "./retry-plan.ts";
 
 export interface FailedTask {
@@ -59,10 +63,13 @@ export async function retryTask(
   const task = await readFailed(typeContext, id, ctx);
   if (task === "absent") throw taskUnknown(id);
   if (task === "not failed") return false;
-  if (task.history.input === undefined && task.history.chunks === undefined) {
-    throw invalidArgument(`the input of task ${id} was not retained: remove() the task and submit it again`);
-  }
+  requireInput(task);
   return await resubmit(typeContext, task, call, ctx, from, parentClaim);
+}
+
+export function requireInput({ id, history }: FailedTask): void {
+  if (history.input !== undefined || history.chunks !== undefined) return;
+  throw invalidArgument(`the input of task ${id} was not retained: remove() the task and submit it again`);
 }
 
 export async function readFailed(
@@ -78,6 +85,17 @@ export async function readFailed(
   return stored.state === "failed" ? { id, history: decodeHistory(stored.history), stored } : "not failed";
 }
 
+/** Returns null if the archive was deleted meanwhile. */
+export async function readFailedSteps(
+  typeContext: TaskTypeContext,
+  { id, history }: FailedTask,
+  ctx: OperationContext,
+): Promise<{ readonly data: StepData; readonly late: StepData } | null> {
+  const data = await readArchive(typeContext, id, history, ctx);
+  return data && { data, late: hasCalls(data) ? await readLateOutcomes(typeContext, id, ctx) : new Map() };
+}
+
+/** @throws QuorateError `FAILED_PRECONDITION` if the retry could repeat the finished work of a child */
 export async function resubmit(
   typeContext: TaskTypeContext,
   task: FailedTask,
@@ -86,12 +104,33 @@ export async function resubmit(
   from?: StepSelector,
   parentClaim?: ParentClaim,
 ): Promise<boolean> {
-  const { id, history, stored } = task;
+  const steps = await readFailedSteps(typeContext, task, ctx);
+  if (steps === null) return false;
+  const { data, late } = steps;
+  const { orphans, required } = prepareRetry(task.id, data, from, { late });
+  if (from === undefined) await requireChildren(typeContext, task.id, required, ctx);
+  return await reopen(typeContext, task, { data, orphans, name: from }, call, ctx, parentClaim);
+}
+
+interface Reopening {
+  readonly data: StepData;
+  readonly orphans: readonly TaskReference[];
+  /** Concurrent calls with an equal name share their writes. */
+  readonly name: unknown;
+}
+
+/** Queues a failed task with these steps. Returns false if it has changed. */
+export async function reopen(
+  typeContext: TaskTypeContext,
+  { id, history, stored }: FailedTask,
+  { data, orphans, name }: Reopening,
+  call: CallOptions,
+  ctx: OperationContext,
+  parentClaim?: ParentClaim,
+): Promise<boolean> {
   const { modRevision } = stored.recordKv;
   const retained = await readInput(typeContext, history, ctx);
-  const data = await readArchive(typeContext, id, history, ctx);
-  if (retained === null || data === null) return false;
-  const orphans = prepareRetry(id, data, from);
+  if (retained === null) return false;
   const { priority, key, attempts, trace, parent, run, after = [], blocked = false } = history;
   const [joins, hasSteps] = [after.length > 0 || undefined, data.size > 0 || undefined];
   const job: Job = { id, input: retained.input, key, attempts, trace, joins, parent, run, hasSteps };
@@ -114,7 +153,7 @@ export async function resubmit(
     return isRetried;
   };
   if (data.size === 0) return await enqueue({ compare: [], success: [] });
-  const plan = encodeJson([modRevision, from]);
+  const plan = encodeJson([modRevision, name]);
   for (const backoff = new Backoff(typeContext.store.random, 10, 2_000); ; await ctx.sleep(backoff.next())) {
     const restored = await restoreSteps(typeContext, { id, unchanged: stored.unchanged, plan }, data, ctx);
     if (restored !== null) {

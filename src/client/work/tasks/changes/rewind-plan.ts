@@ -3,7 +3,7 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { headsIn, OUTPUTS } from "../state/output-format.ts";
 import { encodeJson, type StepKind, type TaskReference } from "../state/record.ts";
-import type { RewindWork } from "../state/rewind-format.ts";
+import { type RewindWork, timelineEntry } from "../state/rewind-format.ts";
 import {
   type Completion,
   chunkPathsOf,
@@ -16,7 +16,7 @@ import {
   stepsIn,
 } from "../state/step-format.ts";
 import { firstStartOf } from "../state/step-order.ts";
-import { abandonRequest, prepareRetry, type StepSelector } from "./retry-plan.ts";
+import { abandonRequest, prepareRetry, type RetryContext, type StepSelector } from "./retry-plan.ts";
 
 export interface RewindChoices {
   /** The first step to repeat: a name that only one step has, or a step from `step()` or the timeline. */
@@ -28,6 +28,22 @@ export interface RewindChoices {
   readonly messages: "keep" | "discard";
   /** Whether a repeated sleep starts again, or keeps its due time; default `"restart"`. */
   readonly sleeps?: "restart" | "keep";
+  /** Further rewinds of this task with the same ID change nothing; default: a generated ID. */
+  readonly id?: string;
+}
+
+export interface RewindContext extends Pick<RetryContext, "late"> {
+  /** Whether steps may have started that are not stored. */
+  readonly mayBeRunning: boolean;
+  readonly token: ByteString;
+  /** In Unix milliseconds. */
+  readonly now: number;
+}
+
+export interface RewindPlan extends RewindWork {
+  readonly report: RewindReport;
+  /** The task's keys after `writes`. */
+  readonly data: StepData;
 }
 
 export interface RewindReport {
@@ -44,22 +60,30 @@ const PUBLISH = "publish: ";
 
 /**
  * @param before has no completion of the task itself that has committed
- * @param mayBeRunning whether steps may have started that are not stored
  * @throws QuorateError `INVALID_ARGUMENT` unless `from` selects exactly one step
  */
 export function planRewind(
   id: string,
   before: StepData,
   choices: RewindChoices,
-  mayBeRunning: boolean,
-): RewindWork & RewindReport {
+  { late, mayBeRunning, token, now }: RewindContext,
+): RewindPlan {
   const data = new Map(before);
   const first = selectOne(id, currentSteps(data), choices.from);
   const isRepeated = (step: Step): boolean =>
     PATHS.step(step) === PATHS.step(first) || firstStartOf(step) > (first.finished ?? first.started);
   discardCompletions(data, isRepeated);
   const repeated = currentSteps(data).filter(isRepeated);
-  const children = prepareRetry(id, data, first, { keepsSleeps: choices.sleeps === "keep", mayBeRunning });
+  const { sleeps = "restart" } = choices;
+  orderSleeps(data, choices.messages === "keep" ? repeated : null);
+  const rewind = { keepsSleeps: sleeps === "keep", mayBeRunning };
+  const { orphans: children, retried } = prepareRetry(id, data, first, { late, rewind });
+  const steps = [...repeated, ...retried.filter((step) => !isRepeated(step))]
+    .sort((a, b) => a.started - b.started)
+    .map(identityOf);
+  const entry = { at: now, from: identityOf(first), messages: choices.messages, sleeps, stepCount: steps.length };
+  data.set(...timelineEntry(token, choices.id === undefined ? entry : { ...entry, id: choices.id }));
+  for (const path of data.keys()) if (path.startsWith(PATHS.checkpoint)) data.delete(path);
   const received = new Set(repeated.map(({ message }) => message?.id));
   const messages = pendingIn(data).map(({ name, id }) => ({ name, id, received: received.has(id) }));
   if (choices.messages === "discard") discardMessages(data);
@@ -71,8 +95,29 @@ export function planRewind(
   );
   for (const path of before.keys()) if (!data.has(path)) writes.set(path, null);
   for (const path of repeated.flatMap(resultPathsOf)) writes.set(path, null);
-  const steps = repeated.map(({ name, occurrence, kind }) => ({ name, occurrence, kind }));
-  return { writes, steps, messages, children };
+  return { writes, children, data, report: { steps, messages, children } };
+}
+
+function identityOf({ name, occurrence, kind }: Step): RewindReport["steps"][number] {
+  return { name, occurrence, kind };
+}
+
+/**
+ * Records which kept messages had been received while a sleep was open. The sleep may be overdue when they are received again.
+ * @param repeated null if the messages are discarded
+ */
+function orderSleeps(data: StepData, repeated: readonly Step[] | null): void {
+  const receives = (repeated ?? []).flatMap(({ message, finished = 0 }) =>
+    message === undefined ? [] : [{ finished, number: PATHS.numberOf(message.path) }],
+  );
+  for (const sleep of stepsIn(data).filter(({ kind }) => kind === "sleep")) {
+    const { state, started, finished: end = Number.POSITIVE_INFINITY } = sleep;
+    let afterMessage = repeated === null ? undefined : sleep.afterMessage;
+    for (const { finished, number } of state === "reset" ? [] : receives) {
+      if (started < finished && finished < end) afterMessage = Math.max(afterMessage ?? 0, number);
+    }
+    if (afterMessage !== sleep.afterMessage) data.set(PATHS.step(sleep), encodeItem({ ...sleep, afterMessage }));
+  }
 }
 
 function currentSteps(data: StepData): Step[] {

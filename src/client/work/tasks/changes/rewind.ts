@@ -1,5 +1,5 @@
 /**
- * Takes an unfinished task back to a step. A call repeats one round: it reads the task, and makes the next write on condition
+ * Takes a task back to a step. A call repeats one round: it reads the task, and makes the next write on condition
  * that nothing has changed. The stored ID says whether it is done, which also resolves lost responses and concurrent calls.
  */
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
@@ -26,14 +26,15 @@ import { readerFor, readSteps } from "../store/read-steps.ts";
 import { commit, readTasks } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { FindTask } from "./mailbox.ts";
+import { readFailed, readFailedSteps, reopen, requireInput } from "./retry.ts";
 import { stepSelector } from "./retry-plan.ts";
 import { completeRewind, REWIND_GRACE_MS, stageRewind } from "./rewind-journal.ts";
-import { planRewind, type RewindChoices, type RewindReport } from "./rewind-plan.ts";
+import { planRewind, type RewindChoices, type RewindPlan, type RewindReport } from "./rewind-plan.ts";
 
 /** Options of `TaskHandle.rewind`. Unknown options are rejected. */
 export interface TaskRewindOptions extends RewindChoices, CallOptions {
-  /** Further rewinds of this task with the same ID change nothing; default: a generated ID. */
-  readonly id?: string;
+  /** Also rewinds a task that has failed, which reopens it as `retry()` does; default false. */
+  readonly includeFailed?: boolean;
   /** Returns what the call would do, and writes nothing. */
   readonly dryRun?: boolean;
 }
@@ -52,6 +53,7 @@ const REWIND: Spec<TaskRewindOptions> = {
   messages: is.oneOf("keep", "discard"),
   sleeps: is.oneOf("restart", "keep"),
   id: identifier,
+  includeFailed: is.exactBoolean,
   dryRun: is.exactBoolean,
   [STRICT]: true,
 };
@@ -131,7 +133,9 @@ class Rewind {
     if (record.state !== "open") {
       using archive = await openArchive(typeContext, id, recordKv, record, ctx);
       const token = archive && (await archive.get(this.#idPath, ctx));
-      return token === null ? null : token === undefined ? unchanged("finished") : this.#resultOf(token);
+      if (token !== undefined) return token === null ? null : this.#resultOf(token);
+      const reopens = record.state === "failed" && this.#options.includeFailed === true;
+      return reopens ? await this.#rewindFailed(recordKv) : unchanged("finished");
     }
     const found = await readKeys(store, [keys.rewinding(id), this.#root + this.#idPath], ctx);
     const [locked, token] = [found.get(keys.rewinding(id)), found.get(this.#root + this.#idPath)?.value];
@@ -142,48 +146,77 @@ class Rewind {
     return await this.#plan({ ...task, record });
   }
 
+  async #rewindFailed({ modRevision }: KeyValue): Promise<TaskRewindResult | null> {
+    const [typeContext, ctx, token] = [this.#typeContext, this.#ctx, this.#newToken()];
+    const task = await readFailed(typeContext, this.#id, ctx);
+    if (typeof task === "string" || task.stored.recordKv.modRevision !== modRevision) return null;
+    requireInput(task);
+    const steps = await readFailedSteps(typeContext, task, ctx);
+    if (steps === null) return null;
+    const isCompleted = await this.#isCompleted(steps.data);
+    if (isCompleted !== false) return isCompleted && unchanged("finished");
+    // A crash in its last attempt may have hidden a step.
+    const context = { late: steps.late, mayBeRunning: true, token, now: typeContext.store.clock.wallClock() };
+    const { data, children: orphans, report } = planRewind(this.#id, steps.data, this.#options, context);
+    const result = { outcome: "rewound", ...report } as const;
+    if (this.#options.dryRun) return result;
+    const { timeoutMs, signal } = this.#options;
+    const call = { ...(timeoutMs !== undefined && { timeoutMs }), ...(signal && { signal }) };
+    const reopening = { data: data.set(this.#idPath, token), orphans, name: [token] };
+    return (await this.#try(token, result, reopen(typeContext, task, reopening, call, ctx))) ? result : null;
+  }
+
+  /** Remembers a write for as long as it may have committed. */
+  async #try(token: ByteString, result: TaskRewindResult, writing: Promise<boolean>): Promise<boolean> {
+    this.#tries.set(token, result);
+    const isWritten = await writing.catch((error: unknown) => {
+      if (isRefusal(error) || hasCode(error, "QUEUE_FULL")) this.#tries.delete(token);
+      throw error;
+    });
+    if (!isWritten) this.#tries.delete(token);
+    return isWritten;
+  }
+
   async #plan(task: Unfinished): Promise<TaskRewindResult | null> {
     if (this.#outrunPlans >= MAX_OUTRUN_PLANS) return await this.#interrupt(task);
     const { data, isCurrent } = await this.#readSteps();
     const isCompleted = await this.#isCompleted(data);
     if (isCompleted !== false) return isCompleted && unchanged("finished");
-    let plan: ReturnType<typeof planRewind>;
+    const [token, now] = [this.#newToken(), this.#typeContext.store.clock.wallClock()];
+    const mayBeRunning = task.position !== "delay" || task.record.waits === undefined;
+    let plan: RewindPlan;
     try {
-      plan = planRewind(this.#id, data, this.#options, task.position !== "delay" || task.record.waits === undefined);
+      plan = planRewind(this.#id, data, this.#options, { late: null, mayBeRunning, token, now });
     } catch (error) {
       // The steps are also missing if the task has just finished, or another call with this ID has discarded them.
       if (++this.#refusals < MAX_REFUSALS && (await this.#hasMoved(task.recordKv))) return null;
       throw error;
     }
-    const { writes: _, ...report } = plan;
-    const result = { outcome: "rewound", ...report } as const;
+    const result = { outcome: "rewound", ...plan.report } as const;
     if (this.#options.dryRun) return result;
     this.#outrunPlans += 1;
-    return await (task.position === "claimed" ? this.#interrupt(task) : this.#apply(task, isCurrent, plan, result));
+    return await (task.position === "claimed"
+      ? this.#interrupt(task)
+      : this.#apply(task, isCurrent, plan, token, result));
   }
 
   async #apply(
     task: Unfinished,
     isCurrent: Compare,
     work: RewindWork,
+    token: ByteString,
     result: TaskRewindResult,
   ): Promise<TaskRewindResult | null> {
-    const [typeContext, token, idPath] = [this.#typeContext, this.#newToken(), this.#idPath];
+    const [typeContext, idPath] = [this.#typeContext, this.#idPath];
     const isAtomic = fitsOneTransaction(work);
     const now = typeContext.store.clock.wallClock();
     const change = isAtomic
       ? restart(typeContext, task, now, stepOps(this.#root, [...work.writes, [idPath, token]]))
       : lock(typeContext, task, token);
-    this.#tries.set(token, result);
-    const isWritten = await this.#commit({ ...change, compare: [...change.compare, isCurrent] }).catch(
-      (error: unknown) => {
-        if (isRefusal(error)) this.#tries.delete(token);
-        throw error;
-      },
-    );
-    if (!isWritten) this.#tries.delete(token);
-    else if (isAtomic) return result;
-    else await stageRewind(typeContext, { id: this.#id, idPath, token }, work, this.#ctx);
+    const writing = this.#commit({ ...change, compare: [...change.compare, isCurrent] });
+    if (!(await this.#try(token, result, writing))) return null;
+    if (isAtomic) return result;
+    await stageRewind(typeContext, { id: this.#id, idPath, token }, work, this.#ctx);
     return null;
   }
 

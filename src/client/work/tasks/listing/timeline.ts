@@ -1,6 +1,7 @@
 /** Reads the steps and the unreceived messages of a task for its status. */
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { History, StepKind, TaskRecord, TaskReference } from "../state/record.ts";
+import { rewindsIn, type TaskRewind } from "../state/rewind-format.ts";
 import { MAX_SHOWN_BYTES } from "../state/step-archive.ts";
 import {
   chunkedBytesOf,
@@ -37,7 +38,7 @@ export interface TaskStep<Result = unknown> {
   readonly error?: TaskError;
 }
 
-export type { PendingMessage };
+export type { PendingMessage, TaskRewind };
 
 /** Each field is absent if it would be empty. */
 export interface TaskTimeline {
@@ -48,6 +49,8 @@ export interface TaskTimeline {
   readonly steps?: readonly TaskStep[];
   /** The messages that the task has not received, oldest first. */
   readonly pendingMessages?: readonly PendingMessage[];
+  /** The task's rewinds, oldest first. */
+  readonly rewinds?: readonly TaskRewind[];
   /** The task that has called this one. */
   readonly parent?: TaskReference;
 }
@@ -68,9 +71,11 @@ export async function readTimeline(
   const late = isOpen || record.state === "failed" ? [] : await readLateMessages(typeContext, id, ctx);
   const pendingMessages = [...new Map([...pendingIn(data), ...late].map((message) => [message.id, message])).values()];
   const parent = isOpen ? record.parent : history.parent;
+  const rewinds = rewindsIn(data);
   return {
     ...(steps.length > 0 && { steps }),
     ...(pendingMessages.length > 0 && { pendingMessages }),
+    ...(rewinds.length > 0 && { rewinds }),
     ...(parent && { parent }),
   };
 }

@@ -5,7 +5,7 @@ import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { namePrefix } from "../../../kv/names.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { taskCancelled, taskFailed } from "./errors.ts";
-import { isOpenAt } from "./format.ts";
+import { mayRunAt } from "./format.ts";
 import { TaskKeys } from "./keys.ts";
 import { generationOf, notStoredOf, type SplitValue, splitValue } from "./large-value.ts";
 import { encodeJson, type FinishedRecord, type TaskReference } from "./record.ts";
@@ -54,7 +54,7 @@ export interface Report {
 
 /**
  * Returns the writes that report an outcome. Their condition is nested, so children never conflict with their parent. A
- * finished parent gets nothing: if it is retried, it reads its children's records.
+ * done or cancelled parent gets nothing. For a failed one, see `../store/late-outcomes.ts`.
  * @param holder omitted if no worker holds the child
  */
 export function reportWrites(
@@ -78,7 +78,7 @@ export function reportWrites(
     putOp(keys.childNotice(parent.id, id), ""),
     ...(isLarge ? [] : discard),
   ];
-  const request = { compare: [isOpenAt(keys.record(parent.id))], success, failure: discard };
+  const request = { compare: [mayRunAt(keys.record(parent.id))], success, failure: discard };
   return { largeResult: isLarge ? [...chunks, [resultKey, head]] : [], commit: [{ type: "txn", request }] };
 }
 

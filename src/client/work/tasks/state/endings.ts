@@ -30,6 +30,7 @@ import {
 } from "./record.ts";
 import type { KeySpace, OptionalKey, Task } from "./stage.ts";
 import { discardOps } from "./step-archive.ts";
+import type { ChildOutcome } from "./step-format.ts";
 import { freeKeyOp } from "./unique-marker.ts";
 
 /** What a done or cancelled task retains. A failed task retains its whole input and dependencies, because a retry needs them. */
@@ -72,7 +73,7 @@ export function remove(space: KeySpace, task: Task, parent: TaskReference | unde
   if (record === null) return null;
   const success = [deleteOp(keys.record(id)), ...discardOps(keys, id)];
   if (record.state === "open") {
-    const { commit } = reportWrites(parent, id, () => childOutcome(id, null, now));
+    const { commit } = reportWrites(parent, id, () => ({ ...childOutcome(id, null, now), isReplaceable: true }));
     return { success: [...success, ...deleteUnfinished(space, task, record), ...commit] };
   }
   // Earlier releases left these to some finished tasks.
@@ -115,7 +116,11 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
   );
   chunks.push(...(archive?.chunks ?? []));
   const cause = history.errors?.at(-1)?.error;
-  const report = reportWrites(parent, id, () => childOutcome(id, record, now, { result, cause }), holder);
+  // A continuation appends a number to the run.
+  const hasContinued = history.run?.includes("-") === true;
+  const isReplaceable = (record.state === "failed" && !hasContinued && archive?.hasWorked !== true) || undefined;
+  const outcome = (): ChildOutcome => ({ ...childOutcome(id, record, now, { result, cause }), isReplaceable });
+  const report = reportWrites(parent, id, outcome, holder);
   success.push(...report.commit);
   const attempt = holder === undefined ? undefined : "deleted";
   return {

@@ -100,6 +100,11 @@ export function isOpenAt(key: ByteString): Compare {
   return comparison(key, { value: '{"state":"o' }, ">");
 }
 
+/** Like `isOpenAt`, and also holds for a failed task, which a retry can reopen. */
+export function mayRunAt(key: ByteString): Compare {
+  return comparison(key, { value: '{"state":"f' }, ">");
+}
+
 /** @throws QuorateError `MALFORMED` */
 export function decodeRecord(key: ByteString, value: ByteString): TaskRecord {
   const record = decodeJson(key, value) as Partial<TaskRecord> | null;

@@ -2,6 +2,7 @@
  * The stored form of a rewind; see `../changes/rewind.ts`.
  *
  *     steps/<id>/id/#rewind/<rewind ID>   the token of the call. Every release keeps `id/` in archives and across continuations.
+ *     steps/<id>/id/#rewound/<token>      its entry in the timeline, in an array so that no release takes it for a request
  *     steps/<id>/~rewind/<number>         a page of the journal, which one transaction applies and deletes
  *     g/w/<id>/rewind                     `staging <token>` or `applying <token>`, while the task is locked
  */
@@ -10,11 +11,12 @@ import { decodeJson } from "../../../kv/codec.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import type { TaskKeys } from "./keys.ts";
-import { encodeJson, type TaskReference } from "./record.ts";
-import { unpackArchive } from "./step-archive.ts";
-import type { StepWrites } from "./step-format.ts";
+import { encodeJson, type StepKind, type TaskReference } from "./record.ts";
+import { packItem, unpackArchive } from "./step-archive.ts";
+import type { StepData, StepWrites } from "./step-format.ts";
 
 export const JOURNAL = "~rewind/";
+const ENTRIES = "id/#rewound/";
 const ITEMS_PER_PAGE = 64;
 /** Leaves space for the task's message and record. A larger value has a page of its own. */
 const BYTES_PER_PAGE = 500_000;
@@ -30,6 +32,30 @@ export interface RewindLock {
   readonly phase: "staging" | "applying";
   /** Identifies one try of one call. It is not numeric, so a continuation does not take it for an old message's number. */
   readonly token: ByteString;
+}
+
+/** A rewind in the timeline of a task. */
+export interface TaskRewind {
+  /** In Unix milliseconds by the caller's clock. */
+  readonly at: number;
+  /** Absent unless the caller gave one. */
+  readonly id?: string;
+  readonly from: { readonly name: string; readonly occurrence: number; readonly kind: StepKind };
+  readonly messages: "keep" | "discard";
+  readonly sleeps: "restart" | "keep";
+  /** The number of stored steps that it repeated. */
+  readonly stepCount: number;
+}
+
+export function timelineEntry(token: ByteString, rewind: TaskRewind): readonly [ByteString, ByteString] {
+  return [ENTRIES + token, encodeJson([rewind])];
+}
+
+/** Returns the rewinds, oldest first. */
+export function rewindsIn(data: StepData): TaskRewind[] {
+  return [...data]
+    .flatMap(([path, stored]) => (path.startsWith(ENTRIES) ? (decodeJson(path, stored) as [TaskRewind]) : []))
+    .sort((a, b) => a.at - b.at);
 }
 
 export function rewindIdPath(rewindId: string): ByteString {
@@ -70,7 +96,7 @@ export function encodeJournal({ writes, children }: RewindWork): (readonly [Byte
   const pages: [ByteString, ByteString][] = [];
   let count = 0;
   for (const [name, value] of items) {
-    const [page, item] = [pages.at(-1), `${name} ${value.length} ${value}`];
+    const [page, item] = [pages.at(-1), packItem(name, value)];
     if (page !== undefined && ++count < ITEMS_PER_PAGE && page[1].length + item.length <= BYTES_PER_PAGE) {
       page[1] += item;
     } else {

@@ -6,13 +6,13 @@
 import type { ByteString, Compare, KeyValue, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
-import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { comparison, deleteOp, deletePrefixOp, prefixEnd, putOp } from "../../../kv/requests.ts";
 import { CHUNK_BYTES } from "../../chunks.ts";
 import type { TaskKeys } from "./keys.ts";
 import { LOG_PREFIX } from "./log-format.ts";
 import { isOutput } from "./output-format.ts";
 import { encodeJson } from "./record.ts";
-import { PATHS, type PendingMessage, type StepData } from "./step-format.ts";
+import { PATHS, type PendingMessage, type StepData, stepsIn } from "./step-format.ts";
 
 /** An archive up to this size is written together with the final record. */
 const MAX_INLINE_BYTES = 32 << 10;
@@ -34,6 +34,8 @@ export interface LateMessages {
 export interface ArchiveWrites {
   /** For `History.stepBytes`. */
   readonly stepBytes: number | undefined;
+  /** Whether a failed task has finished a step or submitted a child. */
+  readonly hasWorked?: boolean;
   /** Must be written before `commit`, each in its own request. */
   readonly chunks: readonly RequestOp[];
   readonly commit: readonly RequestOp[];
@@ -46,7 +48,7 @@ export interface ArchiveOptions {
   readonly lease: LeaseId;
   /** Whether the task may have notices, and keys that `data` lacks. */
   readonly mayHaveNotices: boolean;
-  /** Unless this holds, the original keys are left to the resumer, which reports the late messages. */
+  /** Unless this holds, the original keys are left to the resumer, which handles the late messages and outcomes. */
   readonly discardsIf?: Compare | undefined;
 }
 
@@ -59,7 +61,7 @@ export function archiveWrites(
   let packed = "";
   for (const [path, stored] of data) {
     const value = isFailed ? stored : abridged(path, stored);
-    if (value !== null && path !== PATHS.failing) packed += `${path} ${value.length} ${value}`;
+    if (value !== null && path !== PATHS.failing) packed += packItem(path, value);
   }
   const prefix = archiveChunks(keys, id, packed.length);
   const puts: RequestOp[] = [];
@@ -69,7 +71,7 @@ export function archiveWrites(
   const root = keys.steps(id);
   let deletions = mayHaveNotices
     ? discardOps(keys, id)
-    : data.size > MAX_SINGLE_DELETIONS || [...data.keys()].some((path) => path.includes(":call:") || isOutput(path))
+    : data.size > MAX_SINGLE_DELETIONS || hasCalls(data) || [...data.keys()].some(isOutput)
       ? [deletePrefixOp(root)]
       : [...data.keys()].map((path) => deleteOp(root + path));
   if (discardsIf !== undefined) {
@@ -79,9 +81,34 @@ export function archiveWrites(
   const isInline = packed.length <= MAX_INLINE_BYTES;
   return {
     stepBytes: packed.length === 0 ? undefined : packed.length,
+    hasWorked: isFailed && hasWorked(data),
     chunks: isInline ? [] : puts,
     commit: isInline ? [...puts, ...deletions] : deletions,
   };
+}
+
+function hasWorked(data: StepData): boolean {
+  if ([...data.keys()].some((path) => path.startsWith(PATHS.completions))) return true;
+  const steps = stepsIn(data, { skipsDamaged: true });
+  return steps.some(({ kind, state, child }) => child !== undefined || (kind === "step" && state === "done"));
+}
+
+export function packItem(path: ByteString, value: ByteString): ByteString {
+  return `${path} ${value.length} ${value}`;
+}
+
+/** The prefix of a failed task's late outcomes, each packed like an archive. See `../store/late-outcomes.ts`. */
+export function lateOutcomes(keys: TaskKeys, id: string): ByteString {
+  return `${keys.archive(id)}c:`;
+}
+
+/** Holds unless a child has reported to the inbox under `root` after `revision`. */
+export function noOutcomeAfter(root: ByteString, revision: number): Compare {
+  return comparison(root + PATHS.outcomes, { modRevision: revision + 1 }, "<", prefixEnd(root + PATHS.outcomes));
+}
+
+export function hasCalls(data: StepData): boolean {
+  return [...data.keys()].some((path) => path.includes(":call:"));
 }
 
 /** @throws QuorateError `MALFORMED` */

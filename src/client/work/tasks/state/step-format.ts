@@ -169,6 +169,10 @@ export interface Step extends StepIdentity {
   readonly dueAt?: number | undefined;
   /** Set on a discarded sleep that starts again with this `dueAt`. */
   readonly keepsDueAt?: true | undefined;
+  /** Set by a rewind on a sleep: the number of the last kept message that had been received before the sleep ended. */
+  readonly afterMessage?: number | undefined;
+  /** For a repeated receive: when it first began. */
+  readonly firstStartedAt?: number | undefined;
   /** How many of the step's own attempts have failed. */
   readonly failures?: number | undefined;
   /** How many messages the task had been sent when this receive began. */
@@ -192,7 +196,9 @@ export interface Step extends StepIdentity {
   readonly checksum?: number | string | undefined;
   /** Set if its error failed the task. */
   readonly isFatal?: true | undefined;
-  /** The state of a call before `retry()`. Its child may have finished while the task had no inbox. */
+  /** See `ChildOutcome`. */
+  readonly isReplaceable?: true | undefined;
+  /** Set by `retry()` on a call whose child's record must be read. A missing child is replaced only after `failed`. */
   readonly restoredFrom?: "waiting" | "failed" | undefined;
   /** Set on a `step` whose result is in chunks: the type of its task. See `withStoredChild`. */
   readonly chunkedIn?: string | undefined;
@@ -278,6 +284,8 @@ export interface ChildOutcome {
   readonly at: number;
   /** Set unless the child succeeded. */
   readonly error?: StoredError | undefined;
+  /** Set if the child was purged before it finished, or has failed without finishing a step. Absent before 0.6. */
+  readonly isReplaceable?: true | undefined;
   /** Empty if the result is at `largeResult`. */
   readonly value: ByteString;
 }

@@ -4,9 +4,10 @@ import { hasCode, OperationContext } from "../../../context/operation-context.ts
 import { rangeRequest } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { ExtraOps } from "../../queue/new-message.ts";
+import { warnIfRefused } from "../changes/retried-children.ts";
 import { retryTask } from "../changes/retry.ts";
 import { childOutcome, notStoredError } from "../state/child-outcome.ts";
-import { encodeJson, type Job, type TaskReference } from "../state/record.ts";
+import { encodeJson, type FinishedRecord, type Job, type TaskReference } from "../state/record.ts";
 import { idempotencyKey, PATHS, type Step } from "../state/step-format.ts";
 import { readRecords } from "../store/dependencies.ts";
 import { SUBMIT, type SubmitOptions } from "../store/options.ts";
@@ -91,17 +92,25 @@ async function tryStart(parent: Parent, step: Step, submission: Submission): Pro
   }
   const isCancelledByHandler =
     record?.state === "cancelled" && log.loaded.some(({ cancels, state }) => cancels === child.id && state === "done");
-  // The child may have succeeded and expired, so only a further retry replaces it.
+  // The child may have succeeded and expired, so only a retry that names its call replaces it.
   if ((record === null || isCancelledByHandler) && restoredFrom === "waiting") {
-    const { error } = childOutcome(child.id, record, 0);
-    return { step, ending: { fields: { state: "failed", error }, consumed: [] } };
+    return failedWith(step, child, record);
   }
   if (record === null || record.state === "cancelled") {
     return await submit(parent, { ...waiting, generation: (step.generation ?? 0) + 1 }, submission);
   }
-  if (record.state === "failed") await retryTask(typeContext, child.id, {}, delivery);
+  try {
+    if (record.state === "failed") await retryTask(typeContext, child.id, {}, delivery);
+  } catch (refusal) {
+    warnIfRefused(typeContext, refusal);
+    return failedWith(step, child, record as FinishedRecord);
+  }
   await log.write({ step: waiting });
   return { step: waiting, ending: null };
+}
+
+function failedWith(step: Step, { id }: TaskReference, record: FinishedRecord | null): Started {
+  return { step, ending: { fields: { state: "failed", error: childOutcome(id, record, 0).error }, consumed: [] } };
 }
 
 /** The step and the child are written in one transaction, under the parent's claim. */

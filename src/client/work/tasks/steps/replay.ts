@@ -113,7 +113,9 @@ export class Replay {
     const isNew = found === undefined || isUnplaced(found);
     const renewed = isNew && kind === "step" ? generationAfter(this.#parts.log.data, after, found) : undefined;
     const generation = renewed ?? found?.generation;
-    const due = found?.keepsDueAt && { dueAt: found.dueAt };
+    const due = found?.keepsDueAt
+      ? { dueAt: found.dueAt, afterMessage: found.afterMessage }
+      : { firstStartedAt: found?.firstStartedAt };
     return { generation, startedIn: generation, after, failedAt, firstStarted, keepsPosition, firstMessage, ...due };
   }
 

@@ -18,6 +18,8 @@ const MAX_TIMER_MS = 60_000;
 const SHORT_BACKOFF_MS = 1_000;
 /** A step may depend on a result that its reservation holds back. */
 const MAX_RESERVATION_MS = 60_000;
+/** How long a sleep that a kept message had preceded waits for repeated steps. It may be their only time limit. */
+const MAX_REPEAT_MS = 60_000;
 
 export interface Wait extends OpenWait {
   readonly call: Call;
@@ -89,9 +91,11 @@ export class Scheduler {
   #hasUnusedRead = false;
   /** When the last finished read of the inbox began. */
   #readAt = 0;
+  readonly #startedAt: number;
 
   constructor(parts: SchedulerParts) {
     this.#parts = parts;
+    this.#startedAt = this.#now;
   }
 
   /** Keeps the task from being suspended until `activity` settles. */
@@ -337,7 +341,12 @@ export class Scheduler {
       this.#hasUnusedRead = isReadFresh;
       return;
     }
-    const endings = endingsOf(waits, log, this.#messageIndex, { now, readAt: this.#readAt, isIdle });
+    const endings = endingsOf(
+      waits.filter(({ step }) => step.kind !== "sleep" || this.#dueAtOf(step) <= now),
+      log,
+      this.#messageIndex,
+      { now, readAt: this.#readAt, isIdle },
+    );
     if (endings.some(([wait]) => isHeld(wait))) return this.#dropReservations();
     for (const [wait, ending] of endings) {
       this.#waits.delete(wait);
@@ -357,6 +366,11 @@ export class Scheduler {
     this.whileOpening(checking);
     this.perform(checking);
     return true;
+  }
+
+  /** After a rewind, a branch that had won against a sleep may have to repeat steps around its message. */
+  #dueAtOf({ dueAt = NEVER, afterMessage }: Step): number {
+    return afterMessage === undefined || this.#isIdle ? dueAt : Math.max(dueAt, this.#startedAt + MAX_REPEAT_MS);
   }
 
   #isLive({ step: { kind }, call }: Wait): boolean {
@@ -393,7 +407,7 @@ export class Scheduler {
     const now = this.#now;
     for (const { step } of waits) {
       // A receive that was due before the last read is overtaken, and has a message that it cannot take yet.
-      const { dueAt = NEVER } = step;
+      const dueAt = this.#dueAtOf(step);
       if (!needsInbox(step) || dueAt > this.#readAt) this.#nextDueAt = Math.min(this.#nextDueAt, dueAt);
     }
     if (this.#nextDueAt === NEVER && withinMs === Number.POSITIVE_INFINITY) return;

@@ -11,7 +11,13 @@ import { generationOf, splitValue } from "../state/large-value.ts";
 import { LogPages } from "../state/log-format.ts";
 import { OUTPUTS } from "../state/output-format.ts";
 import { type Job, MAX_VALUE_BYTES } from "../state/record.ts";
-import { type ArchiveOptions, type ArchiveWrites, archiveWrites } from "../state/step-archive.ts";
+import {
+  type ArchiveOptions,
+  type ArchiveWrites,
+  archiveWrites,
+  hasCalls,
+  noOutcomeAfter,
+} from "../state/step-archive.ts";
 import { abandonedResults, discardResult, reservationOf, type SplitResult, splitResult } from "../state/step-chunks.ts";
 import {
   chunkedBytesOf,
@@ -222,6 +228,8 @@ export class StepLog {
     await this.flush();
     for (const [path, page] of this.#lines?.take() ?? []) this.data.set(path, page);
     const entries = await this.readEntries();
+    if (options.isFailed && hasCalls(this.data))
+      options = { ...options, discardsIf: noOutcomeAfter(this.#root, this.seenRevision ?? 0) };
     return { ...archiveWrites(this.#keys, value.id, new Map([...this.data, ...entries]), options), unchanged };
   }
 

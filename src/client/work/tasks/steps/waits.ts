@@ -9,7 +9,7 @@ import type { StepLog } from "./step-log.ts";
 export interface Ending {
   /** When the event that ends it happened, in Unix milliseconds. */
   readonly at: number;
-  readonly fields: Pick<Step, "state"> & Partial<Pick<Step, "value" | "message" | "error">>;
+  readonly fields: Pick<Step, "state"> & Partial<Pick<Step, "value" | "message" | "error" | "isReplaceable">>;
   readonly consumed: readonly ByteString[];
 }
 
@@ -62,7 +62,7 @@ export function endingsOf<Wait extends OpenWait>(
   messages: MessageIndex,
   conditions: WaitConditions,
 ): readonly (readonly [Wait, Ending])[] {
-  const endings: (readonly [Wait, Ending])[] = [];
+  let endings: (readonly [Wait, Ending])[] = [];
   /** By the path of their next message. */
   const receives = new Map<ByteString | undefined, Wait[]>();
   for (const wait of waits) {
@@ -82,7 +82,10 @@ export function endingsOf<Wait extends OpenWait>(
       else if (oldest === undefined || messageNumber(each[1]) < messageNumber(oldest[1])) oldest = each;
     }
   }
-  if (oldest !== undefined) endings.push(oldest);
+  if (oldest !== undefined) {
+    const number = messageNumber(oldest[1]);
+    endings = [...endings.filter(([{ step }]) => (step.afterMessage ?? -1) < number), oldest];
+  }
   endings.sort(([a, first], [b, second]) => first.at - second.at || a.step.started - b.step.started);
   const firstResult = endings.findIndex(([{ step }]) => step.kind !== "step");
   const dependent = endings.findIndex(
@@ -136,8 +139,8 @@ function endsOfReceives<Wait extends OpenWait>(
   }
   if (first === null || taker === null || (taker.call.isOvertaken && !isIdle)) return endings;
   const { value, ...message } = first;
-  const { dueAt = NEVER, startedAt } = taker.step;
-  const at = Math.min(dueAt, Math.max(startedAt, message.sentAt));
+  const { dueAt = NEVER, startedAt, firstStartedAt = startedAt } = taker.step;
+  const at = Math.min(dueAt, Math.max(firstStartedAt, message.sentAt));
   return [...endings, [taker, { at, fields: { state: "done", value, message }, consumed: [message.path] }]];
 }
 
@@ -148,8 +151,8 @@ function precedes(a: OpenWait, b: OpenWait): boolean {
 function endOfCall({ child }: Step, log: StepLog): Ending | null {
   const [path, resultPath] = [PATHS.outcome(child?.id ?? ""), PATHS.largeResult(child?.id ?? "")];
   if (!log.inboxPaths.has(path)) return null;
-  const { at, error, value } = decodeItem<ChildOutcome>(path, log.data.get(path) ?? "");
+  const { at, error, isReplaceable, value } = decodeItem<ChildOutcome>(path, log.data.get(path) ?? "");
   const consumed = log.data.has(resultPath) ? [path, resultPath] : [path];
-  if (error !== undefined) return { at, fields: { state: "failed", error }, consumed };
+  if (error !== undefined) return { at, fields: { state: "failed", error, isReplaceable }, consumed };
   return { at, fields: { state: "done", value: value || (log.data.get(resultPath) ?? "") }, consumed };
 }

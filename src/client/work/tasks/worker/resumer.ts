@@ -5,7 +5,7 @@
  *     the task is   suspended ─▶ resume it, if it waits for what has arrived
  *                   running ───▶ leave the notice: its holder reads the inbox, and cannot suspend past a notice
  *                   waiting ───▶ delete the notice, because its next holder reads the inbox
- *                   finished ──▶ delete what has arrived, and report the messages
+ *                   finished ──▶ delete what has arrived, report the messages, and keep a failed task's outcomes
  *
  * It also completes a cancellation whose client or holder has stopped, and deletes the steps of a retry that was abandoned.
  * It completes or gives up an abandoned rewind.
@@ -24,6 +24,7 @@ import { absentTask, type StoredTask } from "../state/stage.ts";
 import { discardOps, lateMessagesOp } from "../state/step-archive.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import { arrivalTime, awaitedNotices, type StoredNotice, wakingNotice } from "../store/current-waits.ts";
+import { keepLateOutcomes } from "../store/late-outcomes.ts";
 import { changeOf, commit, readTasks } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { readLateMessages, warnUnreceived } from "../store/unreceived.ts";
@@ -122,11 +123,12 @@ export class Resumer {
       success,
       wakeKeys: [],
     });
-    if (task?.record.state !== "open") {
-      change =
-        task?.state === "failed"
-          ? only(this.#discardUnlessRetried(id))
-          : only(...(await this.#reportLate(task, ctx)), ...discardOps(keys, id));
+    if (task?.state === "failed") {
+      const isComplete = await keepLateOutcomes(typeContext, task, ctx);
+      if (isComplete === null) return true;
+      change = { ...only(this.#discardUnlessRetried(id)), compare: [...task.unchanged, isComplete] };
+    } else if (task?.record.state !== "open") {
+      change = only(...(await this.#reportLate(task, ctx)), ...discardOps(keys, id));
     } else if (task.cancellation !== undefined) {
       await this.#cancel(task, task.record, ctx);
       return false;
