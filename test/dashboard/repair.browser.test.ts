@@ -60,6 +60,7 @@ describe("finding and repairing tasks in the browser", { skip: missing(CHROMIUM)
     assert.equal(await handle.published("total"), 250_000);
     await button("Rewind", dialog).click();
     await see("Rewound o-1");
+    await see("repeated 5 steps and discarded the messages", region("Timeline"));
     await see("750000", region("Published values"));
     await see("after a rewind", region("Streams"));
     await button(/Show result/).waitFor();

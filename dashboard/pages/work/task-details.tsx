@@ -95,7 +95,9 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
                 <PayloadView payload={task.result} />
               </Card>
             )}
-            {task.stepCount > 0 && <Timeline task={{ type, id }} view={task} filter={filter} onFilter={setFilter} />}
+            {(task.stepCount > 0 || task.rewinds) && (
+              <Timeline task={{ type, id }} view={task} filter={filter} onFilter={setFilter} />
+            )}
             <TaskOutputs task={{ type, id }} intervalMs={isFinished(task.state) ? 60_000 : intervalMs} />
             {task.errors.length > 0 && <Attempts errors={task.errors} />}
             <TaskLog task={{ type, id }} intervalMs={intervalMs} />

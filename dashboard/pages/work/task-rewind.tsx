@@ -19,7 +19,7 @@ const MESSAGE_CHOICES = [
   ["keep", "Keep them: an earlier approval applies to the new results"],
 ] as const;
 
-function stepLabel({ kind, name, occurrence }: TaskRewindResult["steps"][number]): string {
+export function stepLabel({ kind, name, occurrence }: TaskRewindResult["steps"][number]): string {
   return `${kind} "${name}"${occurrence > 1 ? ` #${occurrence}` : ""}`;
 }
 
@@ -30,7 +30,7 @@ export function RewindDialog({ step, onClose }: { step: StepReference; onClose: 
   const [messages, setMessages] = useState<"keep" | "discard">();
   const [sleeps, setSleeps] = useState<"restart" | "keep">("restart");
   const [problem, setProblem] = useState<string>();
-  const input = { ...step, rewindId, messages: messages ?? "discard" };
+  const input = { ...step, rewindId, includeFailed: true, messages: messages ?? "discard" };
   const preview = useLive("previewRewind", input, 5_000);
   useEffect(() => dialog.current?.showModal(), []);
   const rewind = async (): Promise<void> => {

@@ -20,6 +20,7 @@ import {
 } from "../../components/index.ts";
 import { ErrorChain } from "./error-chain.tsx";
 import { PayloadCell, plural } from "./parts.tsx";
+import { PastRewinds } from "./past-rewinds.tsx";
 import { LargeResult } from "./step-result.tsx";
 import { RewindDialog } from "./task-rewind.tsx";
 import { isFinished } from "./task-state.tsx";
@@ -93,14 +94,16 @@ export function Timeline(props: TimelineProps): ReactNode {
         ),
     },
   ];
-  if (canRetry) columns.push({ header: "Actions", cell: (step) => <RetryFrom task={task} step={step} /> });
-  if (!readOnly && !isFinished(view.state))
+  if (canRetry || (!readOnly && !isFinished(view.state)))
     columns.push({
       header: "Actions",
       cell: (step) => (
-        <button type="button" onClick={() => setRewindTo(referTo(step))}>
-          Rewind to here
-        </button>
+        <div className="row">
+          {canRetry && <RetryFrom task={task} step={step} />}
+          <button type="button" onClick={() => setRewindTo(referTo(step))}>
+            Rewind to here
+          </button>
+        </div>
       ),
     });
   return (
@@ -116,6 +119,7 @@ export function Timeline(props: TimelineProps): ReactNode {
         {plural(view.stepCount, "step")}, oldest first. A running step appears when it has finished or waits for a
         retry.
       </p>
+      <PastRewinds rewinds={view.rewinds} />
       <Table
         label="Steps"
         rows={view.steps}

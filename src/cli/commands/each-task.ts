@@ -3,12 +3,13 @@ import type { Command } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
 import type { TaskHandle } from "../../client/work/tasks/handle.ts";
 import type { TaskType } from "../../client/work/tasks/task-type.ts";
-import type { CommandContext } from "../client-options.ts";
+import type { LibraryContext } from "../client-options.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import type { JsonObject } from "../format/json.ts";
 import { table } from "../format/table.ts";
 import { readTextLines, STDIN } from "../input.ts";
 import { type Terminal, warn } from "../terminal.ts";
+import { explainEmptySelection } from "./empty-selection.ts";
 import { ScanReport } from "./scan-report.ts";
 import { givenFilterFlags, refuseFilter, type Selection } from "./task-filter.ts";
 import { escapeText, jsonText, tabSeparated } from "./work-arguments.ts";
@@ -69,7 +70,7 @@ function concernsOneTask(error: unknown): boolean {
 
 /** Prints a line for each task as soon as it and the earlier ones are complete. Only a table waits for the end. */
 export async function forEachTask(
-  { terminal, format, print }: CommandContext,
+  { q, call, terminal, format, print }: LibraryContext,
   tasks: TaskType<unknown, unknown>,
   targets: Targets,
   { headers, run }: TaskOperation,
@@ -128,5 +129,7 @@ export async function forEachTask(
   if (format === "table") terminal.out(tableOf(rows));
   if (counts.size > 0 || !stop.signal.aborted) terminal.err(`${summary()}\n`);
   stop.signal.throwIfAborted();
+  if (total === 0 && "filter" in targets)
+    await explainEmptySelection({ q, call, terminal }, tasks.name, targets.filter);
   if (errors > 0) throw callError(`the command failed for ${errors} of ${total} tasks, which are listed above`);
 }

@@ -4,11 +4,12 @@ import type { CancelAllOptions, TaskPurgeOptions } from "../../client/work/tasks
 import type { TaskRetryOptions } from "../../client/work/tasks/changes/retry.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
-import { addClientOptions, type Output, withQuorate } from "../client-options.ts";
+import { addClientOptions, type LibraryContext, type Output, withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import { table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
+import { explainEmptySelection } from "./empty-selection.ts";
 import { setHelp } from "./help.ts";
 import { ScanReport } from "./scan-report.ts";
 import { addFilter, givenFilterFlags, isSearch, refuseFilter, STATES, selectionOf, UNFINISHED } from "./task-filter.ts";
@@ -56,14 +57,18 @@ function filterOf(id: string | undefined, command: Command): object {
   return selectionOf(command);
 }
 
-async function withProgress(
-  terminal: Terminal,
+async function changeSelected(
+  context: Pick<LibraryContext, "q" | "call" | "terminal">,
   command: Command,
+  type: string,
   done: string,
   change: (onProgress: ScanReport["onProgress"]) => Promise<number>,
 ): Promise<number> {
-  using report = new ScanReport(terminal, (changed) => `${changed} ${done}`, isSearch(command));
-  return await change(report.onProgress);
+  using report = new ScanReport(context.terminal, (changed) => `${changed} ${done}`, isSearch(command));
+  const count = await change(report.onProgress);
+  report.clear();
+  if (count === 0) await explainEmptySelection(context, type, selectionOf(command));
+  return count;
 }
 
 function countOutput(type: string, done: string, count: number): Output {
@@ -101,11 +106,11 @@ function addCancel(task: Command, terminal: Terminal): void {
   );
   addClientOptions(command).action((type: string, id: string | undefined) => {
     const filter: CancelAllOptions = filterOf(id, command);
-    return withQuorate(terminal, command, {}, async ({ q, print }) => {
+    return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
       const tasks = q.tasks.type(type);
       if (id !== undefined)
         return print(resultOutput(type, id, (await tasks.handle(id).cancel()) ? "cancelled" : "had ended before"));
-      const count = await withProgress(terminal, command, "cancelled", (onProgress) =>
+      const count = await changeSelected({ q, call, terminal }, command, type, "cancelled", (onProgress) =>
         tasks.cancelAll({ ...filter, onProgress }),
       );
       print(countOutput(type, "cancelled", count));
@@ -183,7 +188,7 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
         const tasks = q.tasks.type(type);
         const count =
           id === undefined
-            ? await withProgress(terminal, command, done, (onProgress) =>
+            ? await changeSelected({ q, call, terminal }, command, type, done, (onProgress) =>
                 tasks[`${action}Failed`]({ ...filter, onProgress }),
               )
             : Number(await tasks.handle(id)[action]({ ...call, ...from, ...only }));
@@ -207,7 +212,8 @@ function stepOf(id: string | undefined, { from, occurrence, kind }: StepFlags): 
     if ((occurrence ?? kind) !== undefined) throw usageError("--occurrence and --kind need --from");
     return {};
   }
-  if (id === undefined) throw usageError("--from needs a task ID instead of --all");
+  if (id === undefined)
+    throw usageError("--from needs a task ID instead of --all; for many tasks, use task rewind --include-failed");
   return { from: { name: from, ...withoutUndefined({ occurrence, kind }) } };
 }
 
@@ -229,8 +235,8 @@ function addPurge(task: Command, terminal: Terminal): void {
       throw usageError("required option '--state <state>' not specified: give it, or --stage");
     if (flags.all !== true) throw usageError("purge deletes every matching task permanently: confirm with --all");
     const filter = filterOf(undefined, command) as TaskPurgeOptions;
-    return withQuorate(terminal, command, {}, async ({ q, print }) => {
-      const count = await withProgress(terminal, command, "purged", (onProgress) =>
+    return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
+      const count = await changeSelected({ q, call, terminal }, command, type, "purged", (onProgress) =>
         q.tasks.type(type).purge({ ...filter, onProgress }),
       );
       print(countOutput(type, "purged", count));

@@ -1,7 +1,7 @@
 /** Formats a task's details, steps and errors for a terminal. */
 
 import type { TaskDetails, TaskHolder } from "../../client/work/tasks/listing/status.ts";
-import type { TaskStep } from "../../client/work/tasks/listing/timeline.ts";
+import type { TaskRewind, TaskStep } from "../../client/work/tasks/listing/timeline.ts";
 import type { TaskWait } from "../../client/work/tasks/state/record.ts";
 import type { TaskError } from "../../client/work/tasks/state/task-error.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
@@ -28,10 +28,13 @@ export function detailRows(details: TaskDetails<unknown>): string[][] {
   }
   for (const { type, id } of details.after) rows.push(["after", escapeText(`${type}=${id}`)]);
   if (details.parent) rows.push(["parent", escapeText(`${details.parent.type}=${details.parent.id}`)]);
+  const rewinds = [...(details.rewinds ?? [])];
   for (const step of details.steps ?? []) {
+    rows.push(...rewinds.splice(0, rewinds.findLastIndex(({ at }) => at <= step.startedAt) + 1).map(rewindRow));
     rows.push([step.kind, escapeText(stepText(step))]);
     if (step.error) rows.push(...errorLines(step.error).map((line) => ["", line]));
   }
+  rows.push(...rewinds.map(rewindRow));
   for (const { name, id, sentAt } of details.pendingMessages ?? []) {
     rows.push(["pending message", escapeText(`${jsonText(name)} sent ${timestamp(sentAt)}, ID ${jsonText(id)}`)]);
   }
@@ -65,6 +68,16 @@ export function waitsText(waits: readonly TaskWait[] = []): string[] {
 
 export function postponedText(postponed: TaskDetails<unknown>["postponed"]): string[] {
   return postponed === undefined ? [] : [`postponed (${postponed.code}): ${postponed.message}`];
+}
+
+function rewindRow({ at, id, from, messages, stepCount }: TaskRewind): string[] {
+  const parts = [
+    `to ${from.kind} ${jsonText(from.name)}${from.occurrence > 1 ? ` #${from.occurrence}` : ""} at ${timestamp(at)}`,
+    `repeated ${stepCount} ${stepCount === 1 ? "step" : "steps"}`,
+    `${messages === "keep" ? "kept" : "discarded"} messages`,
+    ...(id === undefined ? [] : [`ID ${jsonText(id)}`]),
+  ];
+  return ["rewind", escapeText(parts.join(", "))];
 }
 
 function stepText(step: TaskStep): string {

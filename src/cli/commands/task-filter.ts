@@ -8,6 +8,7 @@ import { parseZonedTime, wholeNumber } from "../parse-arguments.ts";
 import { withoutUndefined } from "./work-arguments.ts";
 
 export const UNFINISHED: readonly TaskState[] = ["blocked", "waiting", "running"];
+export const REPAIRABLE: readonly TaskState[] = [...UNFINISHED, "failed"];
 export const STATES: readonly TaskState[] = [...UNFINISHED, "done", "failed", "cancelled"];
 const HEADING = "Filter (a time is 2027-01-31T08:00Z, or 90m for that long ago):";
 
@@ -18,6 +19,7 @@ export interface Selection extends Omit<TaskFilter, "state"> {
 
 interface FilterFlags extends Omit<Selection, "key" | "step"> {
   readonly unfinished?: boolean;
+  readonly includeFailed?: boolean;
   readonly limitKey?: string;
   readonly step?: string;
   readonly stepState?: "waiting" | "done" | "failed" | "timedOut";
@@ -52,6 +54,7 @@ export function addFilter(command: Command, states: readonly TaskState[], stateO
   const options = [
     stateOption,
     states === STATES && new Option("--unfinished", "only blocked, waiting and running tasks").conflicts("state"),
+    states === STATES && new Option("--include-failed", "with --unfinished: failed tasks too").conflicts("state"),
     stateOption && new Option("--stage <stage>", "only tasks in this stage").choices(stages),
     new Option("--prefix <text>", "only IDs that start with this text"),
     new Option("--limit-key <key>", "only tasks that were submitted with this key").argParser(nonEmpty),
@@ -98,7 +101,7 @@ export function selectionOf(command: Command, defaultStep?: string): Selection {
   const stepFlag = givenFilterFlags(command).find((flag) => flag.startsWith("--step-"));
   if (name === undefined && stepFlag !== undefined) throw usageError(`${stepFlag} needs --step`);
   return withoutUndefined({
-    state: flags.unfinished === true ? UNFINISHED : flags.state,
+    state: flags.unfinished === true ? (flags.includeFailed ? REPAIRABLE : UNFINISHED) : flags.state,
     stage,
     prefix,
     key: flags.limitKey,

@@ -10,6 +10,7 @@ import { addClientOptions, type LibraryContext, type Output, withQuorate } from 
 import type { Json } from "../format/json.ts";
 import { table } from "../format/table.ts";
 import type { Terminal } from "../terminal.ts";
+import { explainEmptySelection } from "./empty-selection.ts";
 import { setHelp } from "./help.ts";
 import { ScanReport } from "./scan-report.ts";
 import { postponedText, waitsText } from "./task-details.ts";
@@ -46,10 +47,11 @@ export function addCount(task: Command, terminal: Terminal): void {
   ]);
   addClientOptions(command).action((type: string) => {
     const filter = selectionOf(command);
-    return withQuorate(terminal, command, {}, async ({ q, print }) => {
+    return withQuorate(terminal, command, {}, async ({ q, call, print }) => {
       using report = new ScanReport(terminal, (matched) => `${matched} found`);
       const count = await q.tasks.type(type).count({ ...filter, onProgress: report.onProgress });
       report.clear();
+      if (count === 0) await explainEmptySelection({ q, call, terminal }, type, filter);
       print({
         plain: () => `${count}\n`,
         table: () => table(["TYPE", "COUNT"], [[escapeText(type), String(count)]]),
@@ -124,22 +126,25 @@ function stageCells({ counts, unexamined, oldestReadyMs, runnable }: TaskStages)
 
 /** The plain output of a search has each task as soon as it is found, so that stopping it loses none. */
 async function printTasks(
-  { q, terminal, format, print }: LibraryContext,
+  { q, call, terminal, format, print }: LibraryContext,
   type: string,
   filter: Selection,
   searches: boolean,
 ): Promise<void> {
   using report = new ScanReport(terminal, (matched) => `${matched} found`, searches);
   const tasks: TaskSummary[] = [];
+  let isEmpty = true;
   const flush = (): void => {
     report.clear();
     print(tasksOutput(type, tasks.splice(0)));
   };
   for await (const task of q.tasks.type(type).list({ ...filter, onProgress: report.onProgress })) {
     tasks.push(task);
+    isEmpty = false;
     if (searches && format === "plain") flush();
   }
   flush();
+  if (isEmpty) await explainEmptySelection({ q, call, terminal }, type, filter);
 }
 
 function tasksOutput(type: string, tasks: readonly TaskSummary[]): Output {

@@ -3,18 +3,22 @@ import { type Command, Option } from "commander";
 import type { TaskRewindOptions } from "../../client/work/tasks/changes/rewind.ts";
 import type { TaskHandle } from "../../client/work/tasks/handle.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
+import type { TaskType } from "../../client/work/tasks/task-type.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import type { JsonObject } from "../format/json.ts";
-import type { Terminal } from "../terminal.ts";
+import { type Terminal, warn } from "../terminal.ts";
 import { addTargets, forEachTask, type TaskLine, targetsOf } from "./each-task.ts";
 import { setHelp } from "./help.ts";
-import { addFilter, nonEmpty, selectionOf, UNFINISHED } from "./task-filter.ts";
+import { ScanReport } from "./scan-report.ts";
+import { addFilter, nonEmpty, REPAIRABLE, type Selection, selectionOf, UNFINISHED } from "./task-filter.ts";
 import { addStepChoice, type StepChoice } from "./task-step.ts";
 import { escapeText, jsonText, statesOption, withoutUndefined } from "./work-arguments.ts";
 
-interface RewindFlags extends StepChoice, Pick<TaskRewindOptions, "messages" | "sleeps" | "id" | "dryRun"> {
+interface RewindFlags
+  extends StepChoice,
+    Pick<TaskRewindOptions, "messages" | "sleeps" | "id" | "dryRun" | "includeFailed"> {
   readonly from: string;
   readonly all?: boolean;
   readonly stdin?: boolean;
@@ -24,7 +28,7 @@ interface RewindFlags extends StepChoice, Pick<TaskRewindOptions, "messages" | "
 const MAX_LISTED = 20;
 
 export function addRewind(task: Command, terminal: Terminal): void {
-  const command = addTargets(task.command("rewind").summary("take unfinished tasks back to a step"));
+  const command = addTargets(task.command("rewind").summary("take tasks back to a step"));
   addStepChoice(command.requiredOption("--from <step>", "name of the first step to repeat (required)", nonEmpty))
     .addOption(
       new Option("--messages <choice>", "keep messages such as approvals, or wait for new ones (required)")
@@ -38,8 +42,9 @@ export function addRewind(task: Command, terminal: Terminal): void {
       ]),
     )
     .option("--id <rewind-id>", "a task is rewound only once for each ID; required with --all and --stdin", nonEmpty)
+    .option("--include-failed", "also rewind failed tasks, which reopens them")
     .option("--dry-run", "print what would repeat, and change nothing");
-  addFilter(command, UNFINISHED, statesOption("only tasks in this state", UNFINISHED));
+  addFilter(command, REPAIRABLE, statesOption("only tasks in this state", REPAIRABLE));
   setHelp(
     command,
     "Take unfinished tasks back to a step. It and the later steps run again with new idempotency keys, so their side effects happen again. With --all, --step defaults to the step of --from.",
@@ -50,19 +55,33 @@ export function addRewind(task: Command, terminal: Terminal): void {
     ],
   );
   addClientOptions(command).action(async (type: string, taskId: string | undefined, flags: RewindFlags) => {
-    const { from: name, occurrence, kind, messages, sleeps, id, dryRun } = flags;
+    const { from: name, occurrence, kind, messages, sleeps, id, dryRun, includeFailed } = flags;
     if ((flags.all || flags.stdin) && id === undefined && !dryRun)
       throw usageError("--all and --stdin need --id, such as --id incident-42, so that repeating the command is safe");
     const from = { name, ...withoutUndefined({ occurrence, kind }) };
-    const options = { from, messages, ...withoutUndefined({ sleeps, id, dryRun }) };
-    const targets = await targetsOf(terminal, command, taskId, { state: UNFINISHED, ...selectionOf(command, name) });
-    await withQuorate(terminal, command, {}, (context) =>
-      forEachTask(context, context.q.tasks.type(type), targets, {
+    const options = { from, messages, ...withoutUndefined({ sleeps, id, dryRun, includeFailed }) };
+    const given = selectionOf(command, name);
+    if (!includeFailed && [given.state, given.stage].flat().includes("failed"))
+      throw usageError("failed tasks are rewound only with --include-failed");
+    const filter = { state: includeFailed ? REPAIRABLE : UNFINISHED, ...given };
+    const targets = await targetsOf(terminal, command, taskId, filter);
+    await withQuorate(terminal, command, {}, async (context) => {
+      const tasks = context.q.tasks.type(type);
+      if (flags.all && !includeFailed) await warnOfFailed(terminal, tasks, given);
+      await forEachTask(context, tasks, targets, {
         headers: ["OUTCOME", "EFFECT"],
         run: (handle) => rewind(handle, options),
-      }),
-    );
+      });
+    });
   });
+}
+
+async function warnOfFailed(terminal: Terminal, tasks: TaskType<unknown, unknown>, filter: Selection): Promise<void> {
+  if ((filter.state ?? filter.stage) !== undefined) return;
+  using report = new ScanReport(terminal, () => "no failed task found");
+  const count = await tasks.count({ ...filter, state: "failed", limit: 1, onProgress: report.onProgress });
+  report.clear();
+  if (count > 0) warn(terminal, "failed tasks match too, and are left out: add --include-failed to rewind them");
 }
 
 async function rewind(handle: TaskHandle<unknown>, options: TaskRewindOptions): Promise<TaskLine> {
@@ -71,7 +90,9 @@ async function rewind(handle: TaskHandle<unknown>, options: TaskRewindOptions): 
   const task = `task ${jsonText(handle.id)}`;
   if (outcome === "cancelling") throw invalidArgument(`${task} is being cancelled, so it cannot be rewound`);
   if (outcome === "finished")
-    throw invalidArgument(`${task} has finished, so it cannot be rewound; if it has failed, use task retry --from`);
+    throw invalidArgument(
+      `${task} has finished, so it cannot be rewound; if it has failed, add --include-failed, or use task retry --from`,
+    );
   const effects = {
     repeats: steps.map(
       ({ kind, name, occurrence }) => `${kind} ${jsonText(name)}${occurrence > 1 ? ` #${occurrence}` : ""}`,

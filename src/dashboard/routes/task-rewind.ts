@@ -8,6 +8,7 @@ import { STEP, type StepReference, TASK } from "./task-steps.ts";
 interface Rewind extends StepReference {
   readonly messages: "keep" | "discard";
   readonly sleeps?: "restart" | "keep";
+  readonly includeFailed?: boolean;
   readonly rewindId: string;
 }
 
@@ -15,13 +16,14 @@ const REWIND: Spec<Rewind> = {
   ...STEP,
   messages: required(is.oneOf("keep", "discard")),
   sleeps: is.oneOf("restart", "keep"),
+  includeFailed: is.exactBoolean,
   rewindId: required(is.nonEmptyText),
 };
 
 function rewind(input: Rewind, { q, call }: Context, dryRun: boolean): Promise<TaskRewindResult> {
-  const { type, id, messages, sleeps = "restart", rewindId, ...from } = input;
+  const { type, id, messages, sleeps = "restart", includeFailed = false, rewindId, ...from } = input;
   const handle = q.tasks.type(type).handle(id);
-  return handle.rewind({ ...call, from, messages, sleeps, id: rewindId, dryRun });
+  return handle.rewind({ ...call, from, messages, sleeps, includeFailed, id: rewindId, dryRun });
 }
 
 export const previewRewind: Query<Rewind, TaskRewindResult> = query(REWIND, (input, context) =>

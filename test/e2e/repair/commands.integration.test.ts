@@ -148,3 +148,34 @@ test("a scan reports its progress to a terminal, and to a log only on request", 
     assert.equal(shown, expected);
   }
 });
+
+test("a mistyped type or step gets a warning, and a correct search without matches does not", async () => {
+  await addOrders("typed");
+  for (const command of ["list", "count", "step --all", "wake --all", "cancel --all", "retry --all"]) {
+    assert.match((await task(`${command} tpyed --step quote`)).stderr, /"tpyed" has no tasks/, command);
+    assert.match((await task(`${command} typed --step qoute`)).stderr, /no task .* step named "qoute"/, command);
+    assert.doesNotMatch((await task(`${command} typed --step quote --prefix z`)).stderr, /warning/i, command);
+  }
+  assert.match((await task("rewind typed --all --from qoute --messages keep --dry-run")).stderr, /"qoute"/);
+});
+
+test("failed tasks are found and rewound with --include-failed", async () => {
+  const pay = async (_, { step, receive }) => {
+    await step("quote", () => 1);
+    await receive("approval");
+    throw new Error("the bank is down");
+  };
+  const type = member.q.tasks.define("payout", pay, { attempts: 1 });
+  const worker = type.start().on("failed", () => {});
+  const handle = await type.submit(null, { id: "a" });
+  await handle.send("approval");
+  await assert.rejects(handle.result());
+  await worker.drain();
+  assert.equal(await output("count payout --unfinished --include-failed --step quote"), "1\n");
+  const rewind = "rewind payout --all --from quote --messages discard --id fix";
+  assert.match((await task(rewind)).stderr, /failed tasks match too.*--include-failed/);
+  assert.match((await task(`${rewind} --state failed`)).stderr, /only with --include-failed/);
+  assert.match(await output(`${rewind} --include-failed --dry-run`), /^a\twould be rewound.*discards message/);
+  assert.match(await output(`${rewind} --include-failed`), /^a\trewound/);
+  assert.match(await output("status payout a --details"), /rewind\s+to step "quote".*discarded messages, ID "fix"/);
+});
