@@ -11,8 +11,8 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
 import { triggersOf } from "../state/step-order.ts";
-import type { Call } from "./run-parts.ts";
-import { describeStep } from "./step-warnings.ts";
+import type { Call, StepRunnerParts } from "./run-parts.ts";
+import { describeStep, warnSkippedSteps } from "./step-warnings.ts";
 
 /** A call of this run. */
 interface Node {
@@ -20,6 +20,8 @@ interface Node {
   readonly call: Call;
   /** The call whose result has led to this one. */
   readonly parent: Node | undefined;
+  /** Whether a retry has undone its failure. */
+  readonly isRepeated: boolean;
   hasNewFailure: boolean;
 }
 
@@ -34,6 +36,8 @@ export class BranchCheck {
   readonly #retriedAt: number;
   /** The latest result that has led to a step which is not detached. */
   readonly #lastTrigger: number;
+  /** The position of the first result that a later step could undo. */
+  readonly #firstSuccess: number;
   readonly #nodes = new Map<ByteString, Node>();
   readonly #pending = new Set<Node>();
   readonly #repeatedNames = new Set<string>();
@@ -50,6 +54,8 @@ export class BranchCheck {
     const detached = steps.filter(({ isDetached }) => isDetached);
     this.#triggers = triggersOf(steps);
     this.#lastTrigger = Math.max(...steps.map(({ isDetached, after = 0 }) => (isDetached ? 0 : after)));
+    const successes = steps.filter(({ state, failedAt }) => state === "done" && failedAt === undefined);
+    this.#firstSuccess = Math.min(...successes.map(({ finished = 0 }) => finished));
     this.#retriedAt = detached.at(-1)?.started ?? 0;
     for (const step of detached) if (step.occurrence > 1) this.#repeatedNames.add(nameOf(step));
   }
@@ -76,7 +82,7 @@ export class BranchCheck {
     // An output with a digest has been matched by its value.
     if (found?.isDetached === true && found.digest === undefined && this.#isOfOtherBranch(found)) return found;
     if (identity.occurrence > 1) this.#repeatedNames.add(name);
-    const node = { name, call, parent: this.#current, hasNewFailure: false };
+    const node = { name, call, parent: this.#current, isRepeated: found?.failedAt !== undefined, hasNewFailure: false };
     this.#nodes.set(PATHS.step(identity), node);
     this.#pending.add(node);
     return undefined;
@@ -87,6 +93,18 @@ export class BranchCheck {
     if (step.isDetached !== true || step.finished === undefined || step.digest !== undefined) return false;
     const { reached, owner } = this.#originOf(step);
     return reached?.failedAt !== undefined && owner?.hasNewFailure === false;
+  }
+
+  /** Reports unreached steps that followed a failure and may have undone earlier work, once the handler is past that failure. */
+  warnIfSkipped({ typeContext, delivery, dryRun }: StepRunnerParts, unreached: readonly Step[]): void {
+    const repeated = [...this.#nodes.values()].filter(({ isRepeated }) => isRepeated);
+    if (dryRun !== undefined || repeated.every((node) => this.#pending.has(node))) return;
+    const skipped = unreached.filter(
+      ({ isDetached, kind, digest, checksum }) =>
+        isDetached && (kind === "step" || kind === "call") && digest === undefined && checksum === undefined,
+    );
+    const followsWork = skipped.some(({ started }) => started > this.#firstSuccess);
+    if (followsWork) warnSkippedSteps(typeContext, delivery.value.id, skipped);
   }
 
   /** Keeps an output that a call of another branch has passed over, because its value differs. */

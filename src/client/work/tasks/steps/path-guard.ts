@@ -5,6 +5,7 @@
  * A call that is not stored proves nothing yet, because a crash may have interrupted it. So it is held until the handler has
  * got all the stored results that it has asked for. If a stored step is still not reached then, the path has changed.
  */
+import type { Scheduled } from "../../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { reasonOf } from "../../../context/error-message.ts";
@@ -12,12 +13,15 @@ import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { changedPath } from "../state/errors.ts";
 import { PATHS, type PlainStep, type Step, type StepIdentity } from "../state/step-format.ts";
 import type { LostPart } from "./error-replay.ts";
+import { Pacing } from "./pacing.ts";
 import type { Replay } from "./replay.ts";
 import type { StepHost, StepRunnerParts } from "./run-parts.ts";
 import { describeStep, warnLostErrorData, warnWaitingForPath } from "./step-warnings.ts";
 
 /** How long a task waits before another handler may try it. */
 export const PATH_RECHECK_MS = 15_000;
+/** How long new steps stay held for a handler that may be pacing its next stored call. */
+const MAX_PACE_MS = 30_000;
 
 export class PathGuard {
   readonly #parts: StepRunnerParts;
@@ -29,6 +33,8 @@ export class PathGuard {
   #lostRead: { readonly failed: PlainStep; readonly part: LostPart } | null = null;
   /** The positions of the results after which the handler has read a lost part. */
   readonly #lostAt = new Set<number>();
+  readonly #pacing: Pacing | null;
+  #paceTimer: Scheduled | null = null;
   #isOff = false;
 
   constructor(parts: StepRunnerParts, host: StepHost, replay: Replay, mark: (path: string) => void) {
@@ -36,6 +42,7 @@ export class PathGuard {
     this.#parts = parts;
     this.#host = host;
     this.#replay = replay;
+    this.#pacing = Pacing.of(parts.log);
   }
 
   /** Whether new steps and markers must be held. */
@@ -46,6 +53,18 @@ export class PathGuard {
   /** Calls `release` once the replay has reached its whole history, or the run has ended. */
   hold(release: () => void, step?: Step): void {
     this.#held.push({ step, release });
+  }
+
+  /** Called just before the handler gets a result. */
+  onResult(): void {
+    this.#pacing?.onResult();
+  }
+
+  onCall(found: Step | undefined): void {
+    this.#pacing?.onCall(found, this.#replay.lastResult);
+    if (found === undefined) return;
+    this.#cancelPaceTimer();
+    this.#checkBranch(found);
   }
 
   onLostRead(failed: PlainStep, part: LostPart): void {
@@ -61,14 +80,14 @@ export class PathGuard {
 
   /** Ends the run if a lost read leads to a step where an earlier run, which was then suspended, had none. */
   onUnknownCall(identity: StepIdentity): void {
-    if (this.#lostRead === null || this.#isOff) return;
+    if (this.#lostRead === null || this.#isOff || this.#pacing?.isLateCall === true) return;
     if (this.#replay.lastResult > Number(this.#parts.log.data.get(PATHS.suspendedAt) ?? 0)) return;
     this.#stop(`its replay called the ${describeStep(identity)}, which an earlier run did not`);
   }
 
   /** Ends the run if a lost read moves a stored step to another branch, where it would no longer be missing. */
-  onStoredCall(found: Step): void {
-    if (this.#lostRead === null || this.#isOff) return;
+  #checkBranch(found: Step): void {
+    if (this.#lostRead === null || this.#isOff || this.#pacing?.hasChangedOrder === true) return;
     const { lastResult } = this.#replay;
     const { after = lastResult, isDetached, checksum } = found;
     if (after === lastResult || isDetached === true || checksum !== undefined) return;
@@ -87,7 +106,13 @@ export class PathGuard {
     const missing = this.#missing;
     if (missing === undefined) return this.#release();
     const step = this.#held.find((each) => each.step !== undefined)?.step;
-    if (step !== undefined) return this.#leave(`called the ${describeStep(step)}`, missing);
+    if (step !== undefined) {
+      const leave = (): void => this.#leave(`called the ${describeStep(step)}`, missing);
+      if (!this.#mayStillReach(missing)) return leave();
+      const delayMs = Math.min(MAX_PACE_MS, this.#host.timeoutMs / 2);
+      this.#paceTimer ??= this.#parts.typeContext.store.clock.after(delayMs, leave);
+      return;
+    }
     // By default, a stored wait may continue beside a branch that is only slow.
     const isStrict = this.#parts.onChangedPath === "wait" || this.#host.parsedInput?.otherMarkerOf !== undefined;
     if (isStrict && hasLiveWaits()) this.#leave("began to wait", missing);
@@ -132,7 +157,22 @@ export class PathGuard {
     return this.#replay.missing ?? (this.#lostRead === null ? undefined : this.#replay.followerOf(this.#lostAt));
   }
 
+  /** Whether pacing explains a missing step as well as the lost read does. */
+  #mayStillReach({ after = 0 }: Step): boolean {
+    const { log, onChangedPath } = this.#parts;
+    if (this.#lostRead === null || onChangedPath === "wait") return false;
+    const wasLateBeforeRead = [...this.#lostAt].every((position) => after < position);
+    const holdsNewStep = this.#held.some(({ step }) => step !== undefined && !log.data.has(PATHS.step(step)));
+    return this.#pacing?.hasPacedCall === true || wasLateBeforeRead || !holdsNewStep;
+  }
+
+  #cancelPaceTimer(): void {
+    this.#paceTimer?.cancel();
+    this.#paceTimer = null;
+  }
+
   #release(): void {
+    this.#cancelPaceTimer();
     for (const { release } of this.#held.splice(0)) release();
   }
 

@@ -100,6 +100,7 @@ export class StepRunner {
       this.pending.delete(promise);
       this.outputs.onResult(step);
       this.replay.onResult(step);
+      this.guard.onResult();
       this.#branches?.onResult(step);
       parts.dryRun?.onResult();
     });
@@ -149,6 +150,7 @@ export class StepRunner {
     if (this.#state !== "running") return;
     this.#state = "returned";
     this.replay.moveOn();
+    this.#branches?.warnIfSkipped(this.parts, this.replay.unreached);
     this.#awaitsSteps = true;
     await this.functions.settled(false);
     this.#awaitsSteps = false;
@@ -161,6 +163,7 @@ export class StepRunner {
     this.onLateWork?.();
     this.guard.onThrow(thrown);
     if (this.#state === "closed") return;
+    this.#branches?.warnIfSkipped(this.parts, this.replay.unreached);
     this.#state = "thrown";
     this.#onIdle = null;
     this.scheduler.endPauses();
@@ -340,7 +343,7 @@ export class StepRunner {
     this.host.heartbeat();
     this.pending.add(promise);
     this.parts.dryRun?.onCall(identity, found, promise);
-    if (found !== undefined) this.guard.onStoredCall(found);
+    this.guard.onCall(found);
     if (this.isClosed) return;
     const taken = this.#state === "running" ? this.#branches?.onCall(identity, found, call) : undefined;
     if (taken !== undefined) return this.#refuseRetry(taken);
@@ -470,6 +473,7 @@ export class StepRunner {
     }
     warnWithheldMessage(this.parts.typeContext, this.parts.delivery.value.id, waits, this.parts.log);
     this.replay.moveOn();
+    this.#branches?.warnIfSkipped(this.parts, this.replay.unreached);
     this.tracer?.recordSuspension(waits);
     this.host.suspend(suspensionFor(waits));
   }

@@ -7,6 +7,8 @@ import type { TaskTypeContext } from "../store/type-context.ts";
 import type { StepLog } from "./step-log.ts";
 import { MessageIndex } from "./waits.ts";
 
+const MAX_LISTED_STEPS = 10;
+
 function warn({ type, store }: TaskTypeContext, code: WarningCode, topic: string, problem: string): void {
   logOf(store.clock).warnOnce(`task ${JSON.stringify(type)}: ${problem}`, code, `${topic} in task ${type}`, {
     taskType: type,
@@ -25,6 +27,14 @@ export function warnDroppedEffect(typeContext: TaskTypeContext, key: string, ste
 export function warnKeptStep(typeContext: TaskTypeContext, kept: Step): void {
   const problem = `after retry(), the ${describeStep(kept)} does not run, because a step of that name ran after the failure. That is right for a finally block. If it was another call, as in a catch block, give the two different names, and use retry({ from }) for failed tasks`;
   warn(typeContext, "QUORATE_STEP_REUSED", "kept step", problem);
+}
+
+/** Appears for each task, because an operator must check what its `catch` block has undone. */
+export function warnSkippedSteps(typeContext: TaskTypeContext, id: string, skipped: readonly Step[]): void {
+  const names = [...new Set(skipped.map(({ name }) => JSON.stringify(name)))];
+  const rest = names.length > MAX_LISTED_STEPS ? ` and ${names.length - MAX_LISTED_STEPS} more` : "";
+  const problem = `after retry(), the task ${id} has continued without reaching ${names.slice(0, MAX_LISTED_STEPS).join(", ")}${rest}, which ran after its failure. If a catch block has undone earlier steps there, they were not repeated: check this task, and use retry({ from }) with the first undone step for others`;
+  warn(typeContext, "QUORATE_STEP_SKIPPED", `skipped steps of ${id}`, problem);
 }
 
 export function warnNestedCall(typeContext: TaskTypeContext, { message }: Error): void {
