@@ -6,6 +6,7 @@ import { coordination } from "./scenarios/coordination.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
+import { lateOutcome } from "./scenarios/late-outcomes.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
@@ -31,6 +32,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "large-steps": largeSteps,
   ...rewinds,
   "ended-backoff": endedBackoff,
+  "late-outcome": lateOutcome,
   ...deploys,
   ...workOptions,
   ...work,

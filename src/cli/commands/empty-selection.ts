@@ -10,17 +10,25 @@ import { jsonText } from "./work-arguments.ts";
 /** Steps have no index, and a type may have millions of finished tasks. */
 const MAX_EXAMINED = 2_000;
 
-type Context = Pick<LibraryContext, "q" | "terminal" | "call">;
+export type SelectionContext = Pick<LibraryContext, "q" | "terminal"> & { readonly call: LibraryContext["call"] };
 
 /** Never fails, because the command itself has succeeded. */
-export async function explainEmptySelection(context: Context, type: string, { step }: Selection): Promise<void> {
-  const problem = await problemOf(context, type, step?.name).catch(
+export async function explainEmptySelection(
+  context: SelectionContext,
+  type: string,
+  { step }: Selection,
+): Promise<void> {
+  const problem = await problemOf(context, type, typeof step === "string" ? step : step?.name).catch(
     (error: unknown) => `no task matches, and the names could not be checked: ${oneLine(error)}`,
   );
   if (problem !== null) warn(context.terminal, problem);
 }
 
-async function problemOf({ q, call }: Context, type: string, step: string | undefined): Promise<string | null> {
+async function problemOf(
+  { q, call }: SelectionContext,
+  type: string,
+  step: string | undefined,
+): Promise<string | null> {
   const prefix = namePrefix("task", type);
   const first = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), keysOnly: true, limit: 1, maxCount: 0 });
   const { kvs } = await q.store.range(first, call);

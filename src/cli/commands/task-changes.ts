@@ -4,12 +4,12 @@ import type { CancelAllOptions, TaskPurgeOptions } from "../../client/work/tasks
 import type { TaskRetryOptions } from "../../client/work/tasks/changes/retry.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
-import { addClientOptions, type LibraryContext, type Output, withQuorate } from "../client-options.ts";
+import { addClientOptions, type Output, withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import { table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
-import { explainEmptySelection } from "./empty-selection.ts";
+import { explainEmptySelection, type SelectionContext } from "./empty-selection.ts";
 import { setHelp } from "./help.ts";
 import { ScanReport } from "./scan-report.ts";
 import { addFilter, givenFilterFlags, isSearch, refuseFilter, STATES, selectionOf, UNFINISHED } from "./task-filter.ts";
@@ -58,7 +58,7 @@ function filterOf(id: string | undefined, command: Command): object {
 }
 
 async function changeSelected(
-  context: Pick<LibraryContext, "q" | "call" | "terminal">,
+  context: SelectionContext,
   command: Command,
   type: string,
   done: string,
