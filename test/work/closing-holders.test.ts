@@ -237,6 +237,45 @@ test("a task handler that awaits keepLeading finishes when its callback does", a
   assert.deepEqual(world.warnings, []);
 });
 
+for (const [ending, expectedMs] of [
+  ["returns", 800],
+  ["throws", 800],
+  ["is stopped by its signal", 0],
+] as const) {
+  test(`keepLeading settles ${expectedMs} ms into a close() with a running task if its callback ${ending}`, async () => {
+    const world = new World();
+    const [q, stop] = [world.store(), new AbortController()];
+    const type = q.tasks.type<number>("t", { attempts: 1 });
+    type.work((ms) => world.sleep(ms));
+    // A task that was running at the call no longer matters once it has ended.
+    await world.runUntil(type.submit(200));
+    await world.advance(100);
+    const lead = async (_: unknown, signal: AbortSignal) => {
+      await once(signal, "abort");
+      if (ending === "throws") throw new Error("not saved");
+    };
+    const leading = new Outcome(q.election("a").keepLeading(lead, "", { signal: stop.signal }));
+    await world.runUntil(type.submit(1_250));
+    await world.advance(500);
+    const closing = q.close();
+    if (expectedMs === 0) stop.abort();
+    assert.equal(await world.time(leading.settled), expectedMs);
+    await world.runUntil(closing);
+  });
+}
+
+test("a task handler that awaits an earlier keepLeading still finishes within the bound", async () => {
+  const world = new World();
+  const q = world.store();
+  const leading = q.election("a").keepLeading((_, signal) => once(signal, "abort"));
+  const type = q.tasks.type("t", { attempts: 1 });
+  type.work(() => leading);
+  const { id } = await world.runUntil(type.submit("x"));
+  await world.advance(500);
+  assert.equal(await world.time(q.close()), 1_900);
+  assert.equal((await world.runUntil(world.store().tasks.type("t").handle(id).status()))?.state, "done");
+});
+
 test("a candidate that is elected while its client closes resigns at once", async () => {
   const world = new World();
   const q = world.store();

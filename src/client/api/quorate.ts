@@ -348,9 +348,10 @@ export class Quorate implements AsyncDisposable {
    */
   async close(options?: CallOptions): Promise<void> {
     options = checkOptions("q.close", options, is.CALL);
-    this.#callbacks.announce();
-    await Promise.all([shutDownConsumers(this.#session, options), shutDownSagas(this.#session, options)]);
-    await this.transactions.close(options);
+    await this.#callbacks.announce(options, async () => {
+      await Promise.all([shutDownConsumers(this.#session, options), shutDownSagas(this.#session, options)]);
+      await this.transactions.close(options);
+    });
     if (!this.#callbacks.isIdle) options = await this.#callbacks.drain(options);
     await Promise.all([this.#session.close(options), this.#writers.close(options)]);
     logOf(this.store.clock).close();

@@ -113,9 +113,9 @@ export class HoldState {
     return this.#deletion;
   }
 
-  /** Ends when the client that will release the hold begins to close. */
-  get clientOpen(): EndSignal | undefined {
-    return this.#source.callbacks?.open;
+  /** The stages in the `close()` of the client that will release the hold. */
+  get client(): Pick<HolderCallbacks, "open" | "working"> | undefined {
+    return this.#source.callbacks;
   }
 
   /**

@@ -8,6 +8,7 @@ import { Backoff } from "../connection/backoff.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { outsideHoldScope } from "../context/hold-scope.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
+import { markHeldWork } from "../session/held-work.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { stateOf } from "./hold-state.ts";
 import { type FailedTerm, handleLeaderError } from "./leader-errors.ts";
@@ -45,6 +46,8 @@ async function campaignLoop<L extends Term>(
   is.callback(lead, "election.keepLeading", "lead");
   using ctx = new OperationContext(host.clock, checkOptions("election.keepLeading", options, is.SIGNAL));
   const backoff = new Backoff(host.random, 100);
+  // A handler that began before this call may be its caller, and must not wait for itself.
+  const holdsEarlierWork = markHeldWork(host);
   while (!ctx.isDone) {
     let leadership: L | null = null;
     try {
@@ -55,7 +58,18 @@ async function campaignLoop<L extends Term>(
       if (ctx.isDone || hasCode(error, "CLOSED", "SESSION_CLOSED")) return;
       if (!canCampaignAfter(error)) throw error;
     }
-    if (leadership !== null && (await runTerm(host.clock, leadership, lead, ctx.signal)) === "finished") return;
+    if (leadership !== null) {
+      const client = stateOf(leadership)?.client;
+      const wasOpen = client?.open.reason === null;
+      try {
+        if ((await runTerm(host.clock, leadership, lead, ctx.signal)) === "finished") return;
+      } finally {
+        // The code after `keepLeading` may free what the closing client's handlers still use.
+        if (wasOpen && client.open.reason !== null && !holdsEarlierWork()) {
+          await ctx.race(new Promise((resolve) => client.working.onEnd(resolve))).catch(() => undefined);
+        }
+      }
+    }
     await ctx.sleep(backoff.next()).catch(() => undefined);
   }
 }
@@ -83,7 +97,7 @@ async function runTerm<L extends Term>(
   const { what, challenged } = leadership;
   const hold = stateOf(leadership);
   const closing = new AbortController();
-  const unsubscribe = hold?.clientOpen?.onEnd((reason) => closing.abort(reason));
+  const unsubscribe = hold?.client?.open.onEnd((reason) => closing.abort(reason));
   const signal = AbortSignal.any([
     leadership.signal,
     stop,

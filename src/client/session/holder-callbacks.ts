@@ -39,6 +39,8 @@ export function canGuard(hold: { readonly held: boolean }): boolean {
 export class HolderCallbacks {
   /** Ends when `close()` is called. */
   readonly open: Lifetime = new Lifetime();
+  /** Ends when the closing client's handlers, saga steps and transactions have, or shortly before their time is up. */
+  readonly working: Lifetime = new Lifetime();
   readonly #clock: Clock;
   readonly #holds = new Set<CallbackHold>();
   readonly #idle = Promise.withResolvers<void>();
@@ -71,8 +73,23 @@ export class HolderCallbacks {
     if (this.isIdle) this.#idle.resolve();
   }
 
+  /** Announces the close, and then runs `finishWork`. */
+  async announce(options: CallOptions, finishWork: () => Promise<void>): Promise<void> {
+    this.#startGrace();
+    const end = (): void => this.working.end(clientClosing());
+    // The work may itself await something that waits for `working`, and must then still be able to finish.
+    const graceMs = graceMsOf(options);
+    const timer = this.#clock.after(graceMs - Math.min(SHORT_GRACE_MS, graceMs / 4), end);
+    try {
+      await finishWork();
+    } finally {
+      timer.cancel();
+      end();
+    }
+  }
+
   /** Starts the grace period unless it has started, and returns the time of its start. */
-  announce(): number {
+  #startGrace(): number {
     this.#announcedAt ??= this.#clock.now();
     this.open.end(clientClosing());
     return this.#announcedAt;
@@ -84,8 +101,9 @@ export class HolderCallbacks {
    */
   async drain(options: CallOptions): Promise<CallOptions> {
     const clock = this.#clock;
-    const [announcedAt, startedAt, graceMs] = [this.announce(), clock.now(), graceMsOf(options)];
+    const [announcedAt, startedAt, graceMs] = [this.#startGrace(), clock.now(), graceMsOf(options)];
     this.#interruption ??= this.open.reason ?? clientClosing();
+    this.working.end(this.#interruption);
     for (const state of this.#holds) {
       inGracePeriod.add(state.hold);
       state.interrupt(this.#interruption);

@@ -12,6 +12,7 @@ import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { graceMsOf, SHORT_GRACE_MS } from "../context/grace.ts";
 import { OperationContext } from "../context/operation-context.ts";
+import { trackHeldWork } from "../session/held-work.ts";
 import { REVOKE_TIMEOUT_MS, type SessionSource } from "../session/session.ts";
 import { builtIn } from "./added-members.ts";
 import type { Policy, ShutdownEvent } from "./attempts/life-cycle.ts";
@@ -43,6 +44,8 @@ export interface ActiveConsumer {
   /** Reports the event to every attempt. Returns true if it lets one of them continue. */
   interrupt(event: ShutdownEvent, reason: QuorateError): boolean;
   holdsMessages(): boolean;
+  /** The messages that the application may be processing. */
+  unsettled(): Iterable<object>;
 }
 
 const active = new WeakMap<SessionSource, Set<ActiveConsumer>>();
@@ -51,7 +54,11 @@ const active = new WeakMap<SessionSource, Set<ActiveConsumer>>();
 export function trackConsumer(sessions: SessionSource, consumer: ActiveConsumer): () => void {
   const consumers = active.get(sessions) ?? new Set();
   active.set(sessions, consumers.add(consumer));
-  return () => void consumers.delete(consumer);
+  const untrack = trackHeldWork(sessions.store, () => consumer.unsettled());
+  return () => {
+    consumers.delete(consumer);
+    untrack();
+  };
 }
 
 /** Shuts down the consumers that use `sessions`. Never rejects. Handlers get at most half of a given timeout. */

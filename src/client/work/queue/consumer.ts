@@ -298,7 +298,9 @@ export class Consumer<T> implements AsyncDisposable {
       return idle;
     };
     const interrupt = this.interruptAttempts.bind(this);
-    void idle.then(trackConsumer(this.#queue.sessions, { stop, interrupt, holdsMessages: () => this.held > 0 }));
+    const holdsMessages = (): boolean => this.held > 0;
+    const unsettled = (): Iterable<object> => this.#deliverer.unsettled();
+    void idle.then(trackConsumer(this.#queue.sessions, { stop, interrupt, holdsMessages, unsettled }));
   }
 
   /** Runs the fetch loop in one session after another, until the consumer closes or fails. */

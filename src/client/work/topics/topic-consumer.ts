@@ -203,7 +203,8 @@ export class TopicConsumer<T> implements AsyncDisposable {
     };
     const interrupt = this.interruptAttempts.bind(this);
     const holdsMessages = (): boolean => [...this.#runs.values()].some(({ claim }) => claim.held);
-    void released.then(trackConsumer(this.#parts.sessions, { stop, interrupt, holdsMessages }));
+    const unsettled = (): Iterable<object> => this.#received;
+    void released.then(trackConsumer(this.#parts.sessions, { stop, interrupt, holdsMessages, unsettled }));
   }
 
   /** Consumes until the consumer is closed or fails, rejoining the group with a new session whenever one is lost. */
