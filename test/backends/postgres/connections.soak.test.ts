@@ -72,6 +72,12 @@ describe("connections to PostgreSQL", { skip: missingPostgres("postgres"), timeo
     assert.equal(seen.peak, 8);
   });
 
+  test("with eagerConnections, one burst uses maxConnections", async (t) => {
+    const { q, seen } = await observed(t, { maxConnections: 12, eagerConnections: true });
+    await Promise.all(Array.from({ length: 20 }, (_, n) => q.kv.get(`k${n}`)));
+    assert.ok(seen.peak >= 12 && seen.peak <= 15, `${seen.peak} connections`);
+  });
+
   for (const kind of ["ROLE", "DATABASE"]) {
     test(`at the limit of a ${kind}, calls wait, and a renewal overtakes them`, async (t) => {
       const name = `limited_${kind.toLowerCase()}`;

@@ -7,7 +7,7 @@ import { OperationContext } from "../../../src/client/context/operation-context.
 import { ManualClock } from "../../../src/shared/grpc/testing/manual-clock.ts";
 import { warningsWith } from "./clients.ts";
 
-function fixture(size = 4, limit = 100) {
+function fixture(size = 4, limit = 100, isEager = false) {
   const clock = new ManualClock();
   const server = { limit, open: 0, peak: 0, refused: 0 };
   const dial = () => {
@@ -21,7 +21,7 @@ function fixture(size = 4, limit = 100) {
     const refusal = Object.assign(new Error("too many clients"), { code: "53300", severity: "FATAL" });
     return { connection, opened: connection.isOpen ? Promise.resolve() : Promise.reject(refusal) };
   };
-  const pool = new Pool({ name: "the server", dial }, clock, size);
+  const pool = new Pool({ name: "the server", dial }, clock, size, isEager);
   /** Resolves to how long it waited for a connection. */
   const use = async (ms: number, purpose = "call", timeoutMs = 60_000) => {
     using ctx = OperationContext.forRequest(clock, { label: "get", timeoutMs }, () => undefined);
@@ -69,6 +69,28 @@ for (const size of [1, 4, 16]) {
     assert.equal(server.open, 2);
   });
 }
+
+test("only an eager pool serves a short burst at once, and keeps its connections for the next", async () => {
+  for (const [isEager, expected] of [
+    [true, { unqueued: 20, open: 21 }],
+    [false, { unqueued: 2, open: 3 }],
+  ] as const) {
+    const { clock, server, use, calls, pass } = fixture(20, 100, isEager);
+    const [, waits] = await Promise.all([use(5, "lease"), calls(22, 40), pass(500)]);
+    clock.advance(9_000);
+    assert.deepEqual({ unqueued: waits.filter((ms) => ms === 0).length, open: server.open }, expected);
+    clock.advance(30_000);
+    assert.equal(server.open, 2);
+  }
+});
+
+test("an eager pool makes do with a full server, and leaves a connection to renewals", async () => {
+  const { server, use, calls, pass } = fixture(20, 3, true);
+  const running = [use(5, "lease"), calls(20, 40)];
+  await pass(100);
+  const [renewal] = await Promise.all([use(5, "lease"), ...running, pass(500)]);
+  assert.deepEqual([renewal, server.refused], [0, 18]);
+});
 
 test("a call passes two blocked ones well within its timeout", async () => {
   const { use, calls, pass } = fixture();

@@ -38,6 +38,7 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
     listenDialler: listenUrl === undefined ? dialler : await diallerFor(listenUrl, tls),
     timeoutMs: options.timeoutMs ?? 5_000,
     maxConnections: options.maxConnections ?? 4,
+    eagerConnections: options.eagerConnections ?? false,
     maxRequestBytes: options.maxRequestBytes ?? DEFAULT_MAX_REQUEST_BYTES,
     pollMs: options.pollMs ?? 50,
     idleTimeoutMs: options.idleTimeoutMs ?? 10_000,

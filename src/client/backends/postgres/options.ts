@@ -1,4 +1,4 @@
-import type { Spec } from "../../../shared/arguments/check.ts";
+import { addedLater, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { timerDuration } from "../../../shared/arguments/times.ts";
 import { QUORATE, type QuorateOptions } from "../../api/quorate.ts";
@@ -16,6 +16,8 @@ export interface PostgresOptions extends QuorateOptions, Omit<BackendOptions, "s
   readonly timeoutMs?: number;
   /** The most connections for calls. Leases and notifications each use another. Default 4. */
   readonly maxConnections?: number;
+  /** Opens up to `maxConnections` as soon as calls overlap, instead of only under a lasting load. Default false. */
+  readonly eagerConnections?: boolean;
   /** The most bytes of keys and values in one request. Default 1.5 MiB, as on a cluster. */
   readonly maxRequestBytes?: number;
   /** A URL that bypasses a connection pooler, for one connection that listens for changes. Default: none. */
@@ -44,6 +46,7 @@ export const POSTGRES_OPTIONS: Spec<PostgresOptions> = {
   tls: GRPC.tls,
   timeoutMs: timerDuration,
   maxConnections: is.integer(1, 1_000),
+  eagerConnections: addedLater(is.boolean),
   maxRequestBytes: is.integer(1, 64 << 20),
   listenUrl: is.secret(is.nonEmptyText, "a postgres:// URL"),
   pollMs: timerDuration,

@@ -57,6 +57,7 @@ export interface DatabaseOptions {
   readonly random: Random;
   readonly progress: ProgressMonitor;
   readonly maxConnections: number;
+  readonly eagerConnections: boolean;
   readonly onRetry: (description: string, error: QuorateError) => void;
 }
 
@@ -76,7 +77,7 @@ export class Database {
     this.#options = options;
     this.schema = options.schema;
     this.#outages = new Outages(options.progress, options.clock);
-    this.pool = new Pool(options.dialler, options.clock, options.maxConnections);
+    this.pool = new Pool(options.dialler, options.clock, options.maxConnections, options.eagerConnections);
     this.identity.onChange(() => this.pool.renew());
   }
 

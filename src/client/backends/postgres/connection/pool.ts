@@ -63,6 +63,8 @@ export class Pool {
   readonly #dialler: Dialler;
   readonly #clock: Clock;
   readonly #size: number;
+  /** Whether every load counts as a lasting one. */
+  readonly #isEager: boolean;
   readonly #demand: Demand;
   readonly #all = new Set<Connection>();
   readonly #outdated = new WeakSet<Connection>();
@@ -78,10 +80,11 @@ export class Pool {
   #isClosed = false;
   #keepsConnections = true;
 
-  constructor(dialler: Dialler, clock: Clock, size: number) {
+  constructor(dialler: Dialler, clock: Clock, size: number, isEager: boolean = false) {
     this.#dialler = dialler;
     this.#clock = clock;
     this.#size = size;
+    this.#isEager = isEager;
     this.#demand = new Demand(clock);
     this.limit = new ServerLimit(clock, dialler.name);
   }
@@ -252,7 +255,7 @@ export class Pool {
     if (calls >= this.#size) return undefined;
     if (this.#idle.length > 0 && (calls + this.#reserved < total || (isFull && total === 1))) return this.#idle.at(-1);
     const isLight = calls < LIGHT_CALLS && total <= LIGHT_CALLS;
-    return !isFull && (isLight || isOverdue || this.#demand.isHigh) ? "new" : undefined;
+    return !isFull && (isLight || isOverdue || this.#isEager || this.#demand.isHigh) ? "new" : undefined;
   }
 
   #chooseReserved(purpose: Purpose, isFull: boolean, isOverdue: boolean): Idle | "new" | undefined {
@@ -300,7 +303,7 @@ export class Pool {
     if (this.#all.size <= 1 + this.#reserved) return;
     this.#idleTimer ??= this.#clock.after(IDLE_CHECK_MS, () => {
       this.#idleTimer = null;
-      const most = this.#demand.isGone ? LIGHT_CALLS + 1 : Number.POSITIVE_INFINITY;
+      const most = this.#demand.isGone && !this.#isEager ? LIGHT_CALLS + 1 : Number.POSITIVE_INFINITY;
       const usedBefore = this.#clock.now() - IDLE_MS;
       this.#closeIdle(({ since }) => this.#all.size > (since <= usedBefore ? 1 + this.#reserved : most));
       this.#scheduleIdleCheck();

@@ -89,6 +89,7 @@ export interface PostgresStoreSettings {
   readonly schema: Schema;
   readonly timeoutMs: number;
   readonly maxConnections: number;
+  readonly eagerConnections: boolean;
   readonly maxRequestBytes: number;
   readonly pollMs: number;
   readonly idleTimeoutMs: number;
@@ -119,7 +120,7 @@ export class PostgresStore implements ObservedStore {
 
   constructor(settings: PostgresStoreSettings) {
     const { clock, random } = this;
-    const { dialler, schema, maxConnections } = settings;
+    const { dialler, schema, maxConnections, eagerConnections } = settings;
     this.#settings = settings;
     const progress = new ProgressMonitor(clock, dialler.name, () =>
       publishDiagnostic(this, "quorate:status", () => ({ store: this, state: this.state })),
@@ -129,7 +130,16 @@ export class PostgresStore implements ObservedStore {
       publishDiagnostic(this, "quorate:retry", () => ({ store: this, what, endpoint: dialler.name, error }));
     };
     this.progress = progress;
-    this.database = new Database({ dialler, schema, clock, random, progress, maxConnections, onRetry });
+    this.database = new Database({
+      dialler,
+      schema,
+      clock,
+      random,
+      progress,
+      maxConnections,
+      eagerConnections,
+      onRetry,
+    });
     this.#notifications = new Notifications(this.database, settings, clock);
     this.#watches = new Watches(this.database, clock, this.#inFlight, this.#notifications);
     this.#copies = new Copies(this.database, clock);
