@@ -17,7 +17,7 @@ export interface Launched {
   readonly pipes: readonly (Socket | null | undefined)[];
 }
 
-export function launch({ url, kind, execArgv, maxHeapMb, maxRssMb }: Settings): Launched {
+export function launch({ url, kind, execArgv, maxHeapMb, maxRssMb, onUncaught }: Settings): Launched {
   const setup = serialize({
     script: CHILD_SCRIPT,
     url,
@@ -25,6 +25,7 @@ export function launch({ url, kind, execArgv, maxHeapMb, maxRssMb }: Settings): 
     execArgv,
     maxHeapMb,
     maxRssMb,
+    onUncaught,
     isWatched: isWatched(),
   } satisfies Setup);
   const child = spawn(

@@ -26,6 +26,8 @@ export interface IsolatedOptions {
   readonly loadTimeoutMs?: number;
   /** The runtime's flags for a child. Default: those of this process that affect loading, warnings and certificates. */
   readonly execArgv?: readonly string[];
+  /** `"fail"` lets every uncaught error fail the current call. With `"auto"`, the default, it continues if an earlier call may be the cause. */
+  readonly onUncaught?: "auto" | "fail";
 }
 
 export interface Settings extends Required<Omit<IsolatedOptions, "maxHeapMb">> {
@@ -45,6 +47,7 @@ const OPTIONS: Spec<IsolatedOptions> = {
   killAfterMs: is.number(0, MAX_TIMER_MS),
   loadTimeoutMs: is.number(1, MAX_TIMER_MS),
   execArgv: is.arrayOf(is.nonEmptyText),
+  onUncaught: is.oneOf("auto", "fail"),
   [STRICT]: true,
 };
 
@@ -68,6 +71,7 @@ export function settingsOf(module: URL | string, given: IsolatedOptions | undefi
     maxProcesses: options.maxProcesses ?? DEFAULT_MAX_PROCESSES,
     killAfterMs: options.killAfterMs ?? 1_000,
     loadTimeoutMs: options.loadTimeoutMs ?? 30_000,
+    onUncaught: options.onUncaught ?? "auto",
     execArgv: options.execArgv ?? inheritedFlags(process.execArgv),
   };
 }

@@ -30,6 +30,7 @@ export interface Setup {
   readonly execArgv: readonly string[];
   readonly maxHeapMb: number | undefined;
   readonly maxRssMb: number;
+  readonly onUncaught: "auto" | "fail";
   /** Whether the worker runs under `node --watch`. */
   readonly isWatched: boolean;
 }

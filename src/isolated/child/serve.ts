@@ -57,7 +57,7 @@ export async function serve(setup: Setup): Promise<void> {
     }
   };
   const onWorkerGone = (): void => void flushTelemetry().then(killOwnTree);
-  const uncaught = new UncaughtErrors(listen(onMessage, onWorkerGone));
+  const uncaught = new UncaughtErrors(listen(onMessage, onWorkerGone), setup);
 
   try {
     const workerData: Watched = { maxRssMb: setup.maxRssMb, idle };

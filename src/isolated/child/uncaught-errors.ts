@@ -1,14 +1,14 @@
 /**
  * Decides whether an uncaught error ends the child, and with it the current call.
  *
- * If earlier calls had left timers, sockets or requests open when this one began, the error may be theirs. Its async context
- * cannot tell, because a pooled connection keeps that of the call that opened it. The call then continues.
+ * The call continues if the error may be that of an earlier call, which `earlier-work.ts` decides.
  */
 import type { Socket } from "node:net";
 import { inspect } from "node:util";
 import { isError } from "../../errors.ts";
-import { runtime } from "../../shared/node/runtime.ts";
+import type { Setup } from "../protocol.ts";
 import { send } from "./channel.ts";
+import { EarlierWork } from "./earlier-work.ts";
 import type { Requests } from "./requests.ts";
 import { reportCause } from "./watchdog.ts";
 
@@ -16,38 +16,33 @@ const RECHECK_MS = 50;
 
 export class UncaughtErrors {
   readonly #input: Socket;
-  /** The input, standard output and standard error. */
-  readonly #ownResources = process.getActiveResourcesInfo().filter((type) => /^(Pipe|TTY)Wrap$/.test(type)).length;
-  #hasRunCall = false;
+  /** Null if every error ends the call. */
+  readonly #earlierWork: EarlierWork | null;
   #hasSurvived = false;
-  /** The requests of the current call, if it shares the process with the work of earlier ones. */
-  #sharing: Requests | null = null;
+  /** The requests of the current call. */
+  #requests: Requests | null = null;
 
-  constructor(input: Socket) {
+  constructor(input: Socket, { onUncaught }: Setup) {
     this.#input = input;
+    this.#earlierWork = onUncaught === "fail" ? null : new EarlierWork();
     process.on("uncaughtExceptionMonitor", (error: unknown) => this.#onError(error));
   }
 
   onCallStart(requests: Requests): void {
-    if (this.#hasRunCall && this.#mayHaveOpenWork()) this.#sharing = requests;
-    this.#hasRunCall = true;
+    this.#requests = requests;
+    this.#earlierWork?.onCallStart();
   }
 
   onCallEnd(): void {
-    this.#sharing = null;
+    this.#requests = null;
     if (this.#hasSurvived) this.#input.ref();
-  }
-
-  /** Bun lists no resources, and Deno only some. */
-  #mayHaveOpenWork(): boolean {
-    return runtime() !== "Node" || process.getActiveResourcesInfo().length > this.#ownResources;
   }
 
   #onError(error: unknown): void {
     if (process.listenerCount("uncaughtException") > 0) return;
     const cause = `had an uncaught error: ${isError(error) ? (error.stack ?? error.message) : inspect(error)}`;
-    const requests = this.#sharing;
-    if (requests === null) return reportCause(cause);
+    const requests = this.#requests;
+    if (requests === null || this.#earlierWork?.mayHaveThrown() !== true) return reportCause(cause);
     process.once("uncaughtException", () => undefined);
     send({ type: "survived", cause });
     if (this.#hasSurvived) return;
