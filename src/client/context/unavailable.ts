@@ -9,6 +9,10 @@ import { markedIn, SnoozeError, UNAVAILABLE } from "./snooze.ts";
 
 /** The library's own handlers set this property of an `UnavailableError` to the code that statuses and metrics show. */
 export const UNAVAILABLE_CODE: unique symbol = Symbol.for("quorate.unavailableCode");
+/** They set this one to the error's `Refusal.affects`. */
+export const UNAVAILABLE_AFFECTS: unique symbol = Symbol.for("quorate.unavailableAffects");
+/** Marks a handler that sends every task to the same endpoint. */
+export const SINGLE_ENDPOINT: unique symbol = Symbol.for("quorate.singleEndpoint");
 const DEFAULT_DELAY_MS = 1_000;
 
 /** Options of `unavailable`. */
@@ -105,6 +109,8 @@ export interface Refusal {
   readonly retryAfterMs: number | undefined;
   /** How long the task waits even if it keeps its place, as it does after a refused step. */
   readonly minDelayMs?: number;
+  /** Set if the scope is `worker`, but tasks for another endpoint, or with another limit key, may be able to run. */
+  readonly affects?: "endpoint" | "key" | undefined;
 }
 
 export function refusalIn(thrown: unknown): Refusal | undefined {
@@ -113,5 +119,6 @@ export function refusalIn(thrown: unknown): Refusal | undefined {
   const scope = Reflect.get(error, UNAVAILABLE) as Refusal["scope"];
   const retryAfterMs = scope === "task" ? (error.retryAfterMs ?? DEFAULT_DELAY_MS) : error.retryAfterMs;
   const code = (Reflect.get(error, UNAVAILABLE_CODE) as string | undefined) ?? "UNAVAILABLE";
-  return { code, message: error.message, scope, retryAfterMs };
+  const affects = Reflect.get(error, UNAVAILABLE_AFFECTS) as Refusal["affects"];
+  return { code, message: error.message, scope, retryAfterMs, ...(affects && { affects }) };
 }

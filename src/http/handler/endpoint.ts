@@ -9,13 +9,15 @@
  */
 import {
   ambiguouslyUnavailable,
+  type Refusal,
+  UNAVAILABLE_AFFECTS,
   UNAVAILABLE_CODE,
   UnavailableError,
-  type UnavailableOptions,
 } from "../../client/context/unavailable.ts";
 import type { Signatures } from "../../client/transactions/http/signature.ts";
 import { HEADERS, MAX_BYTES } from "../../client/transactions/http/wire.ts";
 import { warn } from "../../shared/arguments/warning.ts";
+import { Cooldown, MAX_COOLDOWN_MS } from "./cooldown.ts";
 import { type Exchange, exchange, type Limits } from "./exchange.ts";
 import type { HttpHandlerOptions } from "./options.ts";
 import { type Failure, failure, outcomeOf, type ResponseOutcome, retryAfterMs } from "./outcome.ts";
@@ -24,14 +26,14 @@ import { type SignedTask, signedHeaders } from "./signed-headers.ts";
 
 export interface TaskRequest extends SignedTask {
   readonly signal: AbortSignal;
+  readonly limitKey: string | null;
 }
 
 const DEFAULT_TIMEOUT_MS = 30_000;
 /** How long an interrupted task runs apart from the others that were interrupted. */
 const ISOLATION_MS = 5_000;
 const ISOLATION_RETRY_MS = 200;
-const MIN_COOLDOWN_MS = 250;
-const MAX_COOLDOWN_MS = 10_000;
+const SNOOZE_MS = 10_000;
 /** A task loses an attempt if it is refused this often while the endpoint serves other tasks. */
 const MAX_REFUSALS = 3;
 /** The repetitions of such tasks are this far apart, if there are too many for the worker's longest backoff. */
@@ -61,7 +63,8 @@ export class Endpoint {
   readonly #suspects = new Map<string, Suspect>();
   #isolated: { readonly request: TaskRequest; readonly until: number } | null = null;
   /** An outage that the worker has not seen, because its task failed or was delayed. The next task reports it. */
-  #cooldown: { readonly problem: string; readonly ms: number; readonly until: number } | null = null;
+  readonly #cooldown = new Cooldown();
+  readonly #onOutage: HttpHandlerOptions["onOutage"];
   #served = 0;
   #lastRepetitionAt = 0;
   #warnedAt = Number.NEGATIVE_INFINITY;
@@ -75,6 +78,7 @@ export class Endpoint {
     } = options;
     this.name = url.origin + url.pathname;
     this.#url = url;
+    this.#onOutage = options.onOutage;
     this.#signatures = signatures;
     this.#signedPath = options.signedPath ?? url.pathname + url.search;
     this.#headers = headers;
@@ -91,14 +95,17 @@ export class Endpoint {
 
   /** @throws UnavailableError if the task has not run, and keeps its attempt */
   async deliver(request: TaskRequest): Promise<ResponseOutcome> {
+    const hold = this.#cooldown.holdOf(request.limitKey);
+    if (hold !== null) return this.#unavailable(hold.problem, hold.ms, hold.isOnlyForKey ? "key" : "endpoint");
     this.#admit(request);
     try {
       const failed = await this.#probe.check();
-      if (failed?.kind === "reply") throw this.#outage(`a HEAD request got status ${failed.status}`, failed.retryAfter);
-      if (failed !== null) throw this.#outage(`a HEAD request failed (${failed.problem})`);
+      if (failed?.kind === "reply")
+        return this.#outage(`a HEAD request got status ${failed.status}`, failed.retryAfter);
+      if (failed !== null) return this.#outage(`a HEAD request failed (${failed.problem})`);
       const result = await this.#post(request);
       this.#probe.observe(result);
-      return this.#classify(request.id, result);
+      return this.#classify(request, result);
     } finally {
       if (this.#isolated?.request === request) this.#isolated = null;
     }
@@ -106,9 +113,6 @@ export class Endpoint {
 
   #admit(request: TaskRequest): void {
     const now = performance.now();
-    if (this.#cooldown !== null && now < this.#cooldown.until) {
-      throw this.#unavailable(this.#cooldown.problem, { retryAfterMs: Math.ceil(this.#cooldown.until - now) });
-    }
     // Tasks that were interrupted together retry one by one. Otherwise the one that crashes the endpoint would fail them all.
     if (this.#suspects.get(request.id)?.kind !== "interrupted") return;
     if (now < (this.#isolated?.until ?? 0))
@@ -128,38 +132,46 @@ export class Endpoint {
     return await exchange(this.#url, { method: "POST", headers, body, signal }, this.#limits);
   }
 
-  #classify(id: string, result: Exchange): ResponseOutcome {
-    if (result.kind === "unsent") throw this.#outage(result.problem);
+  #classify(request: TaskRequest, result: Exchange): ResponseOutcome {
+    const { id, limitKey } = request;
+    if (result.kind === "unsent") return this.#outage(result.problem);
     if (result.kind === "timeout") {
       this.#suspect(id, { kind: "interrupted" });
       return failure(`the endpoint gave ${result.problem}: raise timeoutMs, or respond with 202 and call back`, true);
     }
-    if (result.kind !== "reply") return this.#interrupted(id, result.problem);
+    if (result.kind !== "reply") return this.#interrupted(request, result.problem);
     const { status, retryAfter } = result;
     const problem = `status ${status}`;
-    if (this.#outageStatuses.has(status)) throw this.#outage(problem, retryAfter);
+    if (this.#outageStatuses.has(status)) return this.#outage(problem, retryAfter);
     if (status === 503 && retryAfter !== undefined) {
       const requestedMs = retryAfterMs(retryAfter);
+      const cooldownMs = this.#coolDown(limitKey, problem, requestedMs);
+      if (this.#onOutage === "fail") return notRun(problem);
       // The task may be the cause, so another one should be the first after the cooldown.
-      throw this.#busy(problem, Math.max(requestedMs, 2 * this.#coolDown(problem, requestedMs)));
+      throw this.#busy(problem, Math.max(requestedMs, 2 * cooldownMs));
     }
-    if (this.#gatewayStatuses.has(status)) return this.#interrupted(id, problem);
+    if (this.#gatewayStatuses.has(status)) return this.#interrupted(request, problem);
     const remedy = remedyFor(status);
     if (remedy !== null) return this.#refused(id, `${problem}; ${remedy}`);
     this.#served += 1;
     this.#suspects.delete(id);
-    this.#cooldown = null;
+    this.#cooldown.onSuccess(limitKey);
+    if (status === 429 && this.#onOutage === "fail") return notRun(problem);
     if (status === 429) throw this.#busy(problem, retryAfterMs(retryAfter));
     return outcomeOf(result, this.#limits.maxResponseBytes, this.name);
   }
 
-  #interrupted(id: string, problem: string): Failure {
+  #interrupted({ id, limitKey }: TaskRequest, problem: string): Failure {
     this.#suspect(id, { kind: "interrupted" });
-    this.#coolDown(problem);
+    this.#coolDown(limitKey, problem);
     return failure(`the endpoint failed during the request, so the task may have run: ${problem}`, true);
   }
 
   #refused(id: string, problem: string): Failure {
+    if (this.#onOutage === "fail") {
+      this.#warn(`refuses them: ${problem}`);
+      return notRun(problem);
+    }
     const last = this.#suspects.get(id);
     const count = last?.kind === "refused" ? last.count + Number(last.served < this.#served) : 1;
     if (count < MAX_REFUSALS) {
@@ -186,21 +198,15 @@ export class Endpoint {
     if (this.#suspects.size > MAX_SUSPECTS) this.#suspects.delete(oldest);
   }
 
-  /** Keeps a service that passes its probes but fails every task from using up the backlog's attempts. Returns the duration. */
-  #coolDown(problem: string, requestedMs = 0): number {
-    const [now, last] = [performance.now(), this.#cooldown ?? { ms: 0, until: 0 }];
-    // Requests that fail together count once.
-    const backoffMs = now < last.until ? last.ms : 2 * last.ms;
-    const ms = Math.min(Math.max(backoffMs, requestedMs, MIN_COOLDOWN_MS), MAX_COOLDOWN_MS);
-    this.#cooldown = { problem, ms, until: now + ms };
+  #coolDown(limitKey: string | null, problem: string, requestedMs = 0): number {
     this.#warn(`is unavailable: ${problem}`);
-    return ms;
+    return this.#cooldown.onFailure(limitKey, problem, requestedMs);
   }
 
-  #outage(problem: string, retryAfter?: string): UnavailableError {
+  #outage(problem: string, retryAfter?: string): Failure {
     this.#warn(`is unavailable: ${problem}`);
-    if (retryAfter === undefined) return this.#unavailable(problem);
-    return this.#unavailable(problem, { retryAfterMs: Math.min(retryAfterMs(retryAfter), MAX_COOLDOWN_MS) });
+    const delayMs = retryAfter === undefined ? undefined : Math.min(retryAfterMs(retryAfter), MAX_COOLDOWN_MS);
+    return this.#unavailable(problem, delayMs, "endpoint");
   }
 
   #busy(problem: string, delayMs: number): UnavailableError {
@@ -208,15 +214,30 @@ export class Endpoint {
     return withCode("ENDPOINT_BUSY", new UnavailableError(`${this.name} is busy: ${problem}`, options));
   }
 
-  #unavailable(problem: string, options?: UnavailableOptions): UnavailableError {
-    return withCode("ENDPOINT_DOWN", new UnavailableError(`${this.name} is unavailable: ${problem}`, options));
+  /** @throws UnavailableError unless `onOutage` is `"fail"` */
+  #unavailable(problem: string, delayMs: number | undefined, affects: Refusal["affects"]): Failure {
+    // The problem can name the endpoint's address, so only the warning has it.
+    if (this.#onOutage === "fail") return notRun("the worker's warning QUORATE_ENDPOINT_DOWN has the reason");
+    const reason = `${this.name} is unavailable: ${problem}`;
+    if (this.#onOutage === "snooze")
+      throw withCode("ENDPOINT_DOWN", new UnavailableError(reason, { scope: "task", retryAfterMs: SNOOZE_MS }));
+    const error = new UnavailableError(reason, { retryAfterMs: delayMs });
+    throw withCode("ENDPOINT_DOWN", Object.defineProperty(error, UNAVAILABLE_AFFECTS, { value: affects }));
   }
 
   #warn(problem: string): void {
     if (performance.now() - this.#warnedAt < WARNING_INTERVAL_MS) return;
     this.#warnedAt = performance.now();
-    warn(`httpHandler: tasks are waiting, because ${this.name} ${problem}`, "QUORATE_ENDPOINT_DOWN");
+    const effect = this.#onOutage === "fail" ? "calls are failing" : "tasks are waiting";
+    warn(`httpHandler: ${effect}, because ${this.name} ${problem}`, "QUORATE_ENDPOINT_DOWN");
   }
+}
+
+function notRun(problem: string): Failure {
+  return {
+    ...failure(`the endpoint is unavailable, and has not run the request: ${problem}`, true),
+    code: "ENDPOINT_DOWN",
+  };
 }
 
 /** The code appears in the task's status and in metrics. */

@@ -2,8 +2,10 @@
  * A task handler that lets a service in any language do the work.
  * `endpoint.ts` decides which failures cost an attempt, and `long-job.ts` waits for callbacks.
  */
+import { SINGLE_ENDPOINT } from "../../client/context/unavailable.ts";
 import { Signatures } from "../../client/transactions/http/signature.ts";
 import { encodeBody } from "../../client/transactions/http/wire.ts";
+import { TASK_INFO, type TaskInfo } from "../../client/work/tasks/steps/task-info.ts";
 import type { WorkflowContext } from "../../client/work/tasks/steps/workflow-context.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
 import { describeLoss } from "../../shared/arguments/json.ts";
@@ -36,7 +38,7 @@ export function httpHandler<In = unknown, Out = unknown>(
   const signatures = new Signatures(checked.secrets);
   const endpoint = new Endpoint(target, signatures, checked);
   const keyCheck = new KeyCheck(endpoint.name);
-  return async (given, task, third) => {
+  const handler: ReturnType<typeof httpHandler<In, Out>> = async (given, task, third) => {
     if (typeof task?.fence !== "bigint") {
       throw invalidArgument(
         `${CALL}: the handler got no task context: pass it to q.tasks.define() or work(), or inside a step call it with (input, task, step)`,
@@ -59,8 +61,15 @@ export function httpHandler<In = unknown, Out = unknown>(
     }
     const { id, attempt, fence } = task;
     const signal = step?.signal ?? task.signal;
+    const limitKey = (Reflect.get(task, TASK_INFO) as TaskInfo | undefined)?.key ?? null;
     const post = (key: string, callback?: Callback): Promise<ResponseOutcome> =>
-      endpoint.deliver({ id, key, signal, body: encodeBody({ id, attempt, fence: String(fence), input, callback }) });
+      endpoint.deliver({
+        id,
+        key,
+        limitKey,
+        signal,
+        body: encodeBody({ id, attempt, fence: String(fence), input, callback }),
+      });
     if (checked.callback) {
       return (await runLongJob(task, {
         endpoint: endpoint.name,
@@ -81,4 +90,5 @@ export function httpHandler<In = unknown, Out = unknown>(
       endpoint.name,
     );
   };
+  return Object.defineProperty(handler, SINGLE_ENDPOINT, { value: true });
 }

@@ -39,6 +39,12 @@ export interface HttpHandlerOptions {
    * `"auto"`, which is `"always"` until the responses indicate a rate limit.
    */
   readonly probe?: "auto" | "always" | "afterFailure";
+  /**
+   * What a call does while the endpoint is down. With `"wait"`, the default, its task keeps its place, and the worker backs
+   * off. `"snooze"` delays only that task. `"fail"` throws an ordinary error, which uses an attempt and reaches a `catch`
+   * around a step. The service has then not run this request.
+   */
+  readonly onOutage?: "wait" | "snooze" | "fail";
 }
 
 const YEAR_MS = 365 * 86_400_000;
@@ -106,5 +112,6 @@ export const OPTIONS: Spec<HttpHandlerOptions> = {
   outageStatuses,
   gatewayStatuses: statuses,
   probe: is.oneOf("auto", "always", "afterFailure"),
+  onOutage: is.oneOf("wait", "snooze", "fail"),
   [STRICT]: true,
 };

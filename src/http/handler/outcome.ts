@@ -10,6 +10,8 @@ export interface Failure {
   readonly kind: "failed";
   readonly message: string;
   readonly retry: boolean;
+  /** Set if the request has not run, so that another service can take it. */
+  readonly code?: "ENDPOINT_DOWN";
 }
 
 /** Stored in steps and messages, so its fields cannot change. */
@@ -31,8 +33,9 @@ export function failure(message: string, retry: boolean): Failure {
 }
 
 /** Callers of the task API can read the message, so only the cause names the endpoint. */
-export function errorOf({ message, retry }: Failure, endpoint: string): Error {
+export function errorOf({ message, retry, code }: Failure, endpoint: string): Error {
   const cause = new Error(`the endpoint is ${endpoint}`);
+  if (code !== undefined) return Object.assign(new Error(message, { cause }), { code });
   return retry ? new Error(message, { cause }) : new NonRetryableError(message, { cause });
 }
 

@@ -3,6 +3,9 @@
  *
  * A proxy's rate limit counts that request too, and may then refuse every task. So once the responses indicate a limit, a
  * recent response replaces the probe, and a task waits for a moment after a probe.
+ *
+ * A worker may try many tasks during an outage, to find those for other endpoints. Once an outage is established, they get
+ * the last probe's failure, so that they neither flood the endpoint nor occupy the worker while a probe times out.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Exchange } from "./exchange.ts";
@@ -15,6 +18,12 @@ const FRESH_MS = 2_000;
 const SHORT_PAUSE_MS = 250;
 /** Enough for a limit of one request a second. */
 const LONG_PAUSE_MS = 1_100;
+/** An outage is established after this many failed probes in a row, or one that took longer than `MAX_WAIT_MS`. */
+const MAX_FAILURES = 8;
+/** Below the second after which a worker takes a running task for its recovery. */
+const MAX_WAIT_MS = 750;
+/** Below the worker's shortest backoff, so that each of its rounds sends a probe. */
+const REUSE_MS = 150;
 
 export interface ProbeParts {
   readonly mode: NonNullable<HttpHandlerOptions["probe"]>;
@@ -32,6 +41,8 @@ export class Probe {
   #followsProbe = false;
   /** How many probes in a row were followed by a 429 or 503. */
   #rejections = 0;
+  #failures = 0;
+  #outage: { readonly failed: Exchange; readonly at: number } | null = null;
 
   constructor(parts: ProbeParts) {
     this.#parts = parts;
@@ -40,7 +51,11 @@ export class Probe {
   /** Returns the failed probe, or null if the task may be sent. Concurrent tasks share one request. */
   async check(): Promise<Exchange | null> {
     if (!this.#isNeeded) return null;
-    this.#inFlight ??= this.#run().finally(() => (this.#inFlight = null));
+    if (this.#outage !== null && performance.now() - this.#outage.at < REUSE_MS) return this.#outage.failed;
+    if (this.#inFlight === null) {
+      const probe = this.#run().finally(() => (this.#inFlight = null));
+      this.#inFlight = this.#outage === null ? probe : this.#waitBriefly(probe);
+    }
     return await this.#inFlight;
   }
 
@@ -66,9 +81,20 @@ export class Probe {
     return performance.now() < this.#limit.until ? this.#limit.pauseMs : 0;
   }
 
+  async #waitBriefly(probe: Promise<Exchange | null>): Promise<Exchange | null> {
+    await Promise.race([probe, sleep(MAX_WAIT_MS, undefined, { ref: false })]);
+    return this.#outage?.failed ?? (await probe);
+  }
+
   async #run(): Promise<Exchange | null> {
+    const startedAt = performance.now();
     const result = await this.#parts.send();
-    if (this.#isDown(result)) return result;
+    if (this.#isDown(result)) {
+      const at = performance.now();
+      if (++this.#failures >= MAX_FAILURES || at - startedAt > MAX_WAIT_MS) this.#outage = { failed: result, at };
+      return result;
+    }
+    [this.#failures, this.#outage] = [0, null];
     if (result.kind === "reply" && result.status === 429) this.#assumeLimit(SHORT_PAUSE_MS);
     if (this.#pauseMs > 0) await sleep(Math.min(this.#pauseMs, this.#parts.maxPauseMs));
     this.#followsProbe = true;

@@ -190,7 +190,7 @@ export class Outage {
   #continueOutage(run: Run, refusal: Refusal, isRepeated: boolean, heldMs: number): void {
     const { clock, report } = this.#options;
     // The runs that were in flight when the outage began do not lengthen the backoff.
-    if (this.#current !== null && !this.#endProbe(run)) return this.#current.probes.onOtherRefused();
+    if (this.#current !== null && !this.#endProbe(run)) return this.#current.probes.onOtherRefused(refusal);
     const isNew = this.#current === null;
     const { at, probes } = this.#current ?? this.#beginOutage();
     this.#stored = report.begin(refusal);

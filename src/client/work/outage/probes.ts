@@ -37,6 +37,10 @@ export interface ProbesOptions {
   readonly setThrottle: (throttle: Throttle) => void;
 }
 
+function concernsAll({ scope, affects }: Refusal): boolean {
+  return scope === "worker" && affects === undefined;
+}
+
 export class Probes {
   /** The length of the current round. */
   backoffMs = 0;
@@ -46,8 +50,10 @@ export class Probes {
   #rounds = 0;
   #searches = 0;
   #searchesLeft = 0;
-  /** Whether the search uses all handlers, because the cause is unknown and no other worker would find the good tasks. */
+  /** Whether the search uses all handlers, because other tasks may be able to run, and no other worker would find them. */
   #isWide = false;
+  /** Whether the search began at the refusal of one endpoint or key. It then stops at tasks that it must not search past. */
+  #isPartial = false;
   /** Null once the next round is due. */
   #roundTimer: Scheduled | null = null;
   #idleTimer: Scheduled | null = null;
@@ -69,17 +75,20 @@ export class Probes {
    * @param heldMs how long the probe has kept the tasks of its key from healthy workers
    */
   onRefused(refusal: Refusal, isRepeated: boolean, heldMs: number): void {
-    if (this.#phase === "search") this.#searchesLeft -= 1;
+    if (this.#phase === "search") this.#countSearch(refusal);
     else {
-      this.#searchesLeft = isRepeated ? this.#nextSearchSize(refusal) : 0;
+      const searches = isRepeated || (refusal.affects !== undefined && this.#options.isAlone());
+      this.#searchesLeft = searches ? this.#nextSearchSize(refusal) : 0;
       this.#scheduleRound(refusal, Math.min(MAX_HELD_BACKOFF_MS, HELD_FACTOR * heldMs));
     }
     this.next();
   }
 
   /** Counts the refusal of a run that is not the probe. */
-  onOtherRefused(): void {
-    if (this.#phase === "search" && this.#isWide && --this.#searchesLeft <= 0 && !this.#isRunning) this.next();
+  onOtherRefused(refusal: Refusal): void {
+    if (this.#phase !== "search" || !this.#isWide) return;
+    this.#countSearch(refusal);
+    if (this.#searchesLeft <= 0 && !this.#isRunning) this.next();
   }
 
   /** Continues after a probe that has shown nothing about the worker. */
@@ -94,10 +103,16 @@ export class Probes {
     this.#idleTimer?.cancel();
   }
 
-  #nextSearchSize({ scope }: Refusal): number {
+  #countSearch(refusal: Refusal): void {
+    this.#searchesLeft -= 1;
+    if (this.#isPartial && concernsAll(refusal)) this.#searchesLeft = Math.min(this.#searchesLeft, MAX_SEARCH);
+  }
+
+  #nextSearchSize(refusal: Refusal): number {
     const earlier = this.#searches++;
     const { isAlone, refused } = this.#options;
-    this.#isWide = scope !== "worker" && isAlone();
+    this.#isPartial = refusal.affects !== undefined;
+    this.#isWide = !concernsAll(refusal) && isAlone();
     if (!this.#isWide) return Math.min(MAX_SEARCH, 2 ** earlier);
     return Math.max(LATE_SEARCH, Math.min(MAX_TRIED, FIRST_TRIED * 2 ** earlier) - refused.size);
   }

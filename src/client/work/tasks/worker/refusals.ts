@@ -1,5 +1,5 @@
 /** Reports the outcomes of a worker's runs to its `Outage`, and gives back the tasks that it cannot run now. */
-import { type Refusal, refusalIn } from "../../../context/unavailable.ts";
+import { type Refusal, refusalIn, SINGLE_ENDPOINT } from "../../../context/unavailable.ts";
 import { Outage, type Run } from "../../outage/outage.ts";
 import type { StartLimiter } from "../limits/start-limiter.ts";
 import type { Suspension } from "../state/record.ts";
@@ -14,11 +14,13 @@ export class Refusals {
   readonly outage: Outage;
   readonly #parts: TaskWorkerParts;
   readonly #starts: StartLimiter;
+  readonly #hasSingleEndpoint: boolean;
 
-  constructor(parts: TaskWorkerParts, starts: StartLimiter) {
+  constructor(parts: TaskWorkerParts, starts: StartLimiter, handler: object) {
     const { store, type } = parts.typeContext;
     this.#parts = parts;
     this.#starts = starts;
+    this.#hasSingleEndpoint = SINGLE_ENDPOINT in handler;
     this.outage = new Outage({
       clock: store.clock,
       random: store.random,
@@ -32,7 +34,8 @@ export class Refusals {
 
   refuse(task: ClaimedTask, run: Run, refusal: Refusal): Refused {
     const { id, key } = task.delivery.value;
-    const verdict = this.outage.refuse(run, refusal, id, this.#hasSlot(task) ? key : undefined);
+    const judged = this.#maySearchPast(task, refusal) ? refusal : { ...refusal, affects: undefined };
+    const verdict = this.outage.refuse(run, judged, id, this.#hasSlot(task) ? key : undefined);
     task.refused = { ...refusal, ...verdict };
     return task.refused;
   }
@@ -79,6 +82,12 @@ export class Refusals {
 
   async #refund({ delivery, steps }: Attempt<unknown>): Promise<void> {
     if (steps?.hasWorked !== true) await this.#starts.refund(delivery);
+  }
+
+  /** A try ends a task's `queueMs` and begins its `deadlineMs`, so a backlog of such tasks is not tried at once. */
+  #maySearchPast({ delivery }: ClaimedTask, { affects }: Refusal): boolean {
+    if (affects === "endpoint" && this.#hasSingleEndpoint) return false;
+    return delivery.value.queueMs === undefined && this.#parts.deadlineMs === Number.POSITIVE_INFINITY;
   }
 
   #hasSlot({ delivery }: ClaimedTask): boolean {

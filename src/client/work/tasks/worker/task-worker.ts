@@ -134,7 +134,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#batchSettings = typeof handler === "function" ? null : handler.settings;
     const { typeContext, perKey, overrides, usage } = parts;
     const starts = new StartLimiter(typeContext, perKey, overrides, usage, () => parts.consumer.closing);
-    const refusals = new Refusals(parts, starts);
+    const refusals = new Refusals(parts, starts, handler);
     this.#outage = refusals.outage;
     this.#settler = new TaskSettler(parts, this.#events, refusals);
     this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
