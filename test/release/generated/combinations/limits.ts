@@ -1,0 +1,76 @@
+/** Checks the limits at each start of a handler. */
+import type { KeyLimits, RunningTask } from "../../../../src/index.ts";
+import type { Family, Trial, TypeName } from "./trial.ts";
+
+/** A worker, with the most tasks that it has been allowed to run at once. */
+export interface Slots {
+  readonly type: TypeName;
+  capacity: number;
+}
+
+interface Start {
+  readonly task: Pick<RunningTask, "id" | "signal">;
+  readonly worker: Slots;
+  readonly key: string | null;
+  readonly at: number;
+}
+
+export class Limits {
+  /** The types, and the keys as `type/key`, in which nothing may start. */
+  readonly paused: Set<string> = new Set();
+  /** The keys whose limits the operator has changed, which starts a new rate window. */
+  readonly overridden: Map<string, KeyLimits> = new Map();
+  /** The tasks that are being rewound. Their attempts stop counting before their signals abort. */
+  readonly fenced: Set<string> = new Set();
+  readonly #trial: Trial;
+  readonly #running = new Set<Start>();
+  #recent: Start[] = [];
+
+  constructor(trial: Trial) {
+    this.#trial = trial;
+  }
+
+  /** Returns the function to call when the handler ends. */
+  start(worker: Slots, task: Pick<RunningTask, "id" | "signal" | "info">, family: Family): () => void {
+    const trial = this.#trial;
+    const start = { task, worker, key: task.info().key, at: trial.now };
+    const keyName = `${worker.type}/${start.key}`;
+    this.release((each) => each.task.signal.aborted || this.fenced.has(each.task.id));
+    this.#running.add(start);
+    // The tasks of a batch count toward a rate while it fills.
+    if (worker.type !== "item") this.#recent = [...this.#recent.filter(({ at }) => at > start.at - 1_000), start];
+    const { perType, perKey } = trial.settings.type;
+    const isOfType = (each: Start): boolean => each.worker.type === worker.type;
+    this.#check("one task", { concurrency: 1 }, (each) => each.task.id === task.id);
+    this.#check("a worker", { concurrency: worker.capacity }, (each) => each.worker === worker);
+    this.#check("a type", perType, isOfType);
+    if (start.key !== null)
+      this.#check("a key", this.overridden.get(keyName) ?? perKey, (each) => isOfType(each) && each.key === start.key);
+    if (this.paused.has(worker.type) || this.paused.has(keyName))
+      trial.report("limits: a paused task started", task.id);
+    if (trial.completed.has(task.id)) trial.report("once: a task ran after it was done", task.id);
+    const dueAt = family.submittedAt + (family.options.delayMs ?? 0);
+    if (task.id === family.task?.id && start.at < dueAt - 1 && !trial.hastened.has(task.id))
+      trial.report("limits: a task started before its delay", task.id);
+    return () => this.#running.delete(start);
+  }
+
+  /** Stops counting the handlers that have lost their tasks. */
+  release(isLost: (start: Start) => boolean): void {
+    for (const start of this.#running) if (isLost(start)) this.#running.delete(start);
+  }
+
+  #check(scope: string, { concurrency = Infinity, rate }: KeyLimits = {}, isInScope: (start: Start) => boolean): void {
+    const running = [...this.#running].filter(isInScope).map(({ task }) => task.id);
+    if (running.length > concurrency)
+      this.#trial.report(
+        `limits: the concurrency of ${scope}`,
+        `${running.join(", ")} run; the limit is ${concurrency}`,
+      );
+    if (rate === undefined) return;
+    // A period of a window's length overlaps two fixed windows.
+    const starts = this.#recent.filter((each) => isInScope(each) && each.at > this.#trial.now - rate.windowMs).length;
+    if (starts > 2 * rate.limit)
+      this.#trial.report(`limits: the rate of ${scope}`, `${starts} starts; the limit is ${rate.limit}`);
+  }
+}
