@@ -5,6 +5,7 @@ import type { Program } from "./program.ts";
 import { check } from "./rules/index.ts";
 import { type RunOptions, runPrograms } from "./runner.ts";
 import { shrink } from "./shrink.ts";
+import { mayAppear, mayVanish } from "./warning-changes.ts";
 
 /** How often each version repeats a program that differs, for each jitter. */
 const REPEATS = 5;
@@ -31,7 +32,9 @@ export async function compare(release: Version, tree: Version): Promise<Comparis
     if (isExcused(release.library, before)) return { verdict: "the release broke a rule", differences: [] };
     if (differences().length === 0) return { verdict: "depends on timing", differences: [] };
     if (jitterMs === null) break;
-    before.push(...(await runPrograms(release.library, copies, { jitterMs })));
+    before.push(
+      ...(await runPrograms(release.library, copies, { jitterMs, ...(release.plant && { plant: release.plant }) })),
+    );
     after.push(...(await runPrograms(tree.library, copies, { jitterMs, ...(tree.plant && { plant: tree.plant }) })));
   }
   return { verdict: "different", differences: differences() };
@@ -53,14 +56,20 @@ export async function shrunkDifference(
   return smallest;
 }
 
-function differencesOf({ isLegacy }: Library, before: readonly History[], after: readonly History[]): string[] {
+function differencesOf(release: Library, before: readonly History[], after: readonly History[]): string[] {
   // Release 0.4 makes other guesses about the owners of these effects.
-  const warned = (isLegacy ? after : []).flatMap((history) =>
+  const warned = (release.isLegacy ? after : []).flatMap((history) =>
     history.effects.filter(({ execution }) => history.isAmbiguous(execution)),
   );
+  const vanished = onlyIn(before, after, codesOf).filter(
+    (code) => !after.some((each) => mayVanish(release, code, each)),
+  );
+  const added = onlyIn(after, before, codesOf).filter((code) => !mayAppear(release, code));
   return [
-    ...onlyIn(before, after).map((fact) => `only the release: ${fact}`),
-    ...onlyIn(after, before).map((fact) => `only the tree: ${fact}`),
+    ...onlyIn(before, after, factsOf).map((fact) => `only the release: ${fact}`),
+    ...onlyIn(after, before, factsOf).map((fact) => `only the tree: ${fact}`),
+    ...vanished.map((code) => `only the release: warned with ${code}`),
+    ...added.map((code) => `only the tree: warned with ${code}`),
   ].filter((fact) => !warned.some(({ key }) => fact.includes(`the effect ${key} is`)));
 }
 
@@ -71,11 +80,19 @@ function isExcused({ isLegacy }: Library, histories: readonly History[]): boolea
     .some(({ kind, verdict }) => (isLegacy || verdict === "broken") && !kind.startsWith("path:"));
 }
 
-function onlyIn(these: readonly History[], others: readonly History[]): string[] {
-  const [[first = [], ...rest], excluded] = [these.map(factsOf), others.map(factsOf)];
+function onlyIn(
+  these: readonly History[],
+  others: readonly History[],
+  read: (history: History) => Set<string>,
+): string[] {
+  const [[first = [], ...rest], excluded] = [these.map(read), others.map(read)];
   return [...first].filter(
     (fact) => rest.every((facts) => facts.has(fact)) && !excluded.some((facts) => facts.has(fact)),
   );
+}
+
+function codesOf({ warnings }: History): Set<string> {
+  return new Set(warnings.map(({ code }) => code));
 }
 
 function factsOf({ executions, committed, tasks, runs, failures, messages }: History): Set<string> {

@@ -27,6 +27,7 @@ export interface RunOptions {
 
 const SESSION_TTL_MS = 2_000;
 const DRAIN_MS = 100;
+const REPORT_MS = 100;
 /** After this long without an event, each open receive without a timeout is sent a message. */
 const QUIET_MS = 700;
 /** A task is stuck after this long without progress, and endless after this many events. */
@@ -107,6 +108,8 @@ class ProgramRun {
     }
     this.#ended.abort();
     await Promise.all([this.#sending, this.#injecting]);
+    // A worker reports unreceived messages only after the task's outcome is visible.
+    if (history.messages.length > 0) await this.#sleep(this.#shared.client, REPORT_MS);
     for (const worker of this.#workers) worker.kill();
     await readFinalState(this.#shared.client, type, history);
     return history;
