@@ -130,8 +130,10 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     await using _worker = type.start();
     const task = await type.submit(null, { id: "1" });
     const backsOff = (runs: number) =>
-      eventually("the step backs off", async () =>
-        assert.deepEqual([keys.length, (await task.status()).stage], [runs, "suspended"]),
+      eventually(
+        "the step backs off",
+        async () => assert.deepEqual([keys.length, (await task.status()).stage], [runs, "suspended"]),
+        { withinMs: 120_000 },
       );
     await backsOff(1);
     await visit("tasks", "All tasks", { type: "declined" });

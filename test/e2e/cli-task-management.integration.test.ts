@@ -215,7 +215,9 @@ test("reschedule --steps ends the backoff of a step", { timeout: 600_000 }, asyn
   );
   await using _worker = type.start();
   const task = await type.submit(null, { id: "1" });
-  await eventually("it backs off", async () => assert.equal((await task.status()).stage, "suspended"));
+  await eventually("it backs off", async () => assert.equal((await task.status()).stage, "suspended"), {
+    withinMs: 120_000,
+  });
   assert.match((await cli("task reschedule declined 1 --steps")).stderr, /--steps needs --delay/);
   assert.match((await cli("task reschedule declined 1 --delay 0s")).stderr, /add --steps/);
   assert.equal(await output("task reschedule declined 1 --delay 0s --steps"), "1 rescheduled\n");

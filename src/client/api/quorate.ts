@@ -347,12 +347,12 @@ export class Quorate implements AsyncDisposable {
    * through shared sessions, and closes the store.
    */
   async close(options?: CallOptions): Promise<void> {
-    options = checkOptions("q.close", options, is.CALL);
-    await this.#callbacks.announce(options, async () => {
-      await Promise.all([shutDownConsumers(this.#session, options), shutDownSagas(this.#session, options)]);
-      await this.transactions.close(options);
+    const given = checkOptions("q.close", options, is.CALL);
+    await this.#callbacks.announce(given, async () => {
+      await Promise.all([shutDownConsumers(this.#session, given), shutDownSagas(this.#session, given)]);
+      await this.transactions.close(given);
     });
-    if (!this.#callbacks.isIdle) options = await this.#callbacks.drain(options);
+    options = this.#callbacks.isIdle ? given : await this.#callbacks.drain(given);
     await Promise.all([this.#session.close(options), this.#writers.close(options)]);
     logOf(this.store.clock).close();
     await this.store.close();
