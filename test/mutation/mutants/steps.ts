@@ -41,9 +41,9 @@ export const steps: readonly Mutant[] = [
     patches: [
       {
         file: `${tasks}/changes/retry-plan.ts`,
-        text: "  return orphans;",
+        text: "  return { orphans,",
         replacement:
-          '  for (const step of steps) if (step.kind === "step") data.delete(PATHS.step(step));\n  return orphans;',
+          '  for (const step of steps) if (step.kind === "step") data.delete(PATHS.step(step));\n  return { orphans,',
       },
     ],
   },

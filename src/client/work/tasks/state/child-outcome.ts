@@ -1,15 +1,17 @@
 /** Reports the outcome of a child to its parent's inbox, in the transaction that ends the child. */
 
 import { type NotStored, resultNotStored } from "../../../../shared/arguments/result.ts";
-import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import { namePrefix } from "../../../kv/names.ts";
-import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
+import { comparison, deleteOp, deletePrefixOp, isAbsent, putOp } from "../../../kv/requests.ts";
 import { taskCancelled, taskFailed } from "./errors.ts";
+import type { Change } from "./events.ts";
 import { mayRunAt } from "./format.ts";
 import { TaskKeys } from "./keys.ts";
 import { generationOf, notStoredOf, type SplitValue, splitValue } from "./large-value.ts";
 import { encodeJson, type FinishedRecord, type TaskReference } from "./record.ts";
-import type { Holder } from "./stage.ts";
+import type { Holder, StoredTask } from "./stage.ts";
+import { lateOutcomes, packItem } from "./step-archive.ts";
 import { type ChildOutcome, encodeItem, PATHS } from "./step-format.ts";
 import { libraryError, type StoredError } from "./task-error.ts";
 
@@ -80,6 +82,23 @@ export function reportWrites(
   ];
   const request = { compare: [mayRunAt(keys.record(parent.id))], success, failure: discard };
   return { largeResult: isLarge ? [...chunks, [resultKey, head]] : [], commit: [{ type: "txn", request }] };
+}
+
+/** Moves outcomes from the inbox of a failed task to the lease of its archive. */
+export function moveOutcomes(
+  keys: TaskKeys,
+  { id, unchanged, recordKv }: StoredTask,
+  kvs: readonly KeyValue[],
+): Change {
+  const success: RequestOp[] = kvs.map(({ key, value }) => {
+    const path = key.slice(keys.steps(id).length);
+    return putOp(lateOutcomes(keys, id) + path.slice(PATHS.outcomes.length), packItem(path, value), recordKv.lease);
+  });
+  // The keys that a retry is restoring must stay.
+  const deletion = { compare: [isAbsent(keys.restoring(id))], success: kvs.map(({ key }) => deleteOp(key)) };
+  success.push({ type: "txn", request: { ...deletion, failure: [] } });
+  const compare = [...unchanged, ...kvs.map(({ key, modRevision }) => comparison(key, { modRevision }))];
+  return { compare, success, wakeKeys: [] };
 }
 
 export function keysOf({ type }: TaskReference): TaskKeys {

@@ -2,11 +2,12 @@
  * Keeps the outcomes of children that finish after their parent has failed, because a child may expire before the retry.
  * They arrive in the parent's inbox, and a worker's resumer moves them to the lease of its archive.
  */
-import type { ByteString, Compare, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, Compare } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { comparison, deleteOp, isAbsent, prefixEnd, putOp, rangeRequest } from "../../../kv/requests.ts";
+import { prefixEnd, rangeRequest } from "../../../kv/requests.ts";
+import { moveOutcomes } from "../state/child-outcome.ts";
 import type { StoredTask } from "../state/stage.ts";
-import { lateOutcomes, noOutcomeAfter, packItem, unpackArchive } from "../state/step-archive.ts";
+import { lateOutcomes, noOutcomeAfter, unpackArchive } from "../state/step-archive.ts";
 import { PATHS, type StepData } from "../state/step-format.ts";
 import { readerFor, readSteps } from "./read-steps.ts";
 import { commit } from "./stored-task.ts";
@@ -28,28 +29,10 @@ export async function keepLateOutcomes(
   for (let from = inbox; ; ) {
     const { kvs, header } = await ctx.race(store.range(rangeRequest(from, page), ctx.callOptions()));
     revision ??= header.revision;
-    if (kvs.length > 0 && !(await move(typeContext, task, kvs, ctx))) return null;
+    if (kvs.length > 0 && !(await commit(typeContext, [moveOutcomes(keys, task, kvs)], ctx))) return null;
     if (kvs.length < OUTCOMES_PER_WRITE) return noOutcomeAfter(keys.steps(task.id), revision);
     from = `${kvs.at(-1)?.key}\0`;
   }
-}
-
-function move(
-  typeContext: TaskTypeContext,
-  { id, unchanged, recordKv }: StoredTask,
-  kvs: readonly KeyValue[],
-  ctx: OperationContext,
-): Promise<boolean> {
-  const { keys } = typeContext;
-  const success: RequestOp[] = kvs.map(({ key, value }) => {
-    const path = key.slice(keys.steps(id).length);
-    return putOp(lateOutcomes(keys, id) + path.slice(PATHS.outcomes.length), packItem(path, value), recordKv.lease);
-  });
-  // The keys that a retry is restoring must stay.
-  const deletion = { compare: [isAbsent(keys.restoring(id))], success: kvs.map(({ key }) => deleteOp(key)) };
-  success.push({ type: "txn", request: { ...deletion, failure: [] } });
-  const compare = [...unchanged, ...kvs.map(({ key, modRevision }) => comparison(key, { modRevision }))];
-  return commit(typeContext, [{ compare, success, wakeKeys: [] }], ctx);
 }
 
 /** Returns the latest outcome of each such child, by its path in the inbox. */
