@@ -127,6 +127,8 @@ class ProgramRun {
     const { attempts = 1, schema, waitsOnChangedPath } = this.#program;
     const logger = loggerFor(this.#history);
     const q = await cluster.connect({ sessionTtlMs: SESSION_TTL_MS, logger });
+    // In the test cluster of 0.5 and earlier, the clock of a late client is behind, which would move its timeouts.
+    q.store.clock.wallClock = () => this.#shared.client.store.clock.wallClock();
     const errors = defineErrors(library.NonRetryableError);
     const handler = async (input: Input, given: WorkflowContext): Promise<string> => {
       const task = plant?.(given, host.history) ?? given;
