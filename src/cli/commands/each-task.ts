@@ -65,7 +65,15 @@ export async function targetsOf(
 
 /** Any other error, such as a lost connection, would repeat for every task. */
 function concernsOneTask(error: unknown): boolean {
-  return hasCode(error, "TASK_UNKNOWN", "INVALID_ARGUMENT", "INVALID_VALUE", "RESULT_NOT_STORED", "MALFORMED");
+  return hasCode(
+    error,
+    "TASK_UNKNOWN",
+    "INVALID_ARGUMENT",
+    "INVALID_VALUE",
+    "RESULT_NOT_STORED",
+    "MALFORMED",
+    "FAILED_PRECONDITION",
+  );
 }
 
 /** Prints a line for each task as soon as it and the earlier ones are complete. Only a table waits for the end. */

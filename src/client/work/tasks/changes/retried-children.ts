@@ -76,7 +76,7 @@ export async function requireChildren(
   throw new QuorateError(
     "FAILED_PRECONDITION",
     GrpcStatus.failedPrecondition,
-    `task.retry: the task ${id} of type ${JSON.stringify(type)} was not retried: its child ${missing.child.id} no longer exists, ` +
+    `the task ${id} of type ${JSON.stringify(type)} was not retried: its child ${missing.child.id} no longer exists, ` +
       `and a new one could repeat finished work with new idempotency keys. If that is safe, use retry({ from: ${from} }). ` +
       `To avoid this, keep tasks of type ${JSON.stringify(missing.child.type)} for as long as their failed parents`,
   );

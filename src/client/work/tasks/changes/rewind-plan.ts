@@ -16,7 +16,7 @@ import {
   stepsIn,
 } from "../state/step-format.ts";
 import { firstStartOf } from "../state/step-order.ts";
-import { abandonRequest, prepareRetry, type RetryContext, type StepSelector } from "./retry-plan.ts";
+import { abandonRequest, prepareRetry, type RetryContext, type RetryPlan, type StepSelector } from "./retry-plan.ts";
 
 export interface RewindChoices {
   /** The first step to repeat: a name that only one step has, or a step from `step()` or the timeline. */
@@ -40,7 +40,7 @@ export interface RewindContext extends Pick<RetryContext, "late"> {
   readonly now: number;
 }
 
-export interface RewindPlan extends RewindWork {
+export interface RewindPlan extends RewindWork, Pick<RetryPlan, "required"> {
   readonly report: RewindReport;
   /** The task's keys after `writes`. */
   readonly data: StepData;
@@ -77,7 +77,7 @@ export function planRewind(
   const { sleeps = "restart" } = choices;
   orderSleeps(data, choices.messages === "keep" ? repeated : null);
   const rewind = { keepsSleeps: sleeps === "keep", mayBeRunning };
-  const { orphans: children, retried } = prepareRetry(id, data, first, { late, rewind });
+  const { orphans: children, retried, required } = prepareRetry(id, data, first, { late, rewind });
   const steps = [...repeated, ...retried.filter((step) => !isRepeated(step))]
     .sort((a, b) => a.started - b.started)
     .map(identityOf);
@@ -95,7 +95,7 @@ export function planRewind(
   );
   for (const path of before.keys()) if (!data.has(path)) writes.set(path, null);
   for (const path of repeated.flatMap(resultPathsOf)) writes.set(path, null);
-  return { writes, children, data, report: { steps, messages, children } };
+  return { writes, children, data, required, report: { steps, messages, children } };
 }
 
 function identityOf({ name, occurrence, kind }: Step): RewindReport["steps"][number] {

@@ -26,6 +26,7 @@ import { readerFor, readSteps } from "../store/read-steps.ts";
 import { commit, readTasks } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { FindTask } from "./mailbox.ts";
+import { requireChildren } from "./retried-children.ts";
 import { readFailed, readFailedSteps, reopen, requireInput } from "./retry.ts";
 import { stepSelector } from "./retry-plan.ts";
 import { completeRewind, REWIND_GRACE_MS, stageRewind } from "./rewind-journal.ts";
@@ -157,7 +158,8 @@ class Rewind {
     if (isCompleted !== false) return isCompleted && unchanged("finished");
     // A crash in its last attempt may have hidden a step.
     const context = { late: steps.late, mayBeRunning: true, token, now: typeContext.store.clock.wallClock() };
-    const { data, children: orphans, report } = planRewind(this.#id, steps.data, this.#options, context);
+    const { data, children: orphans, required, report } = planRewind(this.#id, steps.data, this.#options, context);
+    await requireChildren(typeContext, this.#id, required, ctx);
     const result = { outcome: "rewound", ...report } as const;
     if (this.#options.dryRun) return result;
     const { timeoutMs, signal } = this.#options;
