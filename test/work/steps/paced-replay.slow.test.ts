@@ -56,7 +56,7 @@ for (const [shape, durations, changes = {}] of [
     [5, 5, 5],
     { afterItem: (task, at) => task.sleep(`rest ${at}`, 5_000), deployAtMs: 50 },
   ],
-]) {
+] as const) {
   test(`a paced handler with ${shape} finishes on another worker`, async () => {
     const { outcome, ran } = await campaign(durations, changes);
     assert.equal(outcome, [0, 1, 2].with(changes.failing ?? 0, "bounced").join());

@@ -50,7 +50,7 @@ for (const [shape, body, changes] of [
     "skips only a published value",
     ({ task, ship }) => ship().catch((error) => task.publish("status", "failed").then(() => Promise.reject(error))),
   ],
-]) {
+] as const) {
   test(`a retry that ${shape} reports no skipped step`, async () => {
     assert.deepEqual((await retried(body, changes)).skipped, []);
   });
