@@ -20,7 +20,10 @@ async function retried(body, { staysDown = false, options = {} } = {}) {
   isDown = staysDown;
   for (const order of orders) await run(order.retry(options));
   await world.advance(5_000);
-  return { ids: orders.map(({ id }) => id), skipped: warnings().filter((text) => /^QUORATE_STEP_SKIPPED/.test(text)) };
+  return {
+    ids: orders.map(({ id }) => id),
+    skipped: warnings().filter((text) => text.startsWith("QUORATE_STEP_SKIPPED")),
+  };
 }
 
 const refunding = ({ ship, refund }) => ship().catch(refund);
