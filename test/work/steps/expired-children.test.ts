@@ -74,6 +74,8 @@ for (const continues of [false, true]) {
     const { world, run, all, payroll, retry, paid } = await failPayroll({ salary: { keepMs: 1_000 }, before });
     await world.advance(EXPIRY_MS);
     await assert.rejects(retry(), { code: "FAILED_PRECONDITION", message: /retry\(\{ from: \{"name":"pay 0"/ });
+    const rewind = payroll.handle("a").rewind({ from: "pay 2", messages: "keep", includeFailed: true });
+    await assert.rejects(run(rewind), { code: "FAILED_PRECONDITION" });
     assert.deepEqual([await run(payroll.retryFailed()), fees], [0, 1]);
     assert.deepEqual([await retry({ from: "pay 0" }), paid()], [all, all]);
   });
@@ -92,13 +94,11 @@ test("a child that expires between the retry and its run is not replaced", async
 });
 
 test("a child whose large result has expired is not run again", async () => {
-  const { world, run, handle, all, retry, paid } = await failPayroll({ staff: 2, result: () => "x".repeat(9_000) });
+  const { world, all, retry, paid } = await failPayroll({ staff: 2, result: () => "x".repeat(9_000) });
   await world.advance(EXPIRY_MS);
   await assert.rejects(retry(), /no longer exists/);
   await world.advance(1_000);
   await assert.rejects(retry(), { code: "FAILED_PRECONDITION", message: /"pay 1"/ });
-  const rewind = handle.rewind({ from: "pay 0", messages: "keep", includeFailed: true, dryRun: true });
-  await assert.rejects(run(rewind), { code: "FAILED_PRECONDITION" });
   assert.deepEqual(paid(), all);
 });
 
