@@ -36,6 +36,7 @@ export const SUBJECTS = {
   mutation: ["src/simulator"],
   operations: ["deploy", "src/cli/backup", "src/cli/serve", "src/server/member"],
   outages: ["src/client/work"],
+  overload: ["backends", "connection", "drivers", "session", "transactions"].map((name) => `src/client/${name}`),
   platforms: ["scripts/package", "src/shared/node"],
   release: [...REPLICATION, "scripts/released-tests", "src/client/work"],
   replay: ["src/client/work/tasks"],
