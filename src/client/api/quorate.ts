@@ -60,6 +60,7 @@ import { shutDownSagas } from "../transactions/saga/shutdown.ts";
 import { Tcc } from "../transactions/tcc/tcc.ts";
 import { Transactions } from "../transactions/transactions.ts";
 import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
+import { warnBeforeQuota } from "../work/quota/quota-check.ts";
 import { Schedules } from "../work/schedules/schedules.ts";
 import { shutDownConsumers } from "../work/shutdown.ts";
 import { Tasks } from "../work/tasks/tasks.ts";
@@ -158,6 +159,7 @@ export class Quorate implements AsyncDisposable {
     this.tcc = new Tcc(this.#session);
     this.services = new Services(this.#session);
     this.transactions = new Transactions(store, this.#session, transactions);
+    warnBeforeQuota(store);
     logOf(store.clock).attach(logger);
   }
 

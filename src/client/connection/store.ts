@@ -24,6 +24,7 @@ import type {
   PutResult,
   RangeRequest,
   RangeResult,
+  RequestOp,
   ResponseHeader,
   TxnRequest,
   TxnResult,
@@ -206,6 +207,8 @@ export interface Store extends AsyncDisposable {
   preferLeader?(): number;
   /** @internal Set if the store is kept in a database server instead of a cluster. */
   readonly databaseServer?: DatabaseServer;
+  /** @internal Set if the store is a cluster, which may have a storage quota. */
+  readonly quota?: StoreQuota;
 
   readonly state: StoreState;
   /**
@@ -219,6 +222,22 @@ export interface Store extends AsyncDisposable {
    * Leases are left to expire, so revoke yours first.
    */
   close(): Promise<void>;
+}
+
+/** @internal What a client needs to follow the use of a cluster's storage quota. */
+export interface StoreQuota {
+  /** Asks the connected member. */
+  status(): Promise<QuotaStatus>;
+  /** Called with the operations of each committed transaction. Set by the client. */
+  onWrite?: (ops: readonly RequestOp[]) => void;
+}
+
+/** @internal A member's size and quota. */
+export interface QuotaStatus {
+  readonly sizeBytes: number;
+  /** 0 or less if there is none, and 0 if an etcd does not report it. */
+  readonly quotaBytes: number;
+  readonly isEtcd: boolean;
 }
 
 /** @internal The additional operations and limits of a store that is kept in a database server. */

@@ -3,6 +3,7 @@ import type { Clock } from "../../../environment.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { Channel, Dialler } from "../channel.ts";
+import type { QuotaStatus } from "../store.ts";
 import { type Calls, metadataOf } from "./calls.ts";
 
 /** What a member reports about itself. */
@@ -48,6 +49,18 @@ interface StatusDependencies {
 }
 
 const MEMBER_TIMEOUT_MS = 1_000;
+const LOCAL_READ = { isRead: true, needsLeader: false, isCurrent: false };
+
+export async function readQuotaStatus(calls: Calls, ctx: OperationContext): Promise<QuotaStatus> {
+  const { response } = await calls.attempt(LOCAL_READ, ctx, ({ channel }, token, timeoutMs, { signal }) =>
+    channel.call(methods.status, { withEngine: true }, { timeoutMs, signal, metadata: metadataOf(token, false) }),
+  );
+  return {
+    sizeBytes: Number(response.dbSize),
+    quotaBytes: Number(response.dbSizeQuota),
+    isEtcd: response.engine === "",
+  };
+}
 
 export async function readClusterStatus(
   { calls, clock, diallerFor }: StatusDependencies,
@@ -59,8 +72,7 @@ export async function readClusterStatus(
     const response = await channel.call(methods.status, {}, { timeoutMs, signal, metadata: metadataOf(token, false) });
     return { ...response, roundTripMs: clock.now() - sentAt };
   };
-  const local = { isRead: true, needsLeader: false, isCurrent: false };
-  const { response: first } = await calls.attempt(local, ctx, async ({ channel }, token, timeoutMs) => ({
+  const { response: first } = await calls.attempt(LOCAL_READ, ctx, async ({ channel }, token, timeoutMs) => ({
     token,
     list: await channel.call(methods.memberList, {}, { timeoutMs, signal, metadata: metadataOf(token, false) }),
     report: await requestStatus(channel, token, timeoutMs),

@@ -41,6 +41,7 @@ import type {
   LeaseState,
   ReadOptions,
   Reply,
+  StoreQuota,
   StoreState,
   Watch,
   WatchCall,
@@ -49,7 +50,7 @@ import type {
 import { type CallKind, Calls, WRITE } from "./calls.ts";
 import { checkRequest } from "./check-request.ts";
 import { ClusterIdentity } from "./cluster-identity.ts";
-import { type ClusterStatus, readClusterStatus } from "./cluster-status.ts";
+import { type ClusterStatus, readClusterStatus, readQuotaStatus } from "./cluster-status.ts";
 import {
   canBeSerializable,
   isCompareOnly,
@@ -87,6 +88,10 @@ export class RemoteStore implements ObservedStore {
   readonly identity: ProcessIdentity | undefined;
   /** @internal Use `progressOf`. */
   readonly progress: ProgressMonitor | undefined;
+  /** @internal */
+  readonly quota: StoreQuota = {
+    status: () => this.#withContext("quota status", {}, (ctx) => readQuotaStatus(this.#calls, ctx)),
+  };
   readonly #limits: RemoteLimits;
   readonly #inFlight: InFlightCalls;
   readonly #members: Members;
@@ -189,7 +194,7 @@ export class RemoteStore implements ObservedStore {
   }
 
   range(request: RangeRequest, options: ReadOptions = {}): Promise<Reply<RangeResult>> {
-    return this.#withContext(`get ${formatKey(request.key)}`, options, (ctx) =>
+    return this.#withAdmission(`get ${formatKey(request.key)}`, options, (ctx) =>
       readWithConsistency(options.consistency ?? "linearizable", this.#freshness, this.clock, (serializable) =>
         this.#send(
           methods.range,
@@ -202,7 +207,7 @@ export class RemoteStore implements ObservedStore {
   }
 
   put(request: PutRequest, options: CallOptions = {}): Promise<Reply<PutResult>> {
-    return this.#withContext(`put ${formatKey(request.key)}`, options, (ctx) =>
+    return this.#withAdmission(`put ${formatKey(request.key)}`, options, (ctx) =>
       this.#send(methods.put, request, WRITE, ctx),
     );
   }
@@ -211,15 +216,19 @@ export class RemoteStore implements ObservedStore {
     request: { readonly key: string; readonly rangeEnd: string; readonly prevKv: boolean },
     options: CallOptions = {},
   ): Promise<Reply<DeleteRangeResult>> {
-    return this.#withContext(`delete ${formatKey(request.key)}`, options, (ctx) =>
+    return this.#withAdmission(`delete ${formatKey(request.key)}`, options, (ctx) =>
       this.#send(methods.deleteRange, request, WRITE, ctx),
     );
   }
 
   txn(request: TxnRequest, options: ReadOptions = {}): Promise<Reply<TxnResult>> {
-    return this.#withContext("transaction", options, async (ctx) => {
+    return this.#withAdmission("transaction", options, async (ctx) => {
       ctx.caller = callerOf(options);
-      if (!isRead(request)) return await this.#send(methods.txn, request, WRITE, ctx);
+      if (!isRead(request)) {
+        const reply = await this.#send(methods.txn, request, WRITE, ctx);
+        this.quota.onWrite?.(reply.succeeded ? request.success : request.failure);
+        return reply;
+      }
       if (!isCompareOnly(request)) return await this.#readTxn(request, options, ctx);
       return { ...(await this.#readTxn(withCountOnlyRead(request), options, ctx)), responses: [] };
     });
@@ -241,7 +250,10 @@ export class RemoteStore implements ObservedStore {
   }
 
   revokeLease(id: LeaseId, options: CallOptions = {}): Promise<void> {
-    return this.#withContext(`revocation of lease ${id}`, options, (ctx) => this.#leases.revoke(id, ctx));
+    return this.#withContext(`revocation of lease ${id}`, options, (ctx) => {
+      ctx.admission = { isRevocation: true };
+      return this.#leases.revoke(id, ctx);
+    });
   }
 
   keepLeaseAlive(
@@ -357,6 +369,14 @@ export class RemoteStore implements ObservedStore {
       }
     };
     this.#withContext("revision check", {}, (ctx) => this.#readRevision(key, ctx)).then(finish, finish);
+  }
+
+  /** Like `#withContext`, for a call that waits in the client while its connection is overloaded. */
+  #withAdmission<T>(description: string, options: ReadOptions, run: (ctx: OperationContext) => Promise<T>): Promise<T> {
+    return this.#withContext(description, options, (ctx) => {
+      ctx.admission = options ?? {};
+      return run(ctx);
+    });
   }
 
   async #withContext<T>(
