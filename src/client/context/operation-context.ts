@@ -6,11 +6,12 @@
  *     await ctx.race(store.range(request, ctx.callOptions()));
  */
 
-import type { Clock } from "../../environment.ts";
+import type { Clock, Scheduled } from "../../environment.ts";
 import type { ErrorCode } from "../../error-codes.ts";
 import { QuorateError } from "../../errors.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
+import { type AdmissionOptions, OPERATION } from "./admission.ts";
 import type { CallOptions } from "./call-options.ts";
 import { type Caller, WithdrawnError } from "./caller.ts";
 import { operationAborted, operationTimeout, outcomeUnknown, requestAborted, requestTimeout } from "./errors.ts";
@@ -48,10 +49,15 @@ export class OperationContext implements EndSignal, Disposable {
   lastFailure: QuorateError | null = null;
   /** @internal The caller of the write that this context makes, if that caller does not end the context. */
   caller: Caller | undefined;
+  /** @internal The options of a request that is subject to admission control. */
+  admission: (AdmissionOptions & { readonly isRevocation?: true }) | undefined;
   readonly #clock: Clock;
   readonly #label: string | undefined;
   readonly #timeoutMs: number;
-  readonly #deadline: number;
+  #deadline: number;
+  /** Among this context and its ancestors, the one with the earliest deadline. */
+  readonly #earliest: OperationContext = this;
+  #timer: Scheduled | null = null;
   /**
    * The context that was created with `nonBlocking`, which is this one or an ancestor. Null if the operation may block.
    */
@@ -96,7 +102,11 @@ export class OperationContext implements EndSignal, Disposable {
     this.#timeoutMs = timeoutMs ?? Number.POSITIVE_INFINITY;
     this.#deadline = timeoutMs === undefined ? this.#timeoutMs : clock.now() + timeoutMs;
     if (signal !== undefined) this.#follow(signal);
-    for (const parent of parents) this.#cleanups.push(parent.onEnd((reason) => this.cancel(reason)));
+    for (const parent of parents) {
+      this.#cleanups.push(parent.onEnd((reason) => this.cancel(reason)));
+      if (!(parent instanceof OperationContext)) continue;
+      if (parent.#earliest.#deadline < this.#earliest.#deadline) this.#earliest = parent.#earliest;
+    }
     if (timeoutMs !== undefined) this.#expireIn(timeoutMs);
   }
 
@@ -138,6 +148,30 @@ export class OperationContext implements EndSignal, Disposable {
     return Math.max(0, this.#deadline - this.#clock.now());
   }
 
+  /** @internal Like `remainingMs`, but the deadlines of the ancestors count too. */
+  get budgetMs(): number {
+    return this.#earliest.remainingMs;
+  }
+
+  /** @internal See `TimeBudget`. */
+  get spentMs(): number {
+    const timeoutMs = this.#earliest.#timeoutMs;
+    return timeoutMs === Number.POSITIVE_INFINITY ? 0 : timeoutMs - this.budgetMs;
+  }
+
+  /** @internal Stops a request's timeout for at most `maxMs`. The returned function lets it continue. */
+  suspendTimeout(maxMs: number): () => void {
+    const { remainingMs } = this;
+    const restart = (ms: number): void => {
+      if (this.#timer === null) return;
+      this.#timer.cancel();
+      this.#deadline = this.#clock.now() + ms;
+      this.#expireIn(ms);
+    };
+    restart(remainingMs + maxMs);
+    return () => restart(remainingMs);
+  }
+
   onEnd(listener: (reason: QuorateError) => void): () => void {
     if (this.#reason === null) return this.#listeners.add(listener);
     listener(this.#reason);
@@ -149,10 +183,18 @@ export class OperationContext implements EndSignal, Disposable {
    * @throws QuorateError if the deadline has passed, because a store rejects a timeout of 0
    */
   callOptions(): CallOptions {
-    if (this.#deadline === Number.POSITIVE_INFINITY) return { signal: this.signal };
+    if (this.#deadline === Number.POSITIVE_INFINITY) {
+      const options: AdmissionOptions = { signal: this.signal, [OPERATION]: this };
+      return options;
+    }
     const { remainingMs } = this;
     if (remainingMs === 0) throw this.#reason ?? this.#timeoutError();
-    return { signal: this.signal, timeoutMs: Math.min(remainingMs, MAX_TIMER_MS) };
+    const options: AdmissionOptions = {
+      signal: this.signal,
+      timeoutMs: Math.min(remainingMs, MAX_TIMER_MS),
+      [OPERATION]: this,
+    };
+    return options;
   }
 
   /** @throws QuorateError the error that ended the context */
@@ -256,6 +298,8 @@ export class OperationContext implements EndSignal, Disposable {
 
   /** Cancels the timer, and detaches from the signal and the parents. Does not end the context. Idempotent. */
   release(): void {
+    this.#timer?.cancel();
+    this.#timer = null;
     for (const cleanup of this.#cleanups.splice(0)) cleanup();
   }
 
@@ -271,12 +315,11 @@ export class OperationContext implements EndSignal, Disposable {
   }
 
   #expireIn(ms: number): void {
-    const timer = this.#clock.after(Math.min(ms, MAX_TIMER_MS), () => {
+    this.#timer = this.#clock.after(Math.min(ms, MAX_TIMER_MS), () => {
       // Time remains if the timeout is longer than one timer, or if the timer fired early.
       if (this.#isRequest || this.remainingMs === 0) this.cancel(this.#timeoutError());
       else this.#expireIn(this.remainingMs);
     });
-    this.#cleanups.push(() => timer.cancel());
   }
 
   #timeoutError(): QuorateError {

@@ -110,7 +110,7 @@ export class WaitQueue {
     // Each attempt uses a unique key, so a key found after a lost response must come from this attempt.
     const key = `${prefix}${session.id.toString(16)}.${session.nextNumber()}`;
     const request = { compare: [isAbsent(key), ...compare], success: reads, failure: [] };
-    const settled = await session.writes.take(request, { key, value }, ctx);
+    const settled = await session.writes.take(request, { key, value, isWaiter: true }, ctx);
     if (!settled.applied) return null;
     const { responses, revision } = settled;
     return { session, key, revision, view: responses === null ? null : { responses, revision } };

@@ -26,6 +26,7 @@ import { Backoff } from "../connection/backoff.ts";
 import { storeErrors } from "../connection/errors.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
+import { type AdmissionOptions, SESSION_WRITE } from "../context/admission.ts";
 import { CALLER, type Caller, WithdrawnError, type WriteOptions } from "../context/caller.ts";
 import { type EndSignal, hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { comparison, deleteOp, getOp, isCreatedAt, putOp, putRequest, rangeAt, rangeRequest } from "../kv/requests.ts";
@@ -51,6 +52,8 @@ export interface Mark {
   readonly value: ByteString;
   /** @internal Whether the transaction is a batch of independent writes, and so uses `DatabaseServer.tryTxn`. */
   readonly isBatch?: boolean;
+  /** @internal Whether the transaction only joins a wait queue, so that a release may overtake it. */
+  readonly isWaiter?: boolean;
 }
 
 /** The outcome of a transaction, known even if its response was lost. */
@@ -125,7 +128,11 @@ export class ExactlyOnceWriter {
     const before = this.#lastRevision;
     this.#preferLeaderIfBusy();
     const txn = (marker.isBatch === true ? store.databaseServer?.tryTxn : undefined) ?? store.txn.bind(store);
-    const options: WriteOptions = { signal: ctx.signal, [CALLER]: caller };
+    const options: WriteOptions & AdmissionOptions = {
+      signal: ctx.signal,
+      [CALLER]: caller,
+      [SESSION_WRITE]: marker.isWaiter === true ? "acquire" : "write",
+    };
     for (;;) {
       // No attempt is in flight here, so stop if the caller has given up. The write must not be applied long after the
       // caller received an error.
@@ -250,9 +257,10 @@ export class ExactlyOnceWriter {
     const { store } = this.#session;
     using ctx = new OperationContext(store.clock, {}, this.#session);
     const backoff = new Backoff(store.random);
+    const options: AdmissionOptions = { signal: ctx.signal, [SESSION_WRITE]: "release" };
     while (this.#session.check()) {
       try {
-        await ctx.race(store.txn(request, ctx.callOptions()));
+        await ctx.race(store.txn(request, options));
         return;
       } catch (error) {
         // A closed store cannot renew the lease, so the session is lost.

@@ -18,6 +18,8 @@
  *
  * If a caller gives up while its batch waits for a connection or a retry, the batch is sent without that write.
  *
+ * Under overload, batches shrink so that they arrive in time, and writes that would miss their deadlines are shed.
+ *
  * Limits: etcd adds the operations of a transaction to those of its largest nested one (at most 128 by default), and
  * accepts requests of up to 1.5 MiB.
  */
@@ -39,6 +41,8 @@ import {
 } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { BlockedError } from "../connection/errors.ts";
+import { AdaptiveLimit } from "../connection/overload/adaptive-limit.ts";
+import { LoadShedder } from "../connection/overload/load-shedder.ts";
 import type { Store } from "../connection/store.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../context/caller.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
@@ -92,6 +96,10 @@ class PendingWrite implements Tally {
   readonly awaitsSpace: boolean;
   /** Set once the write has been blocked. It then gets a transaction of its own. */
   blocked: Backoff | null = null;
+  queuedAt = 0;
+  budgetMs = Infinity;
+  spentMs = 0;
+  isShed = false;
 
   constructor(write: BatchedWrite, caller: Caller | undefined, awaitsSpace: boolean) {
     this.write = write;
@@ -117,6 +125,8 @@ export const MAX_BATCH_WRITES = 256;
 const NO_SPACE_PAUSE_MS = 500;
 /** The longest delay between retries of a blocked write. */
 const BLOCKED_PAUSE_MS = 250;
+/** The unit in which the `AdaptiveLimit` counts the writes in flight. */
+const LOAD_BYTES = 2048;
 
 export class TxnBatcher {
   readonly session: Session;
@@ -128,6 +138,10 @@ export class TxnBatcher {
   readonly #slots: number[];
   #pending: PendingWrite[] = [];
   #writesInFlight = 0;
+  #bytesInFlight = 0;
+  readonly #slotCount: number;
+  readonly #limit = new AdaptiveLimit(1);
+  readonly #shedder = new LoadShedder();
   readonly #scheduled = { afterEvent: false, soon: false };
 
   /**
@@ -139,6 +153,7 @@ export class TxnBatcher {
     this.#store = store;
     this.session = session;
     this.#prefix = prefix;
+    this.#slotCount = slots;
     this.#slots = Array.from({ length: slots }, (_, slot) => slot);
   }
 
@@ -177,7 +192,12 @@ export class TxnBatcher {
     const pending = new PendingWrite(write, ctx ?? write.caller, awaitsSpace);
     const { promise, reject } = pending;
     this.#pending.push(pending);
-    ctx?.onEnd((reason) => reject(withdraw(this.#pending, pending) ? reason : outcomeUnknown("a write", reason)));
+    pending.queuedAt = this.#store.clock.now();
+    pending.budgetMs = ctx?.budgetMs ?? Infinity;
+    pending.spentMs = ctx?.spentMs ?? 0;
+    ctx?.onEnd((reason) =>
+      reject(pending.isShed || withdraw(this.#pending, pending) ? reason : outcomeUnknown("a write", reason)),
+    );
     if (!this.#scheduled[when]) {
       this.#scheduled[when] = true;
       // Defer the start, so that writes added in the same event-loop iteration share a batch.
@@ -219,27 +239,50 @@ export class TxnBatcher {
       const slot = this.#slots.shift();
       if (slot === undefined) return;
       for (const addWrites of this.beforeBatch) addWrites();
-      const batch = this.#takeBatch();
+      const { clock } = this.#store;
+      const sentAt = clock.now();
+      this.#shed(sentAt);
+      const batch = this.#takeBatch((LOAD_BYTES * this.#limit.at(sentAt)) / this.#slotCount);
+      const bytes = batch.reduce((sum, pending) => sum + pending.bytes, 0);
+      const budgetMs = batch.reduce((least, pending) => Math.min(least, pending.spentMs + pending.budgetMs), Infinity);
+      this.#bytesInFlight += bytes;
+      const flight = { sentAt, load: this.#bytesInFlight / LOAD_BYTES, budgetMs, spentMs: 0 };
       this.#writesInFlight += batch.length;
       const inTrace = batch[0]?.inTrace ?? outsideTrace;
       void inTrace(() => this.#run(batch, slot)).finally(() => {
         this.#writesInFlight -= batch.length;
+        this.#bytesInFlight -= bytes;
+        this.#limit.responded(flight, clock.now());
         this.#slots.push(slot);
         this.#start();
       });
     }
+    this.#shedder.queueEmptied();
+  }
+
+  /** Removes the writes that would be late. Each is rejected at its deadline. */
+  #shed(now: number): void {
+    const newest = this.#pending.at(-1);
+    if (newest === undefined || this.#limit.at(now) === Infinity) return;
+    this.#pending = this.#pending.filter((pending) => {
+      pending.isShed = pending.blocked === null && this.#shedder.sheds(pending, newest, this.#limit.latencyMs, now);
+      return !pending.isShed;
+    });
   }
 
   /**
    * Removes and returns the longest prefix of the pending writes that fits in one transaction without writing a key
    * twice. Taking a prefix preserves their order.
    */
-  #takeBatch(): readonly PendingWrite[] {
+  #takeBatch(maxBytes: number): readonly PendingWrite[] {
     const capacity = new TxnCapacity();
     let count = 0;
     let weight = 0;
+    let bytes = 0;
     for (const pending of this.#pending) {
       weight += pending.write.weight ?? 1;
+      if (bytes >= maxBytes) break;
+      bytes += pending.bytes;
       const isAlone = pending.blocked !== null || this.#pending[0]?.blocked !== null;
       if (count > 0 && (isAlone || weight > MAX_BATCH_WRITES)) break;
       const width = Math.min(count + 1, Math.ceil((count + 1) / GROUP_SIZE) + GROUP_SIZE);

@@ -17,7 +17,9 @@ import { Backoff } from "../backoff.ts";
 import { CallFailure } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
 import { withQuotaRemedy } from "../no-space.ts";
+import type { Ticket } from "../overload/send-window.ts";
 import { explainOversize } from "../request-size.ts";
+import { Admission } from "./admission.ts";
 import { classifyFailure } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
@@ -71,9 +73,11 @@ export interface TimedResponse<T> {
 
 export class Calls {
   readonly #options: CallsOptions;
+  readonly #admission: Admission;
 
   constructor(options: CallsOptions) {
     this.#options = options;
+    this.#admission = new Admission(options.clock, options.members);
   }
 
   /** Makes a unary call, and records the revision of its response. */
@@ -123,12 +127,19 @@ export class Calls {
       if (late !== null) return late;
       let token: string | null = null;
       let sentAt = 0;
+      let ticket: Ticket | null = null;
+      let failure: unknown = null;
       try {
         const login = credentials.tokenFor(connected, ctx, this.#loginMs(ctx, tried.size));
         token = await (credentials.token === null ? members.unlessMoved(connected, login) : login);
+        ticket = this.#admission.enter(connected, kind.isRead, ctx);
+        if (ticket?.admitted) await this.#admission.wait(connected, ticket.admitted, ctx);
         ctx.beforeSending();
         sentAt = clock.now();
-        const sending = send(connected, token, this.#attemptMs(kind, ctx, tried.size), ctx);
+        const attemptMs = this.#attemptMs(kind, ctx, tried.size);
+        // Repeating a read elsewhere only adds load if it waits behind this client's other calls.
+        const isBusy = ticket !== null && this.#admission.isBusyFor(connected, attemptMs);
+        const sending = send(connected, token, isBusy ? Math.max(1, ctx.remainingMs) : attemptMs, ctx);
         const response = await (onLate === null
           ? sending
           : members.unlessMoved(connected, sending, () => {
@@ -142,6 +153,7 @@ export class Calls {
         if (kind.needsLeader) stalls?.responded();
         return { response, sentAt };
       } catch (error) {
+        failure = error;
         const sent = token !== null && sentAt > 0 && error !== ctx.reason;
         if (!(error instanceof CallFailure))
           throw kind.isRead || !sent ? explainTimeout(ctx, error) : this.#outcomeUnknown(ctx, error);
@@ -171,6 +183,8 @@ export class Calls {
         }
         onRetry(ctx.what, connected.member.endpoint, error);
         if (remedy === "token") continue;
+      } finally {
+        if (ticket !== null) this.#admission.leave(connected, ticket, failure, ctx);
       }
       const wasTried = tried.has(connected.member);
       tried.add(connected.member);

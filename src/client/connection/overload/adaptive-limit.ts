@@ -1,0 +1,92 @@
+/**
+ * Estimates how much work may be in flight without forming a long queue in sockets or at the server, where the client
+ * can neither withdraw it nor send a renewal ahead of it.
+ *
+ * There is no limit until latency is high and has kept rising. High latency alone proves nothing: a distant server or a
+ * slow disk needs more work in flight, not less. The first slow response therefore sets a baseline, and the limit is the
+ * load that would take twice as long (Little's law).
+ */
+import type { TimeBudget } from "../../context/admission.ts";
+
+/** A faster response shows that there is no queue. */
+const SLOW_MS = 250;
+export const MIN_LIMIT = 4;
+/** The limit is lifted after this long without a slow response. */
+const FORGET_MS = 30_000;
+
+export interface Flight extends TimeBudget {
+  readonly sentAt: number;
+  /** The work in flight when this was sent, including itself. */
+  readonly load: number;
+}
+
+export class AdaptiveLimit {
+  /** The latency of the last response. */
+  latencyMs = 0;
+  /** The load of the last response. */
+  #load = 0;
+  readonly #samples: number;
+  #limit = Infinity;
+  #baselineMs = Infinity;
+  #slowAt = 0;
+  #lateInARow = 0;
+  /** The response that first lowered the limit in the current series of late ones. */
+  #cut: { readonly at: number; readonly load: number; readonly latencyMs: number } | null = null;
+
+  /** @param samples how many consecutive responses must be late before the limit falls */
+  constructor(samples: number) {
+    this.#samples = samples;
+  }
+
+  at(now: number): number {
+    if (now - this.#slowAt > FORGET_MS) this.#limit = Infinity;
+    return this.#limit;
+  }
+
+  responded(flight: Flight, now: number): void {
+    const { sentAt, load } = flight;
+    const timeoutMs = flight.spentMs + flight.budgetMs;
+    const latencyMs = Math.max(1, now - sentAt);
+    const slowMs = Math.min(SLOW_MS, timeoutMs / 4);
+    const isUnrelatedToLoad = this.#isUnrelatedToLoad(flight, latencyMs);
+    this.latencyMs = latencyMs;
+    this.#load = load;
+    if (latencyMs < slowMs) {
+      // Under a limit, the next slow response is no baseline: it follows from raising the limit.
+      this.#baselineMs = this.#limit === Infinity ? Infinity : slowMs;
+      this.#raise((load * 2 * slowMs) / latencyMs);
+      return;
+    }
+    this.#slowAt = now;
+    if (latencyMs < this.#baselineMs || isUnrelatedToLoad) this.#baselineMs = latencyMs;
+    const baselineMs = this.#baselineMs;
+    const goalMs = baselineMs + Math.min(baselineMs, Math.max(baselineMs / 4, (timeoutMs - baselineMs) / 4));
+    const fitting = (load * goalMs) / latencyMs;
+    if (latencyMs <= goalMs) this.#raise(fitting);
+    else if (++this.#lateInARow >= this.#samples) {
+      this.#limit = Math.max(MIN_LIMIT, fitting);
+      this.#cut ??= { at: now, load, latencyMs };
+    }
+  }
+
+  /** Records work that missed its deadline. It may still occupy the link. */
+  timedOut({ load }: Flight, now: number): void {
+    if (load <= MIN_LIMIT || ++this.#lateInARow < this.#samples) return;
+    this.#slowAt = now;
+    this.#limit = Math.max(MIN_LIMIT, Math.min(this.#limit, load / 2));
+  }
+
+  #raise(limit: number): void {
+    this.#limit = Math.max(this.#limit, limit);
+    this.#lateInARow = 0;
+    this.#cut = null;
+  }
+
+  /** Whether the response was slow with almost no load, much slower with the same load, or as slow as before with much less. */
+  #isUnrelatedToLoad({ sentAt, load }: Flight, latencyMs: number): boolean {
+    if (load <= MIN_LIMIT) return true;
+    if (this.#limit === Infinity && load <= 1.2 * this.#load && latencyMs >= 1.5 * this.latencyMs) return true;
+    const cut = this.#cut;
+    return cut !== null && sentAt >= cut.at && load <= 0.7 * cut.load && latencyMs >= 0.9 * cut.latencyMs;
+  }
+}

@@ -1,0 +1,27 @@
+/** Tells a store how to treat a request under overload. These are symbols for the same reasons as `CALLER`. */
+import type { CallOptions } from "./call-options.ts";
+
+/**
+ * A `release` ignores the limit on requests in flight, and overtakes every `read` and `acquire`. It stays behind an
+ * earlier `write`, which the lock that it releases may protect.
+ */
+export type Purpose = "read" | "write" | "acquire" | "release";
+
+/** Marks a write that a session repeats until it succeeds or its `CALLER` gives up. */
+export const SESSION_WRITE: unique symbol = Symbol("session write");
+
+/** The time that an operation may take. */
+export interface TimeBudget {
+  /** The time until the deadline. Without a deadline it is infinite, and the operation's requests are never shed. */
+  readonly budgetMs: number;
+  /** The part of the timeout that has passed. */
+  readonly spentMs: number;
+}
+
+/** The operation to which a request belongs. */
+export const OPERATION: unique symbol = Symbol("operation");
+
+export interface AdmissionOptions extends CallOptions {
+  readonly [SESSION_WRITE]?: Purpose;
+  readonly [OPERATION]?: TimeBudget;
+}
