@@ -1,6 +1,6 @@
 /** The rules about what a client reads: counts agree with the tasks, and each task says why it waits or has failed. */
 import type { TaskDetails, TaskSummary } from "../../../../src/index.ts";
-import { except, type Operator } from "./operator.ts";
+import { except, type Operator, UNFINISHED } from "./operator.ts";
 import { SHORT_KEEP_MS } from "./options.ts";
 import { type Trial, TYPES, type Type } from "./trial.ts";
 
@@ -24,6 +24,7 @@ export async function audit(operator: Operator): Promise<void> {
         ...(await Array.fromAsync(counts(type, tasks))),
         ...(await Array.fromAsync(statuses(type, tasks))),
         ...outcomes(trial, name, tasks),
+        ...heldKeys(operator, tasks),
       ];
       if (revision === keyspace.revision)
         for (const [kind, detail] of problems) trial.report(kind, `${name}: ${detail}`);
@@ -88,6 +89,26 @@ function* outcomes(trial: Trial, type: string, tasks: readonly TaskSummary[]): G
     if (task?.type !== type || listed.has(task.id) || trial.removed.has(task.id)) continue;
     const age = trial.now - (trial.completed.get(task.id) ?? submittedAt);
     if (!(keepMs ?? keepMsByState ?? keepLatest) || age < SHORT_KEEP_MS) yield ["counts: a task has vanished", task.id];
+  }
+}
+
+/** Checks the limits that also count tasks which are not running. */
+function* heldKeys({ trial, fleet }: Operator, tasks: readonly TaskSummary[]): Generator<Problem> {
+  const { holdWhileWaiting, concurrency = Infinity } = trial.settings.type.perKey ?? {};
+  const started = tasks.filter(({ stage, key }) => holdWhileWaiting && key && stage === "suspended");
+  for (const [key, { length }] of Map.groupBy(started, ({ type, key }) => `${type}/${key}`)) {
+    if (length > concurrency && !fleet.limits.overridden.has(key))
+      yield ["limits: the slots held while waiting", `${length} tasks of ${key}`];
+  }
+  // A retried task runs without its unique key.
+  const open = new Set(
+    tasks.flatMap(({ id, state }) => (UNFINISHED.some((each) => each === state) && !trial.hastened.has(id) ? id : [])),
+  );
+  const holders = trial.families.filter(
+    ({ task, options }) => task && open.has(task.id) && options.unique?.until === "finished" && !options.queueMs,
+  );
+  for (const [key, group] of Map.groupBy(holders, ({ options }) => options.unique?.key)) {
+    if (new Set(group.map(({ task }) => task?.id)).size > 1) yield ["limits: two tasks hold a unique key", `${key}`];
   }
 }
 

@@ -121,7 +121,9 @@ export const BULK_CALLS: Record<string, Call> = {
     const { q, types } = operator.client;
     const submission = operator.prepare({ isShort: true, options: operator.plainOptions() });
     const { input, ...options } = submission;
-    const task = await q.transactions.run((tx) => tx.on(types.flow).submit(input, options)).catch(except("QUEUE_FULL"));
+    const task = await q.transactions
+      .run((tx) => tx.on(types.flow).submit(input, options))
+      .catch((error) => except("QUEUE_FULL")(error.cause ?? error));
     if (task) operator.accept(submission, task);
     return task;
   },

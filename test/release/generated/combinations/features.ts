@@ -5,7 +5,7 @@ import { type Instruction, instructionsIn, type Script } from "../../../../src/s
 import { type Production, ScriptGenerator, TOP } from "../../../../src/simulator/cluster/steps/script-generator.ts";
 import type { MemoryLibrary } from "../library.ts";
 import type { Program } from "../program.ts";
-import { drawnFrom, type Plan, randomFor } from "./plan.ts";
+import { drawnFrom, FEW, type Plan, randomFor } from "./plan.ts";
 
 /** It is long enough to suspend the task. */
 const BACKOFF = { attempts: 2, fails: 1, error: "code", backoffMs: 2_500 };
@@ -107,7 +107,9 @@ export function workflowOf(plan: Plan, width: number): Workflow {
   const backoff = plan.dimensions.includes("RescheduleOptions.steps")
     ? [draw("backoff", "step", { name: "backoff", ms: 0, ...BACKOFF })]
     : [];
-  const call = draw("part", "call", { script: [...cleanup(), ...backoff, hold, draw("pay", "step", { ms: 20 })] });
+  const call = draw("part", "call", {
+    script: [...cleanup(), ...backoff, hold, draw("pay", "step", { ms: width > FEW ? 0 : 20 })],
+  });
   const drawn = drawnFrom(plan, PRODUCTIONS).map(([name, production]) => [draw(name, ...production), name] as const);
   const script = [
     ...cleanup(),

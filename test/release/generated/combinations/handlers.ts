@@ -1,14 +1,21 @@
 /** Runs the compiled program of each family, with the features that the grammar lacks. */
 import { runInThisContext } from "node:vm";
 import { CHILD } from "../../../../src/client/work/tasks/steps/children.ts";
-import type { BatchContext, ChildOptions, RunningStep, RunningTask, TaskInBatch } from "../../../../src/index.ts";
+import type {
+  BatchContext,
+  ChildOptions,
+  RunningStep,
+  RunningTask,
+  TaskInBatch,
+  TaskStepOptions,
+} from "../../../../src/index.ts";
 import { defineErrors, type Errors } from "../errors.ts";
 import { type Host, Probe } from "../probe.ts";
 import type { Program } from "../program.ts";
 import { sourceOf } from "../source.ts";
 import { CALL_OPTIONS, INTERRUPTIONS, PRELUDES, STEP_PRELUDES, type Workflow } from "./features.ts";
 import type { Limits, Slots } from "./limits.ts";
-import { drawnFrom, randomFor } from "./plan.ts";
+import { drawnFrom, MANY, randomFor } from "./plan.ts";
 import type { Client, Family, FamilyInput, Trial } from "./trial.ts";
 
 type Compiled = (input: FamilyInput, task: RunningTask, probe: Probe) => Promise<string>;
@@ -43,6 +50,9 @@ export class Handlers {
     try {
       const probe = this.#probe(client, input, task);
       await this.#prelude(input, task);
+      // Otherwise each of many children would cause a replay of all calls.
+      if (input.round === 0 && family.history.runs.length > MANY && family.history.runs.at(-2)?.taskId !== task.id)
+        await client.sleep(400);
       const result = await (this.#compiled.get(program) as Compiled)(
         input,
         this.#withOptions(client, input, task),
@@ -69,7 +79,7 @@ export class Handlers {
     try {
       await client.sleep(20);
       if (trial.has("RunningTask.heartbeat")) batch.heartbeat();
-      for (const item of items) {
+      for (const [index, item] of items.entries()) {
         const task = item as unknown as RunningTask;
         const probe = this.#probe(client, item.input, task);
         await this.#prelude(item.input, task);
@@ -77,6 +87,8 @@ export class Handlers {
         if (this.#isRare("TaskInBatch.snooze", item.id)) item.snooze(300);
         else if (this.#isRare("TaskInBatch.fail", item.id)) item.fail(new Error("injected <item>"));
         else item.complete(probe.result());
+        // A settled item frees its slots before its batch ends.
+        ends[index]?.();
       }
     } finally {
       for (const end of ends) end();
@@ -147,11 +159,13 @@ export class Handlers {
       return this.#childOptions.get(site) ?? {};
     };
     const methods = {
-      step: (name: string, run: (step: RunningStep) => unknown, options?: object) =>
+      step: (name: string, run: (step: RunningStep) => unknown, options?: TaskStepOptions) =>
         task.step(
           name,
           async (step) => {
             for (const [dimension, prelude] of this.#stepPreludes) if (trial.use(dimension)) await prelude(step);
+            if (step.attempt > (options?.attempts ?? 1))
+              trial.report("limits: the attempts of a step", `${name} of ${task.id}`);
             return run(step);
           },
           added("step", options),

@@ -31,7 +31,7 @@ export class Limits {
   }
 
   /** Returns the function to call when the handler ends. */
-  start(worker: Slots, task: Pick<RunningTask, "id" | "signal" | "info">, family: Family): () => void {
+  start(worker: Slots, task: Pick<RunningTask, "id" | "signal" | "info" | "attempt">, family: Family): () => void {
     const trial = this.#trial;
     const start = { task, worker, key: task.info().key, at: trial.now };
     const keyName = `${worker.type}/${start.key}`;
@@ -49,6 +49,9 @@ export class Limits {
     if (this.paused.has(worker.type) || this.paused.has(keyName))
       trial.report("limits: a paused task started", task.id);
     if (trial.completed.has(task.id)) trial.report("once: a task ran after it was done", task.id);
+    // Steps renew the attempts of the other types.
+    if (worker.type === "item" && task.attempt > task.info().maxAttempts)
+      trial.report("limits: the attempts of a task", task.id);
     const dueAt = family.submittedAt + (family.options.delayMs ?? 0);
     if (task.id === family.task?.id && start.at < dueAt - 1 && !trial.hastened.has(task.id))
       trial.report("limits: a task started before its delay", task.id);

@@ -13,7 +13,7 @@ import { pick } from "../../../../src/simulator/cluster/plan/pick.ts";
 import { History } from "../history.ts";
 import { type Workflow, workflowOf } from "./features.ts";
 import type { Fleet } from "./fleet.ts";
-import { MANY, randomFor } from "./plan.ts";
+import { FEW, MANY, randomFor } from "./plan.ts";
 import { type Client, type Family, type FamilyInput, type Trial, TYPES, type TypeName } from "./trial.ts";
 
 export interface Kind {
@@ -26,8 +26,6 @@ export interface Kind {
 }
 
 export const UNFINISHED = ["blocked", "waiting", "running"] as const;
-/** How many workflows of a trial have many children. */
-const WIDE_WORKFLOWS = 2;
 
 /** Returns a handler for the documented rejections of a call. */
 export function except(...codes: string[]): (error: QuorateError) => undefined {
@@ -55,13 +53,13 @@ export class Operator {
     this.random = randomFor(trial.plan.seed, "operator");
     this.client = trial.connect("operator", pick(this.random, [0, 0, 2, 10]));
     this.observer = trial.connect("observer", 0);
-    this.#narrow = workflowOf(trial.plan, 2);
+    this.#narrow = workflowOf(trial.plan, FEW);
   }
 
   /** Registers a family, and returns what to submit for it. */
   prepare({ isBroken, isShort, options: given }: Kind): TaskSubmission<FamilyInput> {
     const { trial } = this;
-    const isWide = !isShort && this.#workflows++ < WIDE_WORKFLOWS && trial.has("many children");
+    const isWide = !isShort && this.#workflows++ === 0 && trial.has("many children");
     const history = new History(isWide ? workflowOf(trial.plan, MANY) : this.#narrow);
     if (!isBroken) history.retries.push({ time: 0, from: undefined });
     const options =

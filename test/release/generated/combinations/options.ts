@@ -27,52 +27,53 @@ const ANY_VALUE = {
   "~standard": { version: 1, vendor: "generated", validate: (value: unknown) => ({ value }) },
 } as const;
 
-export const OPTIONS: Record<string, (random: SeededRandom, library: MemoryLibrary) => Partial<Settings>> = {
-  "QuorateOptions.sessionTtlMs": () => ({ client: { sessionTtlMs: 4_000 } }),
-  "ValidatedTaskOptions.schema": () => ({ type: { schema: ANY_VALUE } }),
-  "TaskOptions.messages": () => ({ type: { messages: { note: ANY_VALUE, "note?": ANY_VALUE } } }),
-  "TaskOptions.attempts": (random) => ({ type: { attempts: pick(random, [1, 2, 3]) } }),
-  "TaskOptions.retry": (random) => {
-    const delayMs = pick(random, [0, 20, 3_000]);
-    return { type: { retry: () => delayMs } };
-  },
-  "TaskOptions.onShutdown": (random) => ({ type: { onShutdown: pick(random, SHUTDOWNS) } }),
-  "TaskOptions.runMs": (random) => ({ type: { runMs: pick(random, [1_000, 5_000]) } }),
-  "TaskOptions.deadlineMs": (random) => ({ type: { deadlineMs: pick(random, [8_000, 60_000, DAY_MS]) } }),
-  "TaskOptions.errors": () => ({ type: { errors: [RangeError] } }),
-  "TaskOptions.onChangedPath": () => ({ type: { onChangedPath: "wait" } }),
-  "TaskOptions.startMs": (random) => ({ type: { startMs: pick(random, [1_000, 5_000]) } }),
-  "TaskOptions.heartbeatMs": (random) => ({ type: { heartbeatMs: pick(random, [1_000, 5_000]) } }),
-  "TaskOptions.keepMs": () => ({ type: { keepMs: SHORT_KEEP_MS } }),
-  "TaskOptions.maxLength": (random) => ({ type: { maxLength: pick(random, [10, 2 * MANY]) } }),
-  "TaskOptions.codec": (_, { structured }) => ({ type: { codec: structured() } }),
-  "KeyLimits.concurrency": (random) => ({ type: { perKey: { concurrency: pick(random, [1, 2, 8]) } } }),
-  "KeyLimits.rate": (random) => ({ type: { perKey: { rate: { limit: pick(random, [3, 10]), windowMs: 1_000 } } } }),
-  "KeyLimits.holdWhileWaiting": () => ({ type: { perKey: { holdWhileWaiting: true, concurrency: 4 } } }),
-  "KeyLimits.fair": () => ({ type: { perKey: { fair: true } } }),
-  "KeyLimits.maxLength": (random) => ({ type: { perKey: { maxLength: pick(random, [5, MANY]) } } }),
-  "TypeLimits.concurrency": (random) => ({ type: { perType: { concurrency: pick(random, [1, 3, 10]) } } }),
-  "TypeLimits.rate": (random) => ({ type: { perType: { rate: { limit: pick(random, [8, 30]), windowMs: 1_000 } } } }),
-  "KeepMsByState.done": () => ({ type: { keepMsByState: { done: SHORT_KEEP_MS } } }),
-  "KeepMsByState.failed": (random) => ({
-    type: { keepMsByState: { failed: pick(random, [SHORT_KEEP_MS, DAY_MS, DAY_MS]) } },
-  }),
-  "KeepMsByState.cancelled": () => ({ type: { keepMsByState: { cancelled: SHORT_KEEP_MS } } }),
-  "KeepLatest.done": (random) => ({ type: { keepLatest: { done: random.below(3) } } }),
-  "KeepLatest.failed": (random) => ({ type: { keepLatest: { failed: random.below(5) } } }),
-  "KeepLatest.cancelled": (random) => ({ type: { keepLatest: { cancelled: random.below(3) } } }),
-  "TaskWorkerOptions.concurrency": (random) => ({ worker: { concurrency: pick(random, [2, 10, MANY]) } }),
-  "TaskWorkerOptions.replace": () => ({ worker: { replace: true } }),
-  "TaskWorkerOptions.sharedStarts": () => ({ worker: { sharedStarts: true } }),
-  "TaskWorkerOptions.eagerStart": () => ({ worker: { eagerStart: true } }),
-  "TaskWorkerOptions.onShutdown": (random) => ({ worker: { onShutdown: pick(random, SHUTDOWNS) } }),
-  "BatchOptions.size": (random) => ({ batch: { size: pick(random, [2, MANY]) } }),
-  "BatchOptions.maxWaitMs": (random) => ({ batch: { maxWaitMs: pick(random, [0, 1_500]) } }),
-  "BatchOptions.concurrency": () => ({ batch: { concurrency: 3 } }),
-  "BatchOptions.sharedStarts": () => ({ batch: { sharedStarts: true } }),
-  "BatchOptions.replace": () => ({ batch: { replace: true } }),
-  "BatchOptions.onShutdown": (random) => ({ batch: { onShutdown: pick(random, SHUTDOWNS) } }),
-};
+export const OPTIONS: Record<string, (random: SeededRandom, library: MemoryLibrary, plan: Plan) => Partial<Settings>> =
+  {
+    "QuorateOptions.sessionTtlMs": () => ({ client: { sessionTtlMs: 4_000 } }),
+    "ValidatedTaskOptions.schema": () => ({ type: { schema: ANY_VALUE } }),
+    "TaskOptions.messages": () => ({ type: { messages: { note: ANY_VALUE, "note?": ANY_VALUE } } }),
+    "TaskOptions.attempts": (random) => ({ type: { attempts: pick(random, [1, 2, 3]) } }),
+    "TaskOptions.retry": (random) => {
+      const delayMs = pick(random, [0, 20, 3_000]);
+      return { type: { retry: () => delayMs } };
+    },
+    "TaskOptions.onShutdown": (random) => ({ type: { onShutdown: pick(random, SHUTDOWNS) } }),
+    "TaskOptions.runMs": (random) => ({ type: { runMs: pick(random, [1_000, 5_000]) } }),
+    "TaskOptions.deadlineMs": (random) => ({ type: { deadlineMs: pick(random, [8_000, 60_000, DAY_MS]) } }),
+    "TaskOptions.errors": () => ({ type: { errors: [RangeError] } }),
+    "TaskOptions.onChangedPath": () => ({ type: { onChangedPath: "wait" } }),
+    "TaskOptions.startMs": (random) => ({ type: { startMs: pick(random, [1_000, 5_000]) } }),
+    "TaskOptions.heartbeatMs": (random) => ({ type: { heartbeatMs: pick(random, [1_000, 5_000]) } }),
+    "TaskOptions.keepMs": () => ({ type: { keepMs: SHORT_KEEP_MS } }),
+    "TaskOptions.maxLength": (random, _, plan) => ({ type: { maxLength: lengthFor(plan, random) } }),
+    "TaskOptions.codec": (_, { structured }) => ({ type: { codec: structured() } }),
+    "KeyLimits.concurrency": (random) => ({ type: { perKey: { concurrency: pick(random, [1, 2, 8]) } } }),
+    "KeyLimits.rate": (random) => ({ type: { perKey: { rate: { limit: pick(random, [3, 10]), windowMs: 1_000 } } } }),
+    "KeyLimits.holdWhileWaiting": () => ({ type: { perKey: { holdWhileWaiting: true, concurrency: 4 } } }),
+    "KeyLimits.fair": () => ({ type: { perKey: { fair: true } } }),
+    "KeyLimits.maxLength": (random, _, plan) => ({ type: { perKey: { maxLength: lengthFor(plan, random) / 2 } } }),
+    "TypeLimits.concurrency": (random) => ({ type: { perType: { concurrency: pick(random, [1, 3, 10]) } } }),
+    "TypeLimits.rate": (random) => ({ type: { perType: { rate: { limit: pick(random, [8, 30]), windowMs: 1_000 } } } }),
+    "KeepMsByState.done": () => ({ type: { keepMsByState: { done: SHORT_KEEP_MS } } }),
+    "KeepMsByState.failed": (random) => ({
+      type: { keepMsByState: { failed: pick(random, [SHORT_KEEP_MS, DAY_MS, DAY_MS]) } },
+    }),
+    "KeepMsByState.cancelled": () => ({ type: { keepMsByState: { cancelled: SHORT_KEEP_MS } } }),
+    "KeepLatest.done": (random) => ({ type: { keepLatest: { done: random.below(3) } } }),
+    "KeepLatest.failed": (random) => ({ type: { keepLatest: { failed: random.below(5) } } }),
+    "KeepLatest.cancelled": (random) => ({ type: { keepLatest: { cancelled: random.below(3) } } }),
+    "TaskWorkerOptions.concurrency": (random) => ({ worker: { concurrency: pick(random, [2, 10, MANY]) } }),
+    "TaskWorkerOptions.replace": () => ({ worker: { replace: true } }),
+    "TaskWorkerOptions.sharedStarts": () => ({ worker: { sharedStarts: true } }),
+    "TaskWorkerOptions.eagerStart": () => ({ worker: { eagerStart: true } }),
+    "TaskWorkerOptions.onShutdown": (random) => ({ worker: { onShutdown: pick(random, SHUTDOWNS) } }),
+    "BatchOptions.size": (random) => ({ batch: { size: pick(random, [2, MANY]) } }),
+    "BatchOptions.maxWaitMs": (random) => ({ batch: { maxWaitMs: pick(random, [0, 1_500]) } }),
+    "BatchOptions.concurrency": () => ({ batch: { concurrency: 3 } }),
+    "BatchOptions.sharedStarts": () => ({ batch: { sharedStarts: true } }),
+    "BatchOptions.replace": () => ({ batch: { replace: true } }),
+    "BatchOptions.onShutdown": (random) => ({ batch: { onShutdown: pick(random, SHUTDOWNS) } }),
+  };
 
 /** Each applies to some of a run's submissions, and to children if they accept it. */
 export const SUBMIT_OPTIONS: Record<
@@ -94,9 +95,13 @@ export const SUBMIT_OPTIONS: Record<
   }),
 };
 
+function lengthFor({ dimensions }: Plan, random: SeededRandom): number {
+  return dimensions.includes("many tasks") ? 2 * MANY : pick(random, [10, 40]);
+}
+
 export function settingsOf(plan: Plan, library: MemoryLibrary): Settings {
   const settings = { client: {}, type: {}, worker: {}, batch: {} };
-  for (const [name, draw] of drawnFrom(plan, OPTIONS)) merge(settings, draw(randomFor(plan.seed, name), library));
+  for (const [name, draw] of drawnFrom(plan, OPTIONS)) merge(settings, draw(randomFor(plan.seed, name), library, plan));
   return settings;
 }
 

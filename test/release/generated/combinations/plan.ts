@@ -9,6 +9,8 @@ export interface Plan {
 
 /** More than the partitions of a type, and than the 128 operations of a transaction. */
 export const MANY = 132;
+/** The number of children that other workflows call at once. */
+export const FEW = 3;
 
 /** Each name has its own random numbers, so adding or removing a dimension does not change the values of the others. */
 export function randomFor(seed: number, name: string): SeededRandom {

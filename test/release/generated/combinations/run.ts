@@ -16,20 +16,28 @@ const BEYOND_RETENTION_MS = 200_000;
 /** Tasks are stuck if their number has not changed for this long. */
 const STUCK_MS = 150_000;
 const MAX_TRIAL_MS = 3_600_000;
+/** After these findings, the rest of a run would only wait. */
+const FATAL = /a worker crashed|a task never ends/;
 
 export async function runPlan(library: MemoryLibrary, plan: Plan): Promise<Trial> {
   const trial = new Trial(library, plan);
   let hasEnded = false;
   void operate(new Operator(trial, new Fleet(trial)))
-    .catch((error: Error) => trial.report(`calls: rejected with ${Object(error).code}`, String(error.stack)))
+    .catch(rejectionIn(trial))
     .finally(() => (hasEnded = true));
-  if (!(await trial.world.timeline.run(MAX_TRIAL_MS, () => hasEnded || trial.findings.length > 0)))
+  if (
+    !(await trial.world.timeline.run(
+      MAX_TRIAL_MS,
+      () => hasEnded || trial.findings.some(({ kind }) => FATAL.test(kind)),
+    ))
+  )
     trial.report("calls: a call did not return", String(trial.trace.findLast((line) => line.includes("CALL"))));
-  for (const family of trial.families) {
-    checkRepeats(trial, family);
-    if (new Set(family.history.runs.map(({ taskId }) => taskId)).size > 129) trial.use("many children");
-  }
+  for (const family of trial.families) checkRepeats(trial, family);
   return trial;
+}
+
+function rejectionIn(trial: Trial): (error: Error) => undefined {
+  return (error) => void trial.report(`calls: rejected with ${Object(error).code}`, String(error.stack));
 }
 
 async function operate(operator: Operator): Promise<void> {
@@ -37,13 +45,15 @@ async function operate(operator: Operator): Promise<void> {
   fleet.start();
   if (trial.use("several workers")) fleet.start();
   for (const name of Object.keys(OPTIONS)) if (!name.startsWith("BatchOptions")) trial.use(name);
-  await operator.submit({});
+  await operator.submit({ isBroken: operator.random.bernoulli(0.5) });
+  const hasChildren = async (): Promise<boolean> => (await operator.observer.types.child.count()) >= MANY;
+  if (trial.has("many children") && (await operator.until(hasChildren, 20_000))) trial.use("many children");
   if (trial.has("many tasks") && (await operator.submitAll("flow", MANY, {}))) trial.use("many tasks");
   for (const [name, call] of drawnFrom(trial.plan, { ...CALLS, ...BULK_CALLS })) {
     operator.random = randomFor(trial.plan.seed, name);
     await client.sleep(operator.random.fraction() * pick(operator.random, [10, 500, 2_000]));
     trial.note(`CALL ${name}`);
-    if (await call(operator)) trial.use(name);
+    if (await call(operator).catch(rejectionIn(trial))) trial.use(name);
     if (operator.random.bernoulli(0.2)) await audit(operator);
   }
   // The calls may have ended every workflow early.
