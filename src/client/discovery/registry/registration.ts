@@ -36,6 +36,17 @@ const DISPOSE_TIMEOUT_MS = 5_000;
 const UNREGISTERED_MS = 5_000;
 const CHECK_MS = 1_000;
 
+/** The spellings of 0.0.0.0 and ::, including the IPv4-mapped one. */
+const WILDCARD = /^\[?(?:[0:.]+|[0:]+:ffff:(?:0\.0\.0\.0|0+:0+))\]?$/i;
+
+function warnOfWildcard({ clock, service, description: { address } }: LocalInstance): void {
+  if (!WILDCARD.test(address)) return;
+  logOf(clock).warnOnce(
+    `service ${JSON.stringify(service)} is registered with the wildcard address ${JSON.stringify(address)}, which other machines cannot call: register this machine's IP address or host name`,
+    "QUORATE_WILDCARD_ADDRESS",
+  );
+}
+
 /** The handle of a registered instance. The registration lasts until `release()` or until the process exits. */
 export class Registration implements AsyncDisposable {
   readonly service: string;
@@ -58,6 +69,7 @@ export class Registration implements AsyncDisposable {
       const publisher = publisherOf(local);
       publisher.validate?.(description);
       await publisher.start(call);
+      warnOfWildcard(local);
       return new Registration(local, publisher);
     } catch (error) {
       local.finish(error);
@@ -105,6 +117,7 @@ export class Registration implements AsyncDisposable {
     checkDescription(this.id, description);
     this.#publisher.validate?.(description);
     this.#local.description = description;
+    warnOfWildcard(this.#local);
     return this.#publishChange(options);
   }
 
