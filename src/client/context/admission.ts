@@ -14,8 +14,8 @@ export const SESSION_WRITE: unique symbol = Symbol("session write");
 export interface TimeBudget {
   /** The time until the deadline. Without a deadline it is infinite, and the operation's requests are never shed. */
   readonly budgetMs: number;
-  /** The part of the timeout that has passed. */
-  readonly spentMs: number;
+  /** The part of the timeout that has passed. Default 0. */
+  readonly spentMs?: number;
 }
 
 /** The operation to which a request belongs. */

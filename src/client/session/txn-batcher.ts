@@ -246,7 +246,7 @@ export class TxnBatcher {
       const bytes = batch.reduce((sum, pending) => sum + pending.bytes, 0);
       const budgetMs = batch.reduce((least, pending) => Math.min(least, pending.spentMs + pending.budgetMs), Infinity);
       this.#bytesInFlight += bytes;
-      const flight = { sentAt, load: this.#bytesInFlight / LOAD_BYTES, budgetMs, spentMs: 0 };
+      const flight = { sentAt, load: this.#bytesInFlight / LOAD_BYTES, budgetMs };
       this.#writesInFlight += batch.length;
       const inTrace = batch[0]?.inTrace ?? outsideTrace;
       void inTrace(() => this.#run(batch, slot)).finally(() => {

@@ -45,7 +45,7 @@ export class AdaptiveLimit {
 
   responded(flight: Flight, now: number): void {
     const { sentAt, load } = flight;
-    const timeoutMs = flight.spentMs + flight.budgetMs;
+    const timeoutMs = (flight.spentMs ?? 0) + flight.budgetMs;
     const latencyMs = Math.max(1, now - sentAt);
     const slowMs = Math.min(SLOW_MS, timeoutMs / 4);
     const isUnrelatedToLoad = this.#isUnrelatedToLoad(flight, latencyMs);

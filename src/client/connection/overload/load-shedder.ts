@@ -25,7 +25,7 @@ export class LoadShedder {
 
   /** Whether `oldest` should leave its capacity to newer calls, given that a response takes `latencyMs`. */
   sheds(oldest: QueuedCall, newest: QueuedCall, latencyMs: number, now: number): boolean {
-    const { queuedAt, budgetMs, spentMs } = oldest;
+    const { queuedAt, budgetMs, spentMs = 0 } = oldest;
     const waitedMs = now - queuedAt;
     const briefMs = Math.min(MAX_BRIEF_WAIT_MS, BRIEF_WAIT_FRACTION * (spentMs + budgetMs));
     // The last calls of a burst displace nothing, so they are sent even if they may be late.
@@ -37,7 +37,7 @@ export class LoadShedder {
   }
 
   /** Records a call that timed out in the queue. */
-  missed({ budgetMs, spentMs }: QueuedCall): void {
+  missed({ budgetMs, spentMs = 0 }: QueuedCall): void {
     if (budgetMs !== Infinity) this.#missedMs = Math.max(this.#missedMs, spentMs + budgetMs);
   }
 
