@@ -70,6 +70,7 @@ export async function startService(
   adapter: (typeof ADAPTERS)[number],
   balancing: BalancerOptions,
   refusing = false,
+  unreachablePort?: number,
 ) {
   const services = realServices();
   const state = { received: [] as string[], behave: (_id: string): Behaviour => "ok" };
@@ -83,6 +84,7 @@ export async function startService(
     await register(id, await (adapter === "grpc" ? grpcServer : httpServer)(t, receive));
   }
   if (refusing) await register("refusing", await freePort());
+  if (unreachablePort !== undefined) await register("unreachable", unreachablePort);
   const options = { ...balancing, keyHeader: "x-key" };
   let send: (method: string, key: string, timeoutMs: number) => Promise<boolean>;
   if (adapter === "grpc") {

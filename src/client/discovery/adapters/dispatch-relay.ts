@@ -10,6 +10,8 @@
  */
 
 import { isErrorStatus, StatusError } from "../registry/call-policy.ts";
+import type { Attempt } from "../registry/caller.ts";
+import { type Connection, overtaken } from "../registry/connection-race.ts";
 
 /** An undici dispatch handler. The callbacks that it implements vary with the undici version and API. */
 export type Handler = Readonly<Record<string, unknown>>;
@@ -45,12 +47,16 @@ const ALL_CALLBACKS = [
   "onResponseEnd",
 ];
 
+function controllerOf(startCallback: string, [first]: readonly unknown[]): Controller {
+  return startCallback === "onConnect" ? { abort: first as Controller["abort"] } : (first as Controller);
+}
+
 export class DispatchRelay {
   readonly #handler: Handler;
   readonly #abortController = new AbortController();
   #isStarted = false;
   #hasResponse = false;
-  /** The number of the current attempt. Events from earlier attempts are ignored. */
+  /** The number of the current attempt, or 0. Events from other attempts are ignored. */
   #attempt = 0;
   /** The controller of the attempt in flight. */
   #controller: Controller | null = null;
@@ -73,27 +79,31 @@ export class DispatchRelay {
   /**
    * Makes one attempt. Resolves when the response starts to arrive; later events go straight to the handler.
    * @param send dispatches the request with the given handler
-   * @param signal aborts the attempt
    * @param isRetried whether a response with an error status is discarded. The attempt rejects in either case.
+   * @param connection if given, the attempt may be made on several instances at once, and only one of them is sent
    */
   attempt(
     send: (handler: Handler) => void,
-    signal: AbortSignal,
+    { number: attemptNumber, signal }: Attempt,
     isRetried: (error: StatusError) => boolean,
+    connection: Connection | undefined,
   ): Promise<void> {
     signal.throwIfAborted();
-    const attemptNumber = ++this.#attempt;
+    this.#attempt = attemptNumber;
+    let hasResponse = false;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const abandon = (reason: unknown): void => {
-      if (attemptNumber === this.#attempt) this.#attempt++;
+      if (attemptNumber === this.#attempt) this.#attempt = 0;
       this.#controller?.abort(reason);
       reject(reason);
     };
     const onAbort = (): void => abandon(signal.reason);
     const forward = (name: string, callback: Callback, args: readonly unknown[]): unknown => {
+      if (ERROR_CALLBACKS.has(name) && !hasResponse) return reject(args.at(-1));
+      if (connection?.claim() === false)
+        return START_CALLBACKS.has(name) ? controllerOf(name, args).abort(overtaken()) : undefined;
       if (START_CALLBACKS.has(name)) return this.#onStart(name, callback, args, attemptNumber);
       if (attemptNumber !== this.#attempt) return undefined;
-      if (ERROR_CALLBACKS.has(name) && !this.#hasResponse) return reject(args.at(-1));
       const status = RESPONSE_CALLBACKS.has(name) ? (args.find((arg) => typeof arg === "number") ?? 200) : 0;
       // An informational response, such as 103, precedes the final one.
       if (status >= 200 || name.endsWith("Upgrade")) {
@@ -101,6 +111,7 @@ export class DispatchRelay {
         const failure = isErrorStatus(status) ? new StatusError({ status }) : null;
         if (failure !== null && isRetried(failure)) return abandon(failure);
         this.#hasResponse = true;
+        hasResponse = true;
         if (failure === null) resolve();
         else reject(failure);
       }
@@ -112,6 +123,7 @@ export class DispatchRelay {
       if (callback !== null) relayed[name] = (...args) => forward(name, callback, args);
     }
     signal.addEventListener("abort", onAbort, { once: true });
+    connection?.waiting();
     send(relayed);
     return promise;
   }
@@ -119,7 +131,7 @@ export class DispatchRelay {
   /** Reports the final error to the handler, unless it has received a response. */
   fail(error: unknown): void {
     if (this.#hasResponse) return;
-    this.#attempt++;
+    this.#attempt = 0;
     this.#getCallback("onResponseError")?.(this.#proxyController, error);
     if (this.#getCallback("onRequestStart") === null) this.#getCallback("onError")?.(error);
   }
@@ -130,16 +142,14 @@ export class DispatchRelay {
   }
 
   #onStart(name: string, callback: Callback, args: readonly unknown[], attemptNumber: number): void {
-    const [first, ...rest] = args;
-    const controller: Controller =
-      name === "onConnect" ? { abort: first as Controller["abort"] } : (first as Controller);
+    const controller = controllerOf(name, args);
     // The attempt or the whole request was aborted before undici provided a controller, so abort it here.
     if (attemptNumber !== this.#attempt || this.#abortController.signal.aborted)
       return controller.abort(this.#abortReason);
     this.#controller = controller;
     if (this.#isStarted) return;
     this.#isStarted = true;
-    callback(name === "onConnect" ? (reason: unknown) => this.#abort(reason) : this.#proxyController, ...rest);
+    callback(name === "onConnect" ? (reason: unknown) => this.#abort(reason) : this.#proxyController, ...args.slice(1));
   }
 
   #abort(reason: unknown): void {

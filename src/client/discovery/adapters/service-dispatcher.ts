@@ -10,11 +10,13 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { DEFAULT_ATTEMPTS, mayRetry } from "../registry/call-policy.ts";
 import { CALLER, type CallerOptions } from "../registry/caller.ts";
+import { connectionOf } from "../registry/connection-race.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import { headerName, registry } from "../registry/option-rules.ts";
 import { claimRetry } from "../registry/retry-budget.ts";
 import { Callers } from "./callers.ts";
 import { DispatchRelay } from "./dispatch-relay.ts";
+import { type Dispatcher, findGlobalDispatcher } from "./fetch-dispatcher.ts";
 import { headerOf, isIdempotent, urlAt } from "./http-request.ts";
 
 /** Options for `serviceDispatcher` and `serviceInterceptor`: which hosts are services, and how to balance requests. */
@@ -115,12 +117,13 @@ export function serviceInterceptor(
       Symbol.asyncIterator in body &&
       Number(headerOf(headers, "content-length")) <= MAX_BUFFERED_BYTES;
     const idempotent = (isReplayable || isShortStream) && isIdempotent(method, headers);
+    // undici destroys such a body when it aborts a request, so two connections cannot share it.
+    const isNodeStream = !isReplayable && typeof body === "object" && "pipe" in body;
     const key = headerOf(headers, keyHeader);
     let buffered: Promise<Uint8Array> | null = null;
     try {
       await callers.of(service).call(
         async (instance, attempt) => {
-          const { number, signal } = attempt;
           if (idempotent && isShortStream) buffered ??= readBody(body as AsyncIterable<Uint8Array | string>);
           const sent = {
             ...request,
@@ -128,11 +131,12 @@ export function serviceInterceptor(
             ...(buffered === null ? {} : { body: await buffered }),
           };
           const isRetried = (error: unknown): boolean =>
-            number < attempts && mayRetry(error, idempotent) && claimRetry(attempt);
+            attempt.number < attempts && mayRetry(error, idempotent) && claimRetry(attempt);
           return await relay.attempt(
             (handler) => void dispatch(sent, handler as unknown as Handler),
-            signal,
+            attempt,
             isRetried,
+            isNodeStream && buffered === null ? undefined : connectionOf(attempt, instance),
           );
         },
         { idempotent, signal: relay.signal, ...(key === undefined ? {} : { key }) },
@@ -175,17 +179,8 @@ export function serviceDispatcher(services: ServiceDiscovery, options: ServiceDi
   return Object.assign(derived, { dispatch, close, destroy: close, [Symbol.asyncDispose]: close });
 }
 
-/** The key under which undici, including the copy bundled with Node, stores the global dispatcher. */
-const GLOBAL_DISPATCHER = Symbol.for("undici.globalDispatcher.1");
-
-interface GlobalDispatcher {
-  dispatch(request: DispatchOptions, handler: object): boolean;
-}
-
-function getGlobalDispatcher(): GlobalDispatcher {
-  // Node loads undici lazily, on the first access to one of its globals.
-  void globalThis.Response;
-  const found = (globalThis as { readonly [GLOBAL_DISPATCHER]?: GlobalDispatcher })[GLOBAL_DISPATCHER];
+function getGlobalDispatcher(): Dispatcher {
+  const found = findGlobalDispatcher();
   if (found === undefined)
     throw invalidArgument("this process has no global undici dispatcher: use serviceInterceptor with your own Agent");
   return found;

@@ -11,10 +11,12 @@ import * as is from "../../../shared/arguments/rules.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
 import { isErrorStatus, PossiblyDelivered, StatusError } from "../registry/call-policy.ts";
 import { type Attempt, CALLER, type CallerOptions } from "../registry/caller.ts";
+import { connectionOf } from "../registry/connection-race.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
 import type { Instance } from "../registry/instance.ts";
 import { headerName, registry } from "../registry/option-rules.ts";
 import { Callers } from "./callers.ts";
+import { withConnection } from "./fetch-dispatcher.ts";
 import { headerOf, isIdempotent, urlAt } from "./http-request.ts";
 import { sendOnce } from "./send-once.ts";
 
@@ -71,7 +73,8 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
     const requestInit = { ...(request === null ? {} : { redirect: request.redirect }), ...init, method, headers, body };
 
     let lastResponse: Response | null = null;
-    const attempt = async (instance: Instance, { signal: attemptSignal }: Attempt): Promise<Response> => {
+    const attempt = async (instance: Instance, current: Attempt): Promise<Response> => {
+      const attemptSignal = current.signal;
       // Cancelling rejects if the previous instance broke the connection, which is not this instance's failure.
       lastResponse?.body?.cancel().catch(() => undefined);
       lastResponse = null;
@@ -79,7 +82,9 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
       // `attemptSignal` is never aborted after the call returns, so only the application's signal can abort reading the
       // body.
       const signals = signal === null ? attemptSignal : AbortSignal.any([attemptSignal, signal]);
-      const sent = { ...requestInit, signal: signals };
+      // The application's function may have its own dispatcher, which ours would replace.
+      const connection = send === fetch ? connectionOf(current, instance) : undefined;
+      const sent = withConnection({ ...requestInit, signal: signals }, connection);
       const response = await (idempotent || isStream ? send(target, sent) : sendOnce(send, instance, target, sent));
       if (!isErrorStatus(response.status)) return response;
       lastResponse = response;

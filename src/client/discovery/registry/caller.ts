@@ -29,6 +29,7 @@ import {
   outcomeOfError,
   serviceBalancer,
 } from "./call-policy.ts";
+import { ConnectionRace } from "./connection-race.ts";
 import { closed, noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
 import { Notifier } from "./notifier.ts";
@@ -99,6 +100,8 @@ export interface Attempt {
 }
 
 const DEFAULT_TIMEOUT_MS = 10_000;
+/** How long a connection may take before another instance is tried too. A short call waits a third of its time. */
+const CONNECT_DELAY_MS = 1_000;
 
 /** Load-balances calls over a service's instances, and retries on another instance when that is safe. */
 export class Caller implements AsyncDisposable {
@@ -173,29 +176,37 @@ export class Caller implements AsyncDisposable {
     const tried = new Set<string>();
     for (let number = 1; ; number++) {
       const picked = await this.#pick(ctx, options.key, tried);
-      const { id } = picked.instance;
+      tried.add(picked.instance.id);
       const timeoutMs = Math.min(attemptTimeoutMs, picked.probeTimeoutMs ?? attemptTimeoutMs);
       const isLimited = idempotent && number < attempts && timeoutMs < ctx.remainingMs;
       let attempt: Attempt | undefined;
+      const race = new ConnectionRace(picked, {
+        clock,
+        isFailure,
+        delayMs: Math.min(CONNECT_DELAY_MS, ctx.remainingMs / 3),
+        maxConnections: attempts,
+        pickOther: () => this.#pickUntried(options.key, tried),
+        send: (instance) => make(instance, attempt as Attempt),
+      });
       try {
+        using _race = race;
         using limited = isLimited ? new OperationContext(clock, { timeoutMs }, ctx) : null;
         const scope = limited ?? ctx;
         attempt = { number, signal: scope.signal };
         this.#retryBudget?.record(attempt);
-        const result = await scope.race(make(picked.instance, attempt));
-        picked.ended({ now: clock.now(), ok: true });
+        const result = await scope.race(race.run(attempt));
+        race.picked.ended({ now: clock.now(), ok: true });
         return result;
       } catch (error) {
         const isAborted = ctx.isDone && hasCode(error, "ABORTED");
         const outcome = isAborted
           ? outcomeOfAbort(options.signal?.reason, isFailure)
           : outcomeOfError(error, isFailure);
-        picked.ended({ now: clock.now(), ...outcome });
+        race.picked.ended({ now: clock.now(), ...outcome });
         if (ctx.isDone || number >= attempts || !mayRetry(error, idempotent)) throw error;
         if (attempt !== undefined && !isUndelivered(error) && !claimRetry(attempt)) throw error;
       }
       // Once every instance has been tried, back off and start over.
-      tried.add(id);
       if (this.instances.every((instance) => tried.has(instance.id))) {
         tried.clear();
         await ctx.sleep(backoff.next());
@@ -221,6 +232,14 @@ export class Caller implements AsyncDisposable {
   #context(options: ContextOptions): OperationContext {
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = this.#options;
     return new OperationContext(this.#store.clock, { timeoutMs, ...options });
+  }
+
+  #pickUntried(key: PlacementKey | undefined, tried: Set<string>): PickResult<Instance> | null {
+    if (this.#error !== null) return null;
+    const request = { now: this.#store.clock.now(), isExcluded: ({ id }: Instance) => tried.has(id) };
+    const picked = this.#balancer.pick(key === undefined ? request : { ...request, key });
+    if (picked !== null) tried.add(picked.instance.id);
+    return picked;
   }
 
   async #pick(

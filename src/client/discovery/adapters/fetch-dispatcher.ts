@@ -1,0 +1,40 @@
+/** Finds Node's global dispatcher, and wraps a dispatcher so that a `fetch` takes part in a connection race. */
+import { type Connection, overtaken } from "../registry/connection-race.ts";
+
+export interface Dispatcher {
+  readonly isMockActive?: boolean;
+  dispatch(request: object, handler: object): boolean;
+}
+
+/** undici calls one of these, depending on its version, just before it writes the request. */
+interface StartCallbacks {
+  onConnect?(abort: (reason: Error) => void, ...rest: unknown[]): void;
+  onRequestStart?(controller: { abort(reason: Error): void }, ...rest: unknown[]): void;
+}
+
+/** @param version of the handler API: 1 has `onConnect`, and 2 has `onRequestStart` */
+export function findGlobalDispatcher(version: 1 | 2 = 1): Dispatcher | undefined {
+  // Node loads undici lazily, on the first access to one of its globals.
+  void globalThis.Response;
+  return Reflect.get(globalThis, Symbol.for(`undici.globalDispatcher.${version}`)) as Dispatcher | undefined;
+}
+
+/** Returns `init` with a dispatcher that asks `connection` before it sends. Without undici, `init` is unchanged. */
+export function withConnection(init: RequestInit, connection: Connection | undefined): RequestInit {
+  const own = (init as { readonly dispatcher?: Dispatcher }).dispatcher;
+  const [legacy, current] = [own ?? findGlobalDispatcher(1), own ?? findGlobalDispatcher(2)];
+  // A mock has no connections, and `fetch` passes it the body in another form.
+  if (connection === undefined || legacy === undefined || legacy.isMockActive || current?.isMockActive) return init;
+  const dispatch = (request: object, handler: StartCallbacks): boolean => {
+    const gated = { ...handler };
+    if (handler.onConnect !== undefined)
+      gated.onConnect = (abort, ...rest) =>
+        connection.claim() ? handler.onConnect?.call(gated, abort, ...rest) : abort(overtaken());
+    if (handler.onRequestStart !== undefined)
+      gated.onRequestStart = (controller, ...rest) =>
+        connection.claim() ? handler.onRequestStart?.call(gated, controller, ...rest) : controller.abort(overtaken());
+    connection.waiting();
+    return (handler.onConnect === undefined ? (current ?? legacy) : legacy).dispatch(request, gated);
+  };
+  return { ...init, dispatcher: { dispatch } } as unknown as RequestInit;
+}
