@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RemoteStore } from "../../src/client/connection/remote/remote-store.ts";
+import type { ScriptedMember } from "../../src/client/connection/remote/testing/scripted-member.ts";
 import {
   header,
   putRequest,
@@ -25,6 +26,7 @@ class World extends StoreFixture {
   latencyMs = 10;
   /** The keys that were written or deleted, in order of arrival. */
   readonly written: string[] = [];
+  readonly scripted: readonly ScriptedMember[];
   readonly client: RemoteStore;
   readonly session: Session;
   #busyUntil = 0;
@@ -48,6 +50,7 @@ class World extends StoreFixture {
         return this.#serve(units, { header: header(1), result: { succeeded: true, responses } });
       });
     }
+    this.scripted = members;
     this.client = this.store(members);
     const ignore = (): void => undefined;
     const lease = {
@@ -191,6 +194,22 @@ test("acquisitions are shed by the deadline of their operation", async () => {
     await world.session.writes.discard(key, 1);
   });
   assertAtLeast(rate, (0.9 * CAPACITY) / 2);
+});
+
+test("a write that waits for a lost connection is sent once on the next, and closing ends a wait", async () => {
+  const world = new World(["a:1", "b:1"]);
+  await world.load(2 * CAPACITY, 2, world.write);
+  const waiting = world.client.put(putRequest("waiting", ""));
+  await world.advance(1);
+  assert.ok(!world.written.includes("waiting"));
+  for (const member of world.scripted) member.breakAll();
+  await world.runUntil(waiting);
+  assert.equal(world.written.filter((key) => key === "waiting").length, 1);
+  await world.load(2 * CAPACITY, 6, world.write);
+  const closed = assert.rejects(world.write("unsent"), { code: "CLOSED" });
+  await world.advance(1);
+  await world.client.close();
+  await world.runUntil(closed);
 });
 
 test("stuck calls that fill the window do not block the others", async () => {

@@ -7,6 +7,7 @@ import type { Session, SessionSource } from "../session/session.ts";
 import type { WaiterKey } from "./hold.ts";
 import { monitorOwnHolds } from "./own-holds.ts";
 import { predecessorsOp, type WaitQueue } from "./wait-queue.ts";
+import { withWaiterLimit } from "./waiter-limit.ts";
 import { withSession } from "./with-session.ts";
 
 export interface AcquirerOptions {
@@ -38,7 +39,7 @@ export class Acquirer {
   /** Joins the wait queue, and resolves when no conflicting key is ahead of the caller's key. */
   acquire(options?: CallOptions): Promise<WaiterKey> {
     const acquiring = withSession(this.#source, { ...options, label: this.waitQueue.description }, (session, ctx) =>
-      this.acquireInSession(session, ctx),
+      withWaiterLimit(this.waitQueue, ctx, () => this.acquireInSession(session, ctx)),
     );
     return monitorOwnHolds(this.#source.store.clock, this.waitQueue.description, acquiring);
   }

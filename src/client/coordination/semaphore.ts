@@ -48,6 +48,7 @@ import {
   type QueueView,
   WaitQueue,
 } from "./wait-queue.ts";
+import { withWaiterLimit } from "./waiter-limit.ts";
 import { withSession } from "./with-session.ts";
 
 /** Options for `Semaphore`. */
@@ -118,13 +119,11 @@ export class Semaphore {
   async acquire(rawOptions: AcquireOptions = {}): Promise<Permit> {
     const { permits = 1, ...options } = checkOptions("semaphore.acquire", rawOptions, this.#acquireSpec);
     const assign = startAcquisition(options);
-    const acquiring = withSession(
-      this.#source,
-      { ...options, label: this.#queue.description },
-      async (session, ctx) => {
+    const acquiring = withSession(this.#source, { ...options, label: this.#queue.description }, (session, ctx) =>
+      withWaiterLimit(this.#queue, ctx, async () => {
         const joined = await this.#join(session, permits, ctx);
         return await this.#queue.leaveOnError(joined, this.#waitForPermits(joined, permits, ctx), ctx);
-      },
+      }),
     );
     void monitorOwnHolds(this.#source.store.clock, this.#queue.description, acquiring, {
       wanted: permits,

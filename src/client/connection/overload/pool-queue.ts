@@ -1,0 +1,113 @@
+/**
+ * The calls that wait for a pool's connections. It is a FIFO queue until calls miss their deadlines. Calls are then
+ * passed over in favour of newer ones, and served only when no other waits. A write that was passed over is never
+ * served, so writes keep their order.
+ */
+import type { Purpose } from "../../context/admission.ts";
+import { LoadShedder, type QueuedCall } from "./load-shedder.ts";
+
+const SAMPLES = 15;
+const LATENCY_MARGIN = 1.5;
+
+export interface PoolCall extends QueuedCall {
+  /** An `urgent` call overtakes all others. Only a `read` may be served after later calls. */
+  readonly kind: Purpose | "urgent";
+  /** When this attempt times out, which may be long before its operation does. */
+  readonly expiresAt: number;
+}
+
+export class PoolQueue<Call extends PoolCall> {
+  readonly #shedder = new LoadShedder();
+  /** Maps each call that may still be served to its position in the order of arrival. */
+  readonly #positions = new Map<Call, number>();
+  readonly #urgent = new Set<Call>();
+  readonly #releases = new Set<Call>();
+  readonly #ordinary = new Set<Call>();
+  readonly #writes = new Set<Call>();
+  #passedOver: Call[] = [];
+  readonly #latencies: number[] = Array.from({ length: SAMPLES }, () => 0);
+  #samples = 0;
+  #arrivals = 0;
+  #newest: Call | undefined;
+
+  get size(): number {
+    return this.#positions.size;
+  }
+
+  /** The median time for which recent calls needed their connection. A single stall does not change it. */
+  get latencyMs(): number {
+    return this.#latencies.toSorted((a, b) => a - b)[SAMPLES >> 1] ?? 0;
+  }
+
+  recordLatency(ms: number): void {
+    this.#latencies[this.#samples++ % SAMPLES] = ms;
+  }
+
+  some(test: (call: Call) => boolean): boolean {
+    for (const call of this.#positions.keys()) if (test(call)) return true;
+    return false;
+  }
+
+  add(call: Call): void {
+    this.#positions.set(call, this.#arrivals++);
+    if (call.kind === "urgent") this.#urgent.add(call);
+    else if (call.kind === "release") this.#releases.add(call);
+    else {
+      this.#ordinary.add(call);
+      this.#newest = call;
+      if (call.kind === "write") this.#writes.add(call);
+    }
+  }
+
+  delete(call: Call): void {
+    for (const calls of [this.#positions, this.#urgent, this.#releases, this.#ordinary, this.#writes])
+      calls.delete(call);
+    if (this.#passedOver.length > 2 * this.size) {
+      this.#passedOver = this.#passedOver.filter((other) => this.#positions.has(other));
+    }
+    if (this.size > 0) return;
+    this.#newest = undefined;
+    this.#shedder.queueEmptied();
+  }
+
+  /** Removes and returns the call that gets a free connection. The queue must not be empty. */
+  take(now: number): Call {
+    let call = this.#nextPreferred() ?? this.#nextOrdinary(now);
+    while (call === undefined || !this.#positions.has(call)) {
+      call = this.#passedOver.pop();
+      if (call === undefined) throw new Error("no call is waiting");
+    }
+    this.delete(call);
+    return call;
+  }
+
+  #nextPreferred(): Call | undefined {
+    const [[urgent], [release], [write]] = [this.#urgent, this.#releases, this.#writes];
+    if (urgent !== undefined || release === undefined || write === undefined) return urgent ?? release;
+    return Number(this.#positions.get(release)) < Number(this.#positions.get(write)) ? release : undefined;
+  }
+
+  #nextOrdinary(now: number): Call | undefined {
+    for (const call of this.#ordinary) {
+      if (this.#ordinary.size === 1 || !this.#passesOver(call, now)) return call;
+      this.#ordinary.delete(call);
+      if (call.kind === "read") this.#passedOver.push(call);
+      else this.delete(call);
+    }
+    return undefined;
+  }
+
+  #passesOver(call: Call, now: number): boolean {
+    const { latencyMs } = this;
+    const newest = this.#newest ?? call;
+    const remainingMs = call.expiresAt - now;
+    // A backlog that ends soon, as after a pause, is no overload.
+    if (this.#ordinary.size * latencyMs < remainingMs) return false;
+    const neededMs = LATENCY_MARGIN * latencyMs;
+    if (remainingMs < neededMs && now - call.queuedAt > neededMs && newest.expiresAt - now >= neededMs) {
+      this.#shedder.missed(call);
+      return true;
+    }
+    return this.#shedder.sheds(call, newest, latencyMs, now);
+  }
+}
