@@ -26,20 +26,26 @@ export class AdaptiveLimit {
   /** The load of the last response. */
   #load = 0;
   readonly #samples: number;
-  #limit = Infinity;
+  readonly #isAlwaysLimited: boolean;
+  #limit: number;
   #baselineMs = Infinity;
   #slowAt = 0;
   #lateInARow = 0;
   /** The response that first lowered the limit in the current series of late ones. */
   #cut: { readonly at: number; readonly load: number; readonly latencyMs: number } | null = null;
 
-  /** @param samples how many consecutive responses must be late before the limit falls */
-  constructor(samples: number) {
+  /**
+   * @param samples how many consecutive responses must be late before the limit falls
+   * @param initialLimit if finite, the limit is never lifted and rises only with responses, so it also bounds a burst
+   */
+  constructor(samples: number, initialLimit: number = Infinity) {
+    this.#limit = initialLimit;
+    this.#isAlwaysLimited = initialLimit !== Infinity;
     this.#samples = samples;
   }
 
   at(now: number): number {
-    if (now - this.#slowAt > FORGET_MS) this.#limit = Infinity;
+    if (!this.#isAlwaysLimited && now - this.#slowAt > FORGET_MS) this.#limit = Infinity;
     return this.#limit;
   }
 

@@ -39,7 +39,7 @@ export class Ticket implements Flight, QueuedCall {
 
 export class SendWindow {
   readonly #clock: Clock;
-  readonly #limit = new AdaptiveLimit(LATE_SAMPLES);
+  readonly #limit: AdaptiveLimit;
   readonly #shedder = new LoadShedder();
   #inFlight = 0;
   /** Whether calls were admitted from the queue in this event-loop iteration, and may not have been sent yet. */
@@ -49,7 +49,9 @@ export class SendWindow {
   #lastWrite: Ticket | null = null;
   #probe: Scheduled | null = null;
 
-  constructor(clock: Clock) {
+  /** See `AdaptiveLimit` for `initialLimit`. */
+  constructor(clock: Clock, initialLimit?: number) {
+    this.#limit = new AdaptiveLimit(LATE_SAMPLES, initialLimit);
     this.#clock = clock;
   }
 
