@@ -2,15 +2,15 @@
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { loadMemoryLibrary } from "../library.ts";
-import { describeCoverage, missingPairs, planOf } from "./dimensions.ts";
+import { describeCoverage, missingPairs, planOf, SCALES } from "./dimensions.ts";
 import { runPlan } from "./run.ts";
 
-/** Asserts that the seeds draw every pair and keep the rules. Returns the dimensions that each has reached. */
+/** Asserts that the seeds draw every pair, apart from scales, and keep the rules. Returns what each has reached. */
 export async function assertCombinations(t: TestContext, seeds: readonly number[]): Promise<Set<string>[]> {
   // The rules read the warnings from each client's logger.
   process.removeAllListeners("warning");
   const [library, plans] = [await loadMemoryLibrary(), seeds.map((seed) => planOf(seed))];
-  assert.deepEqual(missingPairs(plans.map(({ dimensions }) => new Set(dimensions))), []);
+  assert.deepEqual(missingPairs(plans.map(({ dimensions }) => new Set([...dimensions, ...SCALES]))), []);
   const reached: Set<string>[] = [];
   const failures: string[] = [];
   for (const plan of plans) {

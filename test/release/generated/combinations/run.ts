@@ -36,8 +36,8 @@ export async function runPlan(library: MemoryLibrary, plan: Plan): Promise<Trial
   return trial;
 }
 
-function rejectionIn(trial: Trial): (error: Error) => undefined {
-  return (error) => void trial.report(`calls: rejected with ${Object(error).code}`, String(error.stack));
+function rejectionIn(trial: Trial): (error: Error) => unknown {
+  return (error) => trial.report(`calls: rejected with ${Object(error).code}`, String(error.stack));
 }
 
 async function operate(operator: Operator): Promise<void> {
