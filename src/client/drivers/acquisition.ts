@@ -9,8 +9,10 @@
  */
 import type { QuorateError } from "../../errors.ts";
 import { Backoff } from "../connection/backoff.ts";
+import type { Outcome } from "../connection/overload/send-window.ts";
 import { type EndSignal, hasCode, OperationContext } from "../context/operation-context.ts";
 import { Lifetime } from "../session/lifetime.ts";
+import { failureOf, sendCounted } from "./admission.ts";
 import type { Claim, ClaimDriver, ClaimRequest, Grant } from "./driver.ts";
 import { leaseClosed } from "./errors.ts";
 import { Lease } from "./lease.ts";
@@ -30,12 +32,27 @@ export interface Granted<C extends Claim = Claim> {
  * taken and the request is non-blocking.
  * @param activity pass one if the acquisition is part of long-running work
  */
-export async function contend<C extends Claim>(
+export function contend<C extends Claim>(
   runtime: Runtime,
   driver: ClaimDriver<C>,
   demand: Demand,
   ctx: OperationContext,
   activity: Activity = new Activity(runtime.progress, demand.description, "call"),
+): Promise<Granted<C> | null> {
+  if (!demand.blocking || ctx.remainingMs === Infinity)
+    return claimUntilGranted(runtime, driver, demand, ctx, activity);
+  return runtime.lateWaiters.run(demand.description, ctx, activity, (waitCtx) => {
+    if (waitCtx !== ctx) runtime.explainTimeout(ctx, activity);
+    return claimUntilGranted(runtime, driver, demand, waitCtx, activity);
+  });
+}
+
+async function claimUntilGranted<C extends Claim>(
+  runtime: Runtime,
+  driver: ClaimDriver<C>,
+  demand: Demand,
+  ctx: OperationContext,
+  activity: Activity,
 ): Promise<Granted<C> | null> {
   const { description, blocking } = demand;
   // With "untilAcquired", the local queue can be occupied even though permits are free, so a non-blocking call bypasses
@@ -48,15 +65,33 @@ export async function contend<C extends Claim>(
       await runtime.queue.enter(description, ctx);
       activity.hasWaited();
     }
-    const acquisition = new Acquisition(runtime, driver, demand, queueing, activity);
-    activity.awaitsResponse = true;
+    const ticket = runtime.window.enter("acquire", ctx.remainingMs);
+    let isInWindow = true;
+    // A claim leaves the window at its first response, so that waiting for a holder delays no other call.
+    const leaveWindow = (outcome: Outcome): void => {
+      if (!isInWindow) return;
+      isInWindow = false;
+      runtime.window.leave(ticket, outcome);
+      if (outcome === "responded") runtime.lateWaiters.responded(description, runtime.clock.now() - ticket.sentAt);
+    };
+    let acquisition: Acquisition<C> | undefined;
     try {
+      if (ticket.admitted !== null) {
+        activity.awaitsAdmission = true;
+        await ctx.race(ticket.admitted);
+        ctx.throwIfDone();
+        activity.awaitsAdmission = false;
+      }
+      acquisition = new Acquisition(runtime, driver, demand, queueing, activity, leaveWindow);
+      activity.awaitsResponse = true;
       const granted = await acquisition.acquire(ctx);
       if (granted === null) await ctx.race(acquisition.release());
       return granted;
     } catch (error) {
-      void acquisition.release();
-      if (ctx.isDone || !hasCode(error, "SESSION_LOST")) throw error;
+      leaveWindow(failureOf(ctx));
+      if (acquisition !== undefined) void acquisition.release();
+      else if (queueing !== undefined) runtime.queue.leave(description);
+      if (acquisition === undefined || ctx.isDone || !hasCode(error, "SESSION_LOST")) throw error;
       backoff ??= new Backoff(runtime.random);
       await runtime.backOff(activity, ctx, backoff, error);
     } finally {
@@ -70,6 +105,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
   readonly description: string;
   readonly #runtime: Runtime;
   readonly #activity: Activity;
+  readonly #leaveWindow: (outcome: Outcome) => void;
   /** The longest time for which the server keeps this claim without renewals. */
   readonly #takeoverMs: number;
   readonly #lifetime = new Lifetime();
@@ -87,27 +123,27 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     { description, value, permits, blocking, ttlMs }: Demand,
     queueing: ClaimDriver["localQueue"],
     activity: Activity,
+    leaveWindow: (outcome: Outcome) => void,
   ) {
+    this.#leaveWindow = leaveWindow;
     this.description = description;
     this.#runtime = runtime;
     this.#activity = activity;
     this.#takeoverMs = Math.max(runtime.backend.capabilities.takeoverMs, 2 * (ttlMs ?? 0));
     this.#queueing = queueing;
-    try {
-      this.claim = driver.claim({
-        id: runtime.nextId(),
-        description,
-        value,
-        permits,
-        blocking,
-        ttlMs,
-        waiting: () => activity.progressed(),
-        lost: (reason) => this.lose(reason),
-      });
-    } catch (error) {
-      this.#leaveQueue();
-      throw error;
-    }
+    this.claim = driver.claim({
+      id: runtime.nextId(),
+      description,
+      value,
+      permits,
+      blocking,
+      ttlMs,
+      waiting: () => {
+        activity.progressed();
+        leaveWindow("responded");
+      },
+      lost: (reason) => this.lose(reason),
+    });
     this.#unsubscribe.push(
       runtime.open.onEnd(() => {
         this.#lifetime.end(leaseClosed(description));
@@ -121,9 +157,13 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
       this.#inFlight = this.claim.acquire(ctx);
       return this.#inFlight;
     };
-    const keepsClaim = (error: unknown): boolean => this.#activity.shouldResend(error);
+    const keepsClaim = (error: unknown): boolean => {
+      this.#leaveWindow("failed");
+      return this.#activity.shouldResend(error);
+    };
     const grant = await this.#runtime.retry(this.#activity, ctx, attempt, keepsClaim);
     this.#inFlight = null;
+    this.#leaveWindow("responded");
     if (grant === null) return null;
     ctx.throwIfDone();
     const { clock, progress } = this.#runtime;
@@ -133,6 +173,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     this.#ownsLease = lease !== grant.lease;
     this.#unsubscribe.push(lease.onEnd((reason) => this.lose(reason)));
     if (this.#lifetime.reason !== null) throw this.#lifetime.reason;
+    this.#runtime.lateWaiters.granted(this.description, ctx);
     if (this.#queueing === "untilAcquired") this.#leaveQueue();
     return { acquisition: this, fence: grant.fence, lease };
   }
@@ -171,6 +212,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
   async #remove(): Promise<void> {
     const runtime = this.#runtime;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
+    if (this.#lease !== null) runtime.lateWaiters.shed(this.description);
     if (this.#ownsLease) this.#lease?.stop();
     // Avoids `using`, which is slow in Node 24.
     const ctx = new OperationContext(runtime.clock, {}, runtime.connected);
@@ -189,7 +231,7 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
       await runtime.retry(
         this.description,
         ctx,
-        () => this.claim.release(ctx),
+        () => sendCounted(runtime.window, () => this.claim.release(ctx)),
         (error) => isTemporary(error) && mayExist(),
       );
     } catch (error) {

@@ -13,9 +13,10 @@ export interface FailedWait {
   readonly readHolder: (ctx: OperationContext) => Promise<LockHolder | null>;
 }
 
-/** Returns a `TIMEOUT` that names the holder, or else `error`. Sends nothing if the server is known to be failing. */
+/** Returns a `TIMEOUT` that names the holder, or else `error`. Sends nothing if the server is known to be failing or overloaded. */
 export async function nameHolder(runtime: Runtime, error: unknown, wait: FailedWait): Promise<unknown> {
   const { demand, activity, since, readHolder } = wait;
+  if (activity.awaitsAdmission) return error;
   if (activity.lastError !== null || runtime.progress.state.is !== "connected") return error;
   const { description, value, blocking } = demand;
   // A slow server may have granted the caller's own claim, which is being removed.

@@ -1,6 +1,7 @@
 import type { Clock, Random, Scheduled } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
 import { Backoff } from "../connection/backoff.ts";
+import { SendWindow } from "../connection/overload/send-window.ts";
 import type { ProgressMonitor } from "../connection/progress-monitor.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { hasCode, isRetryable, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
@@ -10,13 +11,17 @@ import { clientClosed } from "../session/errors.ts";
 import { HolderCallbacks } from "../session/holder-callbacks.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import { REVOKE_TIMEOUT_MS } from "../session/session.ts";
+import { sendAdmitted } from "./admission.ts";
 import { retryChannel } from "./diagnostics.ts";
 import type { Backend } from "./driver.ts";
+import { LateWaiters } from "./late-waiters.ts";
 import { LocalQueue } from "./local-queue.ts";
 import { Activity, isTransient } from "./policy/failure-policy.ts";
 
 /** The default time limit of a call that does not wait for other clients. */
 const CALL_TIMEOUT_MS = 5_000;
+/** Renewals may share a connection with other calls, so a burst is sent only as fast as responses justify. */
+const INITIAL_WINDOW = 32;
 
 export function bounded(options: CallOptions): CallOptions {
   return options.timeoutMs === undefined ? { ...options, timeoutMs: CALL_TIMEOUT_MS } : options;
@@ -30,6 +35,8 @@ export class Runtime {
   readonly progress: ProgressMonitor;
   readonly holders: HolderLookup;
   readonly queue: LocalQueue = new LocalQueue();
+  readonly lateWaiters: LateWaiters;
+  readonly window: SendWindow;
   readonly callbacks: HolderCallbacks;
   /** Ends when `close` stops waiting for `callbacks`. */
   readonly open: Lifetime = new Lifetime();
@@ -49,6 +56,8 @@ export class Runtime {
     this.clock = clock;
     this.random = random;
     this.holders = new HolderLookup(clock);
+    this.lateWaiters = new LateWaiters(clock);
+    this.window = new SendWindow(clock, INITIAL_WINDOW);
     this.callbacks = new HolderCallbacks(clock);
     this.progress = backend.progress;
     this.progress.pingWith((ctx) => backend.ping(ctx));
@@ -137,11 +146,16 @@ export class Runtime {
     }
   }
 
+  /** Makes the `TIMEOUT` of the call with this context name the last failure of `activity`. */
+  explainTimeout(ctx: OperationContext, activity: Activity): void {
+    this.#retried.set(ctx, activity);
+  }
+
   /** Reports a failed attempt and pauses before the next. */
   async backOff(activity: Activity, ctx: OperationContext, backoff: Backoff, error: unknown): Promise<void> {
     if (error instanceof QuorateError) {
       activity.failed(error);
-      this.#retried.set(ctx, activity);
+      this.explainTimeout(ctx, activity);
       if (retryChannel.hasSubscribers)
         retryChannel.publish({ backend: this.backend.capabilities.backend, what: activity.description, error });
     }
@@ -150,7 +164,7 @@ export class Runtime {
 
   read<T>(description: string, options: CallOptions, send: (ctx: OperationContext) => Promise<T>): Promise<T> {
     return this.call(description, bounded(options), (ctx) =>
-      this.retry(description, ctx, () => send(ctx), isTransient),
+      this.retry(description, ctx, () => sendAdmitted(this.window, ctx, () => send(ctx)), isTransient),
     );
   }
 
@@ -161,13 +175,15 @@ export class Runtime {
   async write<T>(description: string, ctx: OperationContext, send: () => Promise<T>): Promise<T> {
     let interrupted = false;
     try {
-      return await this.retry(description, ctx, async () => {
-        interrupted = true;
-        return await send().catch((error: unknown) => {
-          interrupted = ctx.isDone || hasCode(error, "OUTCOME_UNKNOWN");
-          throw error;
-        });
-      });
+      return await this.retry(description, ctx, () =>
+        sendAdmitted(this.window, ctx, async () => {
+          interrupted = true;
+          return await send().catch((error: unknown) => {
+            interrupted = ctx.isDone || hasCode(error, "OUTCOME_UNKNOWN");
+            throw error;
+          });
+        }),
+      );
     } catch (error) {
       throw interrupted && !hasCode(error, "OUTCOME_UNKNOWN") ? outcomeUnknown(description, error) : error;
     }

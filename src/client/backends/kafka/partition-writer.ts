@@ -7,6 +7,7 @@ import { hasCode } from "../../context/operation-context.ts";
 import type { Published } from "../../work/topics/publisher.ts";
 import { isKafkaError, unconfirmed } from "./errors.ts";
 import { formatOffset } from "./layout.ts";
+import type { Pacer, TimedPublish } from "./pacer.ts";
 import type { Peer } from "./peer.ts";
 import { AT, encodeBatch, type KafkaRecord } from "./records.ts";
 import type { KafkaCompression } from "./types.ts";
@@ -27,6 +28,8 @@ export interface Outgoing {
   storedSize?: number;
   /** The deadline, on the monotonic clock. */
   readonly deadline: number;
+  /** Set if the caller gave a timeout. */
+  readonly timed?: TimedPublish | undefined;
   state: "queued" | "sent" | "cancelled";
   /** Position among the records of one call, which share `resolve` and `reject`. */
   readonly index: number;
@@ -79,17 +82,26 @@ export class PartitionWriter {
    * Returns the unconfirmed batch, or builds a new one. Returns null if there is nothing to send, or no producer ID
    * yet.
    */
-  batch(peer: Peer, maxBytes: number, compression: KafkaCompression): Buffer | null {
+  batch(peer: Peer, maxBytes: number, compression: KafkaCompression, pacer: Pacer): Buffer | null {
     const { producerId } = this;
     if (this.#bytes !== null || producerId === null) return this.#bytes;
     let count = 0;
     let bytes: number = AT.records;
-    for (const { size } of this.#queue) {
-      bytes += size;
-      if (count >= this.#maxRecords || (count > 0 && bytes > maxBytes)) break;
+    for (const outgoing of this.#queue) {
+      const { size, state, timed } = outgoing;
+      if (state !== "cancelled") {
+        const { length } = this.#batch;
+        if (length >= this.#maxRecords || (length > 0 && bytes + size > maxBytes)) break;
+        const verdict = timed === undefined ? "send" : pacer.admit(timed, size);
+        if (verdict === "wait") break;
+        if (verdict === "send") {
+          bytes += size;
+          this.#batch.push(outgoing);
+        }
+      }
       count++;
     }
-    this.#batch = this.#queue.splice(0, count).filter(({ state }) => state !== "cancelled");
+    this.#queue.splice(0, count);
     if (this.#batch.length === 0) return null;
     for (const outgoing of this.#batch) outgoing.state = "sent";
     const records = this.#batch.map(({ record }) => record);

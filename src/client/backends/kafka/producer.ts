@@ -18,6 +18,7 @@ import { addressOf, type Broker, OVERDUE_MS } from "./connections.ts";
 import { ensureTopic } from "./ensure-topic.ts";
 import { isKafkaError, unconfirmed } from "./errors.ts";
 import { OverdueTimer } from "./overdue-timer.ts";
+import { Pacer, type TimedPublish } from "./pacer.ts";
 import { type Outgoing, PartitionWriter, SEQUENCE_LOST, withoutExpired } from "./partition-writer.ts";
 import { hashOfKey } from "./partitioner.ts";
 import { type KafkaRecord, sizeOf } from "./records.ts";
@@ -54,6 +55,8 @@ export class Producer {
   readonly #writers: PartitionWriter[] = [];
   readonly #busyBrokers = new Set<string>();
   readonly #overdue = new OverdueTimer(nodeClock, OVERDUE_MS);
+  readonly #pacers = new Map<string, Pacer>();
+  #newestTimed: TimedPublish | undefined;
   #unrouted: Outgoing[] = [];
   /** The partitions whose last attempt failed. Writes to other partitions are not progress while there are any. */
   readonly #failing = new Set<PartitionWriter>();
@@ -90,11 +93,16 @@ export class Producer {
       results[index] = published;
       if (--pending === 0) complete(results);
     };
+    const budgetMs = ctx.remainingMs;
+    const timed: TimedPublish | undefined =
+      budgetMs === Infinity ? undefined : { queuedAt: nodeClock.now(), budgetMs, state: "queued" };
+    this.#newestTimed = timed ?? this.#newestTimed;
     const own = records.map(
       (record, index): Outgoing => ({
         record,
         size: sizeOf(record),
         deadline,
+        timed,
         state: "queued",
         index,
         resolve,
@@ -234,7 +242,10 @@ export class Producer {
     const { name } = this.#spec;
     // Failures up to here leave no doubt that the records were not stored.
     produceApi(cluster.peer, await cluster.producing.connect(leader), this.#compression);
-    const batches = this.#takeBatches(writers);
+    const pacer = this.#pacers.get(addressOf(leader)) ?? new Pacer();
+    this.#pacers.set(addressOf(leader), pacer);
+    pacer.begin(nodeClock.now(), this.#newestTimed);
+    const batches = this.#takeBatches(writers, pacer);
     const failures = new Map<PartitionWriter, unknown>();
     if (batches.length === 0) return failures;
     const onOverdue = (): void => {
@@ -246,6 +257,7 @@ export class Producer {
       }
       throw error;
     });
+    pacer.responded(nodeClock.now());
     const results = new Map(responses.map((response) => [response.index, response]));
     let limitRead: Promise<void> | undefined;
     for (const { partition, writer, isResent } of batches) {
@@ -265,14 +277,19 @@ export class Producer {
     return failures;
   }
 
-  #takeBatches(writers: readonly PartitionWriter[]): Batch[] {
+  #takeBatches(writers: readonly PartitionWriter[], pacer: Pacer): Batch[] {
     const batches: Batch[] = [];
     let free = this.#requestBytes;
     // Start at a random partition, so that the request size limit does not always exclude the same partitions.
     const start = randomInt(writers.length);
     for (const writer of [...writers.slice(start), ...writers.slice(0, start)]) {
       if (batches.length > 0 && writer.minBytes > free) continue;
-      const bytes = writer.batch(this.#cluster.peer, Math.min(BATCH_BYTES, this.#limit.bytes, free), this.#compression);
+      const bytes = writer.batch(
+        this.#cluster.peer,
+        Math.min(BATCH_BYTES, this.#limit.bytes, free),
+        this.#compression,
+        pacer,
+      );
       if (bytes === null) continue;
       free -= bytes.length;
       batches.push({ partition: writer.partition, bytes, writer, isResent: writer.maybeStored });

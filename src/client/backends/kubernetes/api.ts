@@ -76,7 +76,7 @@ export class Api {
     const { signal, renewal } = options;
     const request = { method, body: content && JSON.stringify(content), timeoutMs: REQUEST_TIMEOUT_MS };
     if (renewal !== undefined)
-      return await this.#send(path, { ...request, signal, timeoutMs: MAX_TIMER_MS }, renewal.overdue);
+      return await this.#send(path, { ...request, signal, timeoutMs: MAX_TIMER_MS }, renewal.overdue, true);
     if (method === "GET" && nodeClock.now() < this.#pausedUntil) {
       using ctx = new OperationContext(nodeClock, signal && { signal });
       await ctx.sleep(this.#pausedUntil - nodeClock.now(), { background: true });
@@ -148,10 +148,10 @@ export class Api {
     });
   }
 
-  async #send<T>(path: string, attempt: Attempt, isUrgent: boolean): Promise<ApiResponse<T>> {
+  async #send<T>(path: string, attempt: Attempt, isUrgent: boolean, isRenewal = false): Promise<ApiResponse<T>> {
     for (let isRetry = false; ; isRetry = true) {
       const [tls, request] = await this.#prepare(path, attempt);
-      const response = await this.#pools.request(tls, request, isUrgent).catch((error: unknown) => {
+      const response = await this.#pools.request(tls, request, isUrgent, isRenewal).catch((error: unknown) => {
         throw this.#failure(error);
       });
       const object = response.status < 300 ? objectOf(response.body) : null;

@@ -40,10 +40,17 @@ export class Pools {
   /** Pools that take no more requests, and are closed after their last. */
   readonly #retired = new Set<Pool>();
 
-  /** @param isUrgent true for a renewal whose predecessor is overdue */
-  async request(tls: AgentOptions, request: HttpRequest, isUrgent: boolean): Promise<HttpResponse> {
+  /**
+   * @param isUrgent true for a renewal whose predecessor is overdue
+   * @param isRenewal true to avoid a pool in which the request would wait for a connection
+   */
+  async request(tls: AgentOptions, request: HttpRequest, isUrgent: boolean, isRenewal = false): Promise<HttpResponse> {
     this.#useCertificates(tls);
-    const pool = this.#choose(tls, isUrgent ? URGENT_SUSPECT_MS : SUSPECT_MS);
+    const pool = this.#choose(
+      tls,
+      isUrgent ? URGENT_SUSPECT_MS : SUSPECT_MS,
+      isRenewal ? MAX_SOCKETS_PER_POOL : Infinity,
+    );
     const entry = { startedAt: Infinity };
     const onConnection = (): void => {
       entry.startedAt = nodeClock.now();
@@ -77,8 +84,8 @@ export class Pools {
     for (const pool of [...this.#requests, this.#watches, ...this.#retired]) pool?.client.close();
   }
 
-  #choose(tls: AgentOptions, limitMs: number): Pool {
-    const responsive = this.#requests.find((pool) => pool.longestWaitMs < limitMs);
+  #choose(tls: AgentOptions, limitMs: number, maxUsers: number): Pool {
+    const responsive = this.#requests.find((pool) => pool.longestWaitMs < limitMs && pool.users < maxUsers);
     if (responsive !== undefined) return responsive;
     if (this.#requests.length === MAX_POOLS) return this.#requests.reduce((a, b) => (b.users <= a.users ? b : a));
     const pool = new Pool({ ...tls, maxSockets: MAX_SOCKETS_PER_POOL });

@@ -12,6 +12,8 @@ export interface Bodies {
   /** The indexes of the messages to publish, in order. A retry lists only the messages that must be sent again. */
   readonly indexes: readonly number[];
   readonly body: (index: number) => Buffer;
+  /** Set if the call has further parts, before or after this one. */
+  readonly isPartial?: boolean;
 }
 
 export interface Batch extends Bodies {
@@ -35,7 +37,10 @@ export function encodeInParts<In>(values: readonly In[], encode: (value: In) => 
       bodies.push(body);
       bounds.push(bytes);
     }
-    parts.push(packed(Buffer.concat(bodies), Uint32Array.from(bounds), next - bodies.length));
+    parts.push({
+      ...packed(Buffer.concat(bodies), Uint32Array.from(bounds), next - bodies.length),
+      isPartial: bodies.length < values.length,
+    });
   }
   return parts;
 }

@@ -5,11 +5,13 @@
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
+import { SendWindow, type Ticket } from "../../connection/overload/send-window.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
+import { failureOf } from "../../drivers/admission.ts";
 import { FailedSends } from "../../drivers/messages/failed-sends.ts";
 import type { Batch } from "./batch.ts";
 import type { Broker } from "./broker.ts";
-import { Confirms } from "./confirms.ts";
+import { Confirms, type Outcome } from "./confirms.ts";
 import { blocked, publishRejected } from "./errors.ts";
 import type { Route } from "./layout.ts";
 
@@ -31,6 +33,9 @@ export class Publisher {
   readonly #onStored: ((route: Route) => void) | undefined;
   readonly #description: string;
   readonly #failedSends: FailedSends;
+  readonly #window = new SendWindow(nodeClock);
+  /** The number of sends that are in the window, or wait for it. */
+  #tickets = 0;
   #confirms: Confirms | null = null;
   #opening: Promise<Confirms> | null = null;
   /** Preparations in progress, by number of delay levels. Waiting sends share one promise, so they resume in order. */
@@ -45,25 +50,40 @@ export class Publisher {
   }
 
   /**
-   * Resolves when every message is stored.
+   * Publishes copies of received messages, which never wait for the send window. Resolves when every one is stored.
    * @throws QuorateError `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `UNAVAILABLE`
    */
   async publish(batch: Batch, ctx: OperationContext): Promise<void> {
-    if ((await this.offer(batch, ctx)).length > 0) throw publishRejected(this.#description);
+    if ((await this.#store(batch, ctx, false)).length > 0) throw publishRejected(this.#description);
   }
 
-  /** Like `publish`, but returns the indexes of the messages that the broker rejected. */
-  async offer(batch: Batch, ctx: OperationContext): Promise<number[]> {
+  /** Publishes new messages, and returns the indexes of those that the broker rejected. */
+  offer(batch: Batch, ctx: OperationContext): Promise<number[]> {
+    return this.#store(batch, ctx, true);
+  }
+
+  async #store(batch: Batch, ctx: OperationContext, isNew: boolean): Promise<number[]> {
     const { levels } = batch.route;
     const rejected: number[] = [];
     for (let declarations = 0; ; ) {
-      const confirms = this.#confirms;
-      const isUsable = confirms?.isOpen && confirms.connection.blocked === null;
-      if (!isUsable || !this.#topology.has(levels) || this.#preparing.has(levels)) {
+      const ticket = isNew ? this.#enterWindow(batch, ctx) : null;
+      let outcome: Outcome | undefined;
+      try {
+        if (ticket?.admitted) await ctx.race(ticket.admitted);
+        const confirms = this.#confirms;
+        const isUsable = confirms?.isOpen && confirms.connection.blocked === null;
+        if (isUsable && this.#topology.has(levels) && !this.#preparing.has(levels))
+          outcome = await ctx.raceWrite(`a send to ${this.#description}`, () => confirms.publish(batch));
+      } finally {
+        if (ticket !== null) {
+          this.#tickets--;
+          this.#window.leave(ticket, outcome === undefined ? failureOf(ctx) : "responded");
+        }
+      }
+      if (outcome === undefined) {
         await this.#ready(levels, ctx);
         continue;
       }
-      const outcome = await ctx.raceWrite(`a send to ${this.#description}`, () => confirms.publish(batch));
       rejected.push(...outcome.rejected);
       this.#onStored?.(batch.route);
       if (outcome.unroutable.length === 0) return rejected;
@@ -72,6 +92,14 @@ export class Publisher {
       }
       batch = { ...batch, indexes: outcome.unroutable };
     }
+  }
+
+  #enterWindow({ isPartial }: Batch, { remainingMs }: OperationContext): Ticket | null {
+    // A send without a deadline gains nothing by waiting here, but must not overtake an earlier one.
+    if (remainingMs === Infinity && this.#tickets === 0) return null;
+    this.#tickets++;
+    // Shedding one part of a call would leave a gap among its messages.
+    return this.#window.enter("write", isPartial === true ? Infinity : remainingMs);
   }
 
   async #ready(levels: number, ctx: OperationContext): Promise<void> {

@@ -162,9 +162,9 @@ export class RabbitQueue<In, Out> implements RabbitMqQueue<In, Out> {
     const maxLength = this.#maxLength;
     const limit = maxLength === Infinity ? null : { maxLength, backlog: () => topology.backlog() };
     const waitsForCapacity = options.timeoutMs !== undefined || options.signal !== undefined;
-    return ({ indexes, body }) =>
+    return ({ indexes, body, isPartial = false }) =>
       sender.send(
-        { indexes, body, route, properties: (index) => newProperties(messageIdAt(index), headers) },
+        { indexes, body, isPartial, route, properties: (index) => newProperties(messageIdAt(index), headers) },
         limit,
         waitsForCapacity,
         ctx,

@@ -140,10 +140,11 @@ class Batch {
     if (this.#entry === undefined && this.#collecting !== undefined) await ctx.race(this.#collecting);
     this.#entry ??= this.#createEntry(this.#size, () => this.#reportWaiting());
     if (nodeClock.now() - this.#confirmedAt > CONFIRMATION_MS) {
+      const isFirstGrant = this.#grant === null;
       this.#grant = await this.#entry.acquire(ctx);
       this.#confirmedAt = nodeClock.now();
       // The other members now wait for the first.
-      if (this.#size > 1 && member.index === 0) this.#reportWaiting();
+      if (this.#size > 1 && isFirstGrant) this.#reportWaiting();
     }
     return this.#grant && { fence: this.#grant.fence + BigInt(member.index), lease: this.#grant.lease };
   }

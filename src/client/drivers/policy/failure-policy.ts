@@ -38,6 +38,8 @@ export class Activity implements Disposable {
   lastError: QuorateError | null = null;
   /** Whether a claim has been sent that the server has neither granted nor told to wait. */
   awaitsResponse = false;
+  /** Whether the claim has not been sent, because the client is overloaded. */
+  awaitsAdmission = false;
   readonly #monitor: ProgressMonitor;
   #isLongRunning: boolean;
   #hasProgressed = false;

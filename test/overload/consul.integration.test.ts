@@ -1,0 +1,23 @@
+import { connect } from "../../src/client/backends/consul/index.ts";
+import { CONSUL, ConsulServer } from "../backends/consul/server.ts";
+import { missing } from "../support/programs.ts";
+import { describeLockBackend } from "./lock-backend.ts";
+
+describeLockBackend(
+  "Consul",
+  async () => {
+    const server = await ConsulServer.start();
+    return {
+      port: server.port,
+      connect: (port) => connect(`consul://127.0.0.1:${port}`),
+      restart: () => server.restart(),
+      stop: () => server.remove(),
+    };
+  },
+  {
+    locks: { bytesPerSecond: 40000, delayMs: 10 },
+    "contended lock": { delayMs: 15 },
+    counters: { bytesPerSecond: 30000, delayMs: 10 },
+  },
+  { maxConnections: 24, skip: missing(CONSUL) },
+);

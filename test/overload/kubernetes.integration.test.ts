@@ -1,0 +1,19 @@
+import { connect } from "../../src/client/backends/kubernetes/index.ts";
+import { through } from "../backends/kubernetes/clients.ts";
+import { ApiServer, missingApiServer } from "../backends/kubernetes/server.ts";
+import { describeLockBackend } from "./lock-backend.ts";
+
+describeLockBackend(
+  "Kubernetes",
+  async () => {
+    const server = await ApiServer.start();
+    return {
+      port: server.port,
+      connect: (port) => connect("kubernetes://default", { kubeconfig: server.kubeconfig(through({ port })) }),
+      restart: () => server.restart(),
+      stop: () => server.stop(),
+    };
+  },
+  { locks: { bytesPerSecond: 70000, delayMs: 10 }, "contended lock": { delayMs: 15 } },
+  { maxConnections: 128, skip: missingApiServer() },
+);

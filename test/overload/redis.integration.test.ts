@@ -1,0 +1,23 @@
+import { connect } from "../../src/client/backends/redis/index.ts";
+import { DURABLE, REDIS, RedisServer } from "../backends/redis/server.ts";
+import { missing } from "../support/programs.ts";
+import { describeLockBackend } from "./lock-backend.ts";
+
+describeLockBackend(
+  "Redis",
+  async () => {
+    const server = await RedisServer.start({ config: DURABLE });
+    return {
+      port: server.port,
+      connect: (port) => connect(`redis://127.0.0.1:${port}`),
+      restart: () => server.restart(),
+      stop: () => server.stop(),
+    };
+  },
+  {
+    locks: { bytesPerSecond: 15000, delayMs: 10 },
+    "contended lock": { bytesPerSecond: 2000, delayMs: 25 },
+    counters: { bytesPerSecond: 6000, delayMs: 10 },
+  },
+  { maxConnections: 4, skip: missing(REDIS) },
+);
