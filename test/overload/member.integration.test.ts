@@ -30,7 +30,13 @@ async function startMember(bytesPerSecond: number, call: Call): Promise<Overload
     },
     // On a loaded machine, a restart can outlast the session.
     check: () => assert.ok(hasCrashed || hold.held, `the lock was lost: ${hold.signal.reason}`),
-    close: () => q.close().finally(() => cluster.stop()),
+    async close() {
+      try {
+        await q.close();
+      } finally {
+        await cluster.stop();
+      }
+    },
   };
 }
 
