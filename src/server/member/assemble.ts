@@ -230,6 +230,7 @@ async function build(
     ownership: guardedDisk?.ownership ?? null,
     environment,
     clusterId,
+    bootstrapId: () => bootstrapId.value,
     memberId,
     group: GROUP,
     storage: group,

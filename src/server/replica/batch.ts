@@ -47,6 +47,11 @@ export function commandCount(batch: Uint8Array): number {
   return (batch[20] ?? 0) | ((batch[21] ?? 0) << 8) | ((batch[22] ?? 0) << 16);
 }
 
+/** Returns the bytes that identify a batch. */
+export function batchHeader(batch: Uint8Array): Uint8Array {
+  return batch.subarray(0, HEADER_BYTES);
+}
+
 export function entryWeight({ kind, data }: Entry): number {
   return kind === EntryKind.command ? batchWeight(data) : data.length;
 }

@@ -12,6 +12,8 @@ import type { SnapshotPolicy } from "./snapshot-taker.ts";
 export interface ReplicaOptions {
   readonly environment: Environment;
   readonly clusterId: ClusterId;
+  /** Returns the bootstrap ID, or 0n while it is unknown. */
+  readonly bootstrapId?: () => bigint;
   readonly memberId: MemberId;
   readonly group: GroupId;
   readonly storage: GroupStorage;

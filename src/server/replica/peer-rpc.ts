@@ -25,6 +25,7 @@ export const Operation = {
   retainedIndex: 5,
   leaseReport: 7,
   revisionSamples: 8,
+  history: 9,
 } as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 
@@ -135,6 +136,16 @@ export class PeerRpc {
     pending.timer.cancel();
     pending.reject(error);
   }
+}
+
+/** Encodes a request that gets no response. A member that does not know the operation ignores it. */
+export function encodeNotification(operation: Operation, body: unknown): Uint8Array {
+  return encodeFrame(0, operation, body);
+}
+
+/** Returns the body of a request, or null if it is invalid or has another operation. */
+export function decodeNotification(operation: Operation, payload: Uint8Array): unknown {
+  return payload[4] === operation ? (decodeFrame(payload)?.body ?? null) : null;
 }
 
 function encodeFrame(id: number, code: number, body: unknown): Uint8Array {

@@ -27,6 +27,7 @@ import { Backpressure } from "./backpressure.ts";
 import { ReplicaCounters } from "./counters.ts";
 import { expectedMembers } from "./expected-members.ts";
 import { decodeForward } from "./forward-frame.ts";
+import { HistoryCheck } from "./history-check.ts";
 import { ALL_HISTORY_IN_USE, type HistoryUse } from "./history-use.ts";
 import { IdleTicks } from "./idle-ticks.ts";
 import type { CallOptions, MemberChange, MemberChanged, ProposeOptions, Replica, ReplicaStatus } from "./interface.ts";
@@ -84,6 +85,7 @@ export class GroupReplica implements Replica {
   readonly #leaseClock: LeaseClock;
   readonly #maintenance: Maintenance;
   readonly #snapshots: Snapshots;
+  readonly #history: HistoryCheck;
   readonly #peers: Peers;
   readonly #recoveredAuth: RecoveredAuth;
   readonly #leaderTracker: LeaderTracker;
@@ -141,6 +143,7 @@ export class GroupReplica implements Replica {
     const watchers = (): number => this.watches.size;
     this.#proposer = new Proposer(options, this.counters, { nextId: () => this.#nextId++, watchers, step, wake });
     this.#silence = options.silence ? new SilenceLimits(options, options.silence, step) : null;
+    this.#history = new HistoryCheck(this, options, failed);
     this.#rejections = new Rejections(clock, () => this.keyspace.revision);
     this.#snapshots = new Snapshots(options, {
       counters: this.counters,
@@ -228,6 +231,7 @@ export class GroupReplica implements Replica {
     this.#stopped = true;
     this.#scheduler.stop();
     this.#transport.stopProbes();
+    this.#history.stop();
     this.leasing.demote();
     this.#proposer.stop(this.keyspace.revision);
     this.#reads.stop();
@@ -249,6 +253,7 @@ export class GroupReplica implements Replica {
   frame(from: MemberId, kind: FrameKind, payload: Uint8Array): void {
     if (this.#stopped) return;
     this.#transport.received(from, payload.length);
+    if (this.#history.consumes(from, kind, payload)) return;
     switch (kind) {
       case FrameKind.engine:
         return this.#step({ type: "message", from, bytes: payload });
@@ -273,6 +278,7 @@ export class GroupReplica implements Replica {
 
   linkUp(peer: MemberId): void {
     if (this.#stopped) return;
+    this.#history.linkUp(peer);
     this.#transport.linkUp(peer);
     this.#step({ type: "linkUp", peer });
     this.#proposer.linkReplaced(peer);
@@ -441,6 +447,7 @@ export class GroupReplica implements Replica {
 
   #executeEffects(effects: Effects, now: number): void {
     for (const { level, fields, message } of effects.notices) this.#logger[level](fields, message);
+    this.#history.effects(effects);
     if (effects.installSnapshot !== null) this.#applier.install(effects.installSnapshot);
     if (effects.write !== null) this.#silence?.writing(effects.write, now);
     this.#outbox.post(effects.messages);

@@ -8,7 +8,8 @@ export const FAULTS = ["kill", "power loss", "disk error"];
 /** The flags of a restore with only `--data-dir`. */
 export const ALONE = { name: "localhost", names: ["localhost"] };
 
-export function runSeed(engine, seed) {
+/** With `volumes`, the sequence begins with a restore of every member from a volume snapshot of a different time. */
+export function runSeed(engine, seed, { volumes = false } = {}) {
   return operate(engine, seed, async (operator) => {
     const random = new SeededRandom(seed * ENGINES.length + ENGINES.indexOf(engine));
     const below = (limit) => random.below(limit);
@@ -28,6 +29,29 @@ export function runSeed(engine, seed) {
         const fault = below(5) === 0 ? pick([...FAULTS, "damaged file"]) : null;
         await operator.restore(host, flags, fault, below(3) === 0 ? 0 : below(90));
         if (fault !== null && below(2) === 0) await operator.restore(host, flags);
+      }
+    };
+    let written = 0;
+    const work = async () => {
+      if (below(3) === 0) {
+        const hosts = some().filter(({ member }) => member !== null);
+        for (const host of hosts) await operator.stop(host);
+        await operator.start(hosts);
+      }
+      for (let left = below(5); left > 0 && operator.running.length > 1; left--)
+        await operator.write(pick(operator.running), `later${written++}`);
+      await operator.wait(pick([0, 200, 3_000]));
+    };
+    const restoreVolumes = async () => {
+      const restores = [];
+      for (const host of shuffled()) {
+        await work();
+        restores.push(operator.snapshotVolume(host));
+      }
+      for (const restoreVolume of restores) restoreVolume();
+      for (const hosts of [some(), some(), shuffled()]) {
+        await operator.start(hosts);
+        await work();
       }
     };
     const actions = [
@@ -52,7 +76,8 @@ export function runSeed(engine, seed) {
       () => operator.replace(...shuffled()),
       () => operator.write(pick(operator.hosts), "later"),
     ];
-    for (let left = 2 + below(8); left > 0; left--) {
+    if (volumes) await restoreVolumes();
+    for (let left = volumes ? below(3) : 2 + below(8); left > 0; left--) {
       await pick(actions)();
       await operator.wait(pick([0, 200, 3_000]));
     }

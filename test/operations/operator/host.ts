@@ -83,6 +83,17 @@ export class Host {
     for (const path of [DATA_DIR, `${DATA_DIR}.quorate-restore.failed`]) this.machine.disk.lose(path);
   }
 
+  /** Returns the files that a snapshot of the volume would hold. */
+  copyVolume() {
+    const { disk } = this.machine;
+    return new Map(disk.files.map((file) => [`/${file}`, disk.contentOf(`/${file}`)]));
+  }
+
+  restoreVolume(files) {
+    this.wipe();
+    for (const [path, content] of files) this.machine.disk.place(path, content);
+  }
+
   /** Calls the running member. Resolves to whether the call succeeded. */
   async call(action) {
     let outcome = null;

@@ -71,9 +71,11 @@ export class Judge {
     if (directory.names.length === NAMES.length) assert.doesNotMatch(host.log.join(), /--initial-cluster lists/);
   }
 
-  /** A running member may stop only because it was removed, or because it is empty beside a restored member. */
+  /** A running member may stop only because it was removed, has a conflicting history, or is empty beside a restored member. */
   #checkExit({ exit }) {
     if (exit === null || exit.code === "REMOVED") return;
+    if (this.#operator.hasRestoredVolumes && exit.code === "DATA_DIR")
+      return this.expect("conflicting history", [exit.message], /history conflicts.*Keep its data.*member remove/);
     this.expect(
       "empty cluster stops",
       [exit.message],
@@ -160,9 +162,16 @@ export class Judge {
     if (hasTwins || (!isWhole && 2 * present.length <= members.length)) return;
     const isServed = await host.call(linearize);
     if (host.member === null) return;
+    // Two members that conflict cannot tell which of them has the cluster's history.
+    if (!isServed && !isWhole && this.#operator.hasRestoredVolumes)
+      return this.expect("conflict without a leader", host.log, /have committed different entries/);
     assert.ok(isServed, `${host.name} serves nothing, and logged: ${host.log.slice(-3).join("\n")}`);
+    for (const peer of running.filter((one) => one !== host && !apart.includes(one)))
+      if ((await peer.call(linearize)) && host.member !== null)
+        assert.deepEqual(peer.keys, host.keys, `${peer.name} and ${host.name} serve different keys`);
+    if (host.member === null) return;
     const directory = directories.get(host);
-    const keys = host.keys.filter((key) => key !== "later");
+    const keys = host.keys.filter((key) => !key.startsWith("later"));
     if (isRestored(directory)) assert.deepEqual(keys, snapshots[directory.file].keys);
     else if (bootstrapIdOf(host) === originalId) assert.deepEqual(keys, snapshots[1].keys);
     else return;

@@ -12,6 +12,7 @@ export class Operator {
   directories = new Map();
   snapshots = [];
   trace = [];
+  hasRestoredVolumes = false;
   /** The flags that made each cluster ID, for members that join. */
   #clusters = new Map();
 
@@ -106,6 +107,18 @@ export class Operator {
     const left = fault === "damaged file" && state !== "unfinished" ? "failed" : "unfinished";
     this.directories.set(host, host.hasIdentity ? { state: "data", ...flags } : { state: left });
     return outcome;
+  }
+
+  /** Takes a snapshot of the host's volume, and returns the function that restores it. */
+  snapshotVolume(host) {
+    this.trace.push(`snapshot the volume of ${host.name}`);
+    const [files, directory] = [host.copyVolume(), this.directories.get(host)];
+    return () => {
+      this.trace.push(`restore the volume of ${host.name}`);
+      this.hasRestoredVolumes = true;
+      host.restoreVolume(files);
+      this.directories.set(host, directory);
+    };
   }
 
   /** Follows the manual's procedure for a lost disk, as far as the cluster of `via` allows it. */
