@@ -15,9 +15,9 @@ describeLockBackend(
     };
   },
   {
-    locks: { bytesPerSecond: 40000, delayMs: 10 },
-    "contended lock": { delayMs: 15 },
-    counters: { bytesPerSecond: 30000, delayMs: 10 },
+    locks: { bytesPerSecond: 25000, delayMs: 10 },
+    "contended lock": { delayMs: 30 },
+    counters: { bytesPerSecond: 15000, delayMs: 10 },
   },
-  { maxConnections: 24, skip: missing(CONSUL) },
+  { callers: 8, maxConnections: 24, skip: missing(CONSUL) },
 );

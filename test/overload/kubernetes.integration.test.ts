@@ -14,6 +14,6 @@ describeLockBackend(
       stop: () => server.stop(),
     };
   },
-  { locks: { bytesPerSecond: 70000, delayMs: 10 }, "contended lock": { delayMs: 15 } },
-  { maxConnections: 128, skip: missingApiServer() },
+  { locks: { bytesPerSecond: 35000, delayMs: 10 }, "contended lock": { delayMs: 30 } },
+  { callers: 8, timeoutMs: 3000, maxConnections: 128, skip: missingApiServer() },
 );

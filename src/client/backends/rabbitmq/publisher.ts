@@ -33,7 +33,7 @@ export class Publisher {
   readonly #onStored: ((route: Route) => void) | undefined;
   readonly #description: string;
   readonly #failedSends: FailedSends;
-  readonly #window = new SendWindow(nodeClock);
+  readonly #window: SendWindow;
   /** The number of sends that are in the window, or wait for it. */
   #tickets = 0;
   #confirms: Confirms | null = null;
@@ -44,6 +44,7 @@ export class Publisher {
   constructor(broker: Broker, description: string, topology: Routes, onStored?: (route: Route) => void) {
     this.#onStored = onStored;
     this.#broker = broker;
+    this.#window = new SendWindow(broker.clock);
     this.#topology = topology;
     this.#description = description;
     this.#failedSends = new FailedSends(nodeClock, broker.progress, `a send to ${description}`);
