@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as settle } from "node:timers/promises";
 import { Pool } from "../../../src/client/backends/postgres/connection/pool.ts";
+import { OPERATION, SESSION_WRITE } from "../../../src/client/context/admission.ts";
 import { OperationContext } from "../../../src/client/context/operation-context.ts";
 import { ManualClock } from "../../../src/shared/grpc/testing/manual-clock.ts";
 import { warningsWith } from "./clients.ts";
@@ -157,4 +158,85 @@ test("closing fails the waiting calls", async () => {
   pool.close();
   await assert.rejects(running, { code: "CLOSED" });
   assert.equal(server.open, 0);
+});
+
+/** A pool of one connection, which records the statements that it sends. */
+function busyFixture() {
+  const { clock, pool, server, pass } = fixture(1);
+  const [sent, connections] = [[] as unknown[], new Set()];
+  /** Resolves to "ok" or the error. */
+  const send = async (id: unknown, { kind = "write", timeoutMs = 500, ms = 20, admission = {} } = {}) => {
+    using ctx = OperationContext.forRequest(clock, { label: "put", timeoutMs }, () => undefined);
+    ctx.admission = admission;
+    const work = (connection) => {
+      sent.push(id);
+      connections.add(connection);
+      return new Promise((done) => clock.after(ms, () => done("ok")));
+    };
+    return await pool.use(ctx, work, false, "call", kind).catch((error: unknown) => error);
+  };
+  return { server, sent, connections, send, pass };
+}
+
+test("an overload keeps the rate, the connection, the order of writes and the calls without a deadline", async () => {
+  const { sent, connections, send, pass } = busyFixture();
+  const running = [];
+  for (let n = 0; n < 400; n++) {
+    running.push(send(n, n % 10 === 0 ? { timeoutMs: Infinity } : {}));
+    await pass(10);
+  }
+  await pass(500);
+  const outcomes = await Promise.all(running);
+  assert.ok(outcomes.filter((outcome) => outcome === "ok").length >= 195);
+  assert.ok(outcomes.every((outcome, n) => outcome === "ok" || n % 10 !== 0));
+  assert.match(String(outcomes.findLast((outcome) => outcome !== "ok")), /raise maxConnections \(1\)/);
+  assert.deepEqual(
+    sent,
+    sent.toSorted((a, b) => Number(a) - Number(b)),
+  );
+  assert.equal(connections.size, 1);
+});
+
+test("a burst that just meets its deadlines loses no call, and a session's write outlasts its timeout", async () => {
+  const { send, pass } = busyFixture();
+  const running = Array.from({ length: 24 }, (_, n) => send(n));
+  running.push(send("session", { timeoutMs: 100, admission: { [SESSION_WRITE]: "write" } }));
+  await pass(600);
+  assert.deepEqual(new Set(await Promise.all(running)), new Set(["ok"]));
+});
+
+test("a silent connection is closed once it has had a whole timeout", async () => {
+  const { server, send, pass } = busyFixture();
+  await Promise.all([send(1, { ms: 400 }), send(2, { ms: 60_000 }), pass(880)]);
+  assert.equal(server.open, 1);
+  await pass(40);
+  assert.equal(server.open, 0);
+});
+
+test("lease expiry overtakes all calls, and a release all but earlier writes", async () => {
+  const { sent, send, pass } = busyFixture();
+  const running = [
+    send("first"),
+    ...["write", "acquire", "read", "release", "urgent"].map((kind) => send(kind, { kind })),
+  ];
+  await Promise.all([...running, pass(200)]);
+  assert.deepEqual(sent, ["first", "urgent", "write", "release", "acquire", "read"]);
+});
+
+test("urgent statements cannot starve calls", async () => {
+  const { sent, send, pass } = busyFixture();
+  await Promise.all([send(0), send(1), send(2, { kind: "urgent" }), send(3, { kind: "urgent" }), pass(100)]);
+  assert.deepEqual(sent, [0, 2, 1, 3]);
+});
+
+test("requests without a deadline outlast a backlog, let others pass, and time out in an outage", async () => {
+  const { send, pass } = busyFixture();
+  const patient = { kind: "read", admission: { [OPERATION]: { budgetMs: Infinity } } };
+  const running = Array.from({ length: 80 }, (_, n) => send(n, patient));
+  await pass(600);
+  running.push(send("write"));
+  await pass(1_100);
+  assert.deepEqual(new Set(await Promise.all(running)), new Set(["ok"]));
+  const [, stuck] = await Promise.all([send(0, { ms: 600, timeoutMs: 900 }), send(1, patient), pass(700)]);
+  assert.match(String(stuck), /no response within 500 ms/);
 });

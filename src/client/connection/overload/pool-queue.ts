@@ -10,7 +10,7 @@ const SAMPLES = 15;
 const LATENCY_MARGIN = 1.5;
 
 export interface PoolCall extends QueuedCall {
-  /** An `urgent` call overtakes all others. Only a `read` may be served after later calls. */
+  /** An `urgent` call overtakes the others, which still get every second connection. */
   readonly kind: Purpose | "urgent";
   /** When this attempt times out, which may be long before its operation does. */
   readonly expiresAt: number;
@@ -26,9 +26,12 @@ export class PoolQueue<Call extends PoolCall> {
   readonly #writes = new Set<Call>();
   #passedOver: Call[] = [];
   readonly #latencies: number[] = Array.from({ length: SAMPLES }, () => 0);
+  #wasUrgent = false;
   #samples = 0;
   #arrivals = 0;
   #newest: Call | undefined;
+  #newestWithDeadline: Call | undefined;
+  #wasOvertaken = false;
 
   get size(): number {
     return this.#positions.size;
@@ -37,6 +40,10 @@ export class PoolQueue<Call extends PoolCall> {
   /** The median time for which recent calls needed their connection. A single stall does not change it. */
   get latencyMs(): number {
     return this.#latencies.toSorted((a, b) => a - b)[SAMPLES >> 1] ?? 0;
+  }
+
+  get responses(): number {
+    return this.#samples;
   }
 
   recordLatency(ms: number): void {
@@ -55,6 +62,7 @@ export class PoolQueue<Call extends PoolCall> {
     else {
       this.#ordinary.add(call);
       this.#newest = call;
+      if (call.expiresAt !== Number.POSITIVE_INFINITY) this.#newestWithDeadline = call;
       if (call.kind === "write") this.#writes.add(call);
     }
   }
@@ -66,7 +74,7 @@ export class PoolQueue<Call extends PoolCall> {
       this.#passedOver = this.#passedOver.filter((other) => this.#positions.has(other));
     }
     if (this.size > 0) return;
-    this.#newest = undefined;
+    this.#newest = this.#newestWithDeadline = undefined;
     this.#shedder.queueEmptied();
   }
 
@@ -78,23 +86,33 @@ export class PoolQueue<Call extends PoolCall> {
       if (call === undefined) throw new Error("no call is waiting");
     }
     this.delete(call);
+    this.#wasUrgent = call.kind === "urgent";
     return call;
   }
 
   #nextPreferred(): Call | undefined {
     const [[urgent], [release], [write]] = [this.#urgent, this.#releases, this.#writes];
-    if (urgent !== undefined || release === undefined || write === undefined) return urgent ?? release;
+    if (urgent !== undefined && (!this.#wasUrgent || this.#urgent.size === this.size)) return urgent;
+    if (release === undefined || write === undefined) return release;
     return Number(this.#positions.get(release)) < Number(this.#positions.get(write)) ? release : undefined;
   }
 
   #nextOrdinary(now: number): Call | undefined {
     for (const call of this.#ordinary) {
-      if (this.#ordinary.size === 1 || !this.#passesOver(call, now)) return call;
+      if (this.#ordinary.size === 1 || !this.#passesOver(call, now)) return this.#overtakerOf(call, now) ?? call;
       this.#ordinary.delete(call);
       if (call.kind === "read") this.#passedOver.push(call);
       else this.delete(call);
     }
     return undefined;
+  }
+
+  /** Calls without a deadline can form a backlog that outlasts every timeout. The others then get every second connection. */
+  #overtakerOf(oldest: Call, now: number): Call | undefined {
+    const [call, [write]] = [this.#newestWithDeadline, this.#writes];
+    const mayOvertake = call !== undefined && this.#ordinary.has(call) && (call.kind === "read" || call === write);
+    this.#wasOvertaken = mayOvertake && !this.#wasOvertaken && now - oldest.queuedAt > call.expiresAt - call.queuedAt;
+    return this.#wasOvertaken ? call : undefined;
   }
 
   #passesOver(call: Call, now: number): boolean {

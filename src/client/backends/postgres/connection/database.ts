@@ -19,6 +19,7 @@ import { classify, hadNoEffect, isMissing, sqlStateOf } from "./errors.ts";
 import { Outages } from "./outages.ts";
 import type { Connection, Row } from "./pg.ts";
 import { Pool, type Purpose } from "./pool.ts";
+import type { CallKind } from "./queueing.ts";
 import type { Dialler } from "./target.ts";
 
 /** The errors that reveal a deletion, which may not be durable yet. */
@@ -35,6 +36,8 @@ export interface Statement {
   readonly isRepeatable?: boolean;
   /** Anything but a call, which is the default, never waits behind calls. */
   readonly purpose?: Purpose;
+  /** Set for a call that others may wait for, and that therefore overtakes queued calls. */
+  readonly kind?: Extract<CallKind, "urgent" | "release">;
   /** Set if it can change keys although it is safe to repeat. */
   readonly changesKeys?: boolean;
   /** See `store/hints.ts`. */
@@ -92,6 +95,7 @@ export class Database {
     onLate?: (response: Response) => void,
   ): Promise<Response> {
     const { clock, random, dialler, onRetry } = this.#options;
+    const kind = statement.kind ?? (statement.isWrite ? "write" : "read");
     let backoff: Backoff | undefined;
     for (;;) {
       const attempt = { isInFlight: false };
@@ -102,7 +106,7 @@ export class Database {
         return response;
       };
       try {
-        const response = await this.pool.use(ctx, send, onLate !== undefined, statement.purpose);
+        const response = await this.pool.use(ctx, send, onLate !== undefined, statement.purpose, kind);
         this.#hasProgressed = true;
         this.#outages.succeeded(statement.isWrite);
         return response;

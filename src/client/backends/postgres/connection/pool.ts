@@ -3,12 +3,15 @@
  * load lasts, keeps one from calls for the sake of leases, and makes do with those that it has if the server is full.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
+import type { QuorateError } from "../../../../errors.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { storeErrors } from "../../../connection/errors.ts";
+import { type PoolCall, PoolQueue } from "../../../connection/overload/pool-queue.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { Demand } from "./demand.ts";
 import { isOverLimit, sqlStateOf } from "./errors.ts";
 import type { Connection } from "./pg.ts";
+import { type CallKind, poolBusy, queuedCall, waitAsLongAsCaller, waitWhileServed } from "./queueing.ts";
 import { ServerLimit } from "./server-limit.ts";
 import type { Dialler } from "./target.ts";
 
@@ -31,6 +34,8 @@ const IDLE_MS = 30_000;
 const MAX_UNUSED_MS = 120_000;
 /** How long a connection may take to open, or to finish a query whose caller has left. */
 const ABANDON_MS = 30_000;
+/** A connection is not suspected until its statement has taken this many times as long as usual. */
+const SUSPECT_LATENCIES = 4;
 /** The SQLSTATEs after which a session is still a usable primary: Quorate's own, conflicts and the server's timeouts. */
 const HARMLESS = /^(QR|40|55P03|57014)/;
 
@@ -46,7 +51,7 @@ interface Loan {
   readonly since: number;
 }
 
-interface Waiter extends PromiseWithResolvers<Loan> {
+interface Waiter extends PromiseWithResolvers<Loan>, PoolCall {
   readonly ctx: OperationContext;
   readonly overdueAt: number;
 }
@@ -71,7 +76,14 @@ export class Pool {
   /** Calls take and return connections at the end, and the others at the start, so spare ones age in between. */
   #idle: Idle[] = [];
   readonly #loans: Record<Purpose, Set<Loan>> = { lease: new Set(), call: new Set(), longPoll: new Set() };
-  readonly #waiting: Record<Purpose, Set<Waiter>> = { lease: new Set(), call: new Set(), longPoll: new Set() };
+  readonly #waiting: Record<Purpose, PoolQueue<Waiter>> = {
+    lease: new PoolQueue(),
+    call: new PoolQueue(),
+    longPoll: new PoolQueue(),
+  };
+  /** Includes the writes that their queue has shed, which wait for their timeout. */
+  readonly #waiters = new Set<Waiter>();
+  #busyError: QuorateError | null = null;
   /** The number of connections that calls must leave to leases. */
   #reserved: 0 | 1 = 0;
   #idleTimer: Scheduled | null = null;
@@ -91,26 +103,31 @@ export class Pool {
 
   /**
    * Runs `work` on a connection. Rejects when `ctx` ends, and does not start `work` after that.
-   * @param outlivesTimeout whether a late response is of use. Otherwise a timeout closes the connection.
+   * @param outlivesTimeout whether a late response is of use. Otherwise a connection that takes the whole timeout is closed.
    */
   async use<T>(
     ctx: OperationContext,
     work: (connection: Connection) => Promise<T>,
     outlivesTimeout = false,
     purpose: Purpose = "call",
+    kind: CallKind = "read",
   ): Promise<T> {
+    const calledAt = this.#clock.now();
     if (purpose !== "call") this.#reserved = 1;
     for (let isRetry = false; ; isRetry = true) {
       if (this.#isClosed) throw storeErrors.closed(ctx.what);
       if (purpose === "call") this.#recordDemand(1);
       const isNext = isRetry || this.#waiting[purpose].size === 0;
-      const loan = (isNext ? this.#lend(purpose, false) : null) ?? (await this.#wait(purpose, ctx, isRetry));
+      const free = isNext ? this.#lend(purpose, false) : null;
+      const loan = free ?? (await this.#wait(purpose, ctx, isRetry ? "urgent" : kind));
       const running = this.#run(loan, ctx, work);
       try {
         const outcome = await ctx.race(running);
         if (outcome !== null) return outcome.result;
       } catch (error) {
-        if (error === ctx.reason) this.#abandon(loan, running, ctx.reason?.code === "TIMEOUT", outlivesTimeout);
+        const queuedMs = free === null ? loan.since - calledAt : 0;
+        if (error === ctx.reason)
+          this.#abandon(loan, running, ctx.reason?.code === "TIMEOUT", outlivesTimeout, queuedMs);
         throw error;
       }
     }
@@ -145,9 +162,9 @@ export class Pool {
     this.#waitTimer?.cancel();
     this.#closeIdle(() => true);
     for (const connection of this.#all) connection.destroy();
-    for (const waiting of Object.values(this.#waiting)) {
-      for (const { ctx, reject } of waiting) reject(storeErrors.closed(ctx.what));
-      waiting.clear();
+    for (const waiter of this.#waiters) {
+      for (const purpose of PURPOSES) this.#waiting[purpose].delete(waiter);
+      waiter.reject(storeErrors.closed(waiter.ctx.what));
     }
   }
 
@@ -165,7 +182,9 @@ export class Pool {
         this.limit.onAccepted();
       }
       ctx.throwIfDone();
+      const sentAt = this.#clock.now();
       const result = await work(loan.connection);
+      if (loan.purpose === "call") this.#waiting.call.recordLatency(this.#clock.now() - sentAt);
       this.#release(loan, true);
       return { result };
     } catch (error) {
@@ -179,13 +198,15 @@ export class Pool {
     }
   }
 
-  async #wait(purpose: Purpose, ctx: OperationContext, isFirst: boolean): Promise<Loan> {
+  async #wait(purpose: Purpose, ctx: OperationContext, kind: CallKind): Promise<Loan> {
     const overdueAt = this.#clock.now() + Math.min(purpose === "lease" ? OVERDUE_MS : MAX_WAIT_MS, ctx.remainingMs / 4);
-    const waiter = { ...Promise.withResolvers<Loan>(), ctx, overdueAt };
-    if (isFirst) this.#waiting[purpose] = new Set([waiter, ...this.#waiting[purpose]]);
-    else this.#waiting[purpose].add(waiter);
-    const { refusal } = this.limit;
-    if (refusal !== null) ctx.lastFailure = refusal;
+    const waiter = { ...Promise.withResolvers<Loan>(), ...queuedCall(ctx, kind, this.#clock.now()), ctx, overdueAt };
+    this.#waiting[purpose].add(waiter);
+    this.#waiters.add(waiter);
+    this.#busyError ??= poolBusy(this.#dialler.name, this.#size);
+    ctx.lastFailure = this.limit.refusal ?? ctx.lastFailure ?? this.#busyError;
+    const resumeTimeout =
+      waitAsLongAsCaller(ctx, waiter) ?? waitWhileServed(ctx, this.#clock, () => this.#waiting.call.responses);
     this.#scheduleWaitCheck();
     try {
       return await ctx.race(waiter.promise);
@@ -196,6 +217,10 @@ export class Pool {
       const giveBack = (loan: Loan): void => this.#release(loan, loan.opened === null);
       waiter.promise.then(giveBack, () => undefined);
       throw error;
+    } finally {
+      this.#waiters.delete(waiter);
+      if (ctx.lastFailure === this.#busyError) ctx.lastFailure = null;
+      resumeTimeout?.();
     }
   }
 
@@ -203,16 +228,15 @@ export class Pool {
     for (const purpose of PURPOSES) {
       const waiting = this.#waiting[purpose];
       const mayGrow = isCheck && (purpose !== "call" || this.#loans.call.size < this.#size);
-      for (const waiter of waiting) {
+      while (waiting.size > 0) {
+        const now = this.#clock.now();
         try {
-          const now = this.#clock.now();
-          const loan = this.#lend(purpose, mayGrow && [...waiting].some(({ overdueAt }) => overdueAt <= now));
+          const loan = this.#lend(purpose, mayGrow && waiting.some(({ overdueAt }) => overdueAt <= now));
           if (loan === null) break;
-          waiter.resolve(loan);
+          waiting.take(now).resolve(loan);
         } catch (error) {
-          waiter.reject(error);
+          waiting.take(now).reject(error);
         }
-        waiting.delete(waiter);
       }
       if (waiting.size > 0) this.#scheduleWaitCheck();
     }
@@ -287,15 +311,29 @@ export class Pool {
     this.#serveWaiters(false);
   }
 
-  #abandon({ connection }: Loan, running: Promise<unknown>, timedOut: boolean, outlivesTimeout: boolean): void {
+  #abandon(
+    { connection, since }: Loan,
+    running: Promise<unknown>,
+    timedOut: boolean,
+    outlivesTimeout: boolean,
+    queuedMs: number,
+  ): void {
+    // Neither time in the queue nor a timeout below the usual latency says anything about the connection.
+    const usualMs = since + SUSPECT_LATENCIES * this.#waiting.call.latencyMs - this.#clock.now();
+    const graceMs = Math.min(ABANDON_MS, Math.max(queuedMs, usualMs));
     // If one connection has died silently, the others probably have too. A full server would not replace the one for
     // leases, so that is left to the next renewal to test.
     const { lease, longPoll } = this.#loans;
-    if (timedOut) this.#closeIdle((_, at) => at >= this.#reserved - lease.size - longPoll.size);
+    const closeOthers = (): void => this.#closeIdle((_, at) => at >= this.#reserved - lease.size - longPoll.size);
+    if (timedOut && graceMs === 0) closeOthers();
+    const suspicion = timedOut && graceMs > 0 ? this.#clock.after(graceMs, closeOthers) : null;
     // Cancel requests can crash PgBouncer 1.18 and 1.19 (pgbouncer/pgbouncer#801, #904).
     const close = (): void => (this.#dialler.isDirect === true ? connection.cancel() : connection.destroy());
-    const timer = this.#clock.after(timedOut && !outlivesTimeout ? 0 : ABANDON_MS, close);
-    const cancel = (): void => timer.cancel();
+    const timer = this.#clock.after(timedOut && !outlivesTimeout ? graceMs : ABANDON_MS, close);
+    const cancel = (): void => {
+      timer.cancel();
+      suspicion?.cancel();
+    };
     running.then(cancel, cancel);
   }
 

@@ -10,7 +10,7 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Database, Response, Statement } from "../connection/database.ts";
 import type { Connection } from "../connection/pg.ts";
 
-const END_GUARDS: Statement = { name: "end_guards", isWrite: false };
+const END_GUARDS: Statement = { name: "end_guards", isWrite: false, kind: "urgent" };
 const WARN_AFTER_MS = 1_000;
 const MAX_RETRY_MS = 200;
 /** A deletion that is not tried for this long has been given up. */

@@ -10,9 +10,15 @@ import type { Activity } from "./activity.ts";
 import type { Guards } from "./guards.ts";
 import type { Poller, PollResult } from "./poller.ts";
 
-const EXPIRE: Statement = { name: "expire_leases", isProcedure: true, isWrite: false, changesKeys: true };
-const COMPACT: Statement = { name: "compact_by_age", isWrite: false };
-const END_STALLED: Statement = { name: "end_stalled_clients", isWrite: false };
+const EXPIRE: Statement = {
+  name: "expire_leases",
+  isProcedure: true,
+  isWrite: false,
+  changesKeys: true,
+  kind: "urgent",
+};
+const COMPACT: Statement = { name: "compact_by_age", isWrite: false, kind: "urgent" };
+const END_STALLED: Statement = { name: "end_stalled_clients", isWrite: false, kind: "urgent" };
 /** As on a cluster with default settings. */
 export const MIN_TTL_SECONDS = 2;
 /** How long a client may take to read a response. Where `tcp_user_timeout` applies, it ends a stall earlier. */

@@ -4,7 +4,7 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Database, Statement } from "../connection/database.ts";
 import type { Dialler } from "../connection/target.ts";
 
-const POLL: Statement = { name: "poll", isProcedure: true, isWrite: false };
+const POLL: Statement = { name: "poll", isProcedure: true, isWrite: false, kind: "urgent" };
 /** A statement that waits must not occupy one of the connections for calls. */
 const LONG_POLL: Statement = { ...POLL, purpose: "longPoll" };
 /** It is less than the shortest TTL, so a client learns of each lease before it expires. */

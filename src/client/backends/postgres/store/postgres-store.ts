@@ -76,8 +76,8 @@ const COMPACT: Statement = { name: "compact", isWrite: true };
 const GRANT: Statement = { name: "grant_lease", isWrite: true, purpose: "lease" };
 /** If the store has chosen the ID, a lease from a lost response is never used, and expires. */
 const GRANT_ANY: Statement = { ...GRANT, isRepeatable: true };
-const RENEW: Statement = { name: "renew_lease", isWrite: false, purpose: "lease" };
-const REVOKE: Statement = { name: "revoke_lease", isProcedure: true, isWrite: true };
+const RENEW: Statement = { name: "renew_lease", isWrite: false, purpose: "lease", kind: "urgent" };
+const REVOKE: Statement = { name: "revoke_lease", isProcedure: true, isWrite: true, kind: "release" };
 const LEASE_STATE: Statement = { name: "lease_state", isWrite: false };
 
 const WATCH_CALL: Spec<WatchCall> = { ...is.SIGNAL, background: is.boolean };
@@ -321,6 +321,7 @@ export class PostgresStore implements ObservedStore {
     const options = checkOptions("store", given, is.READ);
     const ctx = this.#inFlight.begin(what, options.timeoutMs ?? this.#settings.timeoutMs, options);
     ctx.caller = callerOf(given);
+    ctx.admission = given ?? {};
     const startedAt = this.clock.now();
     let error: unknown = null;
     const send = (): Promise<Result> => attempt(ctx);

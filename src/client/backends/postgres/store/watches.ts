@@ -21,7 +21,7 @@ import { type Announcement, type Notifications, SAFETY_POLL_MS } from "./notific
 import { LONG_POLL_MS, type PollResult } from "./poller.ts";
 import { byteaArray, bytesOf, decodeEvents, endOf, Reader } from "./wire.ts";
 
-const CHANGES: Statement = { name: "changes", isWrite: false };
+const CHANGES: Statement = { name: "changes", isWrite: false, kind: "urgent" };
 const BUFFER_BYTES = 4 << 20;
 const READ_TIMEOUT_MS = 5_000;
 /** A revision is read as a whole, and one that deletes a range can have 1 GiB. */
