@@ -32,6 +32,7 @@ import { comparison, isAbsent, prefixRange, putOp, rangeRequest } from "../../kv
 import { leaseOfSlot, type NameParts, parseTransactionName, transactionName } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { Epoch, Outcome } from "../protocol/machine.ts";
+import { RecoveryFailures } from "../recovery-failures.ts";
 import type { CoordinatorId } from "./coordinator-id.ts";
 import type { OutcomeLog } from "./outcome-log.ts";
 import { encodeRecord, OWNERS, ownerKey, SLOTS, type SlotRecord, slotKey, slotRecordOf } from "./records.ts";
@@ -74,6 +75,7 @@ const CALL_TIMEOUT_MS = 10_000;
 export class Recovery {
   readonly #context: RecoveryContext;
   readonly #sweepMs: number;
+  readonly #failures: RecoveryFailures;
   readonly #stop = new AbortController();
   #timer: Scheduled | null = null;
   #currentPass: Promise<Recovered> | null = null;
@@ -84,6 +86,7 @@ export class Recovery {
   constructor(context: RecoveryContext, sweepMs: number) {
     this.#context = context;
     this.#sweepMs = sweepMs;
+    this.#failures = new RecoveryFailures(context.store.clock, "two-phase");
   }
 
   /** Starts periodic recovery passes in the background. Later calls do nothing. */
@@ -158,8 +161,11 @@ export class Recovery {
     const { clock } = this.#context.store;
     this.#timer = clock.after(delayMs, () => {
       void this.pass()
-        .catch(() => undefined)
-        .then((found) => this.#schedulePass(this.#jitter(this.#sweepMs), found?.errors.length === 0));
+        .catch((error: unknown) => ({ errors: [error] }))
+        .then(({ errors }) => {
+          if (!this.#stop.signal.aborted) this.#failures.onPass(errors);
+          this.#schedulePass(this.#jitter(this.#sweepMs), errors.length === 0);
+        });
     });
     if (isIdle) this.#timer.deferrable?.({ unchangedMs: 0, withinMs: MAX_DEFERRAL_MS });
   }

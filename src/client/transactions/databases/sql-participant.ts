@@ -5,6 +5,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { SQL_METHODS } from "../handle.ts";
 import type { TransactionName } from "../participant.ts";
+import { BranchQueue, type PoolState } from "./branch-queue.ts";
 import { participantClosed, translateError } from "./errors.ts";
 import type { HeldSessions } from "./held-sessions.ts";
 import { RECORD_CONNECTIONS } from "./sql-records.ts";
@@ -14,6 +15,9 @@ const DEFAULT_TIMEOUT_MS = 10_000;
 
 export interface SqlSession {
   readonly isLost: boolean;
+  /** Resolves when the pool has the connection back, or may replace it. */
+  readonly returned: Promise<void>;
+  query(text: string): Promise<unknown>;
   release(): void;
   destroy(): void;
 }
@@ -25,6 +29,8 @@ interface Connections<Pool, Session> {
   readonly source: { readonly pool: Pool } | { readonly create: () => Promise<OwnPool<Pool>> };
   /** Creates a pool with the settings of another, or returns null if they are hidden. */
   readonly reservedPool: (pool: Pool, size: number) => OwnPool<Pool> | null;
+  /** Returns null for a wrapper. */
+  readonly poolState: (pool: Pool) => PoolState | null;
   readonly open: (pool: Pool, ctx: OperationContext) => Promise<Session>;
 }
 
@@ -34,6 +40,7 @@ export abstract class SqlParticipant<Pool, Session extends SqlSession> {
   protected abstract readonly held: HeldSessions<Session>;
   readonly #connections: Connections<Pool, Session>;
   readonly #inFlight = new InFlightCalls(nodeClock);
+  readonly #branches = new BranchQueue(nodeClock);
   #reservedPool: OwnPool<Pool> | null = null;
   #ownPool: Promise<OwnPool<Pool>> | null = null;
 
@@ -105,8 +112,46 @@ export abstract class SqlParticipant<Pool, Session extends SqlSession> {
     }
   }
 
+  protected async openForBranch(ctx: OperationContext): Promise<Session> {
+    const { open, poolState } = this.#connections;
+    const pool = await ctx.race(this.#pool());
+    return await this.#branches.borrow(poolState(pool), ctx, () => open(pool, ctx));
+  }
+
+  /** Borrows a session for work that finishes transactions. Every connection of the pool may be waiting for that work. */
   protected async open(ctx: OperationContext, pool?: Pool): Promise<Session> {
-    return await this.#connections.open(pool ?? (await ctx.race(this.#pool())), ctx);
+    const { open, poolState } = this.#connections;
+    if (pool !== undefined && this.isReserved(pool)) return await open(pool, ctx);
+    const shared = await ctx.race(this.#pool());
+    const state = poolState(shared);
+    if (state !== null) return await (state.isFull ? this.#openFromEither(shared, ctx) : open(shared, ctx));
+    return await open(shared, ctx).finally(() => this.#branches.onWrapperResponse(ctx.reason?.code !== "TIMEOUT"));
+  }
+
+  /** Also asks the full pool, because the server or a pooler may have no connection left for the reserved one. */
+  async #openFromEither(shared: Pool, ctx: OperationContext): Promise<Session> {
+    const { open } = this.#connections;
+    const reserved = await this.recordPool("reserved", ctx);
+    // The slower request may outlast the call, so that its connection is not closed.
+    const own = this.beginCall(ctx.what, { timeoutMs: Math.max(1, ctx.remainingMs) });
+    const openReserved = async (): Promise<Session> => {
+      const session = await open(reserved, own);
+      // A pooler accepts a login without having a server connection for it.
+      await own.race(session.query("SELECT 1")).catch((error: unknown) => {
+        session.destroy();
+        throw error;
+      });
+      return session;
+    };
+    const requests = [open(shared, own), openReserved()] as const;
+    let first: Session | undefined;
+    try {
+      first = await ctx.race(Promise.any(requests).catch(() => requests[0]));
+      return first;
+    } finally {
+      const giveBack = (session: Session): void => (session === first ? undefined : session.release());
+      void Promise.allSettled(requests.map((request) => request.then(giveBack))).then(() => own.release());
+    }
   }
 
   protected async recordPool(poolType: "shared" | "reserved", ctx: OperationContext): Promise<Pool> {

@@ -8,6 +8,7 @@ import { forEachConcurrently, type Recovered } from "../coordinator/recovery.ts"
 import type { TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
 import { decodeRecord, RECORD_RETENTION_MS } from "../protocol/three-phase/record.ts";
+import { RecoveryFailures } from "../recovery-failures.ts";
 import { Directory, type RecoveryContext } from "./directory.ts";
 import { recordsOf } from "./records.ts";
 import { Termination } from "./termination.ts";
@@ -33,6 +34,7 @@ export interface SweepResult extends Recovered {
 export class Sweeper {
   readonly #context: RecoveryContext;
   readonly #lifetime: EndSignal;
+  readonly #failures: RecoveryFailures;
   /** The time at which a background pass first saw each transaction that is in doubt. */
   #firstSeen = new Map<TransactionName, number>();
   #timer: Scheduled | null = null;
@@ -41,6 +43,7 @@ export class Sweeper {
   constructor(context: RecoveryContext, lifetime: EndSignal) {
     this.#context = context;
     this.#lifetime = lifetime;
+    this.#failures = new RecoveryFailures(context.clock, "three-phase");
   }
 
   start(schedule: Schedule): void {
@@ -79,6 +82,7 @@ export class Sweeper {
     const { errors, listErrors } = await this.#pass(ctx, isDue, expire);
     if (ctx.isDone) return;
     this.#firstSeen = seen;
+    if (schedule.onError === undefined) this.#failures.onPass([...errors, ...listErrors]);
     this.#schedulePass(Math.min(schedule.sweepMs, Math.max(1, nextDueAt - clock.now())), schedule);
     if (seen.size + errors.length + listErrors.length === 0) {
       this.#timer?.deferrable?.({ unchangedMs: 0, withinMs: MAX_DEFERRAL_MS });

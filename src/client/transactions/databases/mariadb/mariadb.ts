@@ -32,7 +32,7 @@ import { ErrorNumber, errorNumber, type MariadbCallbackPool, type MariadbPool } 
 import { ownerLock } from "./owner-lock.ts";
 import { checkPrimary, listPrepared, warnMissing } from "./prepared.ts";
 import { MARIADB_RECORDS, recordSession } from "./records.ts";
-import { type ClosablePool, reservedPool } from "./reserved-pool.ts";
+import { type ClosablePool, poolState, reservedPool } from "./reserved-pool.ts";
 import { RollbackGuard } from "./rollback-guard.ts";
 import { MariadbSession } from "./session.ts";
 import { checkVersion, isMariadb } from "./variables.ts";
@@ -191,6 +191,7 @@ class MariadbDatabase
     super(name, {
       source: "getConnection" in source ? { pool: source } : { create: () => createPool(source) },
       reservedPool,
+      poolState,
       open: (...parts) => MariadbSession.open(...parts),
     });
     this.#isolation = options.isolation;
@@ -275,7 +276,7 @@ class MariadbDatabase
     ctx: OperationContext,
   ): Promise<MariadbBranch> {
     const checksum = await this.#checksum(transaction, ctx);
-    const session = await this.open(ctx);
+    const session = await this.openForBranch(ctx);
     try {
       checkVersion(ctx.what, session.variables);
       await ctx.race(session.applyTimeouts(ctx.remainingMs));

@@ -1,13 +1,21 @@
 import type { EventEmitter } from "node:events";
+import type { PoolState } from "../branch-queue.ts";
 import type { MariadbPool } from "./driver.ts";
 
 export interface ClosablePool extends MariadbPool {
   end(): Promise<void>;
 }
 
-/** The members of mysql2's callback pool that are needed to copy it. */
+/** The members of mysql2's callback pool that are needed to copy it, and to tell whether it is full. */
 interface DriverPool extends EventEmitter {
-  readonly config?: { readonly connectionConfig?: { readonly clientFlags: number } };
+  readonly config?: {
+    readonly connectionConfig?: { readonly clientFlags: number };
+    readonly connectionLimit: number;
+    readonly queueLimit: number;
+    readonly waitForConnections: boolean;
+  };
+  readonly _allConnections?: { readonly length: number };
+  readonly _freeConnections?: { readonly length: number };
   promise(): ClosablePool;
 }
 
@@ -38,4 +46,12 @@ export function reservedPool(pool: MariadbPool, size: number): ClosablePool | nu
   copy.on("acquire", ({ stream }: DriverConnection) => stream.ref?.());
   copy.on("release", ({ stream }: DriverConnection) => stream.unref?.());
   return copy.promise();
+}
+
+export function poolState(pool: MariadbPool): PoolState | null {
+  const { config, _allConnections: all, _freeConnections: free } = (pool as { readonly pool?: DriverPool }).pool ?? {};
+  if (config === undefined || all === undefined || free === undefined) return null;
+  const size = config.connectionLimit || Number.POSITIVE_INFINITY;
+  const maxWaitMs = config.waitForConnections && config.queueLimit === 0 ? Number.POSITIVE_INFINITY : 0;
+  return { size, isFull: all.length - free.length >= size, maxWaitMs };
 }

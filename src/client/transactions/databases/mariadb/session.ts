@@ -27,6 +27,8 @@ const PLAIN_ROWS = {
 /** A connection borrowed from the pool. It is either returned in a clean state or destroyed. */
 export class MariadbSession {
   readonly #connection: MariadbConnection;
+  readonly #returned = Promise.withResolvers<void>();
+  readonly returned: Promise<void> = this.#returned.promise;
   #isLost = false;
   #isBorrowed = true;
   #hasTimeouts = false;
@@ -167,11 +169,16 @@ export class MariadbSession {
     if (!this.#isBorrowed) return;
     this.#isBorrowed = false;
     const connection = this.#connection;
-    if (!this.#hasTimeouts && !this.#hasEnabledAutocommit && this.#ownerLock === null) return connection.release();
-    this.#restore().then(
-      (isReusable) => (isReusable ? connection.release() : connection.destroy()),
-      () => connection.destroy(),
-    );
+    if (!this.#hasTimeouts && !this.#hasEnabledAutocommit && this.#ownerLock === null) {
+      connection.release();
+      return this.#returned.resolve();
+    }
+    void this.#restore()
+      .then(
+        (isReusable) => (isReusable ? connection.release() : connection.destroy()),
+        () => connection.destroy(),
+      )
+      .finally(this.#returned.resolve);
   }
 
   /**
@@ -183,6 +190,7 @@ export class MariadbSession {
     if (!this.#isBorrowed) return;
     this.#isBorrowed = false;
     this.#connection.destroy();
+    this.#returned.resolve();
   }
 
   /** Restores the connection's original state. Returns false if another session is about to kill this one. */

@@ -36,7 +36,7 @@ import { type PostgresPool, SqlState, sqlState } from "./driver.ts";
 import { PinnedRecords } from "./pinned-records.ts";
 import { translatePoolerError, warnOfFullPool } from "./pooler.ts";
 import { POSTGRES_RECORDS, recordSession } from "./records.ts";
-import { reservedPool } from "./reserved-pool.ts";
+import { poolState, reservedPool } from "./reserved-pool.ts";
 import { PostgresSession } from "./session.ts";
 import * as sql from "./statements.ts";
 
@@ -189,6 +189,7 @@ class PostgresDatabase
     super(name, {
       source: "connect" in source ? { pool: source } : { create: () => createPool(source) },
       reservedPool,
+      poolState,
       open: (...parts) => PostgresSession.open(...parts),
     });
     this.#isolation = isolation;
@@ -278,7 +279,7 @@ class PostgresDatabase
     isolation: IsolationLevel | undefined,
     ctx: OperationContext,
   ): Promise<{ session: PostgresSession; backend: BackendProcess }> {
-    const session = await this.open(ctx);
+    const session = await this.openForBranch(ctx);
     try {
       const results = await ctx.race(session.results(sql.beginStatement(ctx.remainingMs, isolation)));
       const { pid, startedAt, slots, version, versionNumber, lockSeconds, hasForeignTables } =

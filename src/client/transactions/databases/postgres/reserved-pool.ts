@@ -1,9 +1,17 @@
 import type { EventEmitter } from "node:events";
+import type { PoolState } from "../branch-queue.ts";
 import type { PostgresPool } from "./driver.ts";
 
-/** The members of `pg.Pool` that are needed to copy it. */
+/** The members of `pg.Pool` that are needed to copy it, and to tell whether it is full. */
 export interface DriverPool extends PostgresPool, EventEmitter {
-  readonly options: { readonly password?: unknown };
+  readonly options: {
+    readonly password?: unknown;
+    readonly max: number | string;
+    readonly connectionTimeoutMillis?: number;
+  };
+  readonly totalCount: number;
+  readonly idleCount: number;
+  readonly waitingCount: number;
   readonly Client: unknown;
   end(): Promise<void>;
 }
@@ -26,4 +34,15 @@ export function reservedPool(pool: PostgresPool, size: number): DriverPool | nul
   // Ignore errors of idle connections, because the pool replaces those connections.
   copy.on("error", () => undefined);
   return copy;
+}
+
+export function poolState(pool: PostgresPool): PoolState | null {
+  if (!("expiredCount" in pool && "options" in pool && "Client" in pool)) return null;
+  const { options, totalCount, idleCount, waitingCount } = pool as PostgresPool as DriverPool;
+  const size = Number(options.max);
+  return {
+    size,
+    isFull: totalCount - idleCount + waitingCount >= size,
+    maxWaitMs: Number(options.connectionTimeoutMillis) || Number.POSITIVE_INFINITY,
+  };
 }

@@ -9,6 +9,8 @@ export class PostgresSession {
   /** Called once, when the connection is released or destroyed. */
   onRelease: (() => void) | null = null;
   readonly #client: PostgresClient;
+  readonly #returned = Promise.withResolvers<void>();
+  readonly returned: Promise<void> = this.#returned.promise;
   #isLost = false;
   #isBorrowed = true;
   #isPinned = false;
@@ -121,6 +123,7 @@ export class PostgresSession {
     this.#client.release(destroy);
     // The pool has attached its own error listener by this point.
     this.#client.removeListener("error", this.#onError);
+    this.#returned.resolve();
     this.onRelease?.();
   }
 }
