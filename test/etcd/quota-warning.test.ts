@@ -4,7 +4,8 @@ import { connect } from "../../src/index.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { ETCD_TARGETS, missingTarget } from "../support/target.ts";
 
-const QUOTA_BYTES = 8 * 1024 ** 2;
+/** Large enough that half of it outlasts several of the periodic commits at which etcd updates its size. */
+const QUOTA_BYTES = 32 * 1024 ** 2;
 
 for (const target of ETCD_TARGETS) {
   test(`${target} gives its size, and if it reports its quota, a warning precedes NO_SPACE`, {
