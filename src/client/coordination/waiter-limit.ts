@@ -85,7 +85,7 @@ class WaiterLimit {
 
   /** Admits the oldest call with half of its time left, or else the oldest. Earlier calls time out, which keeps the order. */
   #admitNext(): void {
-    const next = this.#waiting.keys().find(({ budgetMs, spentMs }) => budgetMs >= spentMs);
+    const next = [...this.#waiting.keys()].find(({ budgetMs, spentMs }) => budgetMs >= spentMs);
     for (const [ctx, admit] of this.#waiting) {
       this.#waiting.delete(ctx);
       if (next !== undefined && ctx !== next) continue;
