@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { MEMBER_STARTING } from "../../shared/wire/etcd-errors.ts";
 import { PutRequestSchema, RangeRequestSchema, RangeResponseSchema } from "../../shared/wire/gen/etcdserverpb/kv_pb.ts";
 import { StatusRequestSchema, StatusResponseSchema } from "../../shared/wire/gen/etcdserverpb/maintenance_pb.ts";
 import { WatchRequestSchema, WatchResponseSchema } from "../../shared/wire/gen/etcdserverpb/watch_pb.ts";
@@ -55,6 +56,27 @@ test('without a leader, calls with "hasleader" metadata are refused immediately,
     { electionTimeoutMs: 1_000 },
   );
 });
+
+for (const stage of ["catching up", "stale"]) {
+  test(`a starting member that is ${stage} refuses a watch with an error after which clients reopen it`, async (t) => {
+    const startup = { stage, allows: () => stage === "stale", onProgress: () => () => {} };
+    await withServer(
+      async ({ client, replica, clock }) => {
+        const ticker = setInterval(() => clock.advance(50), 1);
+        t.after(() => clearInterval(ticker));
+        const metadata = { hasleader: "true" };
+        const watch = () => client.open(WATCH, WatchRequestSchema, WatchResponseSchema, metadata).failed();
+        const noLeader = { code: 14, details: "etcdserver: no leader" };
+        replica.setStatus({ leader: 0n });
+        assert.deepEqual(await watch(), { code: 14, details: MEMBER_STARTING });
+        assert.deepEqual(await client.failure("/etcdserverpb.KV/Put", PutRequestSchema, { key }, metadata), noLeader);
+        startup.stage = "current";
+        assert.deepEqual(await watch(), noLeader);
+      },
+      { startup },
+    );
+  });
+}
 
 test("when the server stops, streams end with a status that makes clients fail over", async () => {
   await withServer(async ({ client, server, replica }) => {

@@ -6,6 +6,7 @@
  * - A learner serves only calls that tolerate stale data: serializable ranges, status, snapshots and health checks.
  * - A call with `hasleader: true` is refused immediately while no leader is known. Streams with this metadata end after
  *   three election timeouts without a leader, so that the client can switch to a member that is not partitioned.
+ *   A starting member gives a watch another UNAVAILABLE error, because etcd's clients never reopen one after `no leader`.
  * - With authentication enabled, most calls require a login or the root role.
  * - A call with a new JWT waits until it is verified.
  * - A unary call that stale user or role data could wrongly authorize waits until this member has caught up.
@@ -13,9 +14,9 @@
  * - When the member stops, open streams end with `server stopped`, so that clients fail over immediately.
  */
 import type { Clock, Scheduled } from "../../environment.ts";
-import { GrpcStatus, type QuorateError } from "../../errors.ts";
+import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { LinkedQueue } from "../../shared/grpc/http2/linked-queue.ts";
-import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
+import { etcdErrors, MEMBER_STARTING } from "../../shared/wire/etcd-errors.ts";
 import { decodeRangeRequest } from "../../shared/wire/kv-codec.ts";
 import type { Access } from "./access/access.ts";
 import type { Audit } from "./access/audit.ts";
@@ -39,6 +40,9 @@ export interface InterceptorOptions {
 }
 
 const RANGE = "/etcdserverpb.KV/Range";
+const WATCH = "/etcdserverpb.Watch/Watch";
+/** Paces clients that reopen a refused watch without a backoff. */
+const WATCH_REFUSAL_DELAY_MS = 100;
 const LEARNER_METHODS: ReadonlySet<string> = new Set([
   "/etcdserverpb.Maintenance/Status",
   "/etcdserverpb.Maintenance/Snapshot",
@@ -142,10 +146,18 @@ export class Interceptor {
         if (method.kind === "bidi") method.handle(stream);
         else method.handle(request as Uint8Array, stream);
       } catch (thrown) {
-        const error = errorFor(thrown);
+        const cause = errorFor(thrown);
+        const error = this.#streamError(path, cause);
         if (request === null) audit?.record(stream, {}, error);
         else stream.recordOutcome?.(error);
-        stream.end(error);
+        if (error === cause) stream.end(error);
+        else {
+          stream.hold();
+          return void this.#options.clock.after(WATCH_REFUSAL_DELAY_MS, () => {
+            stream.end(error);
+            stream.release();
+          });
+        }
       }
       stream.release();
     };
@@ -184,7 +196,12 @@ export class Interceptor {
     for (let stream = this.#streams.first; stream !== null; stream = stream.next) {
       if (selects(stream)) selected.push(stream);
     }
-    for (const stream of selected) stream.end(error());
+    for (const stream of selected) stream.end(this.#streamError(stream.path, error()));
+  }
+
+  #streamError(path: string, error: QuorateError): QuorateError {
+    if (path !== WATCH || error.code !== "NO_LEADER" || this.#options.startupQueue?.isStarting !== true) return error;
+    return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, MEMBER_STARTING, { retryable: true });
   }
 
   #check(path: string, request: Uint8Array | null, call: Call): void {

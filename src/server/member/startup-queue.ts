@@ -51,6 +51,11 @@ export class StartupQueue {
     options.startup.onProgress(() => this.#releaseDue());
   }
 
+  /** True until the member has caught up with a leader for the first time. */
+  get isStarting(): boolean {
+    return this.#options.startup.stage !== "current";
+  }
+
   /** Whether a call of this method has to wait. */
   holds(path: string): boolean {
     const { startup } = this.#options;

@@ -136,3 +136,6 @@ export const etcdErrors = {
 
 /** The name of an error factory in `etcdErrors`. */
 export type EtcdErrorName = keyof typeof etcdErrors;
+
+/** What a starting member tells a watch instead of `no leader`, with the status UNAVAILABLE. etcd has no such error. */
+export const MEMBER_STARTING = "this member is starting and is waiting for a leader; reopen the watch, on any member";

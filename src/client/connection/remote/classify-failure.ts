@@ -6,6 +6,7 @@
  * call, a leader change, and any status that a closed connection or a proxy may have generated.
  */
 import { GrpcStatus } from "../../../errors.ts";
+import { MEMBER_STARTING } from "../../../shared/wire/etcd-errors.ts";
 import type { CallFailure } from "../channel.ts";
 import { QuotaRejection } from "../no-space.ts";
 import type { SuspectReason } from "./member.ts";
@@ -91,7 +92,7 @@ export function classifyFailure(failure: CallFailure): FailureClass {
       return refused;
     case GrpcStatus.deadlineExceeded:
     case GrpcStatus.unavailable:
-      return silent;
+      return failure.message.endsWith(MEMBER_STARTING) ? leaderless : silent;
     case GrpcStatus.cancelled:
     case GrpcStatus.aborted:
     case GrpcStatus.internal:
