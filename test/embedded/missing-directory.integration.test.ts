@@ -57,6 +57,19 @@ test("an idle member reports that an older segment or the snapshots folder is go
   }
 });
 
+test("a deleted lock entry calls for a restart, unless data is missing too", async () => {
+  const dataDir = newPath();
+  for (const losesData of [false, true]) {
+    await using q = await start({ dataDir, logger: nullLogger });
+    await q.kv.put("a", "kept");
+    for (const name of readdirSync(dataDir)) if (name.startsWith("lock-")) remove(dataDir, name);
+    await assert.rejects(q.kv.put("b", "1"), /lock entry .* was deleted.*restart the member with the same data/);
+    if (!losesData) continue;
+    remove(dataDir, "log");
+    await until("the remedy changes", () => assert.rejects(q.kv.put("b", "1"), REASON));
+  }
+});
+
 test("writes resume when a renamed directory is moved back, and survive a restart", async () => {
   const dataDir = newPath();
   {

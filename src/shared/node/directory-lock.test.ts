@@ -122,3 +122,14 @@ test("the lock socket is named as in the first release, so a lock held by that r
   await once(released, "listening");
   await assert.rejects(lockDirectory(directory), { code: "EBUSY", message: /process 7;/ });
 });
+
+test("a claim that this user may not examine is kept, and the error names the permissions", async (context) => {
+  const directory = directoryFor(context);
+  const lock = await lockDirectory(directory);
+  const entries = fs.readdirSync(directory);
+  // Root may connect to every socket, so a mode would not do.
+  context.mock.method(net, "connect", () => new net.Socket().destroy(Object.assign(new Error(), { code: "EACCES" })));
+  await assert.rejects(lockDirectory(directory), { code: "EBUSY", message: /another user.*chown -R/ });
+  assert.deepEqual(fs.readdirSync(directory), entries);
+  await lock.release();
+});

@@ -11,7 +11,7 @@ import type { Disk, DiskError, LockOptions } from "../../environment.ts";
 import { nodeClock, sleep } from "./clock.ts";
 import { Claim } from "./lock/claim.ts";
 import { type Claimant, claimantsIn, prefixOf, removeEntry } from "./lock/entries.ts";
-import { alreadyOpenError, hasCode, inUseError, UnreachableOwner } from "./lock/errors.ts";
+import { alreadyOpenError, ForeignClaim, hasCode, inUseError, UnreachableOwner } from "./lock/errors.ts";
 import { kernelLockDirectory } from "./lock/kernel-lock.ts";
 import { livenessOf } from "./lock/liveness.ts";
 import { lockWithPipe } from "./lock/pipe.ts";
@@ -100,7 +100,9 @@ async function findSuspects(own: Claim, { keepStale = false }: LockOptions): Pro
   const examine = async (folder: string, claimants: readonly Claimant[]): Promise<void> => {
     for (const other of claimants) {
       if (other.name === own.name) continue;
-      const liveness = await livenessOf(other, folder, own);
+      const liveness = await livenessOf(other, folder, own).catch((error: unknown) => {
+        throw hasCode(error, ["EACCES"]) ? new ForeignClaim(directory, other.pid) : error;
+      });
       if (liveness === "alive") throw busyError(directory, other);
       if (liveness === "elsewhere") throw new UnreachableOwner(directory, other.pid);
       if (liveness === "unknown") suspects.push(other);

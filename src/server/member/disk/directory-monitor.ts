@@ -28,15 +28,15 @@ export class DirectoryMonitor {
   /** The reason why the member cannot write, with the remedy. Null while no file is missing. */
   problem: string | null = null;
   readonly #options: DirectoryMonitorOptions;
-  /** The part of `problem` that states the cause. */
-  #cause = "";
+  /** The cause and the remedy for a member that exits because it follows another leader. */
+  #exitMessage = "";
   #isLogged = false;
   #isStopped = false;
 
   constructor(options: DirectoryMonitorOptions) {
     this.#options = options;
     options.disk.guard(
-      (path) => (path === null ? this.#resume() : this.#suspend(path)),
+      (path, isOnlyLock) => (path === null ? this.#resume() : this.#suspend(path, isOnlyLock)),
       (error) => this.#displace(error),
     );
     this.#checkLater();
@@ -47,12 +47,19 @@ export class DirectoryMonitor {
     this.#options.disk.stop();
   }
 
-  #suspend(path: string): void {
+  #suspend(path: string, isOnlyLock = false): void {
     const { dataDir, replica } = this.#options;
-    this.#cause = `files of the data directory ${dataDir} were deleted, moved or replaced (${path})`;
-    this.problem =
-      `${this.#cause}, so this member accepts no writes; move them back, or restart it with the new path. ` +
-      "If they are lost, its memory may hold the last copy: read the data, or run quorate snapshot save, before you stop it";
+    this.#isLogged = false;
+    if (isOnlyLock) {
+      this.problem = `the lock entry ${path} was deleted, so this member accepts no writes; the entry holds no data, so restart the member with the same data directory, and do not delete lock-* entries`;
+      this.#exitMessage = this.problem;
+    } else {
+      const cause = `files of the data directory ${dataDir} were deleted, moved or replaced (${path})`;
+      this.problem =
+        `${cause}, so this member accepts no writes; move them back, or restart it with the new path. ` +
+        "If they are lost, its memory may hold the last copy: read the data, or run quorate snapshot save, before you stop it";
+      this.#exitMessage = `${cause}: if they were moved, restart this member with the new path; otherwise run quorate member remove and quorate member add, and start it with an empty directory`;
+    }
     const { voters } = replica.status().engine.membership;
     // In a larger cluster, the other members can still commit this member's proposals.
     if (voters.length === 1 && voters[0] === replica.memberId) replica.refuseWrites(wrongDirectory(this.problem));
@@ -88,11 +95,7 @@ export class DirectoryMonitor {
   async #handle(problem: string): Promise<void> {
     const { replica, logger, failed } = this.#options;
     const { leader } = replica.status().engine;
-    if (leader !== 0n && leader !== replica.memberId) {
-      const remedy =
-        "if they were moved, restart this member with the new path; otherwise run quorate member remove and quorate member add, and start it with an empty directory";
-      return failed(wrongDirectory(`${this.#cause}: ${remedy}`));
-    }
+    if (leader !== 0n && leader !== replica.memberId) return failed(wrongDirectory(this.#exitMessage));
     if (!this.#isLogged) logger.error({}, problem);
     this.#isLogged = true;
     await transferLeadershipIfLeader(replica, this.#options);

@@ -43,9 +43,10 @@ export class GuardedDisk implements Disk {
   readonly #open = new Map<string, OpenFile>();
   /** The intermediate paths of files that are halfway through `rename`, by their former paths. A held file stays there. */
   readonly #staged = new Map<string, string>();
-  #onMissing: ((path: string | null) => void) | null = null;
+  #onMissing: ((path: string | null, isOnlyLock?: boolean) => void) | null = null;
   /** Set while `path` is missing. `ended` resolves when nothing is missing any more, or the member stops. */
-  #outage: { readonly path: string; readonly ended: PromiseWithResolvers<void> } | null = null;
+  #outage: { readonly path: string; readonly isOnlyLock: boolean; readonly ended: PromiseWithResolvers<void> } | null =
+    null;
   #isStopping = false;
   #backgroundCalls = 0;
   readonly #waiting: (() => void)[] = [];
@@ -55,8 +56,11 @@ export class GuardedDisk implements Disk {
     return this.#outage?.path ?? null;
   }
 
-  /** Enables rule 1. `onMissing` is called with the first path found missing, and with null when all are back. */
-  guard(onMissing: (path: string | null) => void, onDisplaced?: (error: Error) => void): void {
+  /**
+   * Enables rule 1. `onMissing` is called with the first path found missing, again if that was only the lock and data is
+   * missing too, and with null when all are back.
+   */
+  guard(onMissing: (path: string | null, isOnlyLock?: boolean) => void, onDisplaced?: (error: Error) => void): void {
     if (this.#loss !== null) throw this.#loss;
     this.#onMissing = onMissing;
     this.#onDisplaced = onDisplaced;
@@ -163,12 +167,12 @@ export class GuardedDisk implements Disk {
     const ownership = new Ownership(lock.claim, {
       limit: (call) => this.#background(call),
       newestSegment: () => this.#newestSegment,
-      missing: (path) =>
+      missing: (path, hasData) =>
         this.#onMissing === null
           ? this.#lose(
               `the lock ${path} was removed while the member started; check that no other process uses the directory, and start again`,
             )
-          : this.#report(path),
+          : this.#report(path, hasData),
       displaced: () =>
         this.#lose(
           `another process has taken over the data directory ${directory}, with every acknowledged write; run one process per directory, and restart this one only after the other has stopped`,
@@ -280,10 +284,11 @@ export class GuardedDisk implements Disk {
     return true;
   }
 
-  #report(path: string): void {
-    if (this.#outage !== null || this.#loss !== null) return;
-    this.#outage = { path, ended: Promise.withResolvers() };
-    this.#onMissing?.(path);
+  #report(path: string, isOnlyLock = false): void {
+    const outage = this.#outage;
+    if (this.#loss !== null || (outage !== null && (isOnlyLock || !outage.isOnlyLock))) return;
+    this.#outage = { path, isOnlyLock, ended: outage?.ended ?? Promise.withResolvers() };
+    this.#onMissing?.(path, isOnlyLock);
   }
 
   async #background<T>(call: () => Promise<T>): Promise<T> {

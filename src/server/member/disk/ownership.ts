@@ -21,8 +21,8 @@ export interface OwnershipOptions {
   readonly limit: <T>(call: () => Promise<T>) => Promise<T>;
   /** The number of the newest segment that the member has opened or created. */
   readonly newestSegment: () => number;
-  /** The claim is gone, but no other process has the data. The directory may have been deleted or moved. */
-  readonly missing: (path: string) => void;
+  /** The claim is gone, but no other process has the data. Unless `hasData`, the directory was deleted or moved. */
+  readonly missing: (path: string, hasData: boolean) => void;
   /** Another process has taken the data over. */
   readonly displaced: () => void;
 }
@@ -98,13 +98,14 @@ export class Ownership {
       this.#identity ??= await statsOf(join(directory, identityName));
       return true;
     }
-    const isDisplaced =
-      ((await this.#claim.hasRival(state)) || (await this.#hasForeignSegment())) && (await this.#isSameData());
+    const hasSuccessor = (await this.#claim.hasRival(state)) || (await this.#hasForeignSegment());
+    const hasData = await this.#isSameData();
+    const isDisplaced = hasSuccessor && hasData;
     if (this.#hasEnded) return false;
     if (isDisplaced) {
       this.end();
       this.#options.displaced();
-    } else if (state === "removed") this.#options.missing(join(directory, name));
+    } else if (state === "removed") this.#options.missing(join(directory, name), hasData);
     return !isDisplaced && state === "exposed";
   }
 

@@ -5,7 +5,8 @@
  * the data directory's own lock as usual, which also excludes processes that do not use shared mode.
  */
 import { claimDirectory, lockDirectory } from "../../../shared/node/directory-lock.ts";
-import { UnreachableOwner } from "../../../shared/node/lock/errors.ts";
+import { ForeignClaim, UnreachableOwner } from "../../../shared/node/lock/errors.ts";
+import { exists } from "../../../shared/node/lock/liveness.ts";
 import { isBusy } from "../../persistence/errors.ts";
 import { MemberThread } from "../thread/member-thread.ts";
 import { type EmbeddedMemberOptions, memberOptions } from "../thread/options.ts";
@@ -40,6 +41,8 @@ export async function tryHosting(
 ): Promise<Host | null> {
   const lock = await claimDirectory(folderOf(dataDir), { isAdvisory: true }).catch((error: unknown) => {
     if (error instanceof UnreachableOwner) throw new UnreachableOwner(dataDir, error.pid);
+    // Another user's host that still runs may be a short command, which is worth waiting for.
+    if (error instanceof ForeignClaim && !exists(error.pid)) throw new ForeignClaim(dataDir, error.pid);
     if (isBusy(error)) return null;
     throw error;
   });

@@ -3,7 +3,7 @@ import { dialPath } from "../../../client/connection/grpc/grpc-dialler.ts";
 import { unavailable } from "../../../client/connection/no-response.ts";
 import { QuorateError } from "../../../errors.ts";
 import { nodeClock, sleep } from "../../../shared/node/clock.ts";
-import { hasCode, UnreachableOwner } from "../../../shared/node/lock/errors.ts";
+import { ForeignClaim, hasCode, UnreachableOwner } from "../../../shared/node/lock/errors.ts";
 import { usesPipes } from "../../../shared/node/pipe/key-file.ts";
 import { PIPE_READ_ONLY, readPipeKey, verifyPipe } from "../../../shared/node/pipe/private-pipe.ts";
 import { asError, isBusy, wrongDirectory } from "../../persistence/errors.ts";
@@ -129,7 +129,7 @@ export async function awaitHost(dataDir: string, timeoutMs: number): Promise<Cha
 
 export function directoryError(dataDir: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
-  if (error instanceof UnreachableOwner) return wrongDirectory(error.message, error);
+  if (error instanceof UnreachableOwner || error instanceof ForeignClaim) return wrongDirectory(error.message, error);
   const { message } = asError(error);
   return wrongDirectory(
     isBusy(error)

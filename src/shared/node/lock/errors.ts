@@ -21,6 +21,20 @@ export function inUseError(directory: string, owner: string): DiskError {
   );
 }
 
+/** The claim's socket may not be used by this user, so its process may be alive or dead. */
+export class ForeignClaim extends Error {
+  readonly code = "EBUSY";
+  readonly pid: number;
+
+  constructor(directory: string, pid: number) {
+    super(
+      `the data directory ${directory} has a lock entry of another user, and this user has no permission to check whether it is still in use by process ${pid}; ` +
+        `once that process has ended, run chown -R ${process.geteuid?.() ?? "USER"} ${directory} as root, and open the directory as only one user`,
+    );
+    this.pid = pid;
+  }
+}
+
 /** The owner is alive, but its sockets cannot be reached from here, so `shared: true` is no remedy. */
 export class UnreachableOwner extends Error {
   readonly code = "EBUSY";

@@ -54,7 +54,7 @@ async function accepts(folder: string, name: string): Promise<boolean> {
   }
 }
 
-function exists(pid: number): boolean {
+export function exists(pid: number): boolean {
   try {
     return process.kill(pid, 0);
   } catch (error) {

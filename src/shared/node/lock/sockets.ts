@@ -89,9 +89,10 @@ export function stop(server: net.Server): Promise<void> {
 /**
  * Returns true if a process listens on the socket. A connection error also counts as listening, unless the connection
  * is refused, or the path is missing or is not a socket.
+ * @throws Error with code EACCES if this user may not connect, which is the same for a live and a dead listener
  */
 export function isListening(path: string): Promise<boolean> {
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     const socket = net.connect(path);
     const settle = (alive: boolean): void => {
       socket.destroy();
@@ -99,6 +100,7 @@ export function isListening(path: string): Promise<boolean> {
     };
     socket.once("connect", () => settle(true));
     socket.once("error", (error: Error & { code?: string }) => {
+      if (error.code === "EACCES") return reject(error);
       settle(error.code !== "ECONNREFUSED" && error.code !== "ENOENT" && error.code !== "ENOTSOCK");
     });
   });
