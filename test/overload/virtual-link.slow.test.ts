@@ -15,6 +15,7 @@ import { putOp, rangeRequest } from "../../src/client/kv/requests.ts";
 import { ExactlyOnceWriter } from "../../src/client/session/exactly-once-writer.ts";
 import type { Session } from "../../src/client/session/session.ts";
 import { TxnBatcher } from "../../src/client/session/txn-batcher.ts";
+import type { TxnRequest } from "../../src/shared/wire/kv.ts";
 import * as methods from "../../src/shared/wire/methods.ts";
 
 const CAPACITY = 20;
@@ -43,7 +44,7 @@ class World extends StoreFixture {
         this.written.push(key);
         return this.#serve(1, putResponse(1));
       });
-      member.on(methods.txn, ({ success }) => {
+      member.on(methods.txn, ({ success }: TxnRequest) => {
         for (const op of success) if (op.type === "put" || op.type === "deleteRange") this.written.push(op.request.key);
         const responses = success.map(() => ({ type: "txn", result: { succeeded: true, responses: [] } }));
         const units = Math.max(1, JSON.stringify(success, ["request", "success", "value"]).length / 1060);
