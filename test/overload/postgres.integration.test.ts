@@ -20,7 +20,7 @@ async function startStore(delayMs: number) {
   const q = await connect(server.connectionString.replace(`:${server.port}`, `:${link.port}`), {
     connectTimeoutMs: 60_000,
   });
-  return { server, link, q, close: () => q.close().finally(() => server.stop()) };
+  return { server, link, q, close: () => q.close().then(() => server.stop()) };
 }
 
 function describeCalls(name: string, call: Call): void {
@@ -58,7 +58,7 @@ test("an application with 100 task types starts on a distant server, and keeps i
   const { link, q, close } = await startStore(50);
   t.after(async () => {
     link.isSlow = false;
-    await close().finally(() => link.close());
+    await close().then(() => link.close());
   });
   link.isSlow = true;
   const openedBefore = link.opened;

@@ -18,7 +18,8 @@ async function start(kind: DatabaseKind): Promise<OverloadTarget> {
   const cluster = await ClusterUnderTest.start({ size: 1 });
   const server = await (kind === "PostgreSQL" ? PostgresServer.start() : MariadbServer.start({ kind: PROGRAMS[kind] }));
   const admin: { query(text: string): Promise<unknown>; end(): Promise<void> } = server.pool();
-  await admin.query("CREATE TABLE orders (id INT PRIMARY KEY)").finally(() => admin.end());
+  await admin.query("CREATE TABLE orders (id INT PRIMARY KEY)");
+  await admin.end();
   // An XA branch needs about three times as many statements.
   const link = await SlowLink.open(server.port, { delayMs: kind === "PostgreSQL" ? 90 : 30 });
   const orders = participantAt(kind, "orders", link.port, POOL_SIZE);
@@ -45,11 +46,11 @@ async function start(kind: DatabaseKind): Promise<OverloadTarget> {
     call,
     crash: () => server.kill().then(() => server.restart()),
     check: () => eventually("the store and the database have the same orders", isAtomic, { withinMs: 30_000 }),
-    close: () =>
-      q
-        .close()
-        .then(() => orders.close())
-        .finally(() => Promise.all([server.stop(), cluster.stop()])),
+    async close() {
+      await q.close();
+      await orders.close();
+      await Promise.all([server.stop(), cluster.stop()]);
+    },
   };
 }
 

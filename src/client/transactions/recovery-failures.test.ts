@@ -17,5 +17,8 @@ test("only recovery that keeps failing is reported, every five minutes", (t) => 
   assert.equal(warningsAfter(9, participantClosed("stock")), 0);
   assert.deepEqual([warningsAfter(2, down), warningsAfter(1), warningsAfter(2, down)], [0, 0, 0]);
   assert.deepEqual([warningsAfter(1, down), warningsAfter(29, down), warningsAfter(1, down)], [1, 1, 2]);
-  assert.match(String(mock.calls[0]?.arguments), /failed for 20 s.*stock is unreachable.*QUORATE_RECOVERY_FAILING/);
+  assert.match(
+    JSON.stringify(mock.calls[0]?.arguments),
+    /failed for 20 s.*stock is unreachable.*QUORATE_RECOVERY_FAILING/,
+  );
 });

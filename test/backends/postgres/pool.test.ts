@@ -189,7 +189,7 @@ test("an overload keeps the rate, the connection, the order of writes and the ca
   const outcomes = await Promise.all(running);
   assert.ok(outcomes.filter((outcome) => outcome === "ok").length >= 195);
   assert.ok(outcomes.every((outcome, n) => outcome === "ok" || n % 10 !== 0));
-  assert.match(String(outcomes.findLast((outcome) => outcome !== "ok")), /raise maxConnections \(1\)/);
+  assert.match((outcomes.findLast((outcome) => outcome !== "ok") as Error).message, /raise maxConnections \(1\)/);
   assert.deepEqual(
     sent,
     sent.toSorted((a, b) => Number(a) - Number(b)),
