@@ -104,3 +104,26 @@ test("claims that wait for a holder delay no other call", async () => {
   assert.equal(await world.runUntil(q.counter("b").add(1, { timeoutMs: 5 })), 1n);
   await world.runUntil(waiters);
 });
+
+for (const latencyMs of [600, 1_200]) {
+  test(`all calls complete again after the server's latency has risen to ${latencyMs} ms`, async () => {
+    const world = new FakeWorld();
+    const { q, backend } = world.connect();
+    await world.runUntil(q.counter("a").get());
+    backend.delayMs = () => latencyMs / 2;
+    const calls: Promise<boolean>[] = [];
+    for (let index = 0; index < 600; index++) {
+      calls.push(
+        q
+          .counter("a")
+          .get(TIMED)
+          .then(
+            () => true,
+            () => false,
+          ),
+      );
+      await world.advance(50);
+    }
+    assert.deepEqual(new Set(await world.runUntil(Promise.all(calls.slice(500)))), new Set([true]));
+  });
+}

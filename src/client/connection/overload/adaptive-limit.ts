@@ -54,7 +54,10 @@ export class AdaptiveLimit {
     const timeoutMs = (flight.spentMs ?? 0) + flight.budgetMs;
     const latencyMs = Math.max(1, now - sentAt);
     const slowMs = Math.min(SLOW_MS, timeoutMs / 4);
-    const isUnrelatedToLoad = this.#isUnrelatedToLoad(flight, latencyMs);
+    // Work of several requests is also delayed by later work, which its load omits. A response that takes much of the
+    // timeout therefore lowers a permanent limit at once, and raises the baseline only when the limit cannot fall.
+    const isAtRisk = this.#isAlwaysLimited && this.#limit > MIN_LIMIT && latencyMs > timeoutMs / 3;
+    const isUnrelatedToLoad = !isAtRisk && this.#isUnrelatedToLoad(flight, latencyMs);
     this.latencyMs = latencyMs;
     this.#load = load;
     if (latencyMs < slowMs) {
@@ -69,6 +72,7 @@ export class AdaptiveLimit {
     const goalMs = baselineMs + Math.min(baselineMs, Math.max(baselineMs / 4, (timeoutMs - baselineMs) / 4));
     const fitting = (load * goalMs) / latencyMs;
     if (latencyMs <= goalMs) this.#raise(fitting);
+    else if (isAtRisk) this.#limit = Math.max(MIN_LIMIT, Math.min(this.#limit, fitting));
     else if (++this.#lateInARow >= this.#samples) {
       this.#limit = Math.max(MIN_LIMIT, fitting);
       this.#cut ??= { at: now, load, latencyMs };
