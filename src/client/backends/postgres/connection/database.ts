@@ -75,6 +75,7 @@ export class Database {
   /** The connections whose last hint was not empty. */
   readonly #hinted = new WeakSet<Connection>();
   #hasProgressed = false;
+  #responses = 0;
 
   constructor(options: DatabaseOptions) {
     this.#options = options;
@@ -100,6 +101,7 @@ export class Database {
     for (;;) {
       const attempt = { isInFlight: false };
       const startedAt = clock.now();
+      const responsesBefore = this.#responses;
       const send = async (connection: Connection): Promise<Response> => {
         const response = await this.#send(connection, statement, values, attempt, ctx);
         if (ctx.reason !== null) onLate?.(response);
@@ -108,6 +110,7 @@ export class Database {
       try {
         const response = await this.pool.use(ctx, send, onLate !== undefined, statement.purpose, kind);
         this.#hasProgressed = true;
+        this.#responses++;
         this.#outages.succeeded(statement.isWrite);
         return response;
       } catch (cause) {
@@ -115,7 +118,11 @@ export class Database {
         // A schema that was there before is probably being restored.
         if (this.#hasProgressed && isMissing(cause)) error = unavailable(error.message, cause);
         const isOutage = hasCode(error, "UNAVAILABLE", "TIMEOUT", "NO_SPACE", "AUTH_FAILED", "PERMISSION_DENIED");
-        if (isOutage && sqlStateOf(cause) !== RAISED.guarded) this.#outages.failed(statement.isWrite, error, startedAt);
+        // A timeout in a queue that moves is overload.
+        const isOverload = hasCode(error.cause, "TOO_MANY_REQUESTS") && this.#responses > responsesBefore;
+        if (isOutage && !isOverload && sqlStateOf(cause) !== RAISED.guarded) {
+          this.#outages.failed(statement.isWrite, error, startedAt);
+        }
         const isUnknown =
           statement.isWrite && attempt.isInFlight && !hadNoEffect(cause, statement.isProcedure === true);
         if (isUnknown && (statement.isRepeatable !== true || ctx.reason !== null)) {
