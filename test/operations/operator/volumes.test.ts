@@ -52,6 +52,7 @@ for (const engine of ENGINES) {
         await operator.start([c]);
         await operator.wait(500);
         assert.deepEqual(c.keys, [...[0, 1, 2, 3, 4].map((i) => `later-old${i}`), "one", "two"]);
+        await operator.stop(c);
         await operator.start([a, b]);
         await operator.wait(8_000);
         await operator.replace(c, a);
