@@ -48,3 +48,20 @@ test("timeouts behind one long hold do not keep later calls out of the wait queu
   }
   assert.equal(world.keys("lock/").length, 1 + calls.filter(({ pending }) => pending).length);
 });
+
+test("a call with a longer timeout keeps its place among overloaded ones", async () => {
+  const world = new Participants();
+  const { source, store } = world.join();
+  store.faults.latencyMs = () => 25;
+  const mutex = new Mutex(source, "a");
+  const calls: Outcome<bigint>[] = [];
+  while (calls.length < 240) {
+    calls.push(new Outcome(mutex.run(async ({ fence }) => fence, CALL)));
+    await world.advance(50);
+  }
+  const patient = mutex.run(async ({ fence }) => fence, { timeoutMs: 60_000 });
+  await world.advance(100);
+  const later = new Mutex(world.join().source, "a").run(async ({ fence }) => fence);
+  const [first, second] = await world.runUntil(Promise.all([patient, later]));
+  assert.ok(calls.some(({ code }) => code === "TIMEOUT") && first < second);
+});

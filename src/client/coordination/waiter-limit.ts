@@ -3,7 +3,7 @@
  * then reaches the head just before its deadline, and removing it takes so long that the next one times out too.
  *
  * Once that happens, a client limits its waiters in the queue. Its other calls wait in order before they join, and those
- * with little time left never join. Calls without a deadline always join at once.
+ * with little time left never join. Calls with a longer timeout than any that has expired, or with none, join at once.
  */
 import type { QuorateError } from "../../errors.ts";
 import type { Store } from "../connection/store.ts";
@@ -13,6 +13,8 @@ import type { WaitQueue } from "./wait-queue.ts";
 /** The limit starts after this many timeouts without an acquisition. Those behind one holder count once. */
 const TIMEOUTS_IN_A_ROW = 8;
 const MIN_WAITERS = 2;
+/** Timeouts within this factor count as equal. */
+const TIMEOUT_MARGIN = 1.1;
 /** The limit rises while waiters need less than this part of their timeout. */
 const SHORT_WAIT_FRACTION = 1 / 4;
 
@@ -34,6 +36,7 @@ class WaiterLimit {
   readonly #waiting = new Map<OperationContext, () => void>();
   #limit = Infinity;
   #timeouts = 0;
+  #longestExpiredMs = 0;
   #lastHolder: bigint | undefined;
 
   constructor(onIdle: () => void) {
@@ -42,7 +45,8 @@ class WaiterLimit {
 
   async run<T>(queue: WaitQueue, ctx: OperationContext, acquire: () => Promise<T>): Promise<T> {
     const wait = { since: queue.store.clock.now(), isNonBlocking: false };
-    if (this.#joined.size < this.#limit) this.#joined.add(ctx);
+    const timeoutMs = ctx.spentMs + ctx.budgetMs;
+    if (this.#joined.size < this.#limit || timeoutMs > TIMEOUT_MARGIN * this.#longestExpiredMs) this.#joined.add(ctx);
     else {
       await ctx
         .raceKeepingAlive(new Promise<void>((admit) => this.#waiting.set(ctx, admit)))
@@ -58,14 +62,15 @@ class WaiterLimit {
       this.#adjust(budgetMs - ctx.budgetMs < SHORT_WAIT_FRACTION * (spentMs + budgetMs) ? 1 : -1);
       return result;
     } catch (error) {
-      if (hasCode(error, "TIMEOUT")) this.#timedOut((error as QuorateError).holder?.fence);
+      if (hasCode(error, "TIMEOUT")) this.#timedOut((error as QuorateError).holder?.fence, timeoutMs);
       throw error;
     } finally {
       this.#leave(ctx);
     }
   }
 
-  #timedOut(holder: bigint | undefined): void {
+  #timedOut(holder: bigint | undefined, timeoutMs: number): void {
+    this.#longestExpiredMs = Math.max(this.#longestExpiredMs, timeoutMs);
     if (holder !== undefined && holder === this.#lastHolder) return;
     this.#lastHolder = holder;
     if (++this.#timeouts >= TIMEOUTS_IN_A_ROW) this.#limit = MIN_WAITERS;
