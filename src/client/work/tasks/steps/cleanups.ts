@@ -9,7 +9,7 @@ import { endsWithin } from "../../shutdown.ts";
 import { decodeCleanups, encodeCleanups } from "../state/cleanup-marker.ts";
 import { changedPath } from "../state/errors.ts";
 import { PATHS, type Step } from "../state/step-format.ts";
-import { PATH_RECHECK_MS } from "./path-guard.ts";
+import { PATH_RECHECK_MS } from "./divergence/path-guard.ts";
 import type { StepFunction } from "./step-functions.ts";
 import { DEFAULT_STEP_ATTEMPTS, runAttempts } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";

@@ -12,7 +12,7 @@ import type { Step, StepIdentity, StepWrites } from "../state/step-format.ts";
 import type { TaskOptions } from "../store/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Completions } from "./completions.ts";
-import type { ParsedInput } from "./parsed-input.ts";
+import type { ParsedInput } from "./divergence/parsed-input.ts";
 import type { StepLog } from "./step-log.ts";
 
 /** What the steps need of their attempt. */

@@ -22,9 +22,9 @@ import {
   type StoredEffects,
   valueOf,
 } from "../state/step-format.ts";
+import { errorOf } from "./divergence/error-replay.ts";
+import type { PathGuard } from "./divergence/path-guard.ts";
 import { failureOf } from "./error-copy.ts";
-import { errorOf } from "./error-replay.ts";
-import type { PathGuard } from "./path-guard.ts";
 import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { checkBytes, checkCapacity } from "./step-limits.ts";

@@ -37,7 +37,7 @@ import { checkSize, type Job, type Suspension } from "../state/record.ts";
 import { PATHS } from "../state/step-format.ts";
 import type { TaskGuard } from "../steps/attempt-context.ts";
 import type { CompletingTransaction, StagedCompletion } from "../steps/completions.ts";
-import { type ParsedInput, parseOnce } from "../steps/parsed-input.ts";
+import { type ParsedInput, parseOnce } from "../steps/divergence/parsed-input.ts";
 import type { StepHost } from "../steps/run-parts.ts";
 import { StepMethods } from "../steps/step-methods.ts";
 import { StepRunner } from "../steps/step-runner.ts";

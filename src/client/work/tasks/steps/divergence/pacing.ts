@@ -2,9 +2,9 @@
  * Notices a handler that awaits something else between its calls, such as a timer or a rate limiter. A replay gets its
  * results at once, so such calls follow other results than they first did, although the path is the same.
  */
-import { afterReactions } from "../../../context/guesses/race-inference.ts";
-import { PATHS, type Step } from "../state/step-format.ts";
-import type { StepLog } from "./step-log.ts";
+import { afterReactions } from "../../../../context/guesses/race-inference.ts";
+import { PATHS, type Step } from "../../state/step-format.ts";
+import type { StepLog } from "../step-log.ts";
 
 export class Pacing {
   /** Whether the handler has made a call that was no direct reaction to a result. */

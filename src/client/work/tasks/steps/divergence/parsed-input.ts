@@ -9,13 +9,13 @@
  * The time can also add a field or change its type. So if a replay with such a change leaves its history, a trial run gets the
  * stored output instead. If that follows the history, the task keeps it. Otherwise the handler has changed too.
  */
-import type { ByteString } from "../../../../shared/wire/kv.ts";
-import { reasonOf } from "../../../context/error-message.ts";
-import { checkSize } from "../state/record.ts";
-import { valueOf } from "../state/step-format.ts";
-import { parseInput, type StandardSchema } from "../store/schema.ts";
-import type { TaskTypeContext } from "../store/type-context.ts";
-import { warnInputKept, warnInputNotStored } from "./step-warnings.ts";
+import type { ByteString } from "../../../../../shared/wire/kv.ts";
+import { reasonOf } from "../../../../context/error-message.ts";
+import { checkSize } from "../../state/record.ts";
+import { valueOf } from "../../state/step-format.ts";
+import { parseInput, type StandardSchema } from "../../store/schema.ts";
+import type { TaskTypeContext } from "../../store/type-context.ts";
+import { warnInputKept, warnInputNotStored } from "../step-warnings.ts";
 
 /** A copy of a value as JSON. `same` stands for that part of the input, and `other` for what cannot be copied. */
 type Copy =

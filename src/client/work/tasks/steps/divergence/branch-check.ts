@@ -6,13 +6,13 @@
  * branch. This check only refuses a match, and never chooses another: a join, a race or a limiter can also move a call to
  * another chain.
  */
-import type { QuorateError } from "../../../../errors.ts";
-import { invalidArgument } from "../../../../shared/arguments/check.ts";
-import type { ByteString } from "../../../../shared/wire/kv.ts";
-import { PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
-import { triggersOf } from "../state/step-order.ts";
-import type { Call, StepRunnerParts } from "./run-parts.ts";
-import { describeStep, warnSkippedSteps } from "./step-warnings.ts";
+import type { QuorateError } from "../../../../../errors.ts";
+import { invalidArgument } from "../../../../../shared/arguments/check.ts";
+import type { ByteString } from "../../../../../shared/wire/kv.ts";
+import { PATHS, type Step, type StepIdentity } from "../../state/step-format.ts";
+import { triggersOf } from "../../state/step-order.ts";
+import type { Call, StepRunnerParts } from "../run-parts.ts";
+import { describeStep, warnSkippedSteps } from "../step-warnings.ts";
 
 /** A call of this run. */
 interface Node {

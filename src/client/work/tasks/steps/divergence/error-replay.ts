@@ -2,11 +2,11 @@
  * Recreates what a failed step threw. The copy reports when the handler reads a part that it has lost, because the handler
  * may then take another branch than it did with the original.
  */
-import { GrpcStatus, QuorateError } from "../../../../errors.ts";
-import type { ErrorClasses } from "../../../context/guesses/error-classes.ts";
-import type { ErrorCopy, ObjectCopy, PlainStep, ValueCopy } from "../state/step-format.ts";
-import type { TaskError } from "../state/task-error.ts";
-import { CLASSES } from "./error-copy.ts";
+import { GrpcStatus, QuorateError } from "../../../../../errors.ts";
+import type { ErrorClasses } from "../../../../context/guesses/error-classes.ts";
+import type { ErrorCopy, ObjectCopy, PlainStep, ValueCopy } from "../../state/step-format.ts";
+import type { TaskError } from "../../state/task-error.ts";
+import { CLASSES } from "../error-copy.ts";
 
 /** What a handler has read, such as `error.response.config`. With `className`, it is the class of that object. */
 export interface LostPart {

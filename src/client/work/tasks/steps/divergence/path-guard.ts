@@ -5,18 +5,18 @@
  * A call that is not stored proves nothing yet, because a crash may have interrupted it. So it is held until the handler has
  * got all the stored results that it has asked for. If a stored step is still not reached then, the path has changed.
  */
-import type { Scheduled } from "../../../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../../../errors.ts";
-import { invalidArgument } from "../../../../shared/arguments/check.ts";
-import { reasonOf } from "../../../context/error-message.ts";
-import { snoozeDelayOf } from "../../../context/snooze.ts";
-import { changedPath } from "../state/errors.ts";
-import { PATHS, type PlainStep, type Step, type StepIdentity } from "../state/step-format.ts";
+import type { Scheduled } from "../../../../../environment.ts";
+import { GrpcStatus, QuorateError } from "../../../../../errors.ts";
+import { invalidArgument } from "../../../../../shared/arguments/check.ts";
+import { reasonOf } from "../../../../context/error-message.ts";
+import { snoozeDelayOf } from "../../../../context/snooze.ts";
+import { changedPath } from "../../state/errors.ts";
+import { PATHS, type PlainStep, type Step, type StepIdentity } from "../../state/step-format.ts";
+import type { Replay } from "../replay.ts";
+import type { StepHost, StepRunnerParts } from "../run-parts.ts";
+import { describeStep, warnLostErrorData, warnWaitingForPath } from "../step-warnings.ts";
 import type { LostPart } from "./error-replay.ts";
 import { Pacing } from "./pacing.ts";
-import type { Replay } from "./replay.ts";
-import type { StepHost, StepRunnerParts } from "./run-parts.ts";
-import { describeStep, warnLostErrorData, warnWaitingForPath } from "./step-warnings.ts";
 
 /** How long a task waits before another handler may try it. */
 export const PATH_RECHECK_MS = 15_000;
