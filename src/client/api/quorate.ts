@@ -19,6 +19,7 @@
 
 import type { Logger } from "../../environment.ts";
 import { addedLater, checkOptions, nested, type Rule, rule, type Spec } from "../../shared/arguments/check.ts";
+import { type DefaultsVersion, defaultsVersion } from "../../shared/arguments/defaults.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions, Store, StoreState } from "../connection/store.ts";
@@ -69,6 +70,8 @@ import { allWorkers, type WorkerInfo, type WorkerListOptions } from "../work/wor
 
 /** Options shared by all features of a `Quorate` client. */
 export interface QuorateOptions {
+  /** Turns on the options that this release recommends. An explicit option wins. Give `"0.6"` in a new program. */
+  readonly defaults?: DefaultsVersion;
   /** TTL of the client's shared session, in ms. Default 10 s. */
   readonly sessionTtlMs?: number;
   /**
@@ -84,6 +87,7 @@ export interface QuorateOptions {
 }
 
 export const QUORATE: Spec<QuorateOptions> = {
+  defaults: addedLater(defaultsVersion),
   sessionTtlMs: is.positiveDuration,
   defaultTimeoutMs: is.positiveLimit,
   transactions: nested(TRANSACTIONS),
@@ -140,7 +144,11 @@ export class Quorate implements AsyncDisposable {
 
   constructor(store: Store, options: QuorateOptions = {}) {
     is.store(store, "Quorate", "store");
-    const { sessionTtlMs, defaultTimeoutMs, transactions, logger } = checkOptions("Quorate", options, QUORATE);
+    const { defaults, sessionTtlMs, defaultTimeoutMs, transactions, logger } = checkOptions(
+      "Quorate",
+      options,
+      QUORATE,
+    );
     this.store = store;
     setDefaultTimeout(store, defaultTimeoutMs);
     this.capabilities = storeCapabilities(sessionTtlMs ?? DEFAULT_TTL_MS);
@@ -153,7 +161,7 @@ export class Quorate implements AsyncDisposable {
     );
     this.#writers = new SharedSession(store, { ttlMs: WRITER_TTL_MS });
     store.databaseServer?.activity.onIdle(() => this.#writers.closeIfUnused());
-    this.tasks = new Tasks(this.#session, this.#writers);
+    this.tasks = new Tasks(this.#session, this.#writers, new Map(), new Map(), defaults);
     this.schedules = new Schedules(this.#session, (name) => this.tasks.type(name));
     this.sagas = new Sagas(this.#session);
     this.tcc = new Tcc(this.#session);

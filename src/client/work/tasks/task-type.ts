@@ -1,6 +1,7 @@
 /** The public operations on all tasks of one type. */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
+import { type DefaultsVersion, withDefaults } from "../../../shared/arguments/defaults.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { ErrorClasses } from "../../context/guesses/error-classes.ts";
@@ -53,6 +54,7 @@ import { pageOfTasks, type TaskPage, type TaskPageOptions } from "./listing/page
 import { type Activity, decodeActivity } from "./state/activity.ts";
 import { TaskKeys } from "./state/keys.ts";
 import type { Job } from "./state/record.ts";
+import { replayOptionsOf } from "./state/replay-options.ts";
 import type { TaskStage, TaskState } from "./state/stage.ts";
 import type { TaskContext } from "./steps/attempt-context.ts";
 import type { ChildType } from "./steps/children.ts";
@@ -114,7 +116,8 @@ export class TaskType<In, Out, Parsed = In> {
    */
   constructor(services: TaskServices, name: string, options: TaskOptions) {
     const { sessions, writers, completionWatcherFor, codecs, typeContexts } = services;
-    options = separateSchema(name, checkOptions("task type", options, TASK));
+    const given = separateSchema(name, checkOptions("task type", options, TASK));
+    options = withDefaults(given.defaults ?? services.defaults, "task", given);
     const { attempts = 5, maxLength = Number.POSITIVE_INFINITY } = options;
     const { store } = sessions;
     this.name = name;
@@ -158,7 +161,7 @@ export class TaskType<In, Out, Parsed = In> {
     };
     this.#submitter = new Submitter(this.#typeContext, this.#queue, options);
     // Without options this may be only a reference to the type, such as the dashboard's.
-    if (Object.keys(options).length > 0) {
+    if (Object.keys(given).length > 0) {
       store.databaseServer?.inbox?.define(name, options.maxLength, options.perKey?.maxLength);
       typeContexts.set(name, this.#typeContext);
     }
@@ -332,6 +335,7 @@ export class TaskType<In, Out, Parsed = In> {
         keepLatest: this.#options.keepLatest,
         schema,
         errorClasses: new ErrorClasses(errors),
+        replayOptions: replayOptionsOf(this.#options),
         onChangedPath: this.#options.onChangedPath ?? "warn",
         storeInput: (input, call) => this.storeInput(input as In, call),
       },
@@ -487,6 +491,7 @@ export interface TaskCounts {
 
 /** Dependencies shared by all task types of a client. */
 export interface TaskServices {
+  readonly defaults: DefaultsVersion | undefined;
   readonly sessions: SessionSource;
   readonly writers: SessionSource;
   readonly codecs: CodecsByType;

@@ -95,17 +95,26 @@ export class Tasks {
     writers: SessionSource,
     codecs: TaskServices["codecs"] = new Map(),
     messageSchemas: TaskServices["messageSchemas"] = new Map(),
+    defaults?: TaskServices["defaults"],
   ) {
     const { store } = sessions;
     const completionWatcherFor = (type: string): CompletionWatcher =>
       sharedCompletionWatchers.get(store, type, () => new CompletionWatcher(store, type));
-    this.#services = { sessions, writers, completionWatcherFor, codecs, messageSchemas, typeContexts: new Map() };
+    this.#services = {
+      sessions,
+      writers,
+      completionWatcherFor,
+      codecs,
+      messageSchemas,
+      defaults,
+      typeContexts: new Map(),
+    };
   }
 
   /** @internal Returns the same tasks with other codecs, for the dashboard. */
   withCodecs(replace: (codecs: TaskServices["codecs"]) => TaskServices["codecs"]): Tasks {
-    const { sessions, writers, codecs, messageSchemas } = this.#services;
-    return new Tasks(sessions, writers, replace(codecs), messageSchemas);
+    const { sessions, writers, codecs, messageSchemas, defaults } = this.#services;
+    return new Tasks(sessions, writers, replace(codecs), messageSchemas, defaults);
   }
 
   /** @internal Decrypts a stored reason with the keys of any of these types, or returns a placeholder. */

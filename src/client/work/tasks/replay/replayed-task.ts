@@ -5,6 +5,7 @@ import type { Delivery } from "../../queue/delivery.ts";
 import { hiddenPartition } from "../../queue/layout.ts";
 import { OverrideView } from "../limits/override-view.ts";
 import type { Job } from "../state/record.ts";
+import { replayOptionsOf } from "../state/replay-options.ts";
 import type { StepData } from "../state/step-format.ts";
 import type { DryRun, StepRunnerParts } from "../steps/run-parts.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
@@ -71,6 +72,7 @@ function workerOf({ typeContext: given, options }: Workflow): TaskWorkerParts {
     typeContext,
     attempts,
     schema,
+    replayOptions: replayOptionsOf(options),
     errorClasses: new ErrorClasses(errors),
     overrides: new OverrideView(typeContext, {}),
     limits: { runMs: Number.POSITIVE_INFINITY, startMs: null, heartbeatMs: Number.POSITIVE_INFINITY },

@@ -106,6 +106,8 @@ export const PATHS = {
   thrownAt: "w/thrown-at",
   /** The position of the last result before the first suspension after a failure. */
   suspendedAt: "w/suspended-at",
+  /** See `replay-options.ts`. */
+  options: "w/options",
   /** See `generations.ts`. */
   generations: "w/generations",
   /** See `branch-messages.ts`. */
@@ -136,22 +138,10 @@ export interface StepIdentity {
   readonly occurrence: number;
 }
 
-export interface Step extends StepIdentity {
-  /** A `reset` step has no outcome: a retry has discarded it, or only its start is stored. It keeps its generation. */
-  readonly state: "waiting" | "done" | "failed" | "timedOut" | "reset";
-  /** How often the step was discarded. Each generation has its own idempotency key. */
-  readonly generation?: number | undefined;
-  /** The generation in which it last started. If that is the current one, even a `reset` step may have had its effect. */
-  readonly startedIn?: number | undefined;
-  /** Set on a start that only the end of its run has stored. `retry()` treats it as it would after a crash: as absent. */
-  readonly isLateStart?: true | undefined;
-  /** The positions of the start and the finish among those of all the task's steps. */
-  readonly started: number;
-  readonly finished?: number | undefined;
-  /** Set if those positions are adjacent although another step was running, of which a crash would leave no record. */
+/** The fields of a step that matter only to a retry or a rewind. */
+export interface RetryFields {
+  /** Set if `started` and `finished` are adjacent although another step was running, of which a crash would leave no record. */
   readonly hidesOverlap?: true | undefined;
-  /** The position of the last result that the handler had got when it made the call, or 0. Absent before 0.5. */
-  readonly after?: number | undefined;
   /** The positions of the failures that `retry()` has undone while it kept later steps, and of the start before the first. */
   readonly failedAt?: readonly number[] | undefined;
   readonly firstStarted?: number | undefined;
@@ -161,18 +151,40 @@ export interface Step extends StepIdentity {
   readonly isDetached?: true | undefined;
   /** The lowest number of a message that this receive may take after `retry({ from })`. */
   readonly firstMessage?: number | undefined;
-  readonly startedAt: number;
-  readonly finishedAt?: number | undefined;
-  /** The attempt in which it succeeded. */
-  readonly attempt?: number | undefined;
-  /** For a step with retries of its own: when its backoff ends. */
-  readonly dueAt?: number | undefined;
   /** Set on a discarded sleep that starts again with this `dueAt`. */
   readonly keepsDueAt?: true | undefined;
   /** Set by a rewind on a sleep: the number of the last kept message that had been received before the sleep ended. */
   readonly afterMessage?: number | undefined;
   /** For a repeated receive: when it first began. */
   readonly firstStartedAt?: number | undefined;
+  /** Like `checksum`, for a call that follows a failure. It is compared only if the step is detached. */
+  readonly digest?: number | string | undefined;
+  /** Set if its error failed the task. */
+  readonly isFatal?: true | undefined;
+  /** Set by `retry()` on a call whose child's record must be read. A missing child is replaced only after `failed`. */
+  readonly restoredFrom?: "waiting" | "failed" | undefined;
+  /** Set on a start that only the end of its run has stored. `retry()` treats it as it would after a crash: as absent. */
+  readonly isLateStart?: true | undefined;
+}
+
+export interface Step extends StepIdentity, RetryFields {
+  /** A `reset` step has no outcome: a retry has discarded it, or only its start is stored. It keeps its generation. */
+  readonly state: "waiting" | "done" | "failed" | "timedOut" | "reset";
+  /** How often the step was discarded. Each generation has its own idempotency key. */
+  readonly generation?: number | undefined;
+  /** The generation in which it last started. If that is the current one, even a `reset` step may have had its effect. */
+  readonly startedIn?: number | undefined;
+  /** The positions of the start and the finish among those of all the task's steps. */
+  readonly started: number;
+  readonly finished?: number | undefined;
+  /** The position of the last result that the handler had got when it made the call, or 0. Absent before 0.5. */
+  readonly after?: number | undefined;
+  readonly startedAt: number;
+  readonly finishedAt?: number | undefined;
+  /** The attempt in which it succeeded. */
+  readonly attempt?: number | undefined;
+  /** For a step with retries of its own: when its backoff ends. */
+  readonly dueAt?: number | undefined;
   /** How many of the step's own attempts have failed. */
   readonly failures?: number | undefined;
   /** How many messages the task had been sent when this receive began. */
@@ -190,16 +202,10 @@ export interface Step extends StepIdentity {
   readonly sharedEffects?: readonly Effect[] | undefined;
   /** For each of those that had the handler's async context: where in the run it was added. */
   readonly handlerCalls?: readonly (string | null)[] | undefined;
-  /** Like `checksum`, for a call that follows a failure. It is compared only if the step is detached. */
-  readonly digest?: number | string | undefined;
   /** Of the value of a `publish` or `append` that may not be the handler's; see `output-calls.ts`. A string is encrypted. */
   readonly checksum?: number | string | undefined;
-  /** Set if its error failed the task. */
-  readonly isFatal?: true | undefined;
   /** See `ChildOutcome`. */
   readonly isReplaceable?: true | undefined;
-  /** Set by `retry()` on a call whose child's record must be read. A missing child is replaced only after `failed`. */
-  readonly restoredFrom?: "waiting" | "failed" | undefined;
   /** Set on a `step` whose result is in chunks: the type of its task. See `withStoredChild`. */
   readonly chunkedIn?: string | undefined;
   /** Only in an archive: the size of a value that was dropped. Absent before 0.5. */

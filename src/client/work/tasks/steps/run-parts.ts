@@ -8,6 +8,7 @@ import type { Refusal } from "../../../context/unavailable.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Job, Suspension } from "../state/record.ts";
+import type { ReplayOptions } from "../state/replay-options.ts";
 import type { Step, StepIdentity, StepWrites } from "../state/step-format.ts";
 import type { TaskOptions } from "../store/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
@@ -61,6 +62,8 @@ export interface StepRunnerParts {
   /** The limit key whose only slot the task keeps while it waits. */
   readonly heldKey: string | undefined;
   readonly errorClasses: ErrorClasses;
+  /** For tasks that begin on this worker. `StepRunner.options` has those of a task. */
+  readonly replayOptions: ReplayOptions;
   readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
   /** Aborts the attempt and ends its claim, without moving the task. Never rejects. */
   onStoreError(reason: QuorateError): Promise<void>;

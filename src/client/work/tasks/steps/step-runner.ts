@@ -9,10 +9,12 @@ import { isRefusal } from "../../../session/errors.ts";
 import { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { checkStepKeys } from "../changes/key-check.ts";
 import type { StepKind } from "../state/record.ts";
-import { PATHS, type Step, stepName } from "../state/step-format.ts";
+import type { ReplayOptions } from "../state/replay-options.ts";
+import { PATHS, type Step, type StepIdentity, stepName } from "../state/step-format.ts";
 import { isCipherError } from "../store/task-cipher.ts";
-import { BranchCheck, mixedUp } from "./divergence/branch-check.ts";
+import { decide } from "./decision.ts";
 import { PathGuard } from "./divergence/path-guard.ts";
+import { RetriedOrder } from "./divergence/retried-order.ts";
 import { delaySuspension, watchSuspension } from "./late-work.ts";
 import { OutputCalls } from "./output-calls.ts";
 import { PendingCalls } from "./pending-calls.ts";
@@ -22,7 +24,6 @@ import { Scheduler } from "./scheduler.ts";
 import { StepFunctions } from "./step-functions.ts";
 import { type Finish, StepResults } from "./step-results.ts";
 import {
-  warnKeptStep,
   warnNestedCall,
   warnNotRetried,
   warnNullMessage,
@@ -35,13 +36,14 @@ import { suspensionFor } from "./waits.ts";
 export class StepRunner {
   readonly parts: StepRunnerParts;
   readonly host: StepHost;
+  readonly options: ReplayOptions;
   readonly scheduler: Scheduler;
   readonly functions: StepFunctions;
   readonly outputs: OutputCalls;
   readonly results: StepResults;
   readonly replay: Replay;
   readonly guard: PathGuard;
-  readonly #branches: BranchCheck | null;
+  readonly #retried: RetriedOrder | null;
   readonly pending: PendingCalls;
   readonly tracer: StepTracer | null = StepTracer.forActiveHandler();
   /** The submissions of children in flight. */
@@ -75,10 +77,10 @@ export class StepRunner {
     const { typeContext, log, resumedAt } = parts;
     this.parts = parts;
     this.host = host;
+    this.options = log.adoptOptions(parts.replayOptions);
     if (parts.dryRun !== undefined) this.#onIdle = () => parts.dryRun?.onIdle();
     this.replay = new Replay(parts);
     this.guard = new PathGuard(parts, host, this.replay, (path) => this.mark(path, ""));
-    this.#branches = BranchCheck.of(log.loaded);
     this.scheduler = new Scheduler({
       clock: typeContext.store.clock,
       log,
@@ -96,12 +98,13 @@ export class StepRunner {
       onIdle: () => this.#onIdle?.(),
       onError: (error) => this.onError(error),
     });
+    this.#retried = RetriedOrder.of(this);
     this.results = new StepResults(parts, this.scheduler, this.guard, (step, { promise }) => {
       this.pending.delete(promise);
       this.outputs.onResult(step);
       this.replay.onResult(step);
       this.guard.onResult();
-      this.#branches?.onResult(step);
+      this.#retried?.branches.onResult(step);
       parts.dryRun?.onResult();
     });
     this.outputs = new OutputCalls(this);
@@ -150,7 +153,7 @@ export class StepRunner {
     if (this.#state !== "running") return;
     this.#state = "returned";
     this.replay.moveOn();
-    this.#branches?.warnIfSkipped(this.parts, this.replay.unreached);
+    this.#retried?.onRunEnd();
     this.#awaitsSteps = true;
     await this.functions.settled(false);
     this.#awaitsSteps = false;
@@ -163,7 +166,7 @@ export class StepRunner {
     this.onLateWork?.();
     this.guard.onThrow(thrown);
     if (this.#state === "closed") return;
-    this.#branches?.warnIfSkipped(this.parts, this.replay.unreached);
+    this.#retried?.onRunEnd();
     this.#state = "thrown";
     this.#onIdle = null;
     this.scheduler.endPauses();
@@ -307,12 +310,14 @@ export class StepRunner {
   }
 
   #find(kind: StepKind, name: string, actions: Actions): ReturnType<Replay["match"]> {
-    const passed = this.#branches?.takePassed((step) => step.name === name && actions.isOtherCall?.(step) === false);
+    const passed = this.#retried?.branches.takePassed(
+      (step) => step.name === name && actions.isOtherCall?.(step) === false,
+    );
     if (passed !== undefined) return { identity: passed, found: passed };
     let match = this.replay.match(kind, name, actions.takeOccurrence?.());
     while (match.found !== undefined && actions.isOtherCall?.(match.found) === true) {
       this.replay.ignore((step) => step === match.found);
-      this.#branches?.onPassed(match.found);
+      this.#retried?.branches.onPassed(match.found);
       match = this.replay.match(kind, name);
     }
     return match;
@@ -344,40 +349,33 @@ export class StepRunner {
     this.pending.add(promise);
     this.parts.dryRun?.onCall(identity, found, promise);
     this.guard.onCall(found);
-    if (this.isClosed) return;
-    const taken = this.#state === "running" ? this.#branches?.onCall(identity, found, call) : undefined;
-    if (taken !== undefined) return this.#refuseRetry(taken);
-    if (found !== undefined && this.#branches?.followsOtherOutcome(found)) warnKeptStep(typeContext, found);
-    const position = found && this.#branches?.positionFor(found);
-    if (position !== undefined && this.#state === "running") this.scheduler.reserve(call, position);
-    if (stored?.finished !== undefined) {
-      this.functions.effects.restore(stored);
-      actions.onStored?.(stored);
-      this.results.replay(stored, stored.finished, call);
-    } else if (this.#state === "replaying") {
-      if (stored !== undefined) actions.onStored?.(stored);
-    } else if (stored === undefined) {
-      if (found !== undefined) this.functions.effects.onDiscarded(found);
-      const start = this.#begin(name, found === undefined);
-      if (found === undefined) this.guard.onUnknownCall(identity);
-      if (start === null || this.isClosed) return;
-      this.#start(
-        { ...identity, state: "waiting", ...this.replay.originOf(kind, found), ...start, value: "" },
-        call,
-        actions,
-      );
-    } else if (stored.restoredFrom !== undefined || kind === "step" || this.parts.dryRun !== undefined) {
-      this.#start(stored, call, actions);
-    } else {
-      actions.onStored?.(stored);
-      this.wait(stored, call);
+    if (this.isClosed || this.#retried?.admits(identity, found, call, this.#state === "running") === false) return;
+    const decision = decide(found, this.#state === "replaying" ? "cancelled" : this.parts.dryRun ? "dry" : "live");
+    switch (decision.action) {
+      case "replay":
+        this.functions.effects.restore(decision.step);
+        actions.onStored?.(decision.step);
+        return this.results.replay(decision.step, decision.position, call);
+      case "start":
+        return this.#startNew(identity, found, call, actions);
+      case "resume":
+        return this.#start(decision.step, call, actions);
+      case "wait":
+        actions.onStored?.(decision.step);
+        return this.wait(decision.step, call);
+      case "hold":
+        if (decision.step !== undefined) actions.onStored?.(decision.step);
     }
   }
 
-  #refuseRetry(taken: Step): void {
-    const { log } = this.parts;
-    this.scheduler.perform(log.put(new Map([[PATHS.mixedUp, ""]])));
-    this.host.abort(mixedUp(taken, log.loaded));
+  /** @param found a record without an outcome */
+  #startNew(identity: StepIdentity, found: Step | undefined, call: Call, actions: Actions): void {
+    if (found !== undefined) this.functions.effects.onDiscarded(found);
+    const start = this.#begin(identity.name, found === undefined);
+    if (found === undefined) this.guard.onUnknownCall(identity);
+    if (start === null || this.isClosed) return;
+    const origin = this.replay.originOf(identity.kind, found);
+    this.#start({ ...identity, state: "waiting", ...origin, ...start, value: "" }, call, actions);
   }
 
   /** Returns null if the step may not start, which fails the task. */
@@ -473,7 +471,7 @@ export class StepRunner {
     }
     warnWithheldMessage(this.parts.typeContext, this.parts.delivery.value.id, waits, this.parts.log);
     this.replay.moveOn();
-    this.#branches?.warnIfSkipped(this.parts, this.replay.unreached);
+    this.#retried?.onRunEnd();
     this.tracer?.recordSuspension(waits);
     this.host.suspend(suspensionFor(waits));
   }

@@ -9,6 +9,7 @@ import {
   required,
   type Spec,
 } from "../../../../shared/arguments/check.ts";
+import { type DefaultsVersion, defaultsVersion } from "../../../../shared/arguments/defaults.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { delay, period } from "../../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../../connection/store.ts";
@@ -114,6 +115,8 @@ const keptCount = is.integer(0, 100_000);
 
 /** Retry, timeout and retention settings of a task type. */
 export interface TaskOptions {
+  /** Replaces the client's `defaults` for this type. */
+  readonly defaults?: DefaultsVersion;
   /**
    * Maximum number of attempts, including those in which the worker crashed; default 5. A task that must run at most
    * once needs `onShutdown: "finish"` as well as `attempts: 1`.
@@ -142,6 +145,10 @@ export interface TaskOptions {
    *   its steps.
    */
   readonly onChangedPath?: "warn" | "wait";
+  /** What a failed step throws in its first run: the `"original"` (default), or the `"copy"` that every replay gets. */
+  readonly stepErrors?: "original" | "copy";
+  /** Whether a retry or an output whose meaning is uncertain follows a `"guess"` (default), or is refused. */
+  readonly onAmbiguity?: "guess" | "refuse";
   /** Timeout for an attempt's first heartbeat, checkpoint or progress report, in ms; default: `heartbeatMs`. */
   readonly startMs?: number;
   /** An attempt is aborted after this many ms without a heartbeat; default: no timeout. */
@@ -210,6 +217,9 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   deadlineMs: addedLater(is.orInfinity(period)),
   errors: addedLater(is.arrayOf(is.callback)),
   onChangedPath: addedLater(is.oneOf("warn", "wait")),
+  defaults: addedLater(defaultsVersion),
+  stepErrors: addedLater(is.oneOf("original", "copy")),
+  onAmbiguity: addedLater(is.oneOf("guess", "refuse")),
   startMs: is.positiveLimit,
   heartbeatMs: is.positiveLimit,
   perKey: nested(KEY_LIMITS),

@@ -299,7 +299,7 @@ export class ClaimedTask {
   }
 
   stepParts(): StepRunnerParts {
-    const { typeContext, errorClasses, onChangedPath, overrides } = this.#parts;
+    const { typeContext, errorClasses, onChangedPath, replayOptions, overrides } = this.#parts;
     const { key } = this.delivery.value;
     const heldKey = this.keepsSlot && overrides.limitsOf(key).concurrency === 1 ? key : undefined;
     return {
@@ -308,6 +308,7 @@ export class ClaimedTask {
       completions: this.completions,
       errorClasses,
       onChangedPath,
+      replayOptions,
       delivery: this.delivery,
       log: this.#stepLog,
       resumedAt: this.#resumedAt,

@@ -8,6 +8,7 @@ import type { Consumer } from "../../queue/consumer.ts";
 import type { OverrideView } from "../limits/override-view.ts";
 import type { UsageView } from "../limits/usage-view.ts";
 import type { Job } from "../state/record.ts";
+import type { ReplayOptions } from "../state/replay-options.ts";
 import type { KeepLatest, KeyLimits, TaskOptions, TypeLimits } from "../store/options.ts";
 import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
@@ -41,6 +42,8 @@ export interface TaskWorkerParts {
   readonly keepLatest: KeepLatest | undefined;
   readonly deadlineMs: number;
   readonly errorClasses: ErrorClasses;
+  /** For tasks that begin on this worker. `StepRunner.options` has those of a task. */
+  readonly replayOptions: ReplayOptions;
   readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
   readonly schema: StandardSchema | undefined;
   /** Validates an input, and returns its stored form. */

@@ -1,0 +1,47 @@
+/**
+ * The option `defaults`: for each version, the values of ordinary options. No other code tests the version.
+ * A released version never changes, so a better default goes into the next one.
+ */
+import type { Rule } from "./check.ts";
+import * as is from "./rules.ts";
+
+/** The release whose recommended options apply. `"0.5"` is the same as giving none. */
+export type DefaultsVersion = "0.5" | "0.6";
+
+/** The kinds of option objects. */
+export type DefaultsSection = "task";
+
+type Values = Readonly<Record<string, unknown>>;
+
+export const DEFAULTS: Readonly<Record<DefaultsVersion, Partial<Record<DefaultsSection, Values>>>> = {
+  "0.5": {},
+  "0.6": {
+    task: {
+      onChangedPath: "wait",
+      stepErrors: "copy",
+      onAmbiguity: "refuse",
+    },
+  },
+};
+
+export const defaultsVersion: Rule = is.oneOf(...Object.keys(DEFAULTS));
+
+/** Adds the version's values to checked options, also inside a nested object. An explicit option wins. */
+export function withDefaults<Options extends object>(
+  version: DefaultsVersion | undefined,
+  section: DefaultsSection,
+  options: Options,
+): Options {
+  const values = version && DEFAULTS[version][section];
+  return values === undefined ? options : (merged(values, options) as Options);
+}
+
+function merged(fallback: unknown, given: unknown): unknown {
+  if (!isObject(fallback) || !isObject(given)) return given ?? fallback;
+  const added = Object.entries(fallback).map(([name, value]) => [name, merged(value, given[name])]);
+  return { ...given, ...Object.fromEntries(added) };
+}
+
+function isObject(value: unknown): value is Values {
+  return typeof value === "object" && value !== null;
+}
