@@ -26,7 +26,10 @@ describeOverload("Kafka's publishes", {
       call: (index, timeoutMs) => audit.send(index, timeoutMs),
       crash: () => server.kill().then(() => server.start()),
       check: () => audit.check(),
-      close: () => client.close().finally(() => server.remove()),
+      async close() {
+        await client.close();
+        await server.remove();
+      },
     };
   },
 });

@@ -9,7 +9,9 @@ describeLockBackend(
     const server = await ApiServer.start();
     return {
       port: server.port,
-      connect: (port) => connect("kubernetes://default", { kubeconfig: server.kubeconfig(through({ port })) }),
+      // The default TTL does not cover the pause of 6 s if it begins just before a renewal.
+      connect: (port) =>
+        connect("kubernetes://default", { sessionTtlMs: 15_000, kubeconfig: server.kubeconfig(through({ port })) }),
       restart: () => server.restart(),
       stop: () => server.stop(),
     };

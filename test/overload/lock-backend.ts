@@ -53,7 +53,10 @@ export function describeLockBackend(
           },
           // A restart can outlast the lease.
           check: () => assert.ok(hasCrashed || hold.held, `the lock was lost: ${hold.signal.reason}`),
-          close: () => client.close().finally(() => server.stop()),
+          async close() {
+            await client.close();
+            await server.stop();
+          },
         };
       },
     });

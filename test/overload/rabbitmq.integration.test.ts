@@ -21,7 +21,10 @@ describeOverload("RabbitMQ's sends", {
       call: (index, timeoutMs) => audit.send(index, timeoutMs),
       crash: () => server.restart(),
       check: () => audit.check(),
-      close: () => client.close().finally(() => server.stop()),
+      async close() {
+        await client.close();
+        await server.stop();
+      },
     };
   },
 });

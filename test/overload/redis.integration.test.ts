@@ -16,7 +16,7 @@ describeLockBackend(
   },
   {
     locks: { bytesPerSecond: 15000, delayMs: 10 },
-    "contended lock": { bytesPerSecond: 2000, delayMs: 25 },
+    "contended lock": { bytesPerSecond: 8000, delayMs: 25 },
     counters: { bytesPerSecond: 6000, delayMs: 10 },
   },
   { maxConnections: 4, skip: missing(REDIS) },
