@@ -403,6 +403,7 @@ export type { WorkerInfo, WorkerListOptions, WorkerOutage } from "./client/work/
 export type { Clock, Deferral, Random, Scheduled } from "./environment.ts";
 export type { BuiltInErrorCode, ErrorCode, KnownErrorCode } from "./error-codes.ts";
 export { GrpcStatus, InvariantViolation, QuorateError, type QuorateErrorOptions } from "./errors.ts";
+export type { DefaultsVersion } from "./shared/arguments/defaults.ts";
 export {
   type ByteString,
   type Compare,

@@ -1,6 +1,6 @@
 /** Sets up a client subcommand: connects according to its options, and prints in the requested output format. */
 import type { Command } from "commander";
-import type { Quorate } from "../client/api/quorate.ts";
+import type { Quorate, QuorateOptions } from "../client/api/quorate.ts";
 import type { CallOptions } from "../client/connection/store.ts";
 import { hasCode } from "../client/context/operation-context.ts";
 import { escapeControls } from "../shared/arguments/control-characters.ts";
@@ -10,6 +10,7 @@ import {
   addClientOptions,
   type Connection,
   connectionOf,
+  defaultsOf,
   formatOf,
   isSwitchEnabled,
   type OutputFormat,
@@ -88,19 +89,23 @@ export async function withClient(
 /** Connects to the endpoints, or attaches to the data directory. */
 export async function openQuorate(
   connection: Connection,
-  { ttlMs, signal }: { readonly ttlMs?: number; readonly signal?: AbortSignal } = {},
+  {
+    ttlMs,
+    signal,
+    defaults,
+  }: Pick<QuorateOptions, "defaults"> & { readonly ttlMs?: number; readonly signal?: AbortSignal } = {},
 ): Promise<Quorate> {
-  const defaults = ttlMs === undefined ? {} : { sessionTtlMs: ttlMs };
+  const client = { ...(defaults && { defaults }), ...(ttlMs !== undefined && { sessionTtlMs: ttlMs }) };
   // Imported on first use: commands that make single calls start faster without the library.
   if (connection.postgres !== undefined) {
     const { connectPostgres } = await import("./postgres/connect.ts");
-    return await connectPostgres(connection.postgres, { ...defaults, ...(signal && { signal }) });
+    return await connectPostgres(connection.postgres, { ...client, ...(signal && { signal }) });
   }
   if (connection.dataDir === undefined) {
     const { connect } = await import("../client/api/connect.ts");
     return await connect(
       connection.endpoints.map(({ text }) => text),
-      { ...storeOptions(connection), ...defaults, ...(signal === undefined ? {} : { signal }) },
+      { ...storeOptions(connection), ...client, ...(signal === undefined ? {} : { signal }) },
     );
   }
   const { attach } = await import("./client/data-dir.ts");
@@ -108,7 +113,7 @@ export async function openQuorate(
   const library = await import("../client/api/quorate.ts");
   const store = await attach(connection.dataDir, connection, signal);
   storeFilesIn(store.dataDir, store);
-  return new library.Quorate(store, defaults);
+  return new library.Quorate(store, client);
 }
 
 /**
@@ -122,7 +127,7 @@ export async function withQuorate<T>(
   run: (context: LibraryContext) => Promise<T>,
 ): Promise<T> {
   const context = createCommandContext(terminal, command);
-  const q = await openQuorate(connectionOf(command, terminal), options);
+  const q = await openQuorate(connectionOf(command, terminal), { ...options, ...defaultsOf(command, terminal) });
   try {
     return await run({ ...context, q });
   } catch (error) {

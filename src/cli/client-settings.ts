@@ -9,6 +9,7 @@ import type { ConnectStoreOptions } from "../client/connection/connect-store.ts"
 import type { TlsOptions } from "../client/connection/grpc/options.ts";
 import type { UserCredentials } from "../client/connection/remote/options.ts";
 import type { QuorateError } from "../errors.ts";
+import { DEFAULTS, type DefaultsVersion } from "../shared/arguments/defaults.ts";
 import { formatDuration, parseDuration } from "../shared/arguments/duration.ts";
 import { readPemFile } from "../shared/node/pem-file.ts";
 import { BACKENDS, type BackendEntry, FEATURES } from "./backends/table.ts";
@@ -65,6 +66,12 @@ const clientOptions = [
     fallback: "5s",
   },
   {
+    key: "defaults",
+    flags: "--defaults <version>",
+    description: "use the options that this release recommends, as your application does",
+    variable: "QUORATE_DEFAULTS",
+  },
+  {
     key: "cacert",
     flags: "--cacert <file>",
     description: "CA bundle for verifying server certificates, in PEM format",
@@ -107,6 +114,7 @@ type ClientOptionKey =
   | "writeOut"
   | "dialTimeout"
   | "commandTimeout"
+  | "defaults"
   | "cacert"
   | "cert"
   | "key"
@@ -163,6 +171,17 @@ export function dataDirOf(command: Command): string | null {
   if (typeof value !== "string") return command.parent === null ? null : dataDirOf(command.parent);
   if (value.trim() === "") throw usageError("--data-dir is empty: specify a directory, or omit the flag");
   return value;
+}
+
+/**
+ * Returns `--defaults` as options of a client.
+ * @throws QuorateError USAGE for an unknown version
+ */
+export function defaultsOf(command: Command, terminal: Terminal): { readonly defaults?: DefaultsVersion } {
+  const given = givenValue(command, terminal, "defaults");
+  if (given === null) return {};
+  if (Object.hasOwn(DEFAULTS, given.text)) return { defaults: given.text as DefaultsVersion };
+  throw usageError(`${given.source} is ${JSON.stringify(given.text)}: give ${Object.keys(DEFAULTS).join(" or ")}`);
 }
 
 export interface NamedBackend extends BackendEntry {

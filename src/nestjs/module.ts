@@ -10,7 +10,7 @@ import type { DynamicModule, FactoryProvider, Provider, Type } from "@nestjs/com
 import { ModulesContainer } from "@nestjs/core";
 import { QUEUE } from "../client/work/queue/queue.ts";
 import { TASK } from "../client/work/tasks/store/options.ts";
-import { connect, Quorate, start } from "../index.ts";
+import { connect, Quorate, type QuorateOptions, start } from "../index.ts";
 import { checkOptions, invalidArgument, MISPLACED, required } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { logOf } from "../shared/arguments/warning.ts";
@@ -121,10 +121,12 @@ async function openClient(options: ModuleSettings, modules: ModulesContainer): P
     throw invalidArgument(`QuorateModule: forRoot or forRootAsync is imported ${length} times: import it only once`);
   }
   if (options.client !== undefined) return options.client;
-  const withLogger = <T>(given: T): T => (options.logger === undefined ? given : { logger: options.logger, ...given });
+  const { logger, defaults } = options;
+  const withShared = <T extends QuorateOptions | undefined>(given: T): T =>
+    (logger ?? defaults) === undefined ? given : { logger, ...given, defaults: given?.defaults ?? defaults };
   return await (options.connect === undefined
-    ? start(withLogger(options.start))
-    : connect(withLogger(options.connect)));
+    ? start(withShared(options.start))
+    : connect(withShared(options.connect)));
 }
 
 function instancesOf(type: Type, modules: ModulesContainer): { distance: number }[] {

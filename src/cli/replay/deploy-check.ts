@@ -1,6 +1,6 @@
 /** Replays histories against a worker's module. The module gets a client that cannot write, and no worker is started. */
 import type { Command } from "commander";
-import { Quorate } from "../../client/api/quorate.ts";
+import { Quorate, type QuorateOptions } from "../../client/api/quorate.ts";
 import type { WorkerModule } from "../../client/api/worker-module.ts";
 import type { Store } from "../../client/connection/store.ts";
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
@@ -13,6 +13,7 @@ import { TaskDefinition } from "../../client/work/tasks/tasks.ts";
 import { clientClock } from "../../shared/node/clock.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { asUsageError, createCommandContext, withQuorate } from "../client-options.ts";
+import { defaultsOf } from "../client-settings.ts";
 import { ExitCode, oneLine, usageError } from "../failure.ts";
 import { ProgressLine } from "../format/progress-line.ts";
 import { type Terminal, warn } from "../terminal.ts";
@@ -45,6 +46,7 @@ export class DeployCheck {
   readonly #flags: ReplayFlags;
   readonly #groups = new ReplayGroups();
   readonly #warnings: string[] = [];
+  #clientOptions: QuorateOptions = {};
   #status: string;
 
   constructor(terminal: Terminal, file: string, flags: ReplayFlags) {
@@ -57,6 +59,7 @@ export class DeployCheck {
   /** Returns the exit code. */
   async run(command: Command, paths: readonly string[]): Promise<number> {
     const context = createCommandContext(this.#terminal, command);
+    this.#clientOptions = defaultsOf(command, this.#terminal);
     using guard = new ProcessGuard(this.#terminal);
     try {
       if (paths.length > 0) await this.#check(guard, null, (workflows) => this.#inFiles(workflows, paths));
@@ -105,7 +108,7 @@ export class DeployCheck {
   }
 
   async #define(module: WorkerModule, store: ReadOnlyStore): Promise<Workflows> {
-    const [q, file] = [new Quorate(store), this.#file];
+    const [q, file] = [new Quorate(store, this.#clientOptions), this.#file];
     const handlers = await (async () => (typeof module === "function" ? await module(q) : module))().catch(
       (error: unknown) => {
         if (store.lastRefusal === undefined) throw error;

@@ -163,9 +163,9 @@ export class Quorate implements AsyncDisposable {
     store.databaseServer?.activity.onIdle(() => this.#writers.closeIfUnused());
     this.tasks = new Tasks(this.#session, this.#writers, new Map(), new Map(), defaults);
     this.schedules = new Schedules(this.#session, (name) => this.tasks.type(name));
-    this.sagas = new Sagas(this.#session);
-    this.tcc = new Tcc(this.#session);
-    this.services = new Services(this.#session);
+    this.sagas = new Sagas(this.#session, "saga", defaults);
+    this.tcc = new Tcc(this.#session, defaults);
+    this.services = new Services(this.#session, defaults);
     this.transactions = new Transactions(store, this.#session, transactions);
     warnBeforeQuota(store);
     logOf(store.clock).attach(logger);

@@ -9,7 +9,7 @@ import * as is from "./rules.ts";
 export type DefaultsVersion = "0.5" | "0.6";
 
 /** The kinds of option objects. */
-export type DefaultsSection = "task";
+export type DefaultsSection = "client" | "task" | "cancel" | "saga" | "balancer" | "caller" | "checkWorkflow";
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -20,7 +20,13 @@ export const DEFAULTS: Readonly<Record<DefaultsVersion, Partial<Record<DefaultsS
       onChangedPath: "wait",
       stepErrors: "copy",
       onAmbiguity: "refuse",
+      refundTypeRate: true,
     },
+    cancel: { allDescendantsUnlessDone: true },
+    saga: { uniqueKeys: true },
+    balancer: { panicThreshold: 0.5 },
+    caller: { retryBudget: {} },
+    checkWorkflow: { strict: true, virtualDate: true },
   },
 };
 

@@ -18,6 +18,7 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { type EngineKind, engines } from "../../server/consensus/engines.ts";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { checkOptions, rule, type Spec } from "../../shared/arguments/check.ts";
+import type { DefaultsVersion } from "../../shared/arguments/defaults.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { ClientProcess } from "../cluster/client-processes/client-process.ts";
@@ -26,13 +27,15 @@ import { VirtualMachine } from "../virtual/machine.ts";
 import { VirtualNetwork } from "../virtual/network.ts";
 import { streamFrom } from "../virtual/random.ts";
 import { IdleTime } from "./idle-time.ts";
-import { invalid, resolveOptions, type TestClusterOptions } from "./options.ts";
+import { type ClusterSettings, invalid, resolveOptions, type TestClusterOptions } from "./options.ts";
 import { TestMember } from "./test-member.ts";
 import { TestProgram } from "./test-program.ts";
 import { TestTime } from "./test-time.ts";
 
 /** Options for `cluster.connect()`: the session TTL and the client's limits. */
 export interface TestConnectOptions extends Partial<RemoteLimits> {
+  /** Replaces the cluster's `defaults` for this client. */
+  readonly defaults?: DefaultsVersion;
   /** TTL of the client's shared session in milliseconds. Default: 10,000. */
   readonly sessionTtlMs?: number;
   /** Receives the client's warnings and final failures. */
@@ -44,7 +47,12 @@ const validParty = rule(
   (party) => party instanceof TestMember || party instanceof Quorate,
 );
 
-const CONNECT: Spec<TestConnectOptions> = { ...LIMITS, sessionTtlMs: QUORATE.sessionTtlMs, logger: QUORATE.logger };
+const CONNECT: Spec<TestConnectOptions> = {
+  ...LIMITS,
+  defaults: QUORATE.defaults,
+  sessionTtlMs: QUORATE.sessionTtlMs,
+  logger: QUORATE.logger,
+};
 
 /** A member or client that can be partitioned from the others. */
 export type Party = TestMember | Quorate;
@@ -93,17 +101,19 @@ export class TestCluster implements AsyncDisposable {
   readonly #random: SeededRandom;
   readonly #network: VirtualNetwork;
   readonly #logger: Logger;
+  readonly #defaults: DefaultsVersion | undefined;
   readonly #worldMembers: readonly WorldMember[];
   readonly #clients = new Map<Quorate, ClientProcess>();
   #isClosed = false;
   #violation: Error | null = null;
 
   /** @internal Use `testCluster`. */
-  constructor({ members, clock, engine, seed, logger }: Required<TestClusterOptions>) {
+  constructor({ members, clock, engine, seed, logger, defaults }: ClusterSettings) {
     this.#time = new TestTime(clock);
     this.#idle = new IdleTime(this.#time.timeline, () => this.#worldMembers);
     this.#random = new SeededRandom(seed);
     this.#logger = logger;
+    this.#defaults = defaults;
     this.#network = new VirtualNetwork({ timeline: this.#time.timeline, random: streamFrom(this.#random) });
     const kind = engines.get(engine);
     if (kind === undefined) throw invalid(`unknown engine ${engine}`);
@@ -163,6 +173,7 @@ export class TestCluster implements AsyncDisposable {
   async connect(options: TestConnectOptions = {}): Promise<Quorate> {
     const {
       sessionTtlMs = DEFAULT_SESSION_MS,
+      defaults = this.#defaults,
       logger: clientLogger,
       ...limits
     } = checkOptions("cluster.connect", options, CONNECT);
@@ -170,7 +181,7 @@ export class TestCluster implements AsyncDisposable {
     const machine = this.#machine(`p${this.#clients.size + 1}`);
     const hosts = this.#worldMembers.map(({ machine: { host } }) => host);
     const logger = this.#logger;
-    const program = new ClientProcess({ machine, hosts, limits, keepalive: KEEPALIVE, sessionTtlMs, logger });
+    const program = new ClientProcess({ machine, hosts, limits, keepalive: KEEPALIVE, sessionTtlMs, logger, defaults });
     const { quorate } = program.start();
     logOf(quorate.store.clock).attach(clientLogger);
     this.#clients.set(quorate, program);

@@ -30,6 +30,7 @@
  */
 
 import { addedLater, checkOptions, invalidArgument, olderNameOf, type Spec } from "../../../shared/arguments/check.ts";
+import { type DefaultsVersion, withDefaults } from "../../../shared/arguments/defaults.ts";
 import { stringifyExact } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { period, timerDuration } from "../../../shared/arguments/times.ts";
@@ -284,13 +285,15 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
 export class Sagas {
   readonly #parts: SagaParts;
   readonly #kind: string;
+  readonly #defaults: DefaultsVersion | undefined;
   /** The open definitions. While there are any, this process also checks for types that have none. */
   readonly #definitions = new Set<{ readonly name: string }>();
   #checks = new AbortController();
 
   /** @internal Use `q.sagas`. `q.tcc` creates its own instance with a different `kind`. */
-  constructor(sessions: SessionSource, kind = "saga") {
+  constructor(sessions: SessionSource, kind = "saga", defaults?: DefaultsVersion) {
     const { store } = sessions;
+    this.#defaults = defaults;
     this.#kind = kind;
     this.#parts = {
       store,
@@ -311,7 +314,7 @@ export class Sagas {
     options: SagaOptions = {},
   ): SagaDefinition<Input, Outputs> {
     is.objectWith("a plan from saga().step()", "stages")(plan, "sagas.define", "plan");
-    options = checkOptions("sagas.define", options, SAGA);
+    options = withDefaults(this.#defaults, "saga", checkOptions("sagas.define", options, SAGA));
     const onClose = (): void => {
       if (this.#definitions.delete(definition) && this.#definitions.size === 0) this.#checks.abort();
     };

@@ -1,6 +1,7 @@
 /** A handle to a task, available to any process that knows the task's ID. */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
+import { withDefaults } from "../../../shared/arguments/defaults.ts";
 import { resultNotStored } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
@@ -293,10 +294,11 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
    * @returns false if the task had already finished
    */
   async cancel(options?: TaskCancelOptions): Promise<boolean> {
-    const { allDescendants = false, ...call } = checkOptions("task.cancel", options, CANCEL);
+    options = withDefaults(this.#typeContext.defaults, "cancel", checkOptions("task.cancel", options, CANCEL));
+    const { allDescendants, allDescendantsUnlessDone = false, ...call } = options;
     using ctx = clusterContext(this.#typeContext.store, call);
-    const cancel = allDescendants ? cancelWithDescendants : cancelTask;
-    return await this.#orFromInbox(ctx, () => cancel(this.#typeContext, this.id, ctx));
+    const cancel = (allDescendants ?? allDescendantsUnlessDone) ? cancelWithDescendants : cancelTask;
+    return await this.#orFromInbox(ctx, () => cancel(this.#typeContext, this.id, ctx, allDescendants === true));
   }
 
   /**

@@ -148,6 +148,7 @@ export class TaskType<In, Out, Parsed = In> {
       layout: this.#queue.layout,
       keys,
       codec: new TaskCodec(name, options.codec, codecs),
+      defaults: given.defaults ?? services.defaults,
       perKey: options.perKey || undefined,
       messageSchemas,
       knownMessageSchemas: () => messageSchemas ?? services.messageSchemas.get(name),
@@ -159,7 +160,8 @@ export class TaskType<In, Out, Parsed = In> {
       prepareSubmit: (input) => this.#submitter.prepareSubmit(input as In),
       enqueue: (job, submitOptions, submitting) => this.#submitter.enqueue(job, submitOptions, submitting),
     };
-    this.#submitter = new Submitter(this.#typeContext, this.#queue, options);
+    // A producer is compared with the workers only in what it has passed, and not in its defaults.
+    this.#submitter = new Submitter(this.#typeContext, this.#queue, given);
     // Without options this may be only a reference to the type, such as the dashboard's.
     if (Object.keys(given).length > 0) {
       store.databaseServer?.inbox?.define(name, options.maxLength, options.perKey?.maxLength);
@@ -324,6 +326,7 @@ export class TaskType<In, Out, Parsed = In> {
         limits: { runMs, startMs, heartbeatMs },
         perKey,
         perType: this.#options.perType,
+        refundTypeRate: this.#options.refundTypeRate,
         overrides: new OverrideView(this.#typeContext, perKey),
         usage: new UsageView(),
         attempts,

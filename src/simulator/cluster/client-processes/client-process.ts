@@ -10,6 +10,7 @@ import type { TransactionsOptions } from "../../../client/transactions/options.t
 import type { Clock, Logger, Network } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
+import type { DefaultsVersion } from "../../../shared/arguments/defaults.ts";
 import type { VirtualMachine } from "../../virtual/machine.ts";
 import type { VirtualProcess } from "../../virtual/process.ts";
 import { CLIENT_PORT } from "../world/member-endpoint.ts";
@@ -24,6 +25,7 @@ export interface ClientProcessOptions {
   readonly keepalive: Keepalive;
   /** TTL of the session that the client's recipes share. */
   readonly sessionTtlMs: number;
+  readonly defaults?: DefaultsVersion | undefined;
   readonly transactions?: TransactionsOptions;
   readonly logger: Logger;
   /** The seed for choosing which writes `writeErrors` fails. */
@@ -64,14 +66,19 @@ export class ClientProcess {
 
   start(): ClientIncarnation {
     assert(this.#incarnation === null, `${this.name} is already running: kill it before restarting it`);
-    const { machine, hosts, limits, keepalive, sessionTtlMs, transactions = {}, logger } = this.#options;
+    const { machine, hosts, limits, keepalive, sessionTtlMs, transactions = {}, logger, defaults } = this.#options;
     const { environment, process } = machine.boot(logger);
     const { network, clock, random } = environment;
     const diallers = hosts.map((host) =>
       this.writeErrors.wrap(networkDialler({ host, port: CLIENT_PORT }, { network, clock, keepalive })),
     );
     const store = new RemoteStore({ ...limits, diallers, clock, random });
-    const quorate = new Quorate(store, { sessionTtlMs, transactions, defaultTimeoutMs: Number.POSITIVE_INFINITY });
+    const quorate = new Quorate(store, {
+      sessionTtlMs,
+      transactions,
+      defaultTimeoutMs: Number.POSITIVE_INFINITY,
+      ...(defaults && { defaults }),
+    });
     const name = `${this.name}.${++this.#incarnationCount}`;
     const incarnation = { name, machine, process, clock, network, keepalive, quorate };
     this.#incarnation = incarnation;

@@ -1,6 +1,7 @@
 /** Compares a workflow's run without a crash with one run for each point at which its worker can crash. */
 import { isDeepStrictEqual } from "node:util";
 import { addedLater, checkOptions, type Spec, STRICT } from "../../../shared/arguments/check.ts";
+import { defaultsVersion, withDefaults } from "../../../shared/arguments/defaults.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { testCluster } from "../test-cluster.ts";
 import { checkDeploys } from "./deploys.ts";
@@ -14,6 +15,7 @@ import { type Run, WorkflowRun } from "./workflow-run.ts";
 
 const CHECK: Spec<WorkflowCheckOptions<unknown, unknown>> = {
   input: is.anything,
+  defaults: addedLater(defaultsVersion),
   drive: is.callback,
   beforeRun: is.callback,
   maxSteps: is.integer(1, 10_000),
@@ -48,7 +50,12 @@ export async function checkWorkflow<In, Out>(
   is.callback(define, "checkWorkflow", "define");
   options = checkOptions("checkWorkflow", options, CHECK);
   const { input, drive = () => undefined, beforeRun = () => undefined, maxSteps = 200, timeoutMs = 60_000 } = options;
-  const { deploy, strict = false, virtualDate = false } = options;
+  const {
+    defaults,
+    deploy,
+    strict = false,
+    virtualDate = false,
+  } = withDefaults(options.defaults, "checkWorkflow", options);
   const settings = { define, deploy: deploy ?? define, input, drive, maxSteps, timeoutMs };
   const startDate = Date.now();
   const run = async (plan: Plan): Promise<Run<Out>> => {
@@ -56,6 +63,7 @@ export async function checkWorkflow<In, Out>(
     using trace = new Trace(plan, maxSteps);
     const simulate = async (): Promise<Run<Out>> => {
       await using cluster = await testCluster({
+        ...(defaults && { defaults }),
         members: 1,
         clock: "manual",
         seed: plan.seed ?? (plan.isVaried ? 0 : 1),

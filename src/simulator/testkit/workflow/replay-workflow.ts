@@ -9,7 +9,8 @@ import { ReadOnlyStore } from "../../../client/work/tasks/replay/read-only-store
 import { DEFAULT_REPLAY_TIMEOUT_MS, replayHistory } from "../../../client/work/tasks/replay/replay-history.ts";
 import type { ReplayReport } from "../../../client/work/tasks/replay/report.ts";
 import { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
-import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../shared/arguments/check.ts";
+import { addedLater, checkOptions, invalidArgument, type Spec, STRICT } from "../../../shared/arguments/check.ts";
+import { type DefaultsVersion, defaultsVersion } from "../../../shared/arguments/defaults.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { clientClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
@@ -21,9 +22,15 @@ export interface WorkflowReplayOptions {
    * that has no result, the limit is a tenth of this. Default: 10,000.
    */
   readonly timeoutMs?: number;
+  /** The `defaults` of the client that `define` gets. */
+  readonly defaults?: DefaultsVersion;
 }
 
-const REPLAY: Spec<WorkflowReplayOptions> = { timeoutMs: is.positiveDuration, [STRICT]: true };
+const REPLAY: Spec<WorkflowReplayOptions> = {
+  timeoutMs: is.positiveDuration,
+  defaults: addedLater(defaultsVersion),
+  [STRICT]: true,
+};
 
 /**
  * Returns the history of an unfinished or failed task, read at one revision. It needs no codec or key.
@@ -54,9 +61,9 @@ export async function replayWorkflow(
 ): Promise<ReplayReport> {
   is.callback(define, "replayWorkflow", "define");
   const { type } = checkHistory(history, "replayWorkflow: history");
-  const { timeoutMs = DEFAULT_REPLAY_TIMEOUT_MS } = checkOptions("replayWorkflow", options, REPLAY);
+  const { timeoutMs = DEFAULT_REPLAY_TIMEOUT_MS, ...client } = checkOptions("replayWorkflow", options, REPLAY);
   const store = new ReadOnlyStore({ clock: clientClock(), random: nodeRandom() }, null);
-  await using q = new Quorate(store);
+  await using q = new Quorate(store, client);
   const defined: unknown = await Promise.resolve(define(q, () => undefined));
   const workflow = [defined]
     .flat()

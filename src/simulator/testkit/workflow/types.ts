@@ -1,5 +1,6 @@
 import type { Quorate } from "../../../client/api/quorate.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
+import type { DefaultsVersion } from "../../../shared/arguments/defaults.ts";
 
 /**
  * Defines the workflow and its children with `q.tasks.define()`, without starting them, and returns the workflow. It is
@@ -14,6 +15,8 @@ export type DefineWorkflow<In, Out> = (
 /** Options of `checkWorkflow`. */
 export interface WorkflowCheckOptions<In, Out> {
   readonly input: In;
+  /** The `defaults` of this check and of its clients. Give those of your application. */
+  readonly defaults?: DefaultsVersion;
   /** Acts as the workflow's client in each run, for example by sending messages. `sleep` waits in virtual time. */
   readonly drive?: (handle: TaskHandle<Out, In>, sleep: (ms: number) => Promise<void>) => unknown;
   /** Called before each run. Reset your fake services here. */

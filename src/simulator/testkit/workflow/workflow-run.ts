@@ -4,6 +4,7 @@
  */
 import type { Quorate } from "../../../client/api/quorate.ts";
 import type { TaskDetails } from "../../../client/work/tasks/listing/status.ts";
+import { TaskType } from "../../../client/work/tasks/task-type.ts";
 import type { DurableHandler, TaskDefinition, TaskOptions } from "../../../client/work/tasks/tasks.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
@@ -201,7 +202,7 @@ export class WorkflowRun<In, Out> {
       const start = (): void => void work(traced, { concurrency, replace: true }).on("failed", () => undefined);
       worker.starts.push(start);
       types.push(type);
-      if (options?.onChangedPath === "wait") this.#waitingTypes.add(name);
+      if (TaskType.optionsOf(type).onChangedPath === "wait") this.#waitingTypes.add(name);
       if (role === "worker") start();
       type.work = () => {
         throw invalid(`checkWorkflow starts the workers of ${JSON.stringify(name)} itself; only define the type`);

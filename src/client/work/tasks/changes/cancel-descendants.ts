@@ -24,9 +24,15 @@ export interface TaskCancelOptions extends CallOptions {
    * deadline, at any depth. Repeat the call if it fails. Default: false.
    */
   readonly allDescendants?: boolean;
+  /** The same, but a call that comes after the task has succeeded cancels nothing. `allDescendants` overrides it. Default: false. */
+  readonly allDescendantsUnlessDone?: boolean;
 }
 
-export const CANCEL: Spec<TaskCancelOptions> = { ...is.CALL, allDescendants: addedLater(is.boolean) };
+export const CANCEL: Spec<TaskCancelOptions> = {
+  ...is.CALL,
+  allDescendants: addedLater(is.boolean),
+  allDescendantsUnlessDone: addedLater(is.boolean),
+};
 
 /** Each read holds all the steps of a task. */
 const CONCURRENT_READS = 8;
@@ -38,32 +44,39 @@ export async function cancelWithDescendants(
   typeContext: TaskTypeContext,
   id: string,
   ctx: OperationContext,
+  evenIfDone: boolean,
 ): Promise<boolean> {
+  const { store, type } = typeContext;
   try {
-    return await withDescendants(typeContext, [id], () => cancelTask(typeContext, id, ctx), ctx);
+    const before = await readMarkers(typeContext, [id], ctx);
+    const wasOpen = await cancelTask(typeContext, id, ctx);
+    if (wasOpen || evenIfDone || (await readRecords(store, [{ type, id }], ctx))[0]?.state !== "done")
+      await cancelDescendants(typeContext, [id], before, ctx);
+    return wasOpen;
   } catch (error) {
     throw hasCode(error, "TIMEOUT", "ABORTED") ? outcomeUnknown("the cancellation", error) : error;
   }
 }
 
-/** Cancels the parents first, so that they neither react to the end of a child nor start another. */
-async function withDescendants<T>(
+/**
+ * Cancel the parents first, so that they neither react to the end of a child nor start another.
+ * @param before their markers from before that. The archive may expire at once, or lack them if release 0.3 writes it.
+ */
+async function cancelDescendants(
   typeContext: TaskTypeContext,
   ids: readonly string[],
-  cancel: () => Promise<T>,
+  before: ReadonlySet<string>,
   ctx: OperationContext,
-): Promise<T> {
-  // The archive may expire at once, or lack the markers if release 0.3 writes it.
-  const before = await readMarkers(typeContext, ids, ctx);
-  const result = await cancel();
+): Promise<void> {
   for (const marker of new Set([...before, ...(await readMarkers(typeContext, ids, ctx))])) {
     const [type = "", run = ""] = marker.slice(PATHS.allChildren.length).split("/").map(decodeURIComponent);
     const ofChild = type === typeContext.type ? typeContext : typeContext.otherType(type);
     for await (const children of childrenOf(ofChild, run, ctx)) {
-      await withDescendants(ofChild, children, () => cancelTasks(ofChild, children, () => true, ctx), ctx);
+      const markers = await readMarkers(ofChild, children, ctx);
+      await cancelTasks(ofChild, children, () => true, ctx);
+      await cancelDescendants(ofChild, children, markers, ctx);
     }
   }
-  return result;
 }
 
 /** Returns the paths of the tasks' markers of children, with those that their current runs would leave. */

@@ -15,7 +15,7 @@ const TIMEOUT_MS = 10_000;
 /** Where a start was counted. */
 export interface CountedStart {
   readonly windowKey: ByteString;
-  /** The create revision of the window. */
+  /** The create revision of the window, or a later revision at which it was still open. */
   readonly openedAt: number;
   readonly rate: Rate;
 }
@@ -59,7 +59,7 @@ export class RateRefunds {
     try {
       for (;;) {
         const [kv] = (await readNamed(store, { counter: getOp(key) }, ctx)).counter.kvs;
-        const inWindow = starts.filter(({ openedAt }) => openedAt === kv?.createRevision);
+        const inWindow = starts.filter(({ openedAt }) => kv !== undefined && kv.createRevision <= openedAt);
         const change = -Math.min(inWindow.length, countOf({ kv }));
         if (change === 0) return;
         if (await commitCounted(store, { rate, window: { key, kv }, change }, { compare: [], success: [] }, ctx))

@@ -160,6 +160,8 @@ export interface TaskOptions {
    * need it. Workers then do not prefetch, and ignore `affinity` and `eagerStart`.
    */
   readonly perType?: TypeLimits;
+  /** Whether a run that `unavailable()` ends is taken out of `perType.rate`, as it is out of its key's rate; default false. */
+  readonly refundTypeRate?: boolean;
   /**
    * How long the outcome of a finished task is retained, in ms; default one day. A task that this client cancels is
    * retained for the workers' time if that is longer.
@@ -224,6 +226,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   heartbeatMs: is.positiveLimit,
   perKey: nested(KEY_LIMITS),
   perType: addedLater(nested<TypeLimits>({ concurrency: typeConcurrency, rate: rateLimit })),
+  refundTypeRate: addedLater(is.boolean),
   keepMs: period,
   keepMsByState: addedLater(nested<KeepMsByState>({ done: period, failed: period, cancelled: period })),
   keepLatest: addedLater(nested<KeepLatest>({ done: keptCount, failed: keptCount, cancelled: keptCount })),

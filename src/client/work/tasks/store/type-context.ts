@@ -1,3 +1,4 @@
+import type { DefaultsVersion } from "../../../../shared/arguments/defaults.ts";
 import type { Store } from "../../../connection/store.ts";
 import type { Layout } from "../../queue/layout.ts";
 import type { ExtraOps } from "../../queue/new-message.ts";
@@ -19,6 +20,8 @@ export interface TaskTypeContext {
   readonly layout: Layout;
   readonly keys: TaskKeys;
   readonly codec: TaskCodec;
+  /** For the options of calls on the type's tasks. */
+  readonly defaults?: DefaultsVersion | undefined;
   /** This handle's option. */
   readonly perKey?: KeyLimits | undefined;
   readonly messageSchemas: MessageSchemas | undefined;

@@ -44,6 +44,7 @@ export const DEFAULT_SETTINGS: Settings = {
   "perType.concurrency": null,
   "perType.rate.limit": null,
   "perType.rate.windowMs": null,
+  refundTypeRate: false,
   onShutdown: "default",
   onChangedPath: "warn",
   encryption: "none",

@@ -1,6 +1,7 @@
 /** Reports the outcomes of a worker's runs to its `Outage`, and gives back the tasks that it cannot run now. */
 import { type Refusal, refusalIn, SINGLE_ENDPOINT } from "../../../context/unavailable.ts";
 import { Outage, type Run } from "../../outage/outage.ts";
+import { RateRefunds } from "../limits/rate-refunds.ts";
 import type { StartLimiter } from "../limits/start-limiter.ts";
 import type { Suspension } from "../state/record.ts";
 import type { Attempt } from "./attempt.ts";
@@ -14,12 +15,14 @@ export class Refusals {
   readonly outage: Outage;
   readonly #parts: TaskWorkerParts;
   readonly #starts: StartLimiter;
+  readonly #typeRefunds: RateRefunds;
   readonly #hasSingleEndpoint: boolean;
 
   constructor(parts: TaskWorkerParts, starts: StartLimiter, handler: object) {
     const { store, type } = parts.typeContext;
     this.#parts = parts;
     this.#starts = starts;
+    this.#typeRefunds = new RateRefunds(parts.typeContext);
     this.#hasSingleEndpoint = SINGLE_ENDPOINT in handler;
     this.outage = new Outage({
       clock: store.clock,
@@ -57,6 +60,7 @@ export class Refusals {
     const { delivery } = task;
     const { delayMs } = refused;
     task.recordPostponement(refused);
+    if (this.#parts.refundTypeRate === true) await this.#refundToType(task, attempt);
     if (delayMs !== null) {
       // A batch handler that throws refuses all its tasks, which would keep returning together.
       if (task.batchState === "shared" && refused.scope !== "task") delivery.limitBatch(1);
@@ -76,12 +80,20 @@ export class Refusals {
   async suspend(task: ClaimedTask, refused: Refused, attempt: Attempt<unknown>, suspension: Suspension): Promise<void> {
     // Its waits decide when it resumes, even in a cleanup.
     task.recordPostponement(refused, false);
+    if (this.#parts.refundTypeRate === true) await this.#refundToType(task, attempt);
     await this.#refund(attempt);
     await task.suspend(suspension, this.#keepsSlot(task, refused));
   }
 
   async #refund({ delivery, steps }: Attempt<unknown>): Promise<void> {
     if (steps?.hasWorked !== true) await this.#starts.refund(delivery);
+  }
+
+  /** The type's window has counted the claim in the same transaction. */
+  async #refundToType({ delivery }: ClaimedTask, attempt: Attempt<unknown> | null): Promise<void> {
+    const [rate, windowKey] = [this.#parts.perType?.rate, this.#parts.typeContext.layout.limitWindow];
+    if (rate === undefined || attempt?.steps?.hasWorked === true) return;
+    await this.#typeRefunds.refund({ windowKey, openedAt: delivery.claim.fence, rate });
   }
 
   /** A try ends a task's `queueMs` and begins its `deadlineMs`, so a backlog of such tasks is not tried at once. */

@@ -31,6 +31,7 @@ export interface TaskWorkerParts {
   readonly limits: AttemptLimits;
   readonly perKey: KeyLimits;
   readonly perType?: TypeLimits | undefined;
+  readonly refundTypeRate?: boolean | undefined;
   readonly overrides: OverrideView;
   readonly usage: UsageView;
   readonly attempts: number;
