@@ -288,7 +288,7 @@ export {
   type ScheduleOptions,
   Schedules,
 } from "./client/work/schedules/schedules.ts";
-export type { CancelAllOptions, FailedTasksOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
+export type { CancelAllOptions, FailedTasksOptions, RetryFailedOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
 export type { TaskCancelOptions } from "./client/work/tasks/changes/cancel-descendants.ts";
 export type { TaskMessageOptions, TaskMessageSent, TaskStartOptions } from "./client/work/tasks/changes/mailbox.ts";
 export type { TaskRemoveOptions } from "./client/work/tasks/changes/remove.ts";
@@ -364,6 +364,7 @@ export type {
 } from "./client/work/tasks/store/options.ts";
 export type { KeyOverride } from "./client/work/tasks/store/override-format.ts";
 export type { StandardSchema, StandardSchemaResult } from "./client/work/tasks/store/schema.ts";
+export type { TaskStepDefaults } from "./client/work/tasks/store/step-defaults.ts";
 export type { UniqueOptions } from "./client/work/tasks/store/unique-options.ts";
 export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
 export {

@@ -9,21 +9,26 @@ import * as is from "./rules.ts";
 export type DefaultsVersion = "0.5" | "0.6";
 
 /** The kinds of option objects. */
-export type DefaultsSection = "client" | "task" | "cancel" | "saga" | "balancer" | "caller" | "checkWorkflow";
+export type DefaultsSection = "client" | "task" | "cancel" | "saga" | "mysql" | "balancer" | "caller" | "checkWorkflow";
 
 type Values = Readonly<Record<string, unknown>>;
 
 export const DEFAULTS: Readonly<Record<DefaultsVersion, Partial<Record<DefaultsSection, Values>>>> = {
   "0.5": {},
   "0.6": {
+    client: { outageTimeoutMs: 15_000 },
     task: {
-      onChangedPath: "wait",
+      onChangedPath: "hold",
       stepErrors: "copy",
       onAmbiguity: "refuse",
+      // `localBackoffMs` is the default `maxMs` of a retry policy.
+      steps: { attempts: "inherit", recordStart: true, localBackoffMs: 300_000 },
+      singleAttemptShutdown: "finish",
       refundTypeRate: true,
     },
     cancel: { allDescendantsUnlessDone: true },
     saga: { uniqueKeys: true },
+    mysql: { padXids: true },
     balancer: { panicThreshold: 0.5 },
     caller: { retryBudget: {} },
     checkWorkflow: { strict: true, virtualDate: true },

@@ -333,7 +333,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/client/work/tasks/worker/claimed-task.ts",
+        file: "src/client/work/tasks/worker/task-message.ts",
         text: 'remembersRuns: job.unique?.until === "started"',
         replacement: "remembersRuns: false",
       },

@@ -26,6 +26,7 @@ import {
   type FailedTasksOptions,
   purgeTasks,
   removeFailed,
+  type RetryFailedOptions,
   retryFailed,
   type TaskPurgeOptions,
 } from "./bulk-changes.ts";
@@ -76,8 +77,8 @@ import { encodeSettings, type Settings, workerSettings } from "./store/type-sett
 import { Submitter, type TransactionTasks } from "./submitter.ts";
 import type { Handler } from "./worker/attempt.ts";
 import type { TaskBatchHandler, TaskInBatch } from "./worker/batch-task.ts";
-import { attemptRulesOf } from "./worker/claimed-task.ts";
 import { untracedStateCheck } from "./worker/saved-state.ts";
+import { attemptRulesOf } from "./worker/task-message.ts";
 import { type TaskBatching, TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
 
 /**
@@ -332,6 +333,8 @@ export class TaskType<In, Out, Parsed = In> {
         attempts,
         sharedStarts,
         onShutdown: options.onShutdown ?? this.#options.onShutdown ?? "default",
+        singleAttemptShutdown: this.#options.singleAttemptShutdown,
+        steps: this.#options.steps ?? {},
         hasUntracedState: untracedStateCheck(this.#typeContext),
         retry,
         deadlineMs,
@@ -457,7 +460,7 @@ export class TaskType<In, Out, Parsed = In> {
    * Retries failed tasks as `TaskHandle.retry` does, dependencies first, and returns their number. Not atomic. Unknown
    * options are rejected.
    */
-  retryFailed(options?: FailedTasksOptions): Promise<number> {
+  retryFailed(options?: RetryFailedOptions): Promise<number> {
     return retryFailed(this.#typeContext, options);
   }
 

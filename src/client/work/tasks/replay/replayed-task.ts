@@ -72,6 +72,8 @@ function workerOf({ typeContext: given, options }: Workflow): TaskWorkerParts {
     typeContext,
     attempts,
     schema,
+    steps: options.steps ?? {},
+    retry: options.retry ?? {},
     replayOptions: replayOptionsOf(options),
     errorClasses: new ErrorClasses(errors),
     overrides: new OverrideView(typeContext, {}),

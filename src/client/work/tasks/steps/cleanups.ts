@@ -11,7 +11,7 @@ import { changedPath } from "../state/errors.ts";
 import { PATHS, type Step } from "../state/step-format.ts";
 import { PATH_RECHECK_MS } from "./divergence/path-guard.ts";
 import type { StepFunction } from "./step-functions.ts";
-import { DEFAULT_STEP_ATTEMPTS, runAttempts } from "./step-retries.ts";
+import { runAttempts } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
 import { describeStep, warnCleanupBlocked, warnCleanupFailed } from "./step-warnings.ts";
 import type { TaskStepOptions } from "./workflow-context.ts";
@@ -38,11 +38,7 @@ export class Cleanups {
   }
 
   register(cleanup: Cleanup): void {
-    const count = this.#registered.push({
-      ...cleanup,
-      attempts: cleanup.attempts ?? DEFAULT_STEP_ATTEMPTS,
-      isCleanup: true,
-    });
+    const count = this.#registered.push({ ...cleanup, isCleanup: true });
     if (count > this.#storedCount) {
       this.#runner.mark(PATHS.cleanups, encodeCleanups({ count }));
       this.#runner.mark(PATHS.lastCleanup, this.#identify(count, cleanup.name));

@@ -15,6 +15,16 @@ import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Completions } from "./completions.ts";
 import type { ParsedInput } from "./divergence/parsed-input.ts";
 import type { StepLog } from "./step-log.ts";
+import type { StepPolicy } from "./step-policy.ts";
+
+/** A run's share of its worker's concurrency; see `../worker/run-slots.ts`. */
+export interface RunSlot {
+  /** Returns undefined if a step's function may start now. Otherwise call it again when the promise has resolved. */
+  acquire(): Promise<void> | undefined;
+  /** Reports each change in whether the run only waits for a local backoff. */
+  setBackingOff(isBackingOff: boolean): void;
+  onOutsideSteps(): void;
+}
 
 /** What the steps need of their attempt. */
 export interface StepHost {
@@ -61,6 +71,9 @@ export interface StepRunnerParts {
   readonly resumedAt: number;
   /** The limit key whose only slot the task keeps while it waits. */
   readonly heldKey: string | undefined;
+  readonly policy: StepPolicy;
+  /** Set if the type has `steps.localBackoffMs`. */
+  readonly slot: RunSlot | undefined;
   readonly errorClasses: ErrorClasses;
   /** For tasks that begin on this worker. `StepRunner.options` has those of a task. */
   readonly replayOptions: ReplayOptions;

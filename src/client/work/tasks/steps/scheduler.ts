@@ -8,7 +8,7 @@ import type { Clock, Scheduled } from "../../../../environment.ts";
 import type { StepPromise } from "../../../context/guesses/step-promise.ts";
 import { NEVER, needsInbox } from "../state/record.ts";
 import { PATHS, type Step } from "../state/step-format.ts";
-import type { Call } from "./run-parts.ts";
+import type { Call, RunSlot } from "./run-parts.ts";
 import type { StepLog } from "./step-log.ts";
 import { type Ending, endingsOf, MessageIndex, type OpenWait } from "./waits.ts";
 
@@ -21,7 +21,14 @@ const MAX_RESERVATION_MS = 60_000;
 /** How long a sleep that a kept message had preceded waits for repeated steps. It may be their only time limit. */
 const MAX_REPEAT_MS = 60_000;
 
+/**
+ * A backoff that must not keep the slot of a limiter around its step. A `local` one prevents a suspension. A `refused`
+ * step needs another worker, so its task is suspended, but the handler's calls reject.
+ */
+export type Backoff = "local" | "refused";
+
 export interface Wait extends OpenWait {
+  readonly backoff?: Backoff | undefined;
   readonly call: Call;
   readonly end: (ending: Ending) => void;
 }
@@ -29,6 +36,7 @@ export interface Wait extends OpenWait {
 export interface SchedulerParts {
   readonly clock: Clock;
   readonly log: StepLog;
+  readonly slot: RunSlot | undefined;
   /** The due time at which another worker's clock has resumed the task, or 0. This worker's may be behind. */
   readonly resumedAt: number;
   /** See `StepHost`. */
@@ -80,6 +88,7 @@ export class Scheduler {
   #messages: MessageIndex | null = null;
   #isScheduled = false;
   #isStopped = false;
+  #isBackingOff = false;
   /** Whether a wait may be able to end that could not at the last check. */
   #hasChanged = false;
   #nextDueAt = NEVER;
@@ -105,6 +114,7 @@ export class Scheduler {
       this.#schedule();
     };
     this.#idleSince = null;
+    this.#setBackingOff(false);
     this.#activities.add(activity);
     activity.then(onSettled, onSettled);
   }
@@ -162,15 +172,16 @@ export class Scheduler {
    * Lets an activity wait until its step is due, no result is queued, and the step is not the loser of a race. The task
    * can be suspended meanwhile.
    */
-  pause(step: Step, call: Call): Promise<void> {
+  pause(step: Step, call: Call, backoff?: Backoff): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
         this.#pauses.delete(end);
+        this.#setBackingOff(false);
         this.#idleSince = null;
         resolve();
       };
       this.#pauses.add(end);
-      this.addWait({ step, call, end });
+      this.addWait({ step, call, end, backoff });
     });
   }
 
@@ -253,6 +264,16 @@ export class Scheduler {
     return !this.#isIdle || this.#results.length > 0;
   }
 
+  get hasRefusedStep(): boolean {
+    return [...this.#waits].some(({ backoff }) => backoff === "refused");
+  }
+
+  #setBackingOff(isBackingOff: boolean): void {
+    if (isBackingOff === this.#isBackingOff) return;
+    this.#isBackingOff = isBackingOff;
+    this.#parts.slot?.setBackingOff(isBackingOff);
+  }
+
   get #isIdle(): boolean {
     return this.#activities.size === this.#pauses.size;
   }
@@ -296,6 +317,7 @@ export class Scheduler {
       const isDue = this.#hasChanged || this.#isIdle || this.#nextDueAt <= this.#now;
       if (this.#reading === null && this.#opening === 0 && !this.#isStopped && isDue) this.#checkWaits();
       this.#admitAll();
+      if (this.#isIdle && this.#waits.size === 0) this.#parts.slot?.onOutsideSteps();
     } else if (next.hand !== null) {
       this.#results.shift();
       this.round += 1;
@@ -330,6 +352,8 @@ export class Scheduler {
     const waits = [...this.#waits].filter(
       (wait) => !isHeld(wait) || wait.step.kind === "sleep" || wait.step.kind === "receive",
     );
+    const staysLocal = waits.some(({ backoff }) => backoff === "local");
+    if (!staysLocal) this.#setBackingOff(false);
     if (waits.length === 0) return;
     const { log } = this.#parts;
     const [now, isIdle] = [this.#now, this.#isIdle];
@@ -353,7 +377,10 @@ export class Scheduler {
       wait.end(ending);
     }
     if (endings.length > 0 || (this.#hasNotice && isReadFresh)) this.#onChange();
-    else if (isIdle && this.maySuspend && this.#isWorthSuspending(waits, now)) this.#suspend(waits);
+    else if (isIdle && staysLocal) {
+      this.#checkAgain(waits, Number.POSITIVE_INFINITY);
+      this.#setBackingOff(true);
+    } else if (isIdle && this.maySuspend && this.#isWorthSuspending(waits, now)) this.#suspend(waits);
     else this.#checkAgain(waits, Number.POSITIVE_INFINITY);
   }
 

@@ -18,6 +18,7 @@ import { messageCheck } from "./message-check.ts";
 import { requestActions } from "./requests.ts";
 import type { Actions } from "./run-parts.ts";
 import type { StepFunction } from "./step-functions.ts";
+import { cleanupOptionsOf, stepOptionsOf } from "./step-policy.ts";
 import { runAttempts, STEP } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
 import type { TaskStepOptions } from "./workflow-context.ts";
@@ -52,7 +53,8 @@ export class StepMethods {
         is.callback(run, "task.step", "run");
         options = checkOptions("task.step", options, STEP);
       },
-      start: (step, call) => runAttempts(this.#runner, step, call, { ...options, run }),
+      start: (step, call) =>
+        runAttempts(this.#runner, step, call, { ...stepOptionsOf(this.#runner.parts.policy, options), run }),
     });
 
   readonly sleep = (name: string, ms: number, options?: Pick<TaskStepOptions, "resetsAttempts">): Promise<unknown> =>
@@ -121,7 +123,8 @@ export class StepMethods {
     this.#runner.refuseInStep("onCancel");
     stepName(name, "task.onCancel", "name");
     is.callback(run, "task.onCancel", "run");
-    this.cleanups.register({ ...checkOptions("task.onCancel", options, STEP), name, run });
+    const own = checkOptions("task.onCancel", options, STEP);
+    this.cleanups.register({ ...cleanupOptionsOf(this.#runner.parts.policy, own), name, run });
   };
 
   readonly patched = (name: string): boolean => {

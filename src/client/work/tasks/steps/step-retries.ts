@@ -8,11 +8,12 @@ import { isNonRetryable } from "../state/errors.ts";
 import type { Step } from "../state/step-format.ts";
 import { toTaskError } from "../state/task-error.ts";
 import type { Call } from "./run-parts.ts";
+import type { Backoff } from "./scheduler.ts";
 import type { StepFunction } from "./step-functions.ts";
+import { isWorthRetrying, type ResolvedStepOptions, reportInheritedRetry } from "./step-policy.ts";
 import type { StepRunner } from "./step-runner.ts";
 import type { TaskStepOptions } from "./workflow-context.ts";
 
-export const DEFAULT_STEP_ATTEMPTS = 5;
 /** Up to 10,000 steps can be between attempts, and the limit on results does not cover their errors. */
 const MAX_SHOWN_LENGTH = 256;
 /** Long enough for a suspension, so that the wait does not count toward `runMs`, and another worker can take the task. */
@@ -22,6 +23,7 @@ const MIN_REFUSED_MS = 2_000;
 export const STEP: Spec<TaskStepOptions> = {
   attempts: is.countLimit,
   retry: handlerRetry,
+  retryIf: addedLater(is.callback),
   timeoutMs: is.positiveLimit,
   recordStart: addedLater(is.boolean),
   resetsAttempts: addedLater(is.exactBoolean),
@@ -33,21 +35,36 @@ export async function runAttempts(
   runner: StepRunner,
   started: Step,
   call: Call,
-  given: StepFunction & TaskStepOptions,
+  given: StepFunction & ResolvedStepOptions,
 ): Promise<void> {
   const { scheduler, results, functions, parts } = runner;
   const { clock, random } = parts.typeContext.store;
-  const { retry, attempts = retry === undefined ? undefined : DEFAULT_STEP_ATTEMPTS } = given;
+  const { retry, attempts } = given;
+  const { localBackoffMs = 0 } = parts.policy.steps;
+  const backoffOf = (delayMs: number, isRefused = false): Backoff | undefined => {
+    if (localBackoffMs === 0) return undefined;
+    if (isRefused) return "refused";
+    return delayMs <= localBackoffMs ? "local" : undefined;
+  };
+  let backoff = started.dueAt === undefined ? undefined : backoffOf(started.dueAt - clock.wallClock());
   runner.hasBackedOff ||= started.dueAt !== undefined;
   const recordsStart = given.recordStart === true && started.failures === undefined;
   if (recordsStart) await results.recordStart(started);
   // The stored results, or those that came during that write, may show that this step has lost a race, and was compensated.
   let dueAt = started.dueAt ?? (recordsStart || call.wasHeld || runner.replay.isBehind ? started.startedAt : undefined);
   for (let step = { ...started, dueAt: undefined, error: undefined }; ; ) {
-    if (dueAt !== undefined && runner.mayStart) await scheduler.pause({ ...step, dueAt }, call);
+    if (dueAt !== undefined && runner.mayStart) await scheduler.pause({ ...step, dueAt }, call, backoff);
     if (!runner.mayStart) return;
     if (runner.leavesToNextWorker()) return;
+    const acquiring = parts.slot?.acquire();
+    if (acquiring !== undefined) {
+      await acquiring;
+      // The step may have lost a race meanwhile.
+      dueAt ??= started.startedAt;
+      continue;
+    }
     runner.hasRunStep = true;
+    runner.runningSince.set(started, clock.now());
     runner.workingCalls += 1;
     if (!recordsStart && step.failures === undefined) results.onUnrecordedStart(step);
     const outcome = await functions.run(step, call.promise, given, runner.tracer).catch((error: unknown) => {
@@ -56,15 +73,19 @@ export async function runAttempts(
       results.fail(step, call, error);
       throw error;
     });
+    runner.runningSince.delete(started);
+    runner.hasFinishedStep ||= !("thrown" in outcome);
     if (!("thrown" in outcome)) return await scheduler.admit(() => runner.finish(step, call, outcome));
     const refusal = refusalIn(outcome.thrown);
     const thrown = unavailableIn(outcome.thrown) ?? outcome.thrown;
     const failures = (step.failures ?? 0) + (refusal === undefined ? 1 : 0);
     if (refusal === undefined) {
-      if (attempts === undefined || snoozeDelayOf(thrown) !== undefined) {
+      const isSnooze = snoozeDelayOf(thrown) !== undefined;
+      const isFinal = !isSnooze && !runner.isClosed && !isWorthRetrying(parts.typeContext, step.name, given, thrown);
+      if (isSnooze || (attempts === undefined && !isFinal)) {
         return await scheduler.admit(() => results.fail(step, call, thrown));
       }
-      if (failures >= attempts || isNonRetryable(thrown)) {
+      if (isFinal || failures >= (attempts ?? 1) || isNonRetryable(thrown)) {
         return await scheduler.admit(() => runner.isClosed || results.failFinally({ ...step, failures }, call, thrown));
       }
     }
@@ -80,6 +101,8 @@ export async function runAttempts(
             runner.host.onRefusal({ ...refusal, minDelayMs: MIN_REFUSED_MS }),
           );
     dueAt = clock.wallClock() + delayMs;
+    backoff = backoffOf(delayMs, refusal !== undefined);
+    if (given.inheritsAttempts === true) reportInheritedRetry(parts.typeContext, step.name, failures, thrown);
     const { name, message } = toTaskError(thrown);
     const error = parts.typeContext.codec.cipher.storeError({
       name,

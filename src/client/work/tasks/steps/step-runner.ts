@@ -18,6 +18,7 @@ import { RetriedOrder } from "./divergence/retried-order.ts";
 import { delaySuspension, watchSuspension } from "./late-work.ts";
 import { OutputCalls } from "./output-calls.ts";
 import { PendingCalls } from "./pending-calls.ts";
+import { Refusals } from "./refusals.ts";
 import { Replay } from "./replay.ts";
 import type { Actions, Call, StepHost, StepRunnerParts } from "./run-parts.ts";
 import { Scheduler } from "./scheduler.ts";
@@ -43,6 +44,7 @@ export class StepRunner {
   readonly results: StepResults;
   readonly replay: Replay;
   readonly guard: PathGuard;
+  readonly refusals: Refusals | null;
   readonly #retried: RetriedOrder | null;
   readonly pending: PendingCalls;
   readonly tracer: StepTracer | null = StepTracer.forActiveHandler();
@@ -63,6 +65,9 @@ export class StepRunner {
   hasBackedOff = false;
   /** Whether the function of a step has been called in this run. */
   hasRunStep = false;
+  hasFinishedStep = false;
+  /** When the function of each running step was called, oldest first. */
+  readonly runningSince: Map<Step, number> = new Map();
   /** The calls of step functions in this run, apart from those that have ended with `unavailable`. */
   workingCalls = 0;
   #hasStartedChild = false;
@@ -80,10 +85,11 @@ export class StepRunner {
     this.options = log.adoptOptions(parts.replayOptions);
     if (parts.dryRun !== undefined) this.#onIdle = () => parts.dryRun?.onIdle();
     this.replay = new Replay(parts);
-    this.guard = new PathGuard(parts, host, this.replay, (path) => this.mark(path, ""));
+    this.guard = new PathGuard(this);
     this.scheduler = new Scheduler({
       clock: typeContext.store.clock,
       log,
+      slot: parts.slot,
       resumedAt,
       timeoutMs: host.timeoutMs,
       isFinishing: () => this.isFinishing,
@@ -98,8 +104,9 @@ export class StepRunner {
       onIdle: () => this.#onIdle?.(),
       onError: (error) => this.onError(error),
     });
+    this.refusals = this.options.onAmbiguity === "refuse" ? new Refusals(this) : null;
     this.#retried = RetriedOrder.of(this);
-    this.results = new StepResults(parts, this.scheduler, this.guard, (step, { promise }) => {
+    this.results = new StepResults(this, (step, { promise }) => {
       this.pending.delete(promise);
       this.outputs.onResult(step);
       this.replay.onResult(step);
@@ -184,6 +191,7 @@ export class StepRunner {
     this.functions.effects.close(this.#state === "returned" && !this.#awaitsSteps && !this.#isHandingOver);
     this.#state = "closed";
     this.guard.turnOff();
+    this.guard.paced?.close();
     this.parts.completions.close();
     this.#recording ??= this.results.recordInterrupted()?.catch((error: unknown) => this.onError(error));
     await Promise.allSettled(this.submissions);
@@ -229,6 +237,7 @@ export class StepRunner {
       if (wasHandled) warnUncaughtCopy(typeContext, plain);
       else if (couldBeRetried && failed.failures === undefined) warnNotRetried(typeContext, plain);
     }
+    this.refusals?.recordFailure();
     this.results.recordFailure(wasHandled ? undefined : failed);
   }
 
@@ -251,6 +260,7 @@ export class StepRunner {
     try {
       this.refuseInStep(method, actions.caller);
       this.onLateWork?.();
+      this.guard.paced?.onLateCall(name);
       if (this.#state === "running" || this.#state === "replaying") {
         stepName(name, `task.${method}`, "name");
         this.#match(kind, kind === "step" && method !== kind ? `${method}: ${name}` : name, actions, promise);
@@ -349,6 +359,7 @@ export class StepRunner {
     this.pending.add(promise);
     this.parts.dryRun?.onCall(identity, found, promise);
     this.guard.onCall(found);
+    if (this.#state === "running") this.refusals?.onCall(identity, call);
     if (this.isClosed || this.#retried?.admits(identity, found, call, this.#state === "running") === false) return;
     const decision = decide(found, this.#state === "replaying" ? "cancelled" : this.parts.dryRun ? "dry" : "live");
     switch (decision.action) {
@@ -381,7 +392,7 @@ export class StepRunner {
   /** Returns null if the step may not start, which fails the task. */
   #begin(name: string, isUnknown: boolean): ReturnType<StepResults["begin"]> | null {
     try {
-      const isUnguarded = this.#state === "running" && this.parts.onChangedPath !== "wait";
+      const isUnguarded = this.#state === "running" && !this.guard.isStrict && this.results.copies === null;
       const refusal = isUnknown && isUnguarded ? this.replay.secondBranch(name) : null;
       if (refusal !== null) throw refusal;
       return this.results.begin(name);
@@ -397,7 +408,9 @@ export class StepRunner {
     if (earlier[0]?.round === call.round) return void earlier.push(call);
     this.#lastReceives.set(name, [call]);
     for (const other of earlier) other.isOvertaken = !other.isHanded && other.promise.isAwaited;
-    if (earlier.some(({ isOvertaken }) => isOvertaken)) warnOvertakenReceive(this.parts.typeContext, name);
+    if (!earlier.some(({ isOvertaken }) => isOvertaken)) return;
+    if (this.refusals !== null && this.#state === "running") this.refusals.onOvertakenReceive(name);
+    else warnOvertakenReceive(this.parts.typeContext, name);
   }
 
   #start(step: Step, call: Call, actions: Actions): void {
@@ -463,10 +476,20 @@ export class StepRunner {
     this.results.finish(step, call, finish, step.kind === "step" ? null : this.tracer);
   }
 
+  /** A task that its own transaction has completed would not be resumed. */
+  get #mayLeave(): boolean {
+    return this.#isActive || (this.isFinishing && !this.parts.completions.has());
+  }
+
+  /** Lets another worker wait out a local backoff. Unlike a suspension, this frees the limiters around the calls. */
+  leaveBackoff(): void {
+    if (this.#mayLeave) this.host.handOver();
+  }
+
   #suspend(waits: readonly Step[], isCertain: boolean): void {
-    // A task that its own transaction has completed would not be resumed.
-    if (!this.#isActive && (!this.isFinishing || this.parts.completions.has())) return;
-    if (this.#state === "running") {
+    if (!this.#mayLeave) return;
+    if (this.scheduler.hasRefusedStep) this.onLateWork = null;
+    else if (this.#state === "running") {
       this.onLateWork = watchSuspension(this.parts, { calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
     }
     warnWithheldMessage(this.parts.typeContext, this.parts.delivery.value.id, waits, this.parts.log);

@@ -10,7 +10,7 @@ import type { TaskReference } from "../state/record.ts";
 import type { ChildOptions, ChildTaskType, DurableContext, TaskReceiveOptions, TaskStepContext } from "./context.ts";
 import type { InfoMethods } from "./task-info.ts";
 
-/** Retries and the timeout of one step. They apply before the handler sees an error. */
+/** Retries and the timeout of one step. They apply before the handler sees an error, and override the type's `steps`. */
 export interface TaskStepOptions {
   /**
    * How often the function may throw or time out. The last error is stored, so the task's `attempts` do not repeat the
@@ -19,6 +19,8 @@ export interface TaskStepOptions {
   readonly attempts?: number;
   /** The backoff between the step's attempts. A delay of more than a second occupies no worker. */
   readonly retry?: HandlerRetry;
+  /** Gets what the function has thrown. If it returns false, that error is final, like a `NonRetryableError`. */
+  retryIf?(this: void, error: unknown): boolean;
   /** Aborts the `signal` of an attempt after this many ms, and fails it with `TIMEOUT`; default: no limit. */
   readonly timeoutMs?: number;
   /**

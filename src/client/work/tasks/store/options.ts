@@ -23,6 +23,7 @@ import { SEND } from "../../queue/send-options.ts";
 import type { Join, TaskReference } from "../state/record.ts";
 import { dependencyList } from "./dependencies.ts";
 import { type StandardSchema, schemasByName, standardSchema } from "./schema.ts";
+import { STEP_DEFAULTS, type TaskStepDefaults } from "./step-defaults.ts";
 import { type UniqueOptions, uniqueOptions } from "./unique-options.ts";
 
 /** Concurrency and rate limits for tasks that share a key, across all workers. Use the same values in every client. */
@@ -126,7 +127,11 @@ export interface TaskOptions {
   readonly retry?: HandlerRetry;
   /** What a shutdown does to a running attempt. By default, that depends on whether the handler has used its signal, checkpoints or steps. */
   readonly onShutdown?: ShutdownPolicy;
-  /** Timeout of each attempt, in ms; default: none. */
+  /** The `onShutdown` of a task with `attempts: 1`, if neither its type nor its worker sets that option. */
+  readonly singleAttemptShutdown?: ShutdownPolicy;
+  /** Options for all steps of the type, such as their retries and their timeout. */
+  readonly steps?: TaskStepDefaults;
+  /** Timeout of each attempt, in ms; default: none. It covers all consecutive steps, whereas `steps.timeoutMs` limits each. */
   readonly runMs?: number;
   /**
    * Fails a task that has not finished this many ms after its first start, including its waits, retries and
@@ -143,8 +148,9 @@ export interface TaskOptions {
    * - `"warn"` (default): it continues, and the worker warns with `QUORATE_CHANGED_PATH`.
    * - `"wait"`: it starts no new step, commits nothing and uses no attempt. The task waits for a handler that follows
    *   its steps.
+   * - `"hold"`: like `"wait"`, but a handler that paces its calls with a timer or limiter first gets time to reach them.
    */
-  readonly onChangedPath?: "warn" | "wait";
+  readonly onChangedPath?: "warn" | "wait" | "hold";
   /** What a failed step throws in its first run: the `"original"` (default), or the `"copy"` that every replay gets. */
   readonly stepErrors?: "original" | "copy";
   /** Whether a retry or an output whose meaning is uncertain follows a `"guess"` (default), or is refused. */
@@ -215,10 +221,12 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   attempts: is.countLimit,
   retry: handlerRetry,
   onShutdown: shutdownPolicy,
+  singleAttemptShutdown: addedLater(shutdownPolicy),
+  steps: addedLater(nested(STEP_DEFAULTS)),
   runMs: is.positiveLimit,
   deadlineMs: addedLater(is.orInfinity(period)),
   errors: addedLater(is.arrayOf(is.callback)),
-  onChangedPath: addedLater(is.oneOf("warn", "wait")),
+  onChangedPath: addedLater(is.oneOf("warn", "wait", "hold")),
   defaults: addedLater(defaultsVersion),
   stepErrors: addedLater(is.oneOf("original", "copy")),
   onAmbiguity: addedLater(is.oneOf("guess", "refuse")),

@@ -3,7 +3,6 @@
  * decides what follows each event, and `task-settler.ts` commits that.
  */
 
-import type { Clock, Scheduled } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
@@ -45,12 +44,13 @@ import type { TaskInfo } from "../steps/task-info.ts";
 import type { WorkflowContext, WorkflowRequestContext } from "../steps/workflow-context.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
 import type { TaskCodec } from "../store/task-codec.ts";
+import { AttemptTimers } from "./attempt-timers.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { KEY_RECHECK_MS, needsOtherCodec } from "./decryption-check.ts";
 import { contextFor } from "./handler-context.ts";
 import { LogWriter } from "./log-writer.ts";
 import { SavedState } from "./saved-state.ts";
-import type { AttemptLimits, TaskWorkerParts } from "./worker-parts.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
 
 export type Handler = (input: never, context: WorkflowRequestContext<never>) => unknown;
 
@@ -94,8 +94,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   parsedInput: ParsedInput | null = null;
   readonly #codec: TaskCodec;
   readonly #delivery: Delivery<Job>;
-  readonly #clock: Clock;
-  readonly #limits: AttemptLimits;
+  readonly #timers: AttemptTimers;
   /** Created lazily, because most handlers never use the signal. */
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
@@ -107,8 +106,6 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   #ending: "returned" | "continued" | "thrown" | null = null;
   /** What the handler may still store. One that ignores its signal may be running after its outcome is decided. */
   #accepts: "everything" | "logs" | "nothing" = "everything";
-  #runTimer: Scheduled | null = null;
-  #heartbeatTimer: Scheduled | null = null;
   readonly #worker: TaskWorkerParts;
   readonly #task: ClaimedTask;
   readonly #input: unknown;
@@ -129,7 +126,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
 
   constructor({ worker, task, checkpoint, dependencies, isOutOfTime, onRefusal }: AttemptParts) {
     const { delivery, remainingMs } = task;
-    const { limits, typeContext, deadlineMs } = worker;
+    const { limits, typeContext } = worker;
     const { codec } = typeContext;
     const { clock } = typeContext.store;
     this.#worker = worker;
@@ -137,8 +134,6 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
     this.onRefusal = onRefusal;
     this.#codec = codec;
     this.#delivery = delivery;
-    this.#clock = clock;
-    this.#limits = limits;
     this.#saved = new SavedState(typeContext, task, this, checkpoint);
     this.#task = task;
     // An earlier call of a batch handler may have changed the input.
@@ -152,16 +147,20 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
         this.#tracked(delivery.write([putOp(byteStringOf(key, "a key"), byteStringOf(value, "a value"))])),
       delete: (key) => this.#tracked(delivery.write([deleteOp(byteStringOf(key, "a key"))])),
     };
+    this.#timers = new AttemptTimers(clock, limits, this, remainingMs);
     delivery.onLost((reason) => this.#apply("lose", reason));
-    const { runMs } = limits;
-    if (remainingMs < runMs) {
-      this.#runTimer = clock.after(remainingMs, () => this.#apply("deadline", deadlinePassed(deadlineMs)));
-    } else if (runMs !== Number.POSITIVE_INFINITY) {
-      this.#runTimer = clock.after(runMs, () => this.abort(taskTimeout("run", runMs)));
-    }
-    const { startMs } = limits;
-    if (startMs === null) this.heartbeat();
-    else this.#heartbeatTimer = clock.after(startMs, () => this.abort(taskTimeout("start", startMs)));
+  }
+
+  onTimeout(limit: "run" | "start" | "heartbeat", ms: number): void {
+    this.abort(taskTimeout(limit, ms));
+  }
+
+  onDeadline(): void {
+    this.#apply("deadline", deadlinePassed(this.#worker.deadlineMs));
+  }
+
+  pauseTimers(isPaused: boolean): void {
+    this.#timers.setPaused(isPaused, this.#task.remainingMs);
   }
 
   get signal(): AbortSignal {
@@ -171,7 +170,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   }
 
   get timeoutMs(): number {
-    return Math.min(this.#limits.runMs, this.#limits.heartbeatMs);
+    return Math.min(this.#worker.limits.runMs, this.#worker.limits.heartbeatMs);
   }
 
   get delivery(): Delivery<Job> {
@@ -325,8 +324,10 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
         if (this.#steps === null) resolve(result);
         else this.#steps.onReturn().then(() => resolve(result), reject);
       };
-      const onThrow = (error: unknown): void => {
+      const onThrow = (thrown: unknown): void => {
         if (this.#ending !== null) return;
+        const copies = this.#steps?.results.copies;
+        const error = copies ? copies.onThrow(thrown) : thrown;
         this.#ending = "thrown";
         this.#thrown = error;
         this.#advance("settle", ANY_ATTEMPT);
@@ -369,7 +370,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
     const closing = steps.close();
     const reasonOf = (): QuorateError => this.#reason ?? stepAbandoned(this.id);
     if (steps.functions.isAnyRunning) steps.functions.abort(this.#abortSignal(reasonOf()));
-    if (this.#suspension !== null) steps.pending.onSuspended(reasonOf());
+    if (this.#suspension !== null && !steps.scheduler.hasRefusedStep) steps.pending.onSuspended(reasonOf());
     else if (this.#ending === "returned") steps.pending.onReturned(reasonOf);
     else steps.pending.rejectAll(reasonOf);
     return closing;
@@ -449,17 +450,13 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
     return isRepeated ? Promise.resolve() : suppressUnhandledRejection(this.#tracked(this.#saved.progress(value)));
   };
 
-  readonly heartbeat = (): void => {
-    const { heartbeatMs } = this.#limits;
-    this.#heartbeatTimer?.cancel();
-    if (heartbeatMs === Number.POSITIVE_INFINITY || this.#reason !== null || !this.#delivery.held) return;
-    this.#heartbeatTimer = this.#clock.after(heartbeatMs, () => this.abort(taskTimeout("heartbeat", heartbeatMs)));
-  };
+  readonly heartbeat = (): void => this.#timers.heartbeat(this.#delivery.held);
 
   readonly effect = (key: string, value: Encoded): void => {
     const functions = this.#steps?.functions;
     if (functions === undefined) this.effectList.add(key, value);
-    else functions.effects.addGuessed(functions.caller, key, value);
+    else if (!this.#steps?.refusals) functions.effects.addGuessed(functions.caller, key, value);
+    else if (this.#steps.refusals.admitsWrite("effect", key)) this.effectList.add(key, value);
   };
 
   /** Resolves when the checkpoints and progress reports so far are written or have failed. */
@@ -527,8 +524,7 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
   }
 
   [Symbol.dispose](): void {
-    this.#runTimer?.cancel();
-    this.#heartbeatTimer?.cancel();
+    this.#timers.stop();
   }
 }
 

@@ -6,20 +6,17 @@ import type { CallerScope } from "../../../context/guesses/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import type { Refusal } from "../../../context/unavailable.ts";
 import { decodeJson } from "../../../kv/codec.ts";
-import { malformed } from "../../../kv/errors.ts";
 import { byKey } from "../../../kv/multi-read.ts";
 import { getOp, rangeRequest } from "../../../kv/requests.ts";
 import { actionOf, type Facts } from "../../attempts/life-cycle.ts";
 import type { Verdict } from "../../outage/outage.ts";
-import type { AttemptRules } from "../../queue/attempt-count.ts";
 import type { Delivery } from "../../queue/delivery.ts";
-import { encodeStored, type Stored } from "../../queue/envelope.ts";
 import { hiddenPartition, isHidden, visiblePartition } from "../../queue/layout.ts";
 import { cancelChildrenIn } from "../changes/cancel.ts";
 import { encodeCleanups } from "../state/cleanup-marker.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Change, Finishing, TaskEvent } from "../state/events.ts";
-import { attemptsOf, cancels, decodeRecord, fieldsOf, isJob, parseCheckpoint } from "../state/format.ts";
+import { attemptsOf, cancels, decodeRecord, fieldsOf, parseCheckpoint } from "../state/format.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import {
   dueAtOf,
@@ -47,11 +44,14 @@ import type { TaskInfo } from "../steps/task-info.ts";
 import { joinValue } from "../store/outcome.ts";
 import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import { childFailureOf } from "./child-failure.ts";
 import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { writeNextInput } from "./next-input.ts";
 import type { Resumer } from "./resumer.ts";
+import type { WorkerSlot } from "./run-slots.ts";
 import { recordReturn } from "./stalls.ts";
+import { HeldMessage } from "./task-message.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** A cancelled task may have used its attempts, and must still clean up. */
@@ -59,41 +59,11 @@ const CLEANUP_ATTEMPTS = 3;
 /** Every client that awaits a result of the type receives the record. */
 const MAX_POSTPONEMENT_LENGTH = 1_024;
 
-/**
- * Returns how a task's attempts are recorded.
- * @throws QuorateError `MALFORMED` if the message is not a task
- */
-export function attemptRulesOf(job: Job | null, defaultAttempts: number): AttemptRules {
-  if (!isJob(job)) throw malformed("a message without a task ID");
-  return {
-    lastAttempt: attemptsOf(job) ?? defaultAttempts,
-    hasStartDeadline: job.queueMs !== undefined,
-    remembersRuns: job.unique?.until === "started",
-    taskId: job.id,
-  };
-}
-
-/** Encodes the message only for a transition that moves it. */
-class HeldMessage {
-  readonly key: ByteString;
-  readonly createRevision: number;
-  readonly #stored: Stored;
-
-  constructor({ key, createRevision, stored }: Delivery<Job>["stored"]) {
-    this.key = key;
-    this.createRevision = createRevision;
-    this.#stored = stored;
-  }
-
-  get value(): ByteString {
-    return encodeStored(this.#stored);
-  }
-}
-
 export type Refused = Refusal & Verdict;
 
 export class ClaimedTask {
   readonly delivery: Delivery<Job>;
+  failure: Finishing["failure"];
   readonly #attempts: number;
   readonly #parts: TaskWorkerParts;
   readonly #typeContext: TaskTypeContext;
@@ -113,6 +83,7 @@ export class ClaimedTask {
   isCleaningUp = false;
   /** Not set in a batch, whose handler has one scope for all its tasks. */
   callerScope: CallerScope | undefined;
+  slot: WorkerSlot | undefined;
   /** Whether the handler has been called. */
   hasRun = false;
   /** Set if this worker cannot run the task, or one of its steps, now. */
@@ -270,8 +241,20 @@ export class ClaimedTask {
     await cancelChildrenIn(this.#typeContext, this.#stepLog.data, ctx);
   }
 
+  get onShutdown(): Facts["onShutdown"] {
+    const { onShutdown, singleAttemptShutdown = onShutdown } = this.#parts;
+    return onShutdown === "default" && this.#attempts === 1 ? singleAttemptShutdown : onShutdown;
+  }
+
+  /** The size of the input and the steps. */
+  get storedBytes(): number {
+    let bytes = this.#history.input?.length ?? 0;
+    for (const value of this.#stepLog.data.values()) bytes += value.length;
+    return bytes;
+  }
+
   factsWith(isAbortable: boolean, hasWorkLeft = false): Facts {
-    const { onShutdown } = this.#parts;
+    const { onShutdown } = this;
     const isLast = this.attemptsUsed >= this.maxAttempts;
     return {
       source: "task",
@@ -305,6 +288,8 @@ export class ClaimedTask {
     return {
       typeContext,
       heldKey,
+      policy: { steps: this.#parts.steps, attempts: this.#attempts, retry: this.#parts.retry },
+      slot: this.slot,
       completions: this.completions,
       errorClasses,
       onChangedPath,
@@ -440,12 +425,14 @@ export class ClaimedTask {
     if (errors.at(-1)?.attempt === attempt) return;
     const error = this.#typeContext.codec.cipher.storeError(toTaskError(thrown));
     this.#history.errors = withFailure(errors, { attempt, startedAt, failedAt, error });
+    if (this.delivery.value.parent !== undefined) this.failure = childFailureOf(this.#parts, thrown);
   }
 
   /** Discards the history. Used when the store rejects a write that includes it. */
   dropHistory(): void {
     this.#droppedHistory = this.#history;
     this.#history = {};
+    this.failure = undefined;
   }
 
   /** Ends the claim, and leaves the task unfinished. */

@@ -117,7 +117,7 @@ export class TaskRunner {
   /** Called when a drain with a timeout begins. */
   stopWithin(timeoutMs: number): void {
     const endsAt = this.#parts.typeContext.store.clock.now() + timeoutMs;
-    if (endsAt < this.#drain.endsAt && this.#parts.onShutdown !== "finish") this.#drain = { endsAt, timeoutMs };
+    if (endsAt < this.#drain.endsAt) this.#drain = { endsAt, timeoutMs };
   }
 
   /** Tasks get most of a drain's time to finish on this worker. The rest is reserved for the steps that are running. */
@@ -235,9 +235,10 @@ export class TaskRunner {
       task,
       checkpoint,
       dependencies: this.#dependencies,
-      isOutOfTime: this.#isOutOfTime,
+      isOutOfTime: task.onShutdown === "finish" ? () => false : this.#isOutOfTime,
       onRefusal: (refusal) => this.#refusals.refuse(task, run, refusal).delayMs ?? 0,
     });
+    if (task.slot !== undefined) task.slot.user = attempt;
     this.asyncScope.retain();
     this.#running.set(id, attempt);
     this.#idleHandlers.watch();

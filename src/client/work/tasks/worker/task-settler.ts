@@ -86,7 +86,8 @@ export class TaskSettler {
         return this.#retryLater(task, thrown, action === "redeliver");
       case "release":
         if (event === "handOver" && task.delivery.hasRunBefore && attempt.steps?.hasRunStep === false) {
-          warnEmptyHandOver(this.#parts.typeContext, attempt.id);
+          const leavesBackoff = task.slot !== undefined && attempt.steps.hasBackedOff;
+          if (!leavesBackoff) warnEmptyHandOver(this.#parts.typeContext, attempt.id);
         }
         if (event === "drainTimeout") this.#warnIfOnlyAttempt(task);
         return task.handBack();
@@ -117,8 +118,8 @@ export class TaskSettler {
   }
 
   /** `attempts: 1` suggests work that must not be repeated. Each task is named, so that its effects can be checked. */
-  #warnIfOnlyAttempt({ maxAttempts, delivery }: ClaimedTask): void {
-    if (maxAttempts !== 1 || this.#parts.onShutdown !== "default") return;
+  #warnIfOnlyAttempt({ maxAttempts, onShutdown, delivery }: ClaimedTask): void {
+    if (maxAttempts !== 1 || onShutdown !== "default") return;
     const { type, store } = this.#parts.typeContext;
     const { id } = delivery.value;
     logOf(store.clock).warn(

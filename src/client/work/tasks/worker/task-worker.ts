@@ -42,6 +42,7 @@ import { HandlerLoops } from "./handler-loops.ts";
 import { Refusals } from "./refusals.ts";
 import { watchRegistry } from "./registry-watch.ts";
 import { Resumer } from "./resumer.ts";
+import { RunSlots } from "./run-slots.ts";
 import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
 import { TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
@@ -105,6 +106,10 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   readonly #loops: HandlerLoops;
   readonly #prefetch: AdaptivePrefetch;
   readonly #batchSettings: BatchSettings | null;
+  /** Null unless backoffs are waited out in the worker. */
+  readonly #slots: RunSlots | null;
+  /** Without the parked runs. */
+  #prefetchCount: number;
   /** The number of loops that have a task or a batch. */
   #busy = 0;
   #hasStopped = false;
@@ -123,7 +128,12 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#events = new WorkerEvents(parts.typeContext.store.clock, activity);
     // Prefetch beyond the concurrency only if handlers are very fast. Otherwise prefetched tasks would wait while other
     // workers are idle.
-    const setPrefetch = (count: number): void => parts.consumer.aim(count);
+    const setPrefetch = (count: number): void => {
+      this.#prefetchCount = count;
+      parts.consumer.aim(count + this.#parked);
+    };
+    this.#prefetchCount = concurrency;
+    this.#slots = typeof handler === "function" && (parts.steps.localBackoffMs ?? 0) > 0 ? this.#newSlots() : null;
     const prefetch = new AdaptivePrefetch(
       parts.typeContext.store.clock,
       { concurrency, minPrefetch: concurrency },
@@ -208,7 +218,33 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#pool.concurrency = concurrency;
     this.#prefetch.configure({ concurrency, minPrefetch: concurrency });
     consumer.setCapacity(capacity);
-    this.#loops.resize(concurrency);
+    this.#prefetchCount = capacity;
+    this.#resize();
+    this.#slots?.grant();
+  }
+
+  #newSlots(): RunSlots {
+    const { typeContext, consumer } = this.#parts;
+    const slots = new RunSlots({
+      typeContext,
+      pool: this.#pool,
+      isStopping: () => consumer.closing || this.#pause !== null,
+      onParkedChange: () => this.#resize(),
+    });
+    consumer.unstarted().signal.addEventListener("abort", () => slots.handOver(), { once: true });
+    return slots;
+  }
+
+  get #parked(): number {
+    return this.#slots?.parked ?? 0;
+  }
+
+  /** A parked run keeps its loop and its claim, so the worker gets one more of each. */
+  #resize(): void {
+    const { consumer } = this.#parts;
+    consumer.aim(this.#prefetchCount + this.#parked);
+    this.#loops.resize(this.#pool.concurrency + this.#parked);
+    consumer.unstarted().wakeAll();
   }
 
   /**
@@ -221,6 +257,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const { consumer, typeContext } = this.#parts;
     this.#pause ??= Promise.withResolvers();
     consumer.pauseClaims(() => this.#checkPause());
+    this.#slots?.handOver();
     this.#checkPause();
     using ctx = new OperationContext(typeContext.store.clock, options);
     using _monitor = monitorDrain(typeContext.store, this.#pool, "pause()");
@@ -302,6 +339,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       if (task === null) continue;
       const scope = { pool: this.#pool, taskId: next.value.id, isActive: true };
       task.callerScope = scope;
+      task.slot = this.#slots?.enter(task);
       this.#busy += 1;
       // The next handler does not wait for the commit, so outcomes are batched. The prefetch count limits how many
       // are uncommitted.
@@ -309,6 +347,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
         settlements.add(this.#runner.process(task, handler, onHandled));
       });
       scope.isActive = false;
+      task.slot?.leave();
       this.#busy -= 1;
       this.#checkPause();
     }
@@ -362,7 +401,10 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const limiter = new KeyLimiter(typeContext, overrides, usage, {
       rankFor: (limitKey) => admitters.rankFor(limitKey),
       hasFreeHandler: () =>
-        this.#pause === null && !this.#outage.isActive && !consumer.closing && this.#busy < this.#pool.concurrency,
+        this.#pause === null &&
+        !this.#outage.isActive &&
+        !consumer.closing &&
+        this.#busy - this.#parked < this.#pool.concurrency,
     });
     const tickets = perKey.fair === true ? new Tickets(typeContext.layout) : undefined;
     if (tickets !== undefined) {

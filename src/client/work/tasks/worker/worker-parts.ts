@@ -37,6 +37,8 @@ export interface TaskWorkerParts {
   readonly attempts: number;
   readonly sharedStarts: boolean;
   readonly onShutdown: Policy["onShutdown"];
+  readonly singleAttemptShutdown: TaskOptions["singleAttemptShutdown"];
+  readonly steps: NonNullable<TaskOptions["steps"]>;
   /** See `untracedStateCheck`. */
   readonly hasUntracedState: () => Promise<boolean>;
   readonly retry: HandlerRetry;

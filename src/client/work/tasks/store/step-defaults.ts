@@ -1,0 +1,36 @@
+/** The option `steps` of a task type. */
+import { MISPLACED, type Rule, type Spec } from "../../../../shared/arguments/check.ts";
+import * as is from "../../../../shared/arguments/rules.ts";
+import { delay } from "../../../../shared/arguments/times.ts";
+import { type HandlerRetry, handlerRetry } from "../../handler-retry.ts";
+
+/** Options for all steps of a task type; see `TaskStepOptions`. A step's own option wins. */
+export interface TaskStepDefaults {
+  /** With `"inherit"`, each step has its task's `attempts` and `retry`, so a task with `attempts: 1` repeats no step. */
+  readonly attempts?: number | "inherit";
+  /** The backoff between a step's attempts. */
+  readonly retry?: HandlerRetry;
+  /** Returns whether an error is worth another attempt. */
+  retryIf?(this: void, error: unknown): boolean;
+  /** Timeout of each attempt of a step, in ms; default: none. */
+  readonly timeoutMs?: number;
+  /** Stores each step's start before its function runs; default false. */
+  readonly recordStart?: boolean;
+  /**
+   * A backoff of up to this many ms does not suspend the task, so a limiter around the step gets its slot back. The worker
+   * runs other tasks meanwhile. Default: 0, with which a backoff of more than a second suspends the task.
+   */
+  readonly localBackoffMs?: number;
+}
+
+const attempts: Rule = (value, call, name) => (value === "inherit" ? value : is.countLimit(value, call, name));
+
+export const STEP_DEFAULTS: Spec<TaskStepDefaults> = {
+  attempts,
+  retry: handlerRetry,
+  retryIf: is.callback,
+  timeoutMs: is.positiveLimit,
+  recordStart: is.boolean,
+  localBackoffMs: delay,
+  [MISPLACED]: { runms: "use timeoutMs", backoff: "use retry" },
+};
