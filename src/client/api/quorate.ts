@@ -19,7 +19,7 @@
 
 import type { Logger } from "../../environment.ts";
 import { addedLater, checkOptions, nested, type Rule, rule, type Spec } from "../../shared/arguments/check.ts";
-import { type DefaultsVersion, defaultsVersion } from "../../shared/arguments/defaults.ts";
+import { type DefaultsVersion, defaultsVersion, withDefaults } from "../../shared/arguments/defaults.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions, Store, StoreState } from "../connection/store.ts";
@@ -80,6 +80,11 @@ export interface QuorateOptions {
    * Default: no limit, with one process warning when a call stalls. `Infinity` disables the warning.
    */
   readonly defaultTimeoutMs?: number;
+  /**
+   * Ends those calls once the store has been unreachable or without a leader for this many ms of their wait. It never ends
+   * a long call that the store is serving. `defaultTimeoutMs` replaces it. Default: no limit.
+   */
+  readonly outageTimeoutMs?: number;
   /** Settings for coordinating and recovering distributed transactions. */
   readonly transactions?: TransactionsOptions;
   /** Receives the client's warnings and final failures as structured fields: a pino or winston logger, or `console`. */
@@ -90,6 +95,7 @@ export const QUORATE: Spec<QuorateOptions> = {
   defaults: addedLater(defaultsVersion),
   sessionTtlMs: is.positiveDuration,
   defaultTimeoutMs: is.positiveLimit,
+  outageTimeoutMs: addedLater(is.positiveLimit),
   transactions: nested(TRANSACTIONS),
   logger: addedLater(is.loggerOrIgnored),
 };
@@ -144,13 +150,11 @@ export class Quorate implements AsyncDisposable {
 
   constructor(store: Store, options: QuorateOptions = {}) {
     is.store(store, "Quorate", "store");
-    const { defaults, sessionTtlMs, defaultTimeoutMs, transactions, logger } = checkOptions(
-      "Quorate",
-      options,
-      QUORATE,
-    );
+    options = checkOptions("Quorate", options, QUORATE);
+    options = withDefaults(options.defaults, "client", options);
+    const { defaults, sessionTtlMs, defaultTimeoutMs, outageTimeoutMs, transactions, logger } = options;
     this.store = store;
-    setDefaultTimeout(store, defaultTimeoutMs);
+    setDefaultTimeout(store, defaultTimeoutMs, outageTimeoutMs);
     this.capabilities = storeCapabilities(sessionTtlMs ?? DEFAULT_TTL_MS);
     this.kv = Kv.on(store);
     this.#callbacks = new HolderCallbacks(store.clock);
@@ -166,7 +170,7 @@ export class Quorate implements AsyncDisposable {
     this.sagas = new Sagas(this.#session, "saga", defaults);
     this.tcc = new Tcc(this.#session, defaults);
     this.services = new Services(this.#session, defaults);
-    this.transactions = new Transactions(store, this.#session, transactions);
+    this.transactions = new Transactions(store, this.#session, transactions, defaults);
     warnBeforeQuota(store);
     logOf(store.clock).attach(logger);
   }

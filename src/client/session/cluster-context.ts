@@ -1,15 +1,18 @@
 /**
  * Applies a default timeout to calls that wait only for the cluster, such as `send`. A call without a `timeoutMs` or
- * `signal` gets the client's `defaultTimeoutMs`. If that is not set either, the call waits through an outage, and the
- * process emits one warning.
+ * `signal` gets the client's `defaultTimeoutMs`. If that is not set either, the call waits through an outage, up to
+ * `outageTimeoutMs`. Without that, the process emits one warning.
  */
 
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { Store } from "../connection/store.ts";
 import { type ContextOptions, OperationContext } from "../context/operation-context.ts";
+import { OutageTimeout } from "./outage-timeout.ts";
 
 /** How long calls may stall before the warning. It is longer than a leader election takes. */
 const WARN_AFTER_MS = 5_000;
+/** The same with `outageTimeoutMs`. It is longer than a client takes to notice an outage. */
+const WARN_WHILE_CONNECTED_MS = 60_000;
 
 const policies = new WeakMap<Store, number | StallMonitor>();
 
@@ -17,7 +20,10 @@ const policies = new WeakMap<Store, number | StallMonitor>();
  * Sets the default timeout of a store's calls. `Infinity` waits without a warning. `undefined` keeps an earlier
  * setting, or else enables the stall warning.
  */
-export function setDefaultTimeout(store: Store, timeoutMs: number | undefined): void {
+export function setDefaultTimeout(store: Store, timeoutMs: number | undefined, outageTimeoutMs?: number): void {
+  if (outageTimeoutMs === Number.POSITIVE_INFINITY) timeoutMs ??= outageTimeoutMs;
+  else if (outageTimeoutMs !== undefined && typeof policies.get(store) !== "number")
+    policies.set(store, new StallMonitor(store, new OutageTimeout(store, outageTimeoutMs)));
   policies.set(store, timeoutMs ?? policies.get(store) ?? new StallMonitor(store));
 }
 
@@ -38,12 +44,12 @@ class MonitoredContext extends OperationContext {
   constructor(store: Store, options: ContextOptions, monitor: StallMonitor) {
     super(store.clock, options);
     this.#monitor = monitor;
-    monitor.begin();
+    monitor.begin(this);
   }
 
   override release(): void {
     super.release();
-    this.#monitor?.end();
+    this.#monitor?.end(this);
     this.#monitor = null;
   }
 }
@@ -54,29 +60,35 @@ class MonitoredContext extends OperationContext {
  */
 class StallMonitor {
   readonly #store: Store;
+  readonly #outageTimeout: OutageTimeout | undefined;
   #pending = 0;
   #hasProgressed = false;
   #timer: { cancel(): void } | null = null;
 
-  constructor(store: Store) {
+  constructor(store: Store, outageTimeout?: OutageTimeout) {
+    this.#outageTimeout = outageTimeout;
     this.#store = store;
   }
 
-  begin(): void {
+  begin(ctx: OperationContext): void {
+    this.#outageTimeout?.add(ctx);
     if (this.#pending++ === 0) this.#schedule();
   }
 
-  end(): void {
+  end(ctx: OperationContext): void {
+    this.#outageTimeout?.delete(ctx);
     if (this.#store.state.is === "connected") this.#hasProgressed = true;
     if (--this.#pending === 0) this.#timer?.cancel();
   }
 
   #schedule(): void {
     this.#hasProgressed = false;
-    this.#timer = this.#store.clock.after(WARN_AFTER_MS, () => {
-      if (this.#hasProgressed) return this.#schedule();
+    const afterMs = this.#outageTimeout === undefined ? WARN_AFTER_MS : WARN_WHILE_CONNECTED_MS;
+    this.#timer = this.#store.clock.after(afterMs, () => {
+      const willTimeOut = this.#outageTimeout !== undefined && this.#store.state.is !== "connected";
+      if (this.#hasProgressed || willTimeOut) return this.#schedule();
       logOf(this.#store.clock).warnOnce(
-        `a call has waited ${WARN_AFTER_MS} ms for the cluster and has no timeout: pass timeoutMs, or set defaultTimeoutMs in connect() or start() (Infinity waits without this warning)`,
+        `a call has waited ${afterMs} ms for the cluster and has no timeout: pass timeoutMs, or set defaultTimeoutMs in connect() or start() (Infinity waits without this warning)`,
         "QUORATE_NO_TIMEOUT",
       );
     });

@@ -18,6 +18,7 @@
 
 import { isError } from "../../errors.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
+import type { DefaultsVersion } from "../../shared/arguments/defaults.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
 import { Backoff } from "../connection/backoff.ts";
@@ -51,6 +52,7 @@ import { isThreePhase, KV, realmOf, validParticipant } from "./names.ts";
 import { type GlobalTransactionOptions, RUN, type TransactionsOptions } from "./options.ts";
 import { Outboxes } from "./outboxes.ts";
 import type { Branch, Participant, TransactionName } from "./participant.ts";
+import { participantDefaults } from "./participant-defaults.ts";
 import type { Outcome } from "./protocol/machine.ts";
 import { StoreParticipant } from "./store/store-participant.ts";
 import { CALL_TIMEOUT_MS } from "./three-phase/calls.ts";
@@ -82,6 +84,7 @@ const ROLLBACK_TIMEOUT_MS = 1_000;
 /** Runs, inspects and recovers distributed transactions (two-phase and three-phase commit). */
 export class Transactions implements AsyncDisposable {
   readonly #store: Store;
+  readonly #defaults: DefaultsVersion | undefined;
   readonly #participants = new Map<string, Participant<object>>();
   readonly #inFlight = new Map<TransactionName, Promise<void>>();
   readonly #outcomeLog: OutcomeLog;
@@ -108,7 +111,9 @@ export class Transactions implements AsyncDisposable {
       auditMs = DEFAULT_AUDIT_MS,
       takeoverMs = DEFAULT_TAKEOVER_MS,
     }: TransactionsOptions = {},
+    defaults?: DefaultsVersion,
   ) {
+    this.#defaults = defaults;
     this.#store = store;
     this.#outcomeLog = new OutcomeLog(store, auditMs);
     const realm = new CoordinatorId(store);
@@ -163,9 +168,14 @@ export class Transactions implements AsyncDisposable {
    */
   use(...participants: readonly Participant<object>[]): this {
     is.arrayOf(validParticipant)(participants, "transactions.use", "participants");
-    for (const participant of participants) this.#participants.set(participant.name, participant);
+    for (const participant of participants) this.#register(participant);
     this.#startRecovery();
     return this;
+  }
+
+  #register(participant: Participant<object>): void {
+    this.#participants.set(participant.name, participant);
+    if (this.#defaults !== undefined) participantDefaults.set(participant, this.#defaults);
   }
 
   /**
@@ -335,7 +345,7 @@ export class Transactions implements AsyncDisposable {
       name,
       ctx,
       admit: attempt.admit,
-      register: (participant) => this.#participants.set(participant.name, participant),
+      register: (participant) => this.#register(participant),
       storeOf: (kv) => this.#storeOf(kv),
     });
     let done: { readonly result: T } | { readonly error: unknown };

@@ -18,7 +18,7 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { type EngineKind, engines } from "../../server/consensus/engines.ts";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { checkOptions, rule, type Spec } from "../../shared/arguments/check.ts";
-import type { DefaultsVersion } from "../../shared/arguments/defaults.ts";
+import { type DefaultsVersion, withDefaults } from "../../shared/arguments/defaults.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { ClientProcess } from "../cluster/client-processes/client-process.ts";
@@ -36,6 +36,8 @@ import { TestTime } from "./test-time.ts";
 export interface TestConnectOptions extends Partial<RemoteLimits> {
   /** Replaces the cluster's `defaults` for this client. */
   readonly defaults?: DefaultsVersion;
+  /** As in `connect()`. */
+  readonly outageTimeoutMs?: number;
   /** TTL of the client's shared session in milliseconds. Default: 10,000. */
   readonly sessionTtlMs?: number;
   /** Receives the client's warnings and final failures. */
@@ -50,6 +52,7 @@ const validParty = rule(
 const CONNECT: Spec<TestConnectOptions> = {
   ...LIMITS,
   defaults: QUORATE.defaults,
+  outageTimeoutMs: QUORATE.outageTimeoutMs,
   sessionTtlMs: QUORATE.sessionTtlMs,
   logger: QUORATE.logger,
 };
@@ -171,17 +174,27 @@ export class TestCluster implements AsyncDisposable {
    * @throws QuorateError `CLOSED` if the cluster is closed
    */
   async connect(options: TestConnectOptions = {}): Promise<Quorate> {
+    const { defaults = this.#defaults, ...given } = checkOptions("cluster.connect", options, CONNECT);
     const {
       sessionTtlMs = DEFAULT_SESSION_MS,
-      defaults = this.#defaults,
+      outageTimeoutMs,
       logger: clientLogger,
       ...limits
-    } = checkOptions("cluster.connect", options, CONNECT);
+    } = withDefaults(defaults, "client", given);
     if (this.#isClosed) throw closedError();
     const machine = this.#machine(`p${this.#clients.size + 1}`);
     const hosts = this.#worldMembers.map(({ machine: { host } }) => host);
     const logger = this.#logger;
-    const program = new ClientProcess({ machine, hosts, limits, keepalive: KEEPALIVE, sessionTtlMs, logger, defaults });
+    const program = new ClientProcess({
+      machine,
+      hosts,
+      limits,
+      keepalive: KEEPALIVE,
+      sessionTtlMs,
+      logger,
+      defaults,
+      outageTimeoutMs,
+    });
     const { quorate } = program.start();
     logOf(quorate.store.clock).attach(clientLogger);
     this.#clients.set(quorate, program);

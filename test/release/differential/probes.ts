@@ -23,6 +23,7 @@ import { count, falsy, flag, input, list, noOptions, remark, result, sharedOptio
 import { WORK } from "./work-probes.ts";
 
 const KV: readonly Probe[] = [
+  [short, async ({ api, q }, outageTimeoutMs) => await new api.Quorate(q.store, { outageTimeoutMs }).kv.get("k")],
   [flag, async ({ api, q }, logger) => await new api.Quorate(q.store, { logger }).kv.get("k")],
   [few, (c, limit) => keysOf(c, { limit } as never)],
   [few, (c, pageSize) => keysOf(c, { pageSize } as never)],

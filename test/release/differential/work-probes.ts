@@ -142,7 +142,20 @@ export const WORK: readonly Probe[] = [
   [falsy, (c, perType) => task(c, () => 1, { define: { perType } })],
   [falsy, (c, keepMsByState) => task(c, () => 1, { define: { keepMsByState } })],
   [falsy, (c, perKey) => task(c, () => 1, { define: { perKey } })],
+  [oneOf("0.5", "0.6"), (c, defaults) => task(c, () => 1, { define: { defaults } })],
+  [flag, (c, refundTypeRate) => task(c, () => 1, { define: { refundTypeRate } })],
+  [
+    flag,
+    (c, allDescendantsUnlessDone) =>
+      c.q.tasks
+        .type("t")
+        .submit(1)
+        .then((handle) => handle.cancel({ allDescendantsUnlessDone })),
+  ],
+  [oneOf("original", "copy"), (c, stepErrors) => task(c, () => 1, { define: { stepErrors } })],
   [oneOf("warn", "wait"), (c, onChangedPath) => task(c, () => 1, { define: { onChangedPath } })],
+  [falsy, (c, steps) => task(c, () => 1, { define: { steps } })],
+  [oneOf("finish", "requeue"), (c, singleAttemptShutdown) => task(c, () => 1, { define: { singleAttemptShutdown } })],
   [falsy, (c, messages) => task(c, () => 1, { define: { messages } })],
   [flag, (c, eagerStart) => task(c, () => 1, { work: { eagerStart } })],
   [flag, (c, sharedStarts) => task(c, () => 1, { define: { attempts: 1 }, work: { sharedStarts } })],

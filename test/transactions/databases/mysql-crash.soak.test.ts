@@ -114,6 +114,22 @@ describe("MySQL", { skip: missing(MYSQL), timeout: 900_000 }, () => {
     );
   });
 
+  test("a client's defaults pad XIDs, and either kind of process finishes the other's branches after a crash", async () => {
+    await using q = await current.start({ dataDir: temporaryDirectory(), defaults: "0.6" });
+    await using padded = current.mysql("db", source());
+    await using plain = current.mysql("db", source(), { padXids: false });
+    q.transactions.use(plain, padded);
+    await q.close();
+    await prepare(padded, 0);
+    await prepare(plain, 2);
+    assert.equal((await rows("xa recover")).filter(({ formatID }) => Number(formatID) === 0x7fffffff).length, 1);
+    await server.kill();
+    await server.restart();
+    await eventually("the commit", () => plain.commit(nameOf(0), CALL), WITHIN);
+    await eventually("the commit", () => padded.commit(nameOf(2), CALL), WITHIN);
+    assert.deepEqual(await ledger(), [0, 2]);
+  });
+
   test("a foreign XID is reported before a crash, unless XIDs are padded", async (t) => {
     const reported = warnings(t, "QUORATE_FOREIGN_XA");
     await using plain = current.mysql("plain", source());

@@ -26,6 +26,8 @@ export interface ClientProcessOptions {
   /** TTL of the session that the client's recipes share. */
   readonly sessionTtlMs: number;
   readonly defaults?: DefaultsVersion | undefined;
+  /** Default: no limit, whatever `defaults` is. */
+  readonly outageTimeoutMs?: number | undefined;
   readonly transactions?: TransactionsOptions;
   readonly logger: Logger;
   /** The seed for choosing which writes `writeErrors` fails. */
@@ -76,7 +78,7 @@ export class ClientProcess {
     const quorate = new Quorate(store, {
       sessionTtlMs,
       transactions,
-      defaultTimeoutMs: Number.POSITIVE_INFINITY,
+      outageTimeoutMs: this.#options.outageTimeoutMs ?? Number.POSITIVE_INFINITY,
       ...(defaults && { defaults }),
     });
     const name = `${this.name}.${++this.#incarnationCount}`;

@@ -12,6 +12,7 @@
  */
 
 import { addedLater, checkOptions } from "../../../../shared/arguments/check.ts";
+import { withDefaults } from "../../../../shared/arguments/defaults.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
@@ -20,6 +21,7 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import { DATABASE_OPTIONS, type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
 import type { Branch, BranchStatus, Participant, TransactionName, TransactionRecords } from "../../participant.ts";
+import { participantDefaults } from "../../participant-defaults.ts";
 import { checkParticipantName, checkTransactionName, refused, translateError, unavailable } from "../errors.ts";
 import { HeldSessions } from "../held-sessions.ts";
 import { PreparedBranches } from "../missing-branches.ts";
@@ -179,7 +181,7 @@ class MariadbDatabase
   readonly records: TransactionRecords;
   readonly prepared: PreparedBranches<Xid> = new PreparedBranches<Xid>();
   readonly #isolation: IsolationLevel | undefined;
-  readonly #padsXids: boolean;
+  readonly #options: MariadbDatabaseOptions;
   readonly #catalog = new Catalog();
   // When the hold expires, destroy the session, because no other session can finish its branch while it is connected.
   protected readonly held: HeldSessions<MariadbSession> = new HeldSessions<MariadbSession>(nodeClock, (session) =>
@@ -195,7 +197,7 @@ class MariadbDatabase
       open: (...parts) => MariadbSession.open(...parts),
     });
     this.#isolation = options.isolation;
-    this.#padsXids = options.padXids ?? false;
+    this.#options = options;
     this.records = new SqlRecords(name, MARIADB_RECORDS, (poolType, description, call, use) =>
       this.#withRecordSession(poolType, description, call, use),
     );
@@ -403,6 +405,10 @@ class MariadbDatabase
       if (errorNumber(error) !== ErrorNumber.unknownThread) throw error;
     }
     await session.query(afterKill);
+  }
+
+  get #padsXids(): boolean {
+    return withDefaults(participantDefaults.get(this), "mysql", this.#options).padXids ?? false;
   }
 
   #listPrepared(session: MariadbSession): Promise<readonly Xid[]> {

@@ -56,6 +56,8 @@ export const DEFAULT_SETTINGS: Settings = {
   "steps.recordStart": false,
   "steps.localBackoffMs": 0,
   onChangedPath: "warn",
+  stepErrors: "original",
+  onAmbiguity: "guess",
   encryption: "none",
 };
 

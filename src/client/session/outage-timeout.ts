@@ -1,0 +1,51 @@
+/** The option `outageTimeoutMs`. Unlike a deadline, it never ends a long call that the store is serving. */
+import type { Scheduled } from "../../environment.ts";
+import { GrpcStatus, QuorateError } from "../../errors.ts";
+import type { Store } from "../connection/store.ts";
+import type { OperationContext } from "../context/operation-context.ts";
+
+const MAX_INTERVAL_MS = 500;
+
+export class OutageTimeout {
+  readonly #timeoutMs: number;
+  readonly #store: Store;
+  /** How long each call has seen the current outage. It counts checks, so a pause of the process adds nothing. */
+  readonly #waitedMs = new Map<OperationContext, number>();
+  readonly #intervalMs: number;
+  #timer: Scheduled | null = null;
+
+  constructor(store: Store, timeoutMs: number) {
+    this.#timeoutMs = timeoutMs;
+    this.#store = store;
+    this.#intervalMs = Math.min(MAX_INTERVAL_MS, Math.ceil(timeoutMs / 4));
+  }
+
+  add(ctx: OperationContext): void {
+    this.#waitedMs.set(ctx, 0);
+    this.#schedule();
+  }
+
+  delete(ctx: OperationContext): void {
+    this.#waitedMs.delete(ctx);
+  }
+
+  #schedule(): void {
+    this.#timer ??= this.#store.clock.after(this.#intervalMs, () => this.#check());
+  }
+
+  #check(): void {
+    this.#timer = null;
+    const { state } = this.#store;
+    for (const [ctx, waitedMs] of this.#waitedMs) {
+      if (state.is === "connected") this.#waitedMs.set(ctx, 0);
+      else if (waitedMs < this.#timeoutMs) this.#waitedMs.set(ctx, waitedMs + this.#intervalMs);
+      else {
+        const problem = state.is === "leaderless" ? "has had no leader" : "has been unreachable";
+        const message = `${ctx.what} timed out, because the store ${problem} for ${this.#timeoutMs} ms: to wait longer, pass timeoutMs or raise the client's outageTimeoutMs`;
+        this.delete(ctx);
+        ctx.cancel(new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, message, { retryable: true }));
+      }
+    }
+    if (this.#waitedMs.size > 0) this.#schedule();
+  }
+}
