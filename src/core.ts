@@ -288,7 +288,12 @@ export {
   type ScheduleOptions,
   Schedules,
 } from "./client/work/schedules/schedules.ts";
-export type { CancelAllOptions, FailedTasksOptions, RetryFailedOptions, TaskPurgeOptions } from "./client/work/tasks/bulk-changes.ts";
+export type {
+  CancelAllOptions,
+  FailedTasksOptions,
+  RetryFailedOptions,
+  TaskPurgeOptions,
+} from "./client/work/tasks/bulk-changes.ts";
 export type { TaskCancelOptions } from "./client/work/tasks/changes/cancel-descendants.ts";
 export type { TaskMessageOptions, TaskMessageSent, TaskStartOptions } from "./client/work/tasks/changes/mailbox.ts";
 export type { TaskRemoveOptions } from "./client/work/tasks/changes/remove.ts";

@@ -1,15 +1,18 @@
 /** Counts the tasks that match the list's filter, and then offers actions on exactly those. */
+
 import { type ReactNode, useEffect, useRef, useState } from "react";
 import type { FilterFields } from "../../../src/dashboard/routes/task-filter.ts";
 import type { BulkOperation, Matches } from "../../../src/dashboard/routes/task-matches.ts";
 import { type Loose, messageOf, refresh } from "../../api.ts";
 import { Action, formatCount, get, Notice, send } from "../../components/index.ts";
+import { KEEP_STEPS } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
 
 type Stage = Matches["tasks"][number]["stage"];
 
 interface Operation {
   readonly operation: BulkOperation;
+  readonly keepSteps?: boolean;
   readonly verb: string;
   readonly done: string;
   readonly note: string;
@@ -24,6 +27,14 @@ const OPERATIONS: readonly Operation[] = [
     verb: "Retry",
     done: "Retried",
     note: "They keep their finished steps.",
+    appliesTo: (stage) => stage === "failed",
+  },
+  {
+    operation: "retry",
+    keepSteps: true,
+    verb: "Keep steps and rerun",
+    done: "Retried",
+    note: KEEP_STEPS,
     appliesTo: (stage) => stage === "failed",
   },
   {
@@ -92,13 +103,16 @@ export function TaskMatches({ filter }: { filter: Loose<FilterFields> & { type: 
     }, "The count is incomplete.");
   };
 
-  const change = async ({ operation, done }: Operation, all: readonly string[]): Promise<void> => {
+  const change = async ({ operation, done, keepSteps = false }: Operation, all: readonly string[]): Promise<void> => {
     let [sent, changed] = [0, 0];
     await repeat(async () => {
       const ids = all.slice(sent, sent + BATCH);
-      changed += await send("changeMatchingTasks", { ...filter, ids, operation });
+      changed += await send("changeMatchingTasks", { ...filter, ids, operation, keepSteps });
       sent += ids.length;
-      const skipped = sent > changed ? ` Skipped ${formatCount(sent - changed)} that had changed since the count.` : "";
+      const skipped =
+        sent > changed
+          ? ` Skipped ${formatCount(sent - changed)} that had changed since the count${operation === "retry" ? " or refused the retry" : ""}.`
+          : "";
       setStatus(`${done} ${formatCount(changed)} of ${plural(all.length, "task")}.${skipped}`);
       return sent < all.length;
     }, `Up to ${BATCH} more tasks may have been changed. Count again to continue.`);
@@ -119,7 +133,7 @@ export function TaskMatches({ filter }: { filter: Loose<FilterFields> & { type: 
         return (
           ids.length > 0 && (
             <Action
-              key={each.operation}
+              key={each.verb}
               label={label}
               danger={each.operation === "cancel" || each.operation === "remove"}
               confirm={`${label} of the type "${filter.type}"? ${each.note}`}

@@ -1,7 +1,9 @@
 /** How task states are shown, and the actions that each state allows. */
+
 import type { ReactNode } from "react";
 import type { TaskHolder, TaskStage, TaskState, TaskSummary, TaskWait } from "../../../src/index.ts";
 import { Action, Badge, href, post, type Tone } from "../../components/index.ts";
+import { KEEP_STEPS } from "./keep-steps.ts";
 import { mayHaveStepBackoff } from "./task-waits.tsx";
 
 export const STATES: readonly { state: TaskState; label: string; tone: Tone }[] = [
@@ -59,8 +61,9 @@ export function TaskActions({
   waits: readonly TaskWait[] | undefined;
   onRemoved?: () => void;
 }): ReactNode {
-  const change = async (operation: "retry" | "remove" | "cancel"): Promise<void> => {
-    if (!(await post("changeTask", { type, id, operation }))) throw new Error(`task "${id}" is no longer ${state}`);
+  const change = async (operation: "retry" | "remove" | "cancel", keepSteps = false): Promise<void> => {
+    if (!(await post("changeTask", { type, id, operation, keepSteps })))
+      throw new Error(`task "${id}" is no longer ${state}`);
   };
   const runNow = async (): Promise<void> => {
     if (!(await post("runTaskNow", { type, id }))) throw new Error(`task "${id}" is no longer delayed`);
@@ -100,6 +103,14 @@ export function TaskActions({
   return (
     <div className="row">
       {state === "failed" && <Action label="Retry" run={() => change("retry")} done={`Retried ${id}`} />}
+      {state === "failed" && (
+        <Action
+          label="Keep steps and rerun"
+          confirm={`Run task "${id}" again? ${KEEP_STEPS}`}
+          run={() => change("retry", true)}
+          done={`Retried ${id}`}
+        />
+      )}
       <Action
         label="Remove"
         danger

@@ -1,7 +1,9 @@
 /** The table of tasks, and the actions on its selected rows. */
+
 import type { ReactNode } from "react";
 import type { TaskRow } from "../../../src/dashboard/routes/tasks.ts";
 import { Badge, formatDuration, href, type RowAction, SelectableTable, send, Time } from "../../components/index.ts";
+import { KEEP_STEPS } from "./keep-steps.ts";
 import { OneLine, plural } from "./parts.tsx";
 import { isFinished, StateBadge, TaskActions, WorkerLink } from "./task-state.tsx";
 import { hasStepBackoff, mayHaveStepBackoff, summarizeWaits } from "./task-waits.tsx";
@@ -13,6 +15,13 @@ const ACTIONS: readonly RowAction<TaskRow>[] = [
     confirm: (count) => `Run ${plural(count, "task")} again?`,
     done: (count) => `Retried ${plural(count, "task")}`,
     run: ({ type, id }) => send("changeTask", { type, id, operation: "retry" }),
+  },
+  {
+    label: "Keep steps of selected and rerun",
+    appliesTo: ({ state }) => state === "failed",
+    confirm: (count) => `Run ${plural(count, "task")} again? ${KEEP_STEPS}`,
+    done: (count) => `Retried ${plural(count, "task")}`,
+    run: ({ type, id }) => send("changeTask", { type, id, operation: "retry", keepSteps: true }),
   },
   {
     label: "Run selected",

@@ -21,6 +21,7 @@ import {
   useParams,
 } from "../../components/index.ts";
 import { Activity } from "./activity.tsx";
+import { KEEP_STEPS } from "./keep-steps.ts";
 import { OutageNotice } from "./outages.tsx";
 import { Count, NameTable, NoWorkerNotice, PauseAction, plural, StatusBadge, WorkerCount } from "./parts.tsx";
 import { TaskDetails } from "./task-details.tsx";
@@ -121,8 +122,14 @@ function BulkActions({ type, prefix }: { type: string; prefix: string | undefine
       <Action
         label="Retry all failed"
         primary
-        confirm={`Run ${selection} again?`}
+        confirm={`Run ${selection} again? Those that refuse a plain retry stay failed.`}
         run={() => post("retryFailedTasks", { type, prefix })}
+        done={(count) => `Retried ${plural(count, "task")}`}
+      />
+      <Action
+        label="Keep steps and rerun all"
+        confirm={`Run ${selection} again? ${KEEP_STEPS}`}
+        run={() => post("retryFailedTasks", { type, prefix, keepSteps: true })}
         done={(count) => `Retried ${plural(count, "task")}`}
       />
       <Action

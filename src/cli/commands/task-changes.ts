@@ -22,6 +22,7 @@ interface RemoveFlags {
 
 interface StepFlags extends StepChoice {
   readonly from?: string;
+  readonly keepSteps?: true;
 }
 
 const ACTIONS = [
@@ -30,7 +31,7 @@ const ACTIONS = [
     done: "retried",
     kind: "failed",
     description: "Queue failed tasks again, with their original IDs and input. Finished steps are kept.",
-    examples: ["quorate task retry order 17 --from charge"],
+    examples: ["quorate task retry order 17 --from charge", "quorate task retry order 17 --keep-steps"],
   },
   {
     action: "remove",
@@ -183,15 +184,16 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
     addClientOptions(command).action((type: string, id: string | undefined, flags: StepFlags & RemoveFlags) => {
       const filter = filterOf(id, command);
       const from = stepOf(id, flags);
+      const keep = flags.keepSteps && { keepSteps: true };
       const only = flags.ifFailed === true ? ({ state: "failed" } as const) : undefined;
       return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
         const tasks = q.tasks.type(type);
         const count =
           id === undefined
             ? await changeSelected({ q, call, terminal }, command, type, done, (onProgress) =>
-                tasks[`${action}Failed`]({ ...filter, onProgress }),
+                tasks[`${action}Failed`]({ ...filter, ...keep, onProgress }),
               )
-            : Number(await tasks.handle(id)[action]({ ...call, ...from, ...only }));
+            : Number(await tasks.handle(id)[action]({ ...call, ...from, ...keep, ...only }));
         if (id !== undefined && count === 0) {
           const { state } = await tasks.handle(id).status(call);
           throw invalidArgument(`task ${jsonText(id)} is ${state}: only ${only?.state ?? kind} tasks can be ${done}`);
@@ -205,6 +207,7 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
 function addStepOptions(command: Command): void {
   command.option("--from <step>", "also repeat the step with this name and the later ones, with new idempotency keys");
   addStepChoice(command, "1");
+  command.option("--keep-steps", "confirm that the steps after the failure have undone nothing, and keep them");
 }
 
 function stepOf(id: string | undefined, { from, occurrence, kind }: StepFlags): Pick<TaskRetryOptions, "from"> {

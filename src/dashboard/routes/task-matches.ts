@@ -5,6 +5,7 @@
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { cancelTasks } from "../../client/work/tasks/changes/cancel.ts";
 import { removal } from "../../client/work/tasks/changes/remove.ts";
+import { warnIfRefused } from "../../client/work/tasks/changes/retried-children.ts";
 import { checkFilter, FILTER } from "../../client/work/tasks/listing/filter.ts";
 import { Matcher } from "../../client/work/tasks/listing/match.ts";
 import type { StoredTask } from "../../client/work/tasks/state/stage.ts";
@@ -41,7 +42,7 @@ export const findTasks: Query<FilterFields & { type: string; cursor?: string }, 
 
 /** Returns the number of changed tasks. It skips those that no longer match, or whose state does not allow the operation. */
 export const changeMatchingTasks: Action<
-  FilterFields & { type: string; ids: readonly string[]; operation: BulkOperation },
+  FilterFields & { type: string; ids: readonly string[]; operation: BulkOperation; keepSteps?: boolean },
   number
 > = action(
   {
@@ -54,8 +55,9 @@ export const changeMatchingTasks: Action<
       ),
     ),
     operation: required(is.oneOf("retry", "wake", "cancel", "remove")),
+    keepSteps: is.exactBoolean,
   },
-  async ({ type, ids, operation, ...fields }, { q, call }) => {
+  async ({ type, ids, operation, keepSteps = false, ...fields }, { q, call }) => {
     const tasks = q.tasks.type(type);
     const { typeContext } = tasks.childType;
     const { search } = checkFilter("changeMatchingTasks", filterOf(fields), FILTER, q.store.clock.wallClock());
@@ -69,12 +71,13 @@ export const changeMatchingTasks: Action<
     };
     if (operation === "cancel") return (await cancelTasks(typeContext, ids, () => true, ctx, confirm)).changed;
     if (operation === "remove") return (await changeTasks(typeContext, ids, remove, ctx)).changed;
+    const options = operation === "retry" ? { ...call, keepSteps } : call;
     let changed = 0;
     for (const task of await readTasks(typeContext, ids, false, ctx)) {
       try {
-        if ((await confirm(task)) && (await tasks.handle(task.id)[operation](call))) changed++;
+        if ((await confirm(task)) && (await tasks.handle(task.id)[operation](options))) changed++;
       } catch (error) {
-        if (!hasCode(error, "TASK_UNKNOWN")) throw error;
+        if (!hasCode(error, "TASK_UNKNOWN")) warnIfRefused(typeContext, error);
       }
     }
     return changed;

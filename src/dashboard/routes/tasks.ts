@@ -174,14 +174,24 @@ export const setTaskTypePaused: Action<{ type: string; paused: boolean }, null> 
 );
 
 /** Returns false if the task's state does not allow the operation. */
-export const changeTask: Action<{ type: string; id: string; operation: "retry" | "remove" | "cancel" }, boolean> =
-  action(
-    { type: required(is.text), id: required(is.text), operation: required(is.oneOf("retry", "remove", "cancel")) },
-    ({ type, id, operation }, { q, call }) => q.tasks.type(type).handle(id)[operation](call),
-  );
+export const changeTask: Action<
+  { type: string; id: string; operation: "retry" | "remove" | "cancel"; keepSteps?: boolean },
+  boolean
+> = action(
+  {
+    type: required(is.text),
+    id: required(is.text),
+    operation: required(is.oneOf("retry", "remove", "cancel")),
+    keepSteps: is.exactBoolean,
+  },
+  ({ type, id, operation, keepSteps = false }, { q, call }) => {
+    const handle = q.tasks.type(type).handle(id);
+    return operation === "retry" ? handle.retry({ ...call, keepSteps }) : handle[operation](call);
+  },
+);
 
-export const retryFailedTasks: Action<{ type: string; prefix?: string }, number> = action(
-  { type: required(is.text), prefix: is.text },
+export const retryFailedTasks: Action<{ type: string; prefix?: string; keepSteps?: boolean }, number> = action(
+  { type: required(is.text), prefix: is.text, keepSteps: is.exactBoolean },
   ({ type, ...filter }, { q, call }) => q.tasks.type(type).retryFailed({ ...filter, ...call }),
 );
 

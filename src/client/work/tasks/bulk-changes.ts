@@ -9,7 +9,7 @@ import { BULK, type BulkOptions, oneOrMore } from "../bulk.ts";
 import { cancelTasks } from "./changes/cancel.ts";
 import { removal } from "./changes/remove.ts";
 import { warnIfRefused } from "./changes/retried-children.ts";
-import { type FailedTask, readFailed, resubmit } from "./changes/retry.ts";
+import { type FailedTask, readFailed, resubmit, type TaskRetryOptions } from "./changes/retry.ts";
 import { countTasks } from "./listing/counts.ts";
 import { checkFilter, isUnfinished, isUnindexed, SCAN, type Search, type TaskScanOptions } from "./listing/filter.ts";
 import { type ScannedTasks, scanTasks } from "./listing/list.ts";
@@ -36,6 +36,9 @@ export interface FailedTasksOptions extends CallOptions, TaskScanOptions {
   /** Maximum number of tasks; default: all. */
   readonly limit?: number;
 }
+
+/** Options of `TaskType.retryFailed`. */
+export interface RetryFailedOptions extends FailedTasksOptions, Pick<TaskRetryOptions, "keepSteps"> {}
 
 function specFor(...states: readonly TaskState[]): Spec<BulkOptions & TaskScanOptions> {
   const stages = Object.keys(STATE_OF).filter((stage) => states.includes(STATE_OF[stage as TaskStage]));
@@ -183,13 +186,15 @@ const SMALL_BYTES = 256 << 10;
  * Retries the selected failed tasks and returns their number. Makes one pass in ID order, so a task that fails again is
  * not retried twice.
  */
-export async function retryFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
+export async function retryFailed(typeContext: TaskTypeContext, options?: RetryFailedOptions): Promise<number> {
+  const spec = { ...specFor("failed"), keepSteps: is.exactBoolean };
   const {
     search,
     limit = Number.POSITIVE_INFINITY,
     onProgress,
+    keepSteps,
     ...call
-  } = checkFailed(typeContext, "tasks.retryFailed", options);
+  } = checkFilter("tasks.retryFailed", options, spec, typeContext.store.clock.wallClock(), ["failed"]);
   using ctx = new OperationContext(typeContext.store.clock, call);
   const matcher = new Matcher(typeContext, search, ctx);
   const readSelected = async (id: string): Promise<FailedTask | null> => {
@@ -197,7 +202,7 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: Failed
     return typeof task === "string" || (await matcher.confirm(task.stored)) === null ? null : task;
   };
   const retry = (task: FailedTask): Promise<boolean> =>
-    resubmit(typeContext, task, call, ctx).catch((error: unknown) => warnIfRefused(typeContext, error));
+    resubmit(typeContext, task, call, ctx, { keepSteps }).catch((error: unknown) => warnIfRefused(typeContext, error));
   const dependents = new Set<string>();
   let [examined, retried] = [0, 0];
   for await (const page of pages(typeContext, search, () => Math.min(BATCH, limit - retried), ctx)) {

@@ -138,12 +138,13 @@ export class TaskHandle<Out, In = unknown> implements TaskReference {
    * are kept. It keeps its priority, key, attempt limit and dependencies, but not its checkpoint, `affinity`, `delayMs`
    * or `queueMs`. A failed child is retried with its own finished steps.
    * @returns false if the task is not in the `failed` state
-   * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if its input was not retained, or it has no step `from`
+   * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if its input was not retained, or it has no step `from`;
+   * `FAILED_PRECONDITION` if the retry is refused, with the form to use instead
    */
   async retry(options?: TaskRetryOptions): Promise<boolean> {
     refuseDryRun(options);
     const checked = checkOptions("task.retry", options, RETRY);
-    const { from: _, ...call } = checked;
+    const { from: _, keepSteps: _keepSteps, ...call } = checked;
     return await this.#orFromInbox(call, () => retryTask(this.#typeContext, this.id, checked));
   }
 

@@ -25,8 +25,8 @@ import {
   cancelAll,
   type FailedTasksOptions,
   purgeTasks,
-  removeFailed,
   type RetryFailedOptions,
+  removeFailed,
   retryFailed,
   type TaskPurgeOptions,
 } from "./bulk-changes.ts";

@@ -82,6 +82,7 @@ export async function checkWorkflow<In, Out>(
   const unreliable = new Set(throwing.map(([step]) => step));
   const repeated = [...first.trace.repeated];
   const [crashes, notes]: [string[], string[]] = [[], []];
+  if (first.retryRefusal !== undefined) notes.push(`a plain retry() would be refused: ${first.retryRefusal}`);
   const crashed: Run[] = [];
   for (const crash of [null, ...points]) {
     const other = crash === null ? second : await run({ crash, pinned, unreliable });

@@ -4,12 +4,14 @@
  */
 import type { Quorate } from "../../../client/api/quorate.ts";
 import type { TaskDetails } from "../../../client/work/tasks/listing/status.ts";
+import { isAmbiguity } from "../../../client/work/tasks/state/ambiguity.ts";
 import { TaskType } from "../../../client/work/tasks/task-type.ts";
 import type { DurableHandler, TaskDefinition, TaskOptions } from "../../../client/work/tasks/tasks.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { invalid } from "../options.ts";
 import type { TestCluster } from "../test-cluster.ts";
+import { retryRefusalOf, watchOwners } from "./ambiguities.ts";
 import type { Plan, Trace } from "./trace.ts";
 import type { DefineWorkflow, WorkflowCheckOptions, WorkflowOutcome } from "./types.ts";
 import { differs, type Unfinished } from "./verdicts.ts";
@@ -40,6 +42,8 @@ export interface Ending<Out> {
   readonly exhausted?: string | undefined;
   /** Why each task has failed, including children. */
   readonly failures: readonly string[];
+  /** Why a plain retry of the failed workflow would be refused. */
+  readonly retryRefusal?: string | undefined;
   readonly strides: number;
 }
 
@@ -60,8 +64,9 @@ export class WorkflowRun<In, Out> {
   readonly #settings: RunSettings<In, Out>;
   readonly #clients: Quorate[] = [];
   readonly #sleeps = new Set<{ readonly dueAt: number; readonly wake: () => void }>();
-  /** The types with `onChangedPath: "wait"`. */
+  /** The types with `onChangedPath: "wait"` or `"hold"`. */
   readonly #waitingTypes = new Set<string>();
+  #ambiguity: string | undefined;
   #shiftMs = 0;
 
   constructor(cluster: TestCluster, trace: Trace, settings: RunSettings<In, Out>) {
@@ -110,6 +115,8 @@ export class WorkflowRun<In, Out> {
         (task) => task.state === "failed" && task.reason.startsWith("its worker crashed"),
       )?.type;
       const failures = tasks.flatMap((task) => (task.state === "failed" ? [`${task.type}: ${task.reason}`] : []));
+      const ambiguity = this.#ambiguity ?? failures.find(isAmbiguity);
+      if (ambiguity !== undefined) throw differs("with its timing", "a worker can refuse one of its calls", ambiguity);
       const ending = { exhausted, failures, strides };
       const unfinished = (reason: string): Ending<Out> => ({ outcome: { state: "unfinished", reason }, ...ending });
       const dueTimes = tasks.map((task) => trace.replays.waitsUntil(task.id) ?? dueTimeOf(task));
@@ -121,6 +128,10 @@ export class WorkflowRun<In, Out> {
       if (!isQuiet || Number.isFinite(dueAt)) busyAt = cluster.now;
       else if (driver.isDone && driver.failure === undefined) {
         const outcome = outcomeOf(await cluster.play(handle.status({ details: true })));
+        if (outcome?.state === "failed") {
+          const retryRefusal = await cluster.play(retryRefusalOf(workflow.childType.typeContext, handle.id));
+          return { outcome, retryRefusal, ...ending };
+        }
         if (outcome !== null) return { outcome, ...ending };
       }
       if (driver.failure !== undefined) return unfinished(driver.failure);
@@ -195,14 +206,17 @@ export class WorkflowRun<In, Out> {
     const types: TaskDefinition<unknown, unknown>[] = [];
     const define = q.tasks.define.bind(q.tasks);
     const defineTraced = (name: string, handler: DurableHandler<unknown, unknown>, options?: TaskOptions): unknown => {
-      const traced = this.#trace.wrap(worker, name, handler, options?.perKey !== undefined);
+      const report = (message: string): void => void (this.#ambiguity ??= `${name}: ${message}`);
+      const watched: typeof handler = (input, task) =>
+        handler(input, TaskType.optionsOf(type).onAmbiguity === "refuse" ? watchOwners(task, report) : task);
+      const traced = this.#trace.wrap(worker, name, watched, options?.perKey !== undefined);
       const concurrency = this.#trace.plan.replays === "never" ? WAITING_CONCURRENCY : CONCURRENCY;
       const type = define(name, traced, options);
       const work = type.work.bind(type);
       const start = (): void => void work(traced, { concurrency, replace: true }).on("failed", () => undefined);
       worker.starts.push(start);
       types.push(type);
-      if (TaskType.optionsOf(type).onChangedPath === "wait") this.#waitingTypes.add(name);
+      if (/^(wait|hold)$/.test(TaskType.optionsOf(type).onChangedPath ?? "")) this.#waitingTypes.add(name);
       if (role === "worker") start();
       type.work = () => {
         throw invalid(`checkWorkflow starts the workers of ${JSON.stringify(name)} itself; only define the type`);

@@ -20,6 +20,7 @@ import {
 } from "../state/step-format.ts";
 import { descendantsOf, firstStartOf, triggersOf, withTriggers } from "../state/step-order.ts";
 import { type ChildCall, RetriedChildren } from "./retried-children.ts";
+import { type Followers, followersOf, hasLostRace, refusesAmbiguity } from "./retry-refusals.ts";
 
 /** A step's name, which means its first occurrence, or a step of the timeline. Without `kind`, any kind matches. */
 export type StepSelector = string | { readonly name: string; readonly occurrence?: number; readonly kind?: StepKind };
@@ -47,6 +48,7 @@ const UNORDERED = {
   firstStarted: undefined,
   keepsPosition: undefined,
   isDetached: undefined,
+  wasKept: undefined,
 } as const;
 
 export const stepSelector: Rule = (value, call, name) => {
@@ -64,6 +66,8 @@ export interface RetryContext {
    * deadline then continue as they are.
    */
   readonly late: StepData | null;
+  /** Passed on to the retries of its failed children. */
+  readonly keepSteps?: boolean | undefined;
   /** In a rewind, a selected receive gets its message back like the later ones. */
   readonly rewind?: { readonly keepsSleeps: boolean; readonly mayBeRunning: boolean };
 }
@@ -75,17 +79,19 @@ export interface RetryPlan {
   readonly retried: readonly Step[];
   /** See `RetriedChildren`. */
   readonly required: readonly ChildCall[];
+  /** Set if the task refuses a plain retry. */
+  readonly followers: Followers | null;
 }
 
 /**
  * Changes `data` into what the retried task starts with.
- * @throws QuorateError `INVALID_ARGUMENT` if the task has no such step
+ * @throws QuorateError `INVALID_ARGUMENT` if the task has no such step; `FAILED_PRECONDITION`, see `retry-refusals.ts`
  */
 export function prepareRetry(
   id: string,
   data: StepData,
   from: StepSelector | undefined,
-  { late, rewind }: RetryContext,
+  { late, rewind, keepSteps }: RetryContext,
 ): RetryPlan {
   const isOpen = late === null;
   const stored = withTriggers(stepsIn(data));
@@ -106,6 +112,8 @@ export function prepareRetry(
   const repeated = new Set(
     kept.filter((step) => hasFailed(step) && (step === first || step.isFatal === true || isLast(step))),
   );
+  const refuses = refusesAmbiguity(data);
+  const followers = refuses ? followersOf(id, repeated, kept) : null;
   const orderOf = orderAfter(repeated, kept);
   const orphans = unfinishedChildren(steps.filter(isDiscarded), data);
   const children = late && new RetriedChildren(data, late);
@@ -124,7 +132,14 @@ export function prepareRetry(
         state === "waiting" && firstMessage !== undefined && data.has(PATHS.message(name, firstMessage)),
     ),
   );
+  const open = steps.filter((step) => step.kind === "receive" && step.state === "waiting" && step !== first);
+  const losers = new Set(
+    refuses && waitsAgain
+      ? open.filter((step) => !served.has(step) && hasLostRace(id, data, step, steps, waitsAgain))
+      : [],
+  );
   const firstMessageFor = (step: Step): number | undefined => {
+    if (losers.has(step)) return sent;
     const { kind, name, state } = step;
     const receivesAgain =
       kind === "receive" && state !== "reset" && (isDiscarded(step) || (state === "waiting" && first !== undefined));
@@ -142,10 +157,15 @@ export function prepareRetry(
     // The count starts at 1 again, so a rewind need not write most of the steps that it keeps.
     const attempt = isOpen && step.attempt === 1 ? 1 : undefined;
     const keepsDueAt = (kind === "sleep" && rewind?.keepsSleeps) || undefined;
+    const marks = {
+      wasKept: followers?.steps.has(step) || step.wasKept,
+      keepsSteps: (child && keepSteps) || undefined,
+      hasLost: undefined,
+    };
     const put = (changes: Partial<Step>): void =>
       void data.set(
         PATHS.step(step),
-        encodeItem({ ...step, ...orderOf(step), attempt, isFatal: undefined, firstMessage, ...changes }),
+        encodeItem({ ...step, ...marks, ...orderOf(step), attempt, isFatal: undefined, firstMessage, ...changes }),
       );
     const generation = (step.generation ?? 0) + 1;
     if (isDiscarded(step) && state === "reset") {
@@ -191,7 +211,7 @@ export function prepareRetry(
   data.delete(PATHS.suspendedAt);
   if (data.has(PATHS.cleanups)) data.set(PATHS.cleanups, encodeCleanups({ count: 0 }));
   if (!isOpen) data.delete(PATHS.firstStart);
-  return { orphans, retried: [...repeated], required: children?.required ?? [] };
+  return { orphans, retried: [...repeated], required: children?.required ?? [], followers };
 }
 
 /**

@@ -1,20 +1,21 @@
 /** Retries a failed task. Each write compares the record, so only one of several concurrent callers succeeds. */
 
-import { invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
+import { addedLater, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { CallOptions } from "../../../connection/store.ts";
-import type { OperationContext } from "../../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import type { Delivery } from "../../queue/delivery.ts";
 import type { ExtraOps } from "../../queue/new-message.ts";
+import { childRefused, retryRefused } from "../state/ambiguity.ts";
 import { taskUnknown } from "../state/errors.ts";
 import { decodeHistory } from "../state/format.ts";
 import { encodeJson, type History, type Job, type TaskReference } from "../state/record.ts";
 import { type StoredTask, storedTask } from "../state/stage.ts";
 import { hasCalls } from "../state/step-archive.ts";
-import type { StepData } from "../state/step-format.ts";
+import { PATHS, type StepData, stepsIn } from "../state/step-format.ts";
 import { readInput } from "../store/history.ts";
 import { readLateOutcomes } from "../store/late-outcomes.ts";
 import { readArchive } from "../store/read-steps.ts";
@@ -23,7 +24,8 @@ import { cancelChildren } from "./cancel.ts";
 import { checkParent } from "./parent-check.ts";
 import { restoreSteps } from "./restore.ts";
 import { requireChildren } from "./retried-children.ts";
-import { prepareRetry, type StepSelector, stepSelector } from "./retry-plan.ts";
+import { prepareRetry, type RetryPlan, type StepSelector, stepSelector } from "./retry-plan.ts";
+import { refusePlainRetry, refusesAmbiguity } from "./retry-refusals.ts";
 
 export interface FailedTask {
   readonly id: string;
@@ -38,9 +40,19 @@ export interface TaskRetryOptions extends CallOptions {
    * a `receive`, it waits for a new message; later ones get their messages again.
    */
   readonly from?: StepSelector;
+  /**
+   * Confirms that the steps which followed the failure, in this task and its failed children, have undone nothing, as
+   * in `finally`. They keep their results and keys. Only a task with `onAmbiguity: "refuse"` needs it; default false.
+   */
+  readonly keepSteps?: boolean;
 }
 
-export const RETRY: Spec<TaskRetryOptions> = { ...is.CALL, from: stepSelector };
+interface RetryChoice {
+  readonly from?: StepSelector | undefined;
+  readonly keepSteps?: boolean | undefined;
+}
+
+export const RETRY: Spec<TaskRetryOptions> = { ...is.CALL, from: stepSelector, keepSteps: addedLater(is.exactBoolean) };
 
 /** Other unknown options only warn, but ignoring this one would repeat steps for real. */
 export function refuseDryRun(options: TaskRetryOptions | undefined): void {
@@ -56,7 +68,7 @@ type ParentClaim = Pick<Delivery, "condition" | "write">;
 export async function retryTask(
   typeContext: TaskTypeContext,
   id: string,
-  { from, ...call }: TaskRetryOptions,
+  { from, keepSteps, ...call }: TaskRetryOptions,
   parentClaim?: ParentClaim,
 ): Promise<boolean> {
   using ctx = clusterContext(typeContext.store, call);
@@ -64,7 +76,7 @@ export async function retryTask(
   if (task === "absent") throw taskUnknown(id);
   if (task === "not failed") return false;
   requireInput(task);
-  return await resubmit(typeContext, task, call, ctx, from, parentClaim);
+  return await resubmit(typeContext, task, call, ctx, { from, keepSteps }, parentClaim);
 }
 
 export function requireInput({ id, history }: FailedTask): void {
@@ -95,21 +107,65 @@ export async function readFailedSteps(
   return data && { data, late: hasCalls(data) ? await readLateOutcomes(typeContext, id, ctx) : new Map() };
 }
 
-/** @throws QuorateError `FAILED_PRECONDITION` if the retry could repeat the finished work of a child */
+/** @throws QuorateError `FAILED_PRECONDITION` if the retry could repeat the finished work of a child, or is ambiguous */
 export async function resubmit(
   typeContext: TaskTypeContext,
   task: FailedTask,
   call: CallOptions,
   ctx: OperationContext,
-  from?: StepSelector,
+  { from, keepSteps }: RetryChoice,
   parentClaim?: ParentClaim,
 ): Promise<boolean> {
   const steps = await readFailedSteps(typeContext, task, ctx);
   if (steps === null) return false;
-  const { data, late } = steps;
-  const { orphans, required } = prepareRetry(task.id, data, from, { late });
-  if (from === undefined) await requireChildren(typeContext, task.id, required, ctx);
-  return await reopen(typeContext, task, { data, orphans, name: from }, call, ctx, parentClaim);
+  const { data } = steps;
+  const { orphans } = await checkedPlan(typeContext, task.id, steps, { from, keepSteps }, ctx);
+  return await reopen(
+    typeContext,
+    task,
+    { data, orphans, name: keepSteps ? { from, keepSteps } : from },
+    call,
+    ctx,
+    parentClaim,
+  );
+}
+
+/** @throws QuorateError `FAILED_PRECONDITION` if the task has failed, and would refuse this retry */
+export async function checkRetry(
+  typeContext: TaskTypeContext,
+  id: string,
+  choice: RetryChoice,
+  ctx: OperationContext,
+): Promise<void> {
+  const failed = await readFailed(typeContext, id, ctx);
+  const steps = typeof failed === "string" ? null : await readFailedSteps(typeContext, failed, ctx);
+  if (steps !== null) await checkedPlan(typeContext, id, steps, choice, ctx);
+}
+
+/** Changes `data` into what the retried task starts with, and writes nothing. */
+async function checkedPlan(
+  typeContext: TaskTypeContext,
+  id: string,
+  { data, late }: { readonly data: StepData; readonly late: StepData },
+  { from, keepSteps }: RetryChoice,
+  ctx: OperationContext,
+): Promise<RetryPlan> {
+  const plan = prepareRetry(id, data, from, { late, keepSteps });
+  const { required, followers } = plan;
+  if (from === undefined) await requireChildren(typeContext, id, required, ctx);
+  // The children come first, because a `keepSteps` that is meant for the parent's `finally` also applies to them.
+  for (const { child, restoredFrom } of refusesAmbiguity(data) ? stepsIn(data) : []) {
+    if (child === undefined || restoredFrom === undefined || data.has(PATHS.outcome(child.id))) continue;
+    try {
+      await checkRetry(typeContext.otherType(child.type), child.id, { keepSteps }, ctx);
+    } catch (error) {
+      if (hasCode(error, "FAILED_PRECONDITION")) throw retryRefused(id, childRefused(child, error as Error));
+      // The retry itself needs no access to the children, and the parent's worker checks them again.
+      if (!hasCode(error, "PERMISSION_DENIED", "MALFORMED")) throw error;
+    }
+  }
+  if (followers !== null && from === undefined && keepSteps !== true) refusePlainRetry(id, followers);
+  return plan;
 }
 
 interface Reopening {

@@ -149,6 +149,12 @@ export interface RetryFields {
   readonly keepsPosition?: true | undefined;
   /** Set on those later steps. The handler may no longer reach them, or reach them in another order. */
   readonly isDetached?: true | undefined;
+  /** With `onAmbiguity: "refuse"`, set on those that the handler had called after it got the failure. */
+  readonly wasKept?: true | undefined;
+  /** With that option, in the archive of a failed task: whether this open receive had lost a race. */
+  readonly hasLost?: boolean | undefined;
+  /** Set with `restoredFrom` if the child is retried with `keepSteps`. */
+  readonly keepsSteps?: true | undefined;
   /** The lowest number of a message that this receive may take after `retry({ from })`. */
   readonly firstMessage?: number | undefined;
   /** Set on a discarded sleep that starts again with this `dueAt`. */
@@ -196,6 +202,10 @@ export interface Step extends StepIdentity, RetryFields {
   readonly message?: (Omit<Message, "value"> & { readonly path: ByteString }) | undefined;
   readonly error?: StoredError | undefined;
   readonly thrown?: ThrownValue | undefined;
+  /** See `ChildOutcome`. Only with `stepErrors: "copy"`. */
+  readonly thrownCause?: ThrownValue | undefined;
+  /** For each error in the copy: how many of its `subclasses` the first run lacked. Listing them later changes no replay. */
+  readonly unlistedClasses?: readonly number[] | undefined;
   /** The effects that its function added. */
   readonly effects?: readonly Effect[] | undefined;
   /** Effects that may be the handler's. Workers of 0.3 ignore them, and would refuse the handler's second call. */
@@ -290,6 +300,8 @@ export interface ChildOutcome {
   readonly at: number;
   /** Set unless the child succeeded. */
   readonly error?: StoredError | undefined;
+  /** The class and data of `error.cause`, unless they are in its ciphertext. Absent before 0.6. */
+  readonly thrownCause?: ThrownValue | undefined;
   /** Set if the child was purged before it finished, or has failed without finishing a step. Absent before 0.6. */
   readonly isReplaceable?: true | undefined;
   /** Empty if the result is at `largeResult`. */

@@ -40,8 +40,9 @@ export function callChild(
     const starting = startChild(runner.parts, step, { type, input, options: options ?? {} });
     runner.submissions.add(starting);
     try {
-      const { step: started, ending } = await starting;
-      if (ending === null) runner.wait(started, call);
+      const { step: started, ending, refusal } = await starting;
+      if (refusal !== undefined) runner.onError(refusal);
+      else if (ending === null) runner.wait(started, call);
       else runner.finish(started, call, ending);
       onSubmitted?.(started.child);
     } catch (error) {

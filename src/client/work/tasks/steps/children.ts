@@ -6,6 +6,8 @@ import type { Delivery } from "../../queue/delivery.ts";
 import type { ExtraOps } from "../../queue/new-message.ts";
 import { warnIfRefused } from "../changes/retried-children.ts";
 import { retryTask } from "../changes/retry.ts";
+import { refusesAmbiguity } from "../changes/retry-refusals.ts";
+import { childRefused, isAmbiguity, runRefused } from "../state/ambiguity.ts";
 import { childOutcome, notStoredError } from "../state/child-outcome.ts";
 import { encodeJson, type FinishedRecord, type Job, type TaskReference } from "../state/record.ts";
 import { idempotencyKey, PATHS, type Step } from "../state/step-format.ts";
@@ -45,6 +47,8 @@ interface Submission {
 interface Started {
   readonly step: Step;
   readonly ending: Omit<Ending, "at"> | null;
+  /** Set if the child was not retried, which fails the parent and leaves the call as it is. */
+  readonly refusal?: Error;
 }
 
 export function childTypeOf(given: unknown): ChildType {
@@ -100,9 +104,13 @@ async function tryStart(parent: Parent, step: Step, submission: Submission): Pro
     return await submit(parent, { ...waiting, generation: (step.generation ?? 0) + 1 }, submission);
   }
   try {
-    if (record.state === "failed") await retryTask(typeContext, child.id, {}, delivery);
+    if (record.state === "failed")
+      await retryTask(typeContext, child.id, { keepSteps: step.keepsSteps === true }, delivery);
   } catch (refusal) {
     warnIfRefused(typeContext, refusal);
+    if (refusesAmbiguity(log.data) || isAmbiguity((refusal as Error).message)) {
+      return { step, ending: null, refusal: runRefused(childRefused(child, refusal as Error), "wait") };
+    }
     return failedWith(step, child, record as FinishedRecord);
   }
   await log.write({ step: waiting });

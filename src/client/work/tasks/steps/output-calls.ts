@@ -9,6 +9,7 @@ import { stepAbandoned } from "../state/errors.ts";
 import { OUTPUTS } from "../state/output-format.ts";
 import { type Step, stepName } from "../state/step-format.ts";
 import { type OutputKind, Outputs, type PreparedOutput } from "./outputs.ts";
+import type { Refusals } from "./refusals.ts";
 import type { Actions, Call, StepHost, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { StepFunctions } from "./step-functions.ts";
@@ -21,6 +22,7 @@ interface Runner {
   readonly host: StepHost;
   readonly scheduler: Scheduler;
   readonly functions: StepFunctions;
+  readonly refusals: Refusals | null;
   readonly isClosed: boolean;
   call(kind: "step", name: string, actions: Actions, method: string): Promise<unknown>;
   finish(step: Step, call: Call, finish: Finish): void;
@@ -53,7 +55,10 @@ export class OutputCalls {
 
   /** Implements the methods of the task's context. */
   fromTask(kind: OutputKind, name: string, value: unknown): Promise<unknown> {
-    const { functions, parts } = this.#runner;
+    const { functions, parts, refusals } = this.#runner;
+    if (refusals?.admitsWrite(kind, name) === true) return this.#asStep(kind, name, value, false);
+    // The run has ended, so this writes nothing.
+    if (refusals !== null) return this.fromStep(undefined, kind, name, value);
     const { caller, isAnyRunning } = functions;
     if (caller.is === "step") return this.fromStep(caller.step, kind, name, value);
     if (caller.is === "handler" || (!isAnyRunning && caller.ended === undefined)) {

@@ -33,6 +33,8 @@ export class StepFunctions {
   /** Each resolves when its step's function has ended or timed out. */
   readonly running: Map<StepPromise<unknown>, Promise<{ readonly hasThrown: boolean }>> = new Map();
   readonly effects: StepEffects;
+  /** The functions that have timed out and not ended. */
+  readonly timedOut: Map<StepScope, Step> = new Map();
   longestMs = 0;
   readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
@@ -77,6 +79,10 @@ export class StepFunctions {
   get mayBeCaller(): boolean {
     const { caller } = this;
     return caller.is === "unknown" ? this.isAnyRunning || caller.ended !== undefined : caller.is === "step";
+  }
+
+  get runningScopes(): ReadonlySet<StepScope> {
+    return this.#runningScopes;
   }
 
   get isAnyRunning(): boolean {
@@ -178,12 +184,14 @@ export class StepFunctions {
     const onTimeout = (): void => {
       const error = stepTimeout(step.name, timeoutMs);
       scope.state = "timedOut";
+      this.timedOut.set(scope, step);
       reject(error);
       controller.abort(error);
     };
     const timer = hasTimeout ? this.#parts.typeContext.store.clock.after(timeoutMs, onTimeout) : null;
     this.#controllers.add(controller);
     const onEnded = (): void => {
+      this.timedOut.delete(scope);
       if (scope.state === "timedOut") scope.state = "failed";
     };
     void new Promise((settle) => settle(call())).then(resolve, reject).then(onEnded);

@@ -354,9 +354,9 @@ export class StepRunner {
       isHanded: false,
       wasHeld: false,
     };
-    if (kind === "receive") this.#overtakeReceives(name, call);
     this.host.heartbeat();
     this.pending.add(promise);
+    if (kind === "receive") this.#overtakeReceives(name, call);
     this.parts.dryRun?.onCall(identity, found, promise);
     this.guard.onCall(found);
     if (this.#state === "running") this.refusals?.onCall(identity, call);

@@ -22,6 +22,7 @@ import {
 } from "../../attempts/life-cycle.ts";
 import type { ItemOutcome } from "../../batches/results.ts";
 import type { Delivery } from "../../queue/delivery.ts";
+import { refusedCallOf } from "../state/ambiguity.ts";
 import { Effects } from "../state/effects.ts";
 import {
   deadlinePassed,
@@ -368,9 +369,11 @@ export class Attempt<State> implements WorkflowRequestContext<State>, StepHost, 
 
   #endSteps(steps: StepRunner): Promise<void> {
     const closing = steps.close();
-    const reasonOf = (): QuorateError => this.#reason ?? stepAbandoned(this.id);
+    const refused = refusedCallOf(this.#reason);
+    const reasonOf = (): QuorateError => (refused ? null : this.#reason) ?? stepAbandoned(this.id);
     if (steps.functions.isAnyRunning) steps.functions.abort(this.#abortSignal(reasonOf()));
     if (this.#suspension !== null && !steps.scheduler.hasRefusedStep) steps.pending.onSuspended(reasonOf());
+    else if (refused === "wait" && !steps.functions.isAnyRunning) steps.pending.onSuspended(reasonOf());
     else if (this.#ending === "returned") steps.pending.onReturned(reasonOf);
     else steps.pending.rejectAll(reasonOf);
     return closing;

@@ -9,6 +9,8 @@ import { BranchCheck, mixedUp } from "./branch-check.ts";
 interface Run {
   readonly parts: StepRunnerParts;
   readonly host: StepHost;
+  /** If set, the operator has chosen to keep the steps, so they need no warning. */
+  readonly refusals: object | null;
   readonly replay: Replay;
   readonly scheduler: Scheduler;
 }
@@ -29,20 +31,21 @@ export class RetriedOrder {
 
   /** Returns false, and fails the task, if the call would take the step of another branch. */
   admits(identity: StepIdentity, found: Step | undefined, call: Call, isRunning: boolean): boolean {
-    const { parts, host, scheduler } = this.#run;
+    const { parts, host, scheduler, refusals } = this.#run;
     const taken = isRunning ? this.branches.onCall(identity, found, call) : undefined;
     if (taken !== undefined) {
       scheduler.perform(parts.log.put(new Map([[PATHS.mixedUp, ""]])));
       host.abort(mixedUp(taken, parts.log.loaded));
       return false;
     }
-    if (found !== undefined && this.branches.followsOtherOutcome(found)) warnKeptStep(parts.typeContext, found);
+    if (refusals === null && found !== undefined && this.branches.followsOtherOutcome(found))
+      warnKeptStep(parts.typeContext, found);
     const position = found && this.branches.positionFor(found);
     if (position !== undefined && isRunning) scheduler.reserve(call, position);
     return true;
   }
 
   onRunEnd(): void {
-    this.branches.warnIfSkipped(this.#run.parts, this.#run.replay.unreached);
+    if (this.#run.refusals === null) this.branches.warnIfSkipped(this.#run.parts, this.#run.replay.unreached);
   }
 }

@@ -1,0 +1,55 @@
+/** The errors of `onAmbiguity: "refuse"`. */
+import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import type { TaskReference } from "./record.ts";
+import type { StepIdentity } from "./step-format.ts";
+
+/** Ends every message, so that the stored reason of a failed task shows it too. */
+const SUFFIX = ' (onAmbiguity is "refuse")';
+
+/** Rejects an operator's call, which has changed nothing. */
+export function retryRefused(id: string, problem: string): QuorateError {
+  const message = `the task ${id} was not retried: ${problem}${SUFFIX}`;
+  return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message);
+}
+
+const runRefusals = new WeakMap<QuorateError, RefusedCall>();
+
+type RefusedCall = "wait" | "other";
+
+/** Fails a task without another attempt. */
+export function runRefused(problem: string, call: RefusedCall = "other"): QuorateError {
+  const error = invalidArgument(problem + SUFFIX);
+  runRefusals.set(error, call);
+  return error;
+}
+
+/**
+ * Set if a refusal has ended a run. The handler never gets that error. A refused wait stays pending, as at a suspension.
+ * Steps reject as at any other end of a run, so that they give back the slots of limiters.
+ */
+export function refusedCallOf(reason: QuorateError | null): RefusedCall | undefined {
+  return reason === null ? undefined : runRefusals.get(reason);
+}
+
+export function isAmbiguity(message: string): boolean {
+  return message.endsWith(SUFFIX);
+}
+
+export function uncertainOwner(method: string, name: unknown, step: string): QuorateError {
+  return runRefused(
+    `task.${method}(${JSON.stringify(String(name))}) may belong to the handler or to the step ${JSON.stringify(step)}. Inside a step, call step.${method}() on the argument of its function. Beside running steps, use task.step(name, (step) => step.${method}(...))`,
+  );
+}
+
+export function childRefused({ type }: TaskReference, { message }: Error): string {
+  return `retry its child of type ${JSON.stringify(type)} first, because ${message.replace(SUFFIX, "")}`;
+}
+
+export function selectorOf({ name, occurrence, kind }: StepIdentity): string {
+  return JSON.stringify({ name, occurrence, kind });
+}
+
+export function sharedName({ name }: StepIdentity, failed: StepIdentity): string {
+  return `several calls share the name ${JSON.stringify(name)}, and one of them followed the failure of ${JSON.stringify(failed.name)}, so they can get each other's steps. Use retry({ from: ${selectorOf(failed)} }), which repeats that step with its key, and those that started after its failure with new keys. For new tasks, give each step its own name`;
+}

@@ -1,0 +1,81 @@
+/** Applies `onAmbiguity: "refuse"` to one run of a handler. A refusal ends the run, so no `catch` can start a step for it. */
+import { runRefused, sharedName, uncertainOwner } from "../state/ambiguity.ts";
+import { stepAbandoned } from "../state/errors.ts";
+import { decodeItem, PATHS, type Step, type StepIdentity } from "../state/step-format.ts";
+import type { Call, StepHost, StepRunnerParts } from "./run-parts.ts";
+import type { Scheduler } from "./scheduler.ts";
+import type { StepFunctions } from "./step-functions.ts";
+import { warnDroppedEffect } from "./step-warnings.ts";
+
+interface Run {
+  readonly parts: StepRunnerParts;
+  readonly host: StepHost;
+  readonly scheduler: Scheduler;
+  readonly functions: StepFunctions;
+  readonly isClosed: boolean;
+  onError(error: unknown): void;
+}
+
+export class Refusals {
+  readonly #run: Run;
+  /** The steps that a retry has kept although they followed the failure, by kind and name. */
+  readonly #kept: ReadonlyMap<string, Step>;
+  readonly #receives = new Map<StepIdentity, Call>();
+
+  constructor(run: Run) {
+    this.#run = run;
+    const kept = run.parts.log.loaded.filter(({ wasKept, digest }) => wasKept && digest === undefined);
+    this.#kept = new Map(kept.map((step) => [`${step.kind} ${step.name}`, step]));
+  }
+
+  /**
+   * Whether a call on the task's context is the handler's, because no step's function can have made it. Otherwise the run ends.
+   * The async context never admits a call. It only exposes work that a finished step has left running.
+   */
+  admitsWrite(method: "effect" | "publish" | "append", name: string): boolean {
+    const { functions, host, parts, isClosed } = this.#run;
+    const { caller, runningScopes, timedOut } = functions;
+    const scope = (caller.is === "unknown" ? caller.ended : caller.step) ?? runningScopes.values().next().value;
+    const step = scope?.source.step ?? timedOut.values().next().value?.name;
+    if (step === undefined) return true;
+    if (isClosed) {
+      if (method === "effect" && scope?.state === "abandoned") warnDroppedEffect(parts.typeContext, name, step);
+    } else if (scope === undefined && [...timedOut.values()].every((each) => this.#stored(each) !== undefined)) {
+      // A function that ignores its timeout may never end. It cannot reach the next run, where the handler repeats its own calls.
+      host.postpone(stepAbandoned(parts.delivery.value.id), 0);
+    } else this.#run.onError(uncertainOwner(method, name, step));
+    return false;
+  }
+
+  /** Ends the run if a kept step turns out to share its name. The retry could check only the calls that were stored. */
+  onCall(identity: StepIdentity, call: Call): void {
+    if (identity.kind === "receive") this.#receives.set(identity, call);
+    const kept = this.#kept.get(`${identity.kind} ${identity.name}`);
+    if (kept === undefined || identity.occurrence === kept.occurrence) return;
+    const { log, dryRun } = this.#run.parts;
+    const firstFailure = ({ failedAt }: Step): number => failedAt?.[0] ?? Number.MAX_SAFE_INTEGER;
+    const failed = log.loaded.reduce((first, each) => (firstFailure(each) < firstFailure(first) ? each : first), kept);
+    if (dryRun === undefined) this.#run.scheduler.perform(log.put(new Map([[PATHS.mixedUp, ""]])));
+    this.#run.onError(runRefused(`after retry(), ${sharedName(kept, failed)}`));
+  }
+
+  onOvertakenReceive(name: string): void {
+    const problem = `receive(${JSON.stringify(name)}) was called while an earlier one is still waiting, so a message may belong to either. Give concurrent branches different message names. For a race, use timeoutMs, or pass task.receive() to task.race()`;
+    this.#run.onError(runRefused(problem, "wait"));
+  }
+
+  /** Adds to the archive of a failed task which of its open receives have lost a race. */
+  recordFailure(): void {
+    for (const [identity, { promise }] of this.#receives) {
+      const step = this.#stored(identity);
+      if (step?.state === "waiting") this.#run.parts.log.annotate({ ...step, hasLost: promise.hasLost });
+    }
+  }
+
+  #stored(identity: StepIdentity): Step | undefined {
+    const path = PATHS.step(identity);
+    const stored = this.#run.parts.log.data.get(path);
+    const step = stored === undefined ? undefined : decodeItem<Step>(path, stored);
+    return step?.state === "reset" ? undefined : step;
+  }
+}

@@ -1,0 +1,23 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { checkWorkflow } from "./check-workflow.ts";
+
+const check = (handler) =>
+  checkWorkflow((q) => q.tasks.define("job", handler, { onAmbiguity: "refuse" }), { input: null });
+
+test("finds a write beside a step whose fake ends at once", async () => {
+  const handler = (_, task) =>
+    Promise.all(["a", "b"].map((name) => task.step(name, () => 1).then(() => task.effect(name, "1"))));
+  await assert.rejects(check(handler), { code: "WORKFLOW_DIFFERS", message: /task\.effect\("a"\).*step "b"/ });
+});
+
+test("accepts a write between steps, and notes that a plain retry would be refused", async () => {
+  const { notes } = await check(async (_, task) => {
+    try {
+      await task.step("ship", () => Promise.reject(new Error("broken")), { attempts: 1 });
+    } finally {
+      await task.publish("stage", "ended");
+    }
+  });
+  assert.match(notes.join("\n"), /plain retry\(\) would be refused.*keepSteps/);
+});

@@ -1,0 +1,46 @@
+/** Finds what `onAmbiguity: "refuse"` would refuse in production. */
+import { StepPromise } from "../../../client/context/guesses/step-promise.ts";
+import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
+import { checkRetry } from "../../../client/work/tasks/changes/retry.ts";
+import { isAmbiguity, uncertainOwner } from "../../../client/work/tasks/state/ambiguity.ts";
+import type { TaskTypeContext } from "../../../client/work/tasks/store/type-context.ts";
+
+/**
+ * Reports the writes on a task's context while a step has no result. A worker refuses them only while the step's function
+ * runs, and that of a test's fake ends at once.
+ */
+export function watchOwners<Context extends { readonly signal: AbortSignal }>(
+  task: Context,
+  report: (message: string) => void,
+): Context {
+  const open = new Map<unknown, string>();
+  const get = (_: unknown, method: string | symbol): unknown => {
+    const member: unknown = Reflect.get(task, method);
+    if (typeof member !== "function") return member;
+    return (...args: unknown[]): unknown => {
+      const [step] = open.values();
+      const isWrite = method === "effect" || method === "publish" || method === "append";
+      if (isWrite && step !== undefined && !task.signal.aborted) report(uncertainOwner(method, args[0], step).message);
+      const result: unknown = Reflect.apply(member, task, args);
+      if (method === "step" && result instanceof StepPromise) {
+        open.set(result, String(args[0]));
+        result.whenSettled(() => open.delete(result));
+      }
+      return result;
+    };
+  };
+  return new Proxy(task, { get });
+}
+
+/** Returns why a plain retry of a failed task would be refused, if it would. */
+export async function retryRefusalOf(typeContext: TaskTypeContext, id: string): Promise<string | undefined> {
+  using ctx = new OperationContext(typeContext.store.clock, {});
+  try {
+    await checkRetry(typeContext, id, {}, ctx);
+    return undefined;
+  } catch (error) {
+    if (!hasCode(error, "FAILED_PRECONDITION")) throw error;
+    const { message } = error as Error;
+    return isAmbiguity(message) ? message : undefined;
+  }
+}
