@@ -102,7 +102,12 @@ export class QuorateError extends Error {
  * as ENOENT.
  */
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || /^\[object (Error|DOMException)\]$/.test(Object.prototype.toString.call(value));
+  // First, because the copy of a step's error takes any `instanceof` for the handler's test of its class.
+  return (
+    errorCopies.has(value as object) ||
+    value instanceof Error ||
+    /^\[object (Error|DOMException)\]$/.test(Object.prototype.toString.call(value))
+  );
 }
 
 /** An internal assertion failure. The member that raises it must stop, because its state can no longer be trusted. */
@@ -129,3 +134,6 @@ export function assert(condition: boolean, message: string): asserts condition {
 export function unreachable(value: never, description: string): never {
   throw new InvariantViolation(`unexpected ${description}: ${String(value)}`);
 }
+
+/** The errors that were made from stored steps. */
+export const errorCopies: WeakSet<object> = new WeakSet();

@@ -92,7 +92,7 @@ export const EXCEPTIONS = {
   "src/client/work/schedules/calendar.ts": ["Date"], // croner's API takes dates; the current time is never read
   "src/client/work/schedules/first-runs.ts": ["Date"], // formats a time for a warning
   "src/client/work/tasks/steps/error-copy.ts": ["Date"], // copies dates; the current time is never read
-  "src/client/work/tasks/steps/divergence/error-replay.ts": ["Date"], // the same
+  "src/client/work/tasks/steps/error-reviver.ts": ["Date"], // the same
   "src/client/work/tasks/steps/divergence/parsed-input.ts": ["Date"], // copies dates; the current time is never read
   "src/client/context/guesses/async-scope.ts": ["globalThis"], // looks for AsyncLocalStorage, which performs no I/O
   "src/client/context/expected-rejections.ts": ["globalThis"], // filters unhandled rejections; no result depends on it

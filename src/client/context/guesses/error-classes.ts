@@ -44,6 +44,11 @@ export class ErrorClasses {
     this.#declared = new Map([DOMException, ...declared].map(({ name, prototype }) => [name, prototype]));
   }
 
+  /** Returns the prototype of a class in the option `errors`. */
+  declared(name: string): object | undefined {
+    return this.#declared.get(name);
+  }
+
   remember(step: Step, thrown: unknown): void {
     const [name] = subclassesOf(step);
     if (name === undefined || this.#seen.size >= MAX_SEEN) return;

@@ -115,11 +115,16 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
     ...(archive?.commit ?? (holder === undefined ? discardOps(keys, id) : [])),
   );
   chunks.push(...(archive?.chunks ?? []));
-  const cause = history.errors?.at(-1)?.error;
+  const failure = record.state === "failed" ? event.failure : undefined;
+  const { cause = history.errors?.at(-1)?.error, thrownCause } = failure ?? {};
   // A continuation appends a number to the run.
   const hasContinued = history.run?.includes("-") === true;
   const isReplaceable = (record.state === "failed" && !hasContinued && archive?.hasWorked !== true) || undefined;
-  const outcome = (): ChildOutcome => ({ ...childOutcome(id, record, now, { result, cause }), isReplaceable });
+  const outcome = (): ChildOutcome => ({
+    ...childOutcome(id, record, now, { result, cause }),
+    thrownCause,
+    isReplaceable,
+  });
   const report = reportWrites(parent, id, outcome, holder);
   success.push(...report.commit);
   const attempt = holder === undefined ? undefined : "deleted";

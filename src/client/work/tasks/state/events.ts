@@ -5,7 +5,8 @@ import type { Effects } from "./effects.ts";
 import type { FinishedRecord, History, Job, Join, Suspension, TaskLocation, TaskReference } from "./record.ts";
 import type { StagedInput } from "./staged-input.ts";
 import type { ArchiveWrites } from "./step-archive.ts";
-import type { StepWrites } from "./step-format.ts";
+import type { StepWrites, ThrownValue } from "./step-format.ts";
+import type { StoredError } from "./task-error.ts";
 
 /** A task fails unless it starts within `ms`, after which the lease expires. */
 export interface Deadline {
@@ -76,6 +77,8 @@ export interface Finishing {
   readonly archive: ArchiveWrites | null;
   /** The task that gets the outcome. */
   readonly parent: TaskReference | undefined;
+  /** The last error of `history` as that task gets it, if this run has thrown it. */
+  readonly failure?: { readonly cause: StoredError; readonly thrownCause: ThrownValue | undefined } | undefined;
   /** The result, if the record does not hold it. */
   readonly result?: ByteString | undefined;
   readonly effects?: Pick<Effects, "operations" | "bytes"> | undefined;

@@ -1,13 +1,13 @@
 /**
- * Describes what a step has thrown as bounded JSON, and records which parts it leaves out. `error-replay.ts` makes an error
+ * Describes what a step has thrown as bounded JSON, and records which parts it leaves out. `error-reviver.ts` makes an error
  * of that again.
  *
  * The errors of HTTP and database clients reference requests and connections, which hold credentials. So plain data is copied
  * whole, and any other object only by the fields that describe a response.
  */
-import { isError, QuorateError } from "../../../../errors.ts";
+import { errorCopies, isError, QuorateError } from "../../../../errors.ts";
 import { NonRetryableError } from "../../non-retryable.ts";
-import type { ObjectCopy, PlainStep, ValueCopy } from "../state/step-format.ts";
+import type { ErrorCopy, ObjectCopy, PlainStep, ValueCopy } from "../state/step-format.ts";
 import { type TaskError, toTaskError } from "../state/task-error.ts";
 
 /** The classes that every worker has, apart from `QuorateError` and `AggregateError`. */
@@ -18,6 +18,8 @@ export const CLASSES: ReadonlyMap<string, new (message: string) => Error> = new 
 /** The most characters of JSON for the plain properties of the thrown error, and for all else that it references. */
 const MAX_DATA_LENGTH = 4_096;
 const MAX_DETAILS_LENGTH = 8_192;
+/** Replaces both for the details of a `large` copy. */
+const MAX_LARGE_LENGTH = 65_536;
 const MAX_DEPTH = 6;
 const MAX_ELEMENTS = 8;
 const MAX_SUBCLASSES = 8;
@@ -33,19 +35,50 @@ const ECHOED_CREDENTIAL = /^(Token-\d+|AWSAccessKeyId|SignatureProvided|Canonica
 const URL_WITH_PASSWORD = /^[a-z][\w+.-]*:\/\/[^/@:]*:[^/@]*@/i;
 const API_KEY_PARAMETER = /^((api[-_]?)?key|access_token|password)$/i;
 
+/**
+ * A `basic` copy serves replays only. The others stand in for the original, so they also have the values of getters, and
+ * lists that JSON cannot hold.
+ */
+export type CopyExtent = "basic" | "full" | "large";
+
+/** What each revived error was made from, so that a copy of it names the classes that this worker lacks. */
+const sources = new WeakMap<object, Partial<ErrorCopy>>();
+let copying = false;
+
+export function rememberCopy(error: Error, source: Partial<ErrorCopy>): void {
+  errorCopies.add(error);
+  sources.set(error, source);
+}
+
+/** Whether `failureOf`, and not the application, is reading an error. */
+export function isCopying(): boolean {
+  return copying;
+}
+
 /** Returns the fields of a step that has thrown. Never throws. */
-export function failureOf(thrown: unknown): Pick<PlainStep, "state" | "error" | "thrown"> {
+export function failureOf(
+  thrown: unknown,
+  extent: CopyExtent = "basic",
+): Pick<PlainStep, "state" | "error" | "thrown"> {
   const failure = { state: "failed", error: toTaskError(thrown) } as const;
+  const maxLength = maxValueLength(extent);
+  copying = true;
   try {
-    if (!isError(thrown) && lengthAsData("", thrown, MAX_DATA_LENGTH, "headers") <= MAX_DATA_LENGTH) {
+    if (!isError(thrown) && lengthAsData("", thrown, maxLength, "headers") <= maxLength) {
       return { ...failure, thrown: { value: asJson(thrown) } };
     }
     const object = typeof thrown === "object" && thrown !== null ? thrown : {};
-    return { ...failure, thrown: new Copier().thrown(object, failure.error) };
+    return { ...failure, thrown: new Copier(extent).thrown(object, failure.error) };
   } catch {
     // A getter or a proxy threw.
     return failure;
+  } finally {
+    copying = false;
   }
+}
+
+function maxValueLength(extent: CopyExtent): number {
+  return extent === "large" ? MAX_LARGE_LENGTH : MAX_DATA_LENGTH;
 }
 
 interface Field {
@@ -56,8 +89,18 @@ interface Field {
 }
 
 class Copier {
-  #freeLength = MAX_DETAILS_LENGTH;
+  #freeLength: number;
+  readonly #maxLength: number;
+  readonly #maxNamesLength: number;
+  readonly #isBasic: boolean;
   readonly #ancestors = new Set<object>();
+
+  constructor(extent: CopyExtent) {
+    this.#maxLength = maxValueLength(extent);
+    this.#freeLength = Math.max(this.#maxLength, MAX_DETAILS_LENGTH);
+    this.#maxNamesLength = extent === "large" ? MAX_DATA_LENGTH : MAX_LOST_NAMES_LENGTH;
+    this.#isBasic = extent === "basic";
+  }
 
   /** Keeps the plain properties where earlier releases read them, also those that have lost a credential. */
   thrown(error: object, texts: TaskError): NonNullable<PlainStep["thrown"]> {
@@ -84,12 +127,16 @@ class Copier {
   }
 
   #details(error: object, fields: readonly Field[]): ObjectCopy {
-    const members: string[] = [];
+    const source = sources.get(error);
+    const members = [...(source?.details?.members ?? [])];
+    const owners = [error];
     let at = error;
-    for (const _ of classOf(error).subclasses ?? []) {
+    for (const _ of (source === undefined && classOf(error).subclasses) || []) {
       at = Object.getPrototypeOf(at);
+      owners.push(at);
       members.push(...Object.getOwnPropertyNames(at).filter((name) => name !== "constructor"));
     }
+    if (!this.#isBasic && source === undefined) fields = withGetters(error, owners, fields);
     const { length } = members.join("','");
     const fits = length <= MAX_LOST_NAMES_LENGTH && this.#take(length);
     return { ...this.#object(error, fields, () => true), members: fits ? members : undefined };
@@ -106,30 +153,35 @@ class Copier {
       if (name !== undefined && copy !== null) {
         copied.push([name, copy, typeof key === "symbol" ? "symbol" : isHidden ? "hidden" : "own"]);
       } else if (typeof key === "symbol") hasSymbols = true;
-      else if ((lostLength += key.length + 3) <= MAX_LOST_NAMES_LENGTH) lost.push(key);
+      else if ((lostLength += key.length + 3) <= this.#maxNamesLength) lost.push(key);
       else isIncomplete = true;
     }
     this.#ancestors.delete(object);
-    this.#freeLength -= Math.min(lostLength, MAX_LOST_NAMES_LENGTH);
+    this.#freeLength -= Math.min(lostLength, this.#maxNamesLength);
     return { fields: copied, lost, unnamed: isIncomplete ? "any" : hasSymbols ? "symbols" : undefined };
   }
 
   #value(name: string, value: unknown): ValueCopy | null {
     if (!this.#take(name.length + 24)) return null;
     if (value === undefined) return ["undefined"];
+    // It repeats the message, and `zod-error.ts` replaces it.
+    if (name === "_zod" && !this.#isBasic) return null;
     // Handlers test whether a request was made.
     if (name === "request" && typeof value === "object" && value !== null)
       return ["object", { fields: [], lost: [], unnamed: "any" }];
     if (REQUEST_FIELD.test(name) || CREDENTIAL.test(name)) return null;
-    const length = lengthAsData(name, value, MAX_DATA_LENGTH, "all");
-    if (length <= MAX_DATA_LENGTH && this.#take(length)) return ["json", asJson(value)];
+    const length = lengthAsData(name, value, this.#maxLength, "all");
+    if (length <= this.#maxLength && this.#take(length)) return ["json", asJson(value)];
     if (typeof value === "number") return ["number", String(value)];
     if (typeof value === "bigint") return this.#take(String(value).length) ? ["bigint", String(value)] : null;
     if (typeof value !== "object" || value === null) return null;
     if (this.#ancestors.has(value) || this.#ancestors.size >= MAX_DEPTH) return null;
     if (Object.getPrototypeOf(value) === Date.prototype) return ["date", String(Number(value))];
     if (Array.isArray(value)) {
-      if (value.length > MAX_ELEMENTS || !value.every(isError)) return null;
+      const isCopied = this.#isBasic
+        ? value.length <= MAX_ELEMENTS && value.every(isError)
+        : value.every(isError) || this.#isData(name, value);
+      if (!isCopied) return null;
       const elements = value.map((element) => this.#value("", element));
       return elements.every((element) => element !== null) ? ["array", elements] : null;
     }
@@ -158,10 +210,14 @@ class Copier {
       fields.push(...fieldsOf({ status, statusText, ok, headers }));
     }
     // What is plain data apart from its credentials loses only those.
-    const isAllAllowed = isData(name, object);
+    const isAllAllowed = this.#isData(name, object);
     const copy = this.#object(object, fields, (field) => isAllAllowed || allowed.test(field));
     if (copy.fields.length === 0 && !isAllAllowed) return null;
     return ["object", isPlain(object) ? copy : { ...copy, unnamed: "any" }];
+  }
+
+  #isData(name: string, value: unknown): boolean {
+    return lengthAsData(name, value, this.#maxLength, this.#isBasic ? "none" : "none, beyond JSON") <= this.#maxLength;
   }
 
   #take(length: number): boolean {
@@ -184,6 +240,28 @@ function fieldsOf(object: object): Field[] {
   });
 }
 
+/** Adds the values of the getters of `owners`, which may need private fields. */
+function withGetters(error: object, owners: readonly object[], fields: readonly Field[]): Field[] {
+  const all = new Map(fields.map((field) => [field.key, field]));
+  const seen = new Set<Field["key"]>([...TEXTS, "code", "constructor"]);
+  for (const { key, isAccessor, isHidden } of owners.flatMap(fieldsOf)) {
+    if (seen.has(key)) continue;
+    seen.add(key);
+    if (!isAccessor) continue;
+    try {
+      const value: unknown = Reflect.get(error, key);
+      if (value instanceof Promise) value.catch(() => undefined);
+      // Any other value may not survive, whereas a listed class can compute it again.
+      else if (all.has(key) || isError(value) || value === undefined || isData("", value)) {
+        all.set(key, { key, value, isHidden, isAccessor: false });
+      }
+    } catch {
+      // The getter has no value to keep.
+    }
+  }
+  return [...all.values()];
+}
+
 /** Includes an inherited `code`, and a message that `storedMessage` has shortened. */
 function errorFields(error: object, storedMessage: string): Field[] {
   const { code, message } = error as { readonly code?: unknown; readonly message?: unknown };
@@ -196,6 +274,8 @@ function errorFields(error: object, storedMessage: string): Field[] {
 }
 
 function classOf(error: object): { readonly className: string; readonly subclasses: readonly string[] | undefined } {
+  const source = sources.get(error);
+  if (source?.className !== undefined) return { className: source.className, subclasses: source.subclasses };
   const classes = [...CLASSES, ["QuorateError", QuorateError], ["AggregateError", AggregateError]] as const;
   const [className = "Error"] = classes.find(([, type]) => error instanceof type) ?? [];
   const names: string[] = [];
@@ -211,7 +291,18 @@ function classOf(error: object): { readonly className: string; readonly subclass
  * Returns about the length of a value as JSON, or more than `maxLength` if it is not plain data or holds a credential.
  * @param suspects the fields whose name is enough to make them a credential. An application's own data may use such names.
  */
-function lengthAsData(name: string, value: unknown, maxLength: number, suspects: "all" | "headers" | "none"): number {
+function lengthAsData(
+  name: string,
+  value: unknown,
+  maxLength: number,
+  suspects: "all" | "headers" | "none" | "none, beyond JSON",
+): number {
+  if (
+    suspects === "none, beyond JSON" &&
+    (typeof value === "bigint" || typeof value === "number" || value instanceof Date)
+  ) {
+    return String(value).length;
+  }
   if (typeof value === "string") {
     return value.length > maxLength || holdsCredential(name, value, suspects === "all")
       ? Number.POSITIVE_INFINITY

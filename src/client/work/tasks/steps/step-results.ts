@@ -10,6 +10,7 @@ import { snoozeDelayOf } from "../../../context/snooze.ts";
 import type { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { MAX_PAYLOAD_BYTES } from "../../chunks.ts";
 import { checkSize, encodeJson, MAX_VALUE_BYTES, type StepKind } from "../state/record.ts";
+import type { ReplayOptions } from "../state/replay-options.ts";
 import {
   chunkedBytesOf,
   decodeItem,
@@ -22,6 +23,7 @@ import {
   type StoredEffects,
   valueOf,
 } from "../state/step-format.ts";
+import { CopiedErrors } from "./copied-errors.ts";
 import { errorOf } from "./divergence/error-replay.ts";
 import type { PathGuard } from "./divergence/path-guard.ts";
 import { failureOf } from "./error-copy.ts";
@@ -42,9 +44,18 @@ export interface Finish extends Pick<Ending, "consumed"> {
   readonly writes?: StepWrites;
 }
 
+interface Run {
+  readonly parts: StepRunnerParts;
+  readonly options: ReplayOptions;
+  readonly scheduler: Scheduler;
+  readonly guard: PathGuard;
+}
+
 export class StepResults {
   /** The kind of the step whose result the handler got last. */
   lastKind: StepKind | null = null;
+  /** Null with `stepErrors: "original"`. */
+  readonly copies: CopiedErrors | null;
   readonly #parts: StepRunnerParts;
   readonly #scheduler: Scheduler;
   readonly #guard: PathGuard;
@@ -68,14 +79,10 @@ export class StepResults {
   #chunkedBytes = 0;
 
   /** @param onResult called just before the handler gets a result */
-  constructor(
-    parts: StepRunnerParts,
-    scheduler: Scheduler,
-    guard: PathGuard,
-    onResult: (step: Step, call: Call) => void,
-  ) {
+  constructor({ parts, options, scheduler, guard }: Run, onResult: (step: Step, call: Call) => void) {
     this.#onResult = onResult;
     this.#parts = parts;
+    this.copies = options.stepErrors === "copy" ? new CopiedErrors(parts) : null;
     this.#guard = guard;
     this.#scheduler = scheduler;
     for (const step of parts.log.loaded) {
@@ -117,7 +124,8 @@ export class StepResults {
   }
 
   replay(step: Step, position: number, call: Call): void {
-    this.#scheduler.deliver(position, this.#prepare(step, call));
+    const delayed = this.#guard.paced?.delayOf(step)?.then(() => this.#prepare(step, call));
+    this.#scheduler.deliver(position, delayed ?? this.#prepare(step, call));
   }
 
   /** Stores a step, and then hands its result to the handler. */
@@ -125,6 +133,8 @@ export class StepResults {
     const { log, delivery } = this.#parts;
     const attempt = fields.state === "failed" || call.resetsAttempts === false ? undefined : delivery.attempt;
     const step = { ...started, ...fields, ...this.#finishTimes(started, call), attempt, restoredFrom: undefined };
+    if (this.copies === null) step.thrownCause = undefined;
+    else if (step.state === "failed") step.unlistedClasses = this.copies.unlistedClassesOf(step);
     if (step.kind !== "step") this.#addBytes(step);
     else if (needsChunks(step)) {
       const split = log.split(step.value);
@@ -140,19 +150,22 @@ export class StepResults {
   }
 
   /** Hands an error to the handler without storing it. */
-  fail(started: Step, call: Call, thrown: unknown): void {
-    const step = this.#failed(started, call, thrown);
+  fail(started: Step, call: Call, original: unknown): void {
+    const step = this.#failed(started, call, original);
+    const isSnooze = snoozeDelayOf(original) !== undefined;
+    const thrown = this.copies === null || isSnooze ? original : this.copies.replace(step, original);
     // An earlier step may have thrown the same object.
     this.#storedFailures.delete(thrown);
-    if (snoozeDelayOf(thrown) === undefined) this.#unstored.set(step, { call, thrown });
+    if (!isSnooze) this.#unstored.set(step, { call, thrown });
     else this.#snoozed = step;
     const hand = this.#hand(step, call, () => call.promise.fail(thrown));
     this.#scheduler.deliver(step.finished, Promise.resolve(hand));
   }
 
   /** Stores the error of a step that has used its own attempts, and then hands it to the handler. */
-  failFinally(started: Step, call: Call, thrown: unknown): void {
-    const step = this.#failed(started, call, thrown);
+  failFinally(started: Step, call: Call, original: unknown): void {
+    const step = this.#failed(started, call, original);
+    const thrown = this.copies === null ? original : this.copies.replace(step, original);
     this.#storedFailures.set(thrown, step);
     this.#finalFailures.set(step, call);
     const hand = this.#hand(step, call, () => call.promise.fail(thrown));
@@ -239,7 +252,7 @@ export class StepResults {
 
   /** Returns the stored step whose error `thrown` is. Every later attempt would throw it again. */
   storedFailure(thrown: unknown): Step | undefined {
-    return this.#storedFailures.get(thrown);
+    return this.#storedFailures.get(this.copies?.asHanded(thrown) ?? thrown);
   }
 
   /** Adds the failures that `retry()` must repeat to the archive of a failed task. */
@@ -269,9 +282,12 @@ export class StepResults {
   }
 
   #failed(started: Step, call: Call, thrown: unknown): Step & { readonly finished: number } {
-    const plain = { ...started, ...failureOf(thrown), ...this.#finishTimes(started, call) };
+    // Many large errors must not use up the task's limit.
+    const extent = this.copies === null ? "basic" : this.#bytes < MAX_STEP_BYTES / 8 ? "large" : "full";
+    const plain = { ...started, ...failureOf(thrown, extent), ...this.#finishTimes(started, call) };
     this.#parts.errorClasses.remember(plain, thrown);
-    return { ...this.#parts.typeContext.codec.cipher.storeStep(plain), finished: plain.finished };
+    const step = this.#parts.typeContext.codec.cipher.storeStep(plain);
+    return { ...step, finished: plain.finished, unlistedClasses: this.copies?.unlistedClassesOf(step) };
   }
 
   #addBytes(step: PlainStep): void {
@@ -289,7 +305,7 @@ export class StepResults {
     const plain = typeContext.codec.cipher.readStep(step);
     // A failed assertion is a bug to fix, not a class to declare.
     const className = plain.error?.code === "ERR_ASSERTION" ? undefined : errorClasses.undeclared(plain);
-    if (className !== undefined) warnUndeclaredError(typeContext, step, className);
+    if (className !== undefined && this.copies === null) warnUndeclaredError(typeContext, step, className);
     this.#addBytes(plain);
     this.#unrecorded.delete(step.started);
     return log.write({ step });
@@ -311,11 +327,15 @@ export class StepResults {
       const value = await call.decode(valueOf({ value: this.#parts.log.wholeValue(step) }));
       return this.#hand(step, call, () => call.promise.fulfil(call.present ? call.present(value, step) : value));
     }
-    const plain = this.#parts.typeContext.codec.cipher.readStep(step);
-    const guessesClass = !this.#parts.log.data.has(PATHS.lostClass(step.finished ?? 0));
-    const error = errorOf(plain, this.#parts.errorClasses, guessesClass, (part) => this.#guard.onLostRead(plain, part));
+    const error = this.copies === null ? this.#guardedCopy(step) : this.copies.errorOf(step);
     this.#storedFailures.set(error, step);
     return this.#hand(step, call, () => call.promise.fail(error));
+  }
+
+  #guardedCopy(step: Step): unknown {
+    const plain = this.#parts.typeContext.codec.cipher.readStep(step);
+    const guessesClass = !this.#parts.log.data.has(PATHS.lostClass(step.finished ?? 0));
+    return errorOf(plain, this.#parts.errorClasses, guessesClass, (part) => this.#guard.onLostRead(plain, part));
   }
 
   #hand(step: Step, call: Call, settle: () => void): () => void {
@@ -345,8 +365,9 @@ function bytesOf({
   effects,
   sharedEffects,
   error,
-  thrown,
-}: Pick<PlainStep, "value" | "effects" | "sharedEffects" | "error" | "thrown">): number {
+  thrownCause,
+  thrown = thrownCause,
+}: Pick<PlainStep, "value" | "effects" | "sharedEffects" | "error" | "thrown" | "thrownCause">): number {
   return (
     value.length +
     (sharedEffects === undefined ? 0 : encodeJson(sharedEffects).length) +

@@ -170,3 +170,18 @@ export function warnCleanupBlocked(typeContext: TaskTypeContext, id: string, { k
   const problem = `the cancellation of the task ${id} is waiting, because its replay reaches neither all its cleanup steps nor the stored ${kind} ${JSON.stringify(name)}. Deploy the handler that it ran with, or guard the change with task.patched(). To give up the cleanup, throw a NonRetryableError for this task at the start of the handler`;
   warn(typeContext, "QUORATE_CLEANUP_BLOCKED", problem, problem);
 }
+
+export function warnUnlistedClass(
+  typeContext: TaskTypeContext,
+  { name }: StepIdentity,
+  path: string,
+  className: string,
+): void {
+  const problem = `its handler has used the class of the error of ${JSON.stringify(name)}, but ${path} is a copy that lacks the class ${className}, so instanceof ${className} can be false for it; add the class to the task type's option errors, which applies to later failures`;
+  warn(typeContext, "QUORATE_UNDECLARED_ERROR", `undeclared ${className}`, problem);
+}
+
+export function warnLostInCopy(typeContext: TaskTypeContext, { name }: StepIdentity, path: string): void {
+  const problem = `its handler has read ${path}, which its copy of the error of ${JSON.stringify(name)} lacks or has only in part; read it inside the step, and throw or return it as plain data`;
+  warn(typeContext, "QUORATE_STEP_ERROR", "lost error data", problem);
+}

@@ -9,7 +9,8 @@ import type { StepLog } from "./step-log.ts";
 export interface Ending {
   /** When the event that ends it happened, in Unix milliseconds. */
   readonly at: number;
-  readonly fields: Pick<Step, "state"> & Partial<Pick<Step, "value" | "message" | "error" | "isReplaceable">>;
+  readonly fields: Pick<Step, "state"> &
+    Partial<Pick<Step, "value" | "message" | "error" | "thrownCause" | "isReplaceable">>;
   readonly consumed: readonly ByteString[];
 }
 
@@ -151,8 +152,8 @@ function precedes(a: OpenWait, b: OpenWait): boolean {
 function endOfCall({ child }: Step, log: StepLog): Ending | null {
   const [path, resultPath] = [PATHS.outcome(child?.id ?? ""), PATHS.largeResult(child?.id ?? "")];
   if (!log.inboxPaths.has(path)) return null;
-  const { at, error, isReplaceable, value } = decodeItem<ChildOutcome>(path, log.data.get(path) ?? "");
+  const { at, error, thrownCause, isReplaceable, value } = decodeItem<ChildOutcome>(path, log.data.get(path) ?? "");
   const consumed = log.data.has(resultPath) ? [path, resultPath] : [path];
-  if (error !== undefined) return { at, fields: { state: "failed", error, isReplaceable }, consumed };
+  if (error !== undefined) return { at, fields: { state: "failed", error, thrownCause, isReplaceable }, consumed };
   return { at, fields: { state: "done", value: value || (log.data.get(resultPath) ?? "") }, consumed };
 }

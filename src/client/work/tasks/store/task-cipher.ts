@@ -24,7 +24,7 @@ const LOOKALIKE = /(?:^|failed: )quorate\.enc:\d+:[\w.-]+:\S+ *$/;
 
 /** With `isEncrypted`, its message is the encrypted JSON of a `Failure`. */
 type EncryptedError = TaskError & Pick<StoredError, "isEncrypted">;
-type Failure = Pick<Step, "thrown"> & { readonly error: TaskError };
+type Failure = Pick<Step, "thrown" | "thrownCause"> & { readonly error: TaskError };
 
 export function isKeyMissing(error: unknown): error is QuorateError {
   return hasCode(error, "ENCRYPTION_KEY_MISSING");
@@ -127,8 +127,10 @@ export class TaskCipher {
     const { isEncrypted, code, message, cause } = stored;
     if (isEncrypted) return JSON.parse(this.decryptAny(message, "a stored error")) as Failure;
     if (code !== "TASK_FAILED") return { error: stored };
+    const inner = cause && this.#readError(cause);
     return {
-      error: { ...stored, message: this.showText(message), ...(cause && { cause: this.#readError(cause).error }) },
+      error: { ...stored, message: this.showText(message), ...(inner && { cause: inner.error }) },
+      ...(inner?.thrown && { thrownCause: inner.thrown }),
     };
   }
 }

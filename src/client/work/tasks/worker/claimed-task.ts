@@ -63,13 +63,13 @@ export type Refused = Refusal & Verdict;
 
 export class ClaimedTask {
   readonly delivery: Delivery<Job>;
-  failure: Finishing["failure"];
   readonly #attempts: number;
   readonly #parts: TaskWorkerParts;
   readonly #typeContext: TaskTypeContext;
   readonly #resumer: Pick<Resumer, "hasNotices">;
   /** Why the previous attempt failed. Valid after `load`. */
   #lastReason: StoredText | undefined;
+  #failure: Finishing["failure"];
   #droppedHistory: History | undefined;
   /** Why the task was postponed, until its handler runs again. */
   #postponed: OpenRecord["postponed"];
@@ -425,14 +425,14 @@ export class ClaimedTask {
     if (errors.at(-1)?.attempt === attempt) return;
     const error = this.#typeContext.codec.cipher.storeError(toTaskError(thrown));
     this.#history.errors = withFailure(errors, { attempt, startedAt, failedAt, error });
-    if (this.delivery.value.parent !== undefined) this.failure = childFailureOf(this.#parts, thrown);
+    if (this.delivery.value.parent !== undefined) this.#failure = childFailureOf(this.#parts, thrown);
   }
 
   /** Discards the history. Used when the store rejects a write that includes it. */
   dropHistory(): void {
     this.#droppedHistory = this.#history;
     this.#history = {};
-    this.failure = undefined;
+    this.#failure = undefined;
   }
 
   /** Ends the claim, and leaves the task unfinished. */
@@ -525,7 +525,15 @@ export class ClaimedTask {
     const log = record.state === "failed" || hasNotices ? this.#stepLog : this.#log;
     this.#history.finishedAt = this.#typeContext.store.clock.wallClock();
     const plan = (event: Finishing): Change => this.#changeOf(event);
-    const task = { typeContext: this.#typeContext, delivery, history: this.#history, log, hasNotices, plan };
+    const task = {
+      typeContext: this.#typeContext,
+      delivery,
+      history: this.#history,
+      failure: this.#failure,
+      log,
+      hasNotices,
+      plan,
+    };
     return finishTask(task, record, options);
   }
 

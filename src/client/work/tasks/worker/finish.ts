@@ -22,6 +22,7 @@ interface FinishingTask {
   readonly typeContext: TaskTypeContext;
   readonly delivery: Delivery<Job>;
   readonly history: History;
+  readonly failure: Finishing["failure"];
   /** Null if there is nothing to archive. */
   readonly log: StepLog | null;
   readonly hasNotices: boolean;
@@ -47,6 +48,7 @@ export async function finishTask(task: FinishingTask, record: FinishedRecord, op
         lease,
         archive,
         parent,
+        failure: task.failure,
         result,
         effects,
       });

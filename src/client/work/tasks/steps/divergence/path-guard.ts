@@ -1,5 +1,5 @@
 /**
- * Keeps a replay that leaves its stored history from doing anything new. It applies with `onChangedPath: "wait"`, and
+ * Keeps a replay that leaves its stored history from doing anything new. It applies with `onChangedPath: "wait"` or `"hold"`, and
  * whenever the handler has seen something else than its first run did: a lost part of an error, or another output of its schema.
  *
  * A call that is not stored proves nothing yet, because a crash may have interrupted it. So it is held until the handler has
@@ -12,10 +12,12 @@ import { reasonOf } from "../../../../context/error-message.ts";
 import { snoozeDelayOf } from "../../../../context/snooze.ts";
 import { changedPath } from "../../state/errors.ts";
 import { PATHS, type PlainStep, type Step, type StepIdentity } from "../../state/step-format.ts";
+import type { LostPart } from "../error-reviver.ts";
+import { PacedReplay } from "../paced-replay.ts";
 import type { Replay } from "../replay.ts";
 import type { StepHost, StepRunnerParts } from "../run-parts.ts";
+import type { Scheduler } from "../scheduler.ts";
 import { describeStep, warnLostErrorData, warnWaitingForPath } from "../step-warnings.ts";
-import type { LostPart } from "./error-replay.ts";
 import { Pacing } from "./pacing.ts";
 
 /** How long a task waits before another handler may try it. */
@@ -23,7 +25,18 @@ export const PATH_RECHECK_MS = 15_000;
 /** How long new steps stay held for a handler that may be pacing its next stored call. */
 const MAX_PACE_MS = 30_000;
 
+interface Run {
+  readonly parts: StepRunnerParts;
+  readonly host: StepHost;
+  readonly replay: Replay;
+  readonly scheduler: Scheduler;
+  mark(path: string, value: string): void;
+}
+
 export class PathGuard {
+  /** Whether a changed path postpones the task. */
+  readonly isStrict: boolean;
+  readonly paced: PacedReplay | null;
   readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
   readonly #replay: Replay;
@@ -37,8 +50,12 @@ export class PathGuard {
   #paceTimer: Scheduled | null = null;
   #isOff = false;
 
-  constructor(parts: StepRunnerParts, host: StepHost, replay: Replay, mark: (path: string) => void) {
-    this.#mark = mark;
+  constructor(run: Run) {
+    const { parts, host, replay } = run;
+    const blockWaits = (until: Promise<void>): void => run.scheduler.whileOpening(until);
+    this.paced = parts.onChangedPath === "hold" ? new PacedReplay(parts, host.timeoutMs, blockWaits) : null;
+    this.isStrict = this.paced !== null || parts.onChangedPath === "wait";
+    this.#mark = (path) => run.mark(path, "");
     this.#parts = parts;
     this.#host = host;
     this.#replay = replay;
@@ -98,7 +115,7 @@ export class PathGuard {
 
   /** Whether an error before the end of the history counts as a changed path. */
   get distrustsErrors(): boolean {
-    return this.#lostRead !== null || this.#parts.onChangedPath === "wait";
+    return this.#lostRead !== null || this.isStrict;
   }
 
   /** Called when no result is queued. Ends the run if the handler is about to continue on another path. */
@@ -108,14 +125,17 @@ export class PathGuard {
     const step = this.#held.find((each) => each.step !== undefined)?.step;
     if (step !== undefined) {
       const leave = (): void => this.#leave(`called the ${describeStep(step)}`, missing);
+      if (this.paced !== null) return this.paced.expect(missing, leave);
       if (!this.#mayStillReach(missing)) return leave();
       const delayMs = Math.min(MAX_PACE_MS, this.#host.timeoutMs / 2);
       this.#paceTimer ??= this.#parts.typeContext.store.clock.after(delayMs, leave);
       return;
     }
     // By default, a stored wait may continue beside a branch that is only slow.
-    const isStrict = this.#parts.onChangedPath === "wait" || this.#host.parsedInput?.otherMarkerOf !== undefined;
-    if (isStrict && hasLiveWaits()) this.#leave("began to wait", missing);
+    const isStrict = this.isStrict || this.#host.parsedInput?.otherMarkerOf !== undefined;
+    if (!isStrict || !hasLiveWaits()) return;
+    if (this.paced === null) this.#leave("began to wait", missing);
+    else this.paced.expect(missing, () => this.#leave("began to wait", missing));
   }
 
   /** Called when the handler has its result. Ends the run if that is too early. */
@@ -129,7 +149,8 @@ export class PathGuard {
     // A snooze commits nothing. An error may be transient, so it can end a trial of the schema's output, but starts none.
     const missing = snoozeDelayOf(thrown) === undefined ? this.#missing : undefined;
     if (missing !== undefined && this.#host.parsedInput?.isTrial === true) this.tryOtherInput();
-    else if (missing !== undefined && this.#parts.onChangedPath === "wait") {
+    else if (missing !== undefined && this.isStrict) {
+      this.paced?.onMissed(missing);
       this.#stop(describeExit(`threw ${JSON.stringify(reasonOf(thrown))}`, missing));
     }
     this.turnOff();
@@ -153,7 +174,7 @@ export class PathGuard {
 
   get #missing(): Step | undefined {
     const hasDoubt = this.#lostRead !== null || this.#host.parsedInput?.otherMarkerOf !== undefined;
-    if (this.#isOff || (!hasDoubt && this.#parts.onChangedPath !== "wait")) return undefined;
+    if (this.#isOff || (!hasDoubt && !this.isStrict)) return undefined;
     return this.#replay.missing ?? (this.#lostRead === null ? undefined : this.#replay.followerOf(this.#lostAt));
   }
 
@@ -167,6 +188,7 @@ export class PathGuard {
   }
 
   #cancelPaceTimer(): void {
+    this.paced?.endGrace();
     this.#paceTimer?.cancel();
     this.#paceTimer = null;
   }
@@ -177,13 +199,14 @@ export class PathGuard {
   }
 
   #leave(action: string, missing: Step): void {
+    this.paced?.onMissed(missing);
     if (!this.tryOtherInput()) this.#stop(describeExit(action, missing));
   }
 
   #stop(exit: string): void {
-    const { typeContext, delivery, onChangedPath } = this.#parts;
+    const { typeContext, delivery } = this.#parts;
     const problem = `${exit}. ${this.#advice}`;
-    if (onChangedPath === "wait") {
+    if (this.isStrict) {
       warnWaitingForPath(typeContext, delivery.value.id, problem);
       this.#host.postpone(changedPath(problem), PATH_RECHECK_MS);
     } else if (this.#lostRead === null) this.turnOff();

@@ -1,0 +1,109 @@
+/**
+ * `stepErrors: "copy"`: every run of a handler, the first too, gets an error that is made from the stored step alone. So
+ * all runs take one branch. The worker warns when the handler reads something that only the original had.
+ */
+import type { ErrorCopy, PlainStep, Step } from "../state/step-format.ts";
+import { isCopying, rememberCopy } from "./error-copy.ts";
+import { type LostPart, Reviver } from "./error-reviver.ts";
+import type { StepRunnerParts } from "./run-parts.ts";
+import { warnLostInCopy, warnUnlistedClass } from "./step-warnings.ts";
+import { isZodCopy, restoreZodError } from "./zod-error.ts";
+
+interface Origin {
+  readonly original: unknown;
+  /** The properties of the copy before the handler got it. */
+  readonly properties: PropertyDescriptorMap;
+}
+
+export class CopiedErrors {
+  readonly #parts: StepRunnerParts;
+  readonly #origins = new WeakMap<object, Origin>();
+  #rethrown: { readonly original: unknown; readonly copy: unknown } | null = null;
+  /** After the handler has thrown, only the worker and its listeners read errors. */
+  #hasThrown = false;
+
+  constructor(parts: StepRunnerParts) {
+    this.#parts = parts;
+  }
+
+  /** Returns `Step.unlistedClasses` for a step that has just failed. */
+  unlistedClassesOf(step: Step): Step["unlistedClasses"] {
+    const { unlisted } = this.#revive({ ...step, unlistedClasses: undefined });
+    return unlisted.some((count) => count > 0) ? unlisted : undefined;
+  }
+
+  errorOf(step: Step): unknown {
+    return this.#revive(step).error;
+  }
+
+  /** Like `errorOf`, in the run in which the step has thrown `original`. */
+  replace(step: Step, original: unknown): unknown {
+    const copy = this.errorOf(step);
+    if (isObject(copy)) this.#origins.set(copy, { original, properties: Object.getOwnPropertyDescriptors(copy) });
+    return copy;
+  }
+
+  /** Returns what the attempt fails with: the original of a copy, with the properties that the handler has assigned. */
+  onThrow(thrown: unknown): unknown {
+    this.#hasThrown = true;
+    const origin = isObject(thrown) ? this.#origins.get(thrown) : undefined;
+    if (origin === undefined) return thrown;
+    const { original, properties } = origin;
+    const current: PropertyDescriptorMap = Object.getOwnPropertyDescriptors(thrown);
+    for (const key of Reflect.ownKeys(current)) {
+      const property = current[key] ?? {};
+      if (Object.is(property.value, properties[key]?.value)) continue;
+      if (!isObject(original) || !Reflect.defineProperty(original, key, property)) return thrown;
+    }
+    this.#rethrown = { original, copy: thrown };
+    return original;
+  }
+
+  /** Reverses `onThrow`. */
+  asHanded(thrown: unknown): unknown {
+    return this.#rethrown !== null && Object.is(this.#rethrown.original, thrown) ? this.#rethrown.copy : thrown;
+  }
+
+  #revive(stored: Step): { readonly error: unknown; readonly unlisted: readonly number[] } {
+    const { typeContext, errorClasses } = this.#parts;
+    // The handler may change its error before the step is written.
+    const step: PlainStep = JSON.parse(JSON.stringify(typeContext.codec.cipher.readStep(stored)));
+    const { error: texts = { name: "Error", message: "" }, thrown = {}, thrownCause, child } = step;
+    const unlisted: number[] = [];
+    if ("value" in thrown) return { error: thrown.value, unlisted };
+    const restoreClass = (error: Error, copy: Partial<ErrorCopy>): void => {
+      const { subclasses = [] } = copy;
+      const skipped = step.unlistedClasses?.[unlisted.length] ?? 0;
+      const prototypes = subclasses.map((name, at) => (at < skipped ? undefined : errorClasses.declared(name)));
+      const prototype = prototypes.find((each) => each !== undefined);
+      unlisted.push(prototype === undefined ? subclasses.length : prototypes.indexOf(prototype));
+      if (isZodCopy(copy)) restoreZodError(error, subclasses[0] ?? "", prototype);
+      else if (prototype !== undefined) Object.setPrototypeOf(error, prototype);
+      rememberCopy(error, copy);
+    };
+    let isBuilt = false;
+    const report = (part: LostPart): void => void (isBuilt && this.#onLostRead(step, part));
+    const error = new Reviver(restoreClass, report, child === undefined).error("error", texts, thrown);
+    if (thrownCause !== undefined && texts.cause !== undefined) {
+      error.cause =
+        "value" in thrownCause
+          ? thrownCause.value
+          : new Reviver(restoreClass, report, true).error("error.cause", texts.cause, thrownCause);
+    }
+    isBuilt = true;
+    return { error, unlisted };
+  }
+
+  #onLostRead(step: PlainStep, { path, className, isCertain, key }: LostPart): void {
+    if (this.#hasThrown || isCopying()) return;
+    if (typeof key === "symbol" && /^(quorate|nodejs|Symbol)\./.test(key.description ?? "")) return;
+    const { typeContext } = this.#parts;
+    if (className !== undefined) warnUnlistedClass(typeContext, step, path, className);
+    // The copy names the headers that it has dropped, so the response did not have any other.
+    else if (isCertain || !path.includes(".headers.")) warnLostInCopy(typeContext, step, path);
+  }
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null;
+}

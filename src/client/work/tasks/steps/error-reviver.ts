@@ -1,0 +1,237 @@
+/**
+ * Recreates what a failed step threw. The copy reports when the handler reads a part that it has lost, because the handler
+ * may then take another branch than it did with the original.
+ */
+import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import type { ErrorCopy, ObjectCopy, ValueCopy } from "../state/step-format.ts";
+import type { TaskError } from "../state/task-error.ts";
+import { CLASSES } from "./error-copy.ts";
+
+/** What a handler has read, such as `error.response.config`. With `className`, it is the class of that object. */
+export interface LostPart {
+  readonly path: string;
+  readonly className?: string | undefined;
+  /** Whether the original is known to have had it. */
+  readonly isCertain: boolean;
+  /** The missing property, if the copy does not know it by name. */
+  readonly key?: string | symbol | undefined;
+}
+
+const CHILD_STATUS: Readonly<Record<string, GrpcStatus | undefined>> = {
+  TASK_FAILED: GrpcStatus.aborted,
+  TASK_CANCELLED: GrpcStatus.cancelled,
+  TASK_UNKNOWN: GrpcStatus.notFound,
+};
+
+const INSPECT = Symbol.for("nodejs.util.inspect.custom");
+/** The runtime and Quorate look for these on any error. */
+const PROBED = new Set<PropertyKey>([
+  "then",
+  "toJSON",
+  "code",
+  "cause",
+  "errors",
+  Symbol.toPrimitive,
+  Symbol.toStringTag,
+  Symbol.iterator,
+]);
+
+/** Gives a copy the class of the application that it should have, if any. */
+export type RestoreClass = (error: Error, copy: Partial<ErrorCopy>, path: string) => void;
+
+export class Reviver {
+  readonly #restoreClass: RestoreClass;
+  readonly #report: (part: LostPart) => void;
+  readonly #hasOriginal: boolean;
+
+  constructor(restoreClass: RestoreClass, report: (part: LostPart) => void, hasOriginal: boolean) {
+    this.#restoreClass = restoreClass;
+    this.#report = report;
+    this.#hasOriginal = hasOriginal;
+  }
+
+  error(path: string, { message, cause, errors, ...texts }: TaskError, copy: Partial<ErrorCopy>): Error {
+    const { className = texts.name, properties = {}, subclasses = [], details } = copy;
+    const error = construct(className, subclasses, message, texts);
+    for (const [name, value] of Object.entries(texts)) define(error, name, value, name === "code");
+    if (cause !== undefined) define(error, "cause", this.error(`${path}.cause`, cause, {}), false);
+    if (errors !== undefined) {
+      define(
+        error,
+        "errors",
+        errors.map((inner, at) => this.error(`${path}.errors[${at}]`, inner, {})),
+        true,
+      );
+    }
+    for (const [name, value] of Object.entries(properties)) define(error, name, value, true);
+    if (details !== undefined) this.#fill(path, error, details, { cause, errors });
+    const base: object = Object.getPrototypeOf(error);
+    this.#restoreClass(error, copy, path);
+    this.#watchMembers(path, error, base);
+    const lostClass = subclasses[0] === Object.getPrototypeOf(error).constructor.name ? undefined : subclasses[0];
+    // Earlier releases do not record what they leave out.
+    const unnamed = details === undefined ? "any" : details.unnamed;
+    if (this.#hasOriginal) this.#watchUnnamed(path, error, unnamed, lostClass, details?.members);
+    return error;
+  }
+
+  /** @param texts has the stack traces of inner errors; null unless `target` is an error */
+  #fill(
+    path: string,
+    target: object,
+    { fields, lost }: ObjectCopy,
+    texts: Readonly<Record<string, unknown>> | null,
+  ): void {
+    for (const [name, copy, kind] of fields) {
+      const value = this.#value(`${path}.${name}`, copy, texts?.[name]);
+      define(target, kind === "symbol" ? Symbol.for(name) : name, value, kind !== "hidden");
+    }
+    for (const name of lost) {
+      // Such as an own `toString`, without which the error could not even be printed.
+      if (name in Object.prototype) continue;
+      // A message or a list of errors exists in a shortened form.
+      const shortened: unknown = Object.getOwnPropertyDescriptor(target, name)?.value;
+      defineGetter(target, name, texts === null, () => {
+        this.#report({ path: `${path}.${name}`, isCertain: true });
+        return shortened;
+      });
+    }
+  }
+
+  #value(path: string, copy: ValueCopy, texts: unknown): unknown {
+    switch (copy[0]) {
+      case "json":
+        return copy[1];
+      case "undefined":
+        return undefined;
+      case "number":
+        return Number(copy[1]);
+      case "bigint":
+        return BigInt(copy[1]);
+      case "date":
+        return new Date(Number(copy[1]));
+      case "array":
+        return copy[1].map((element, at) => this.#value(`${path}[${at}]`, element, Object(texts)[at]));
+      case "error":
+        return this.error(path, { ...Object(texts), name: copy[1].name, message: copy[1].message }, copy[1]);
+      case "headers":
+        return this.#headers(path, copy[1]);
+      case "object": {
+        const object = {};
+        this.#fill(path, object, copy[1], null);
+        // The headers of axios have both properties and this method.
+        if (path.endsWith(".headers") && copy[1].unnamed === "any") {
+          define(object, "get", (name: string) => Reflect.get(object, name.toLowerCase()), false);
+        }
+        this.#watchUnnamed(path, object, copy[1].unnamed, undefined, undefined);
+        return object;
+      }
+    }
+  }
+
+  #headers(path: string, { fields, lost, unnamed }: ObjectCopy): Headers {
+    const headers = new Headers(fields.map(([name, [, value]]): [string, string] => [name, String(value)]));
+    for (const method of ["get", "has"] as const) {
+      const read = headers[method].bind(headers);
+      const watched = (name: string): unknown => {
+        const [value, isCertain] = [read(name), lost.includes(name.toLowerCase())];
+        if (isCertain || (!value && unnamed === "any")) this.#report({ path: `${path}.get("${name}")`, isCertain });
+        return value;
+      };
+      define(headers, method, watched, false);
+    }
+    return headers;
+  }
+
+  /** A getter or method of the class throws on the copy if it needs a private field. */
+  #watchMembers(path: string, error: object, base: object): void {
+    const isBase = (at: object | null): boolean =>
+      at === null || at === base || Object.prototype.isPrototypeOf.call(at, base);
+    for (let at = Object.getPrototypeOf(error); !isBase(at); at = Object.getPrototypeOf(at)) {
+      for (const [name, descriptor] of Object.entries(Object.getOwnPropertyDescriptors(at))) {
+        const kind = "value" in descriptor ? "value" : "get";
+        const member: unknown = Reflect.get(descriptor, kind);
+        if (typeof member !== "function" || name === "constructor" || Object.hasOwn(error, name)) continue;
+        const watched = (...values: unknown[]): unknown => {
+          try {
+            return member.apply(error, values);
+          } catch (thrown) {
+            this.#report({ path: `${path}.${name}`, isCertain: true });
+            throw thrown;
+          }
+        };
+        Object.defineProperty(error, name, { ...descriptor, enumerable: false, [kind]: watched });
+      }
+    }
+  }
+
+  /** Puts a proxy in the prototype chain, where it sees `instanceof` and the reads of missing properties. */
+  #watchUnnamed(
+    path: string,
+    target: object,
+    unnamed: ObjectCopy["unnamed"],
+    className: string | undefined,
+    members: readonly string[] | undefined,
+  ): void {
+    if (unnamed === undefined && className === undefined) return;
+    const prototype: object = Object.getPrototypeOf(target);
+    let isPrinting = false;
+    const onClassRead = (key?: string | symbol): void => {
+      if (className !== undefined && !isPrinting) this.#report({ path, className, isCertain: false, key });
+    };
+    const onRead = (key: string | symbol): void => {
+      if (key === "constructor") return onClassRead();
+      if (key in prototype || PROBED.has(key)) return;
+      if (className !== undefined && (typeof key === "symbol" || members?.includes(key) !== false))
+        return onClassRead(key);
+      if (unnamed === "any" || typeof key === "symbol")
+        this.#report({ path: `${path}.${String(key)}`, isCertain: false, key });
+    };
+    // Printing an error reads its class, but decides nothing.
+    const printable = (): object => {
+      isPrinting = false;
+      return Object.create(prototype, { ...Object.getOwnPropertyDescriptors(target) });
+    };
+    const proxy = new Proxy(Object.create(prototype), {
+      get: (_, key, receiver) => {
+        if (key === INSPECT && !(key in prototype)) {
+          isPrinting = true;
+          return printable;
+        }
+        onRead(key);
+        return Reflect.get(prototype, key, receiver);
+      },
+      has: (_, key) => {
+        onRead(key);
+        return key in prototype;
+      },
+      getPrototypeOf: () => {
+        onClassRead();
+        return prototype;
+      },
+    });
+    Object.setPrototypeOf(target, proxy);
+  }
+}
+
+function construct(
+  className: string,
+  subclasses: readonly string[],
+  message: string,
+  { name, code = "" }: Omit<TaskError, "message">,
+): Error {
+  if (className === "QuorateError") return new QuorateError(code, CHILD_STATUS[code] ?? GrpcStatus.unknown, message);
+  if (className === "AggregateError") return new AggregateError([], message);
+  if (subclasses.includes("DOMException")) return new DOMException(message, name);
+  return new (CLASSES.get(className) ?? Error)(message);
+}
+
+function define(target: object, key: PropertyKey, value: unknown, enumerable: boolean): void {
+  // The base class may have defined it for good.
+  Reflect.defineProperty(target, key, { value, enumerable, writable: true, configurable: true });
+}
+
+function defineGetter(target: object, name: string, enumerable: boolean, get: () => unknown): void {
+  const set = (value: unknown): void => define(target, name, value, true);
+  Reflect.defineProperty(target, name, { get, set, enumerable, configurable: true });
+}

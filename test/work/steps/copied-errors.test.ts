@@ -1,0 +1,153 @@
+/** `stepErrors: "copy"`. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ZodError, z } from "zod";
+import { encrypted } from "../../../src/encryption/index.ts";
+import { NonRetryableError, QuorateError, SnoozeError, snooze } from "../../../src/index.ts";
+import { setUpHandler } from "./handler-fixture.ts";
+import { storedUnder } from "./store-faults.ts";
+
+class ApiError extends Error {
+  readonly #status = 402;
+  readonly body = { reason: "lost card" };
+  readonly socket = new Map();
+  get status() {
+    return this.#status;
+  }
+}
+
+const COPY = { stepErrors: "copy" };
+const fail = (error) => () => Promise.reject(error);
+const zodError = (schema, value) => schema.parseAsync(value).catch((error) => error);
+
+/** Returns what `read` gives in the first run, after checking that another worker's replay gives the same. */
+async function caught(thrown, read, options = {}, { later = options, children = 0, childOptions = {} } = {}) {
+  const { q, start, define, run, world, warnings } = setUpHandler();
+  let call = (task) => task.step("pay", fail(thrown));
+  for (let n = 0; n < children; n++) {
+    const inner = call;
+    const child = q.tasks.define(`child${n}`, (_, task) => inner(task), { ...COPY, attempts: 1, ...childOptions });
+    child.start().on("failed", () => undefined);
+    call = (task) => task.call("pay", child, null);
+  }
+  const seen = [];
+  const handler = async (_, task) => {
+    await call(task).catch((error) => seen.push(read(error, task)));
+    await task.receive("m");
+  };
+  const { task, worker } = await start(handler, { ...COPY, ...options });
+  await world.advance(1_500);
+  await run(worker.drain());
+  const stored = storedUnder(world, "task/")
+    .map(({ value }) => value)
+    .join();
+  define(handler, later).start();
+  await run(task.send("m", true).then(() => task.result()));
+  assert.deepEqual(seen, [seen[0], seen[0]]);
+  return { value: seen[0], warnings: warnings().join(), stored };
+}
+
+const readApi = (error) => [error instanceof ApiError, error.status, error.body.reason];
+const readZod = (error) => [
+  error instanceof ZodError,
+  error instanceof Error,
+  error.issues,
+  error.message,
+  error.flatten(),
+];
+
+for (const [kind, thrown, read, errors = []] of [
+  ["a listed class with a private field", new ApiError("no"), readApi, [ApiError]],
+  ["the data of an unlisted class", new ApiError("no"), (error) => [error.message, error.status, `${error}`, error.x]],
+  [
+    "a test for Quorate's classes",
+    new ApiError("no"),
+    (error) => [error instanceof SnoozeError, error instanceof QuorateError],
+  ],
+  ["a ZodError with a bigint", await zodError(z.object({ n: z.bigint().min(2n) }), { n: 1n }), readZod, [ZodError]],
+  ["a ZodError with many issues", await zodError(z.number().array(), Array(100).fill("")), readZod, [ZodError]],
+  ["an unlisted ZodError", await zodError(z.number(), ""), (error) => [error instanceof ZodError, error.issues]],
+  [
+    "a long AggregateError",
+    new AggregateError(Array.from({ length: 12 }, () => new ApiError())),
+    (error) => error.errors.map(readApi),
+    [ApiError],
+  ],
+  [
+    "an abort",
+    AbortSignal.abort().reason,
+    (error) => [error instanceof DOMException, error.name, error.code, error.message],
+  ],
+  ["a NonRetryableError", new NonRetryableError("no"), (error) => error instanceof NonRetryableError],
+  ["a thrown null", null, (error) => error],
+  ["a handler that changes its error", { tags: [] }, (error) => error.tags.push("seen")],
+] as const) {
+  test(`with ${kind}, every run sees what plain JavaScript would, without a warning`, async () => {
+    const { value, warnings } = await caught(thrown, read, { errors });
+    assert.deepEqual([value, warnings], [read(thrown), ""]);
+  });
+}
+
+test("an unlisted class is reported, and listing it later changes no replay", async () => {
+  const { value, warnings } = await caught(new ApiError(), readApi, {}, { later: { errors: [ApiError] } });
+  assert.deepEqual(value, [false, 402, "lost card"]);
+  assert.match(warnings, /^QUORATE_UNDECLARED_ERROR .*instanceof ApiError/);
+});
+
+test("reading a lost part is reported, but logging the error is not", async () => {
+  assert.match((await caught(new ApiError(), (error) => error.socket)).warnings, /has read error\.socket/);
+  assert.equal((await caught(new ApiError(), (error, task) => task.log(error, { error }))).warnings, "");
+});
+
+test("a child's error is the cause, also through a parent that lacks its class, and stays encrypted", async () => {
+  const codec = encrypted({ keys: [{ id: "k", secret: Buffer.alloc(32, "k") }] });
+  for (const children of [1, 2]) {
+    for (const childOptions of [{}, { codec }]) {
+      const read = ({ code, cause }) => [code, ...readApi(children === 1 ? cause : cause.cause)];
+      const { value, warnings, stored } = await caught(
+        new ApiError(),
+        read,
+        { errors: [ApiError] },
+        { children, childOptions },
+      );
+      assert.deepEqual([value, warnings], [["TASK_FAILED", true, 402, "lost card"], ""]);
+      assert.equal(stored.includes("lost card"), !("codec" in childOptions));
+    }
+  }
+});
+
+test("only the parent's option decides whether the cause has its class and data", async () => {
+  const read = ({ cause }) => [cause instanceof ApiError, cause.body?.reason];
+  const child = { children: 1, childOptions: { stepErrors: "original" } };
+  const valueWith = async (stepErrors) =>
+    (await caught(new ApiError(), read, { errors: [ApiError], stepErrors }, child)).value;
+  assert.deepEqual(await valueWith("copy"), [true, "lost card"]);
+  assert.deepEqual(await valueWith("original"), [false, undefined]);
+});
+
+test("a rethrown copy fails the task with the original, and with what the handler has assigned", async () => {
+  for (const [original, options] of [
+    [new ApiError("no"), { attempts: 2 }],
+    [new NonRetryableError("no"), {}],
+  ]) {
+    const { define, run, warnings, world } = setUpHandler();
+    let runs = 0;
+    const type = define(async (_, task) => {
+      runs += 1;
+      await task.step("pay", fail(original), options).catch((error) => {
+        throw Object.assign(error, { message: `order 7: ${error.message}` });
+      });
+    }, COPY);
+    const errors = [];
+    type.start().on("failed", ({ error }) => errors.push(error === original));
+    await assert.rejects(run(type.submit(null).then((task) => task.result())), /order 7: no/);
+    await world.advance(100);
+    assert.deepEqual([runs, errors, warnings()], [1, [true], []]);
+  }
+});
+
+test("a snooze in a step uses no attempt", async () => {
+  let calls = 0;
+  const handler = (_, task) => task.step("pay", () => (++calls < 3 ? snooze(10) : calls));
+  assert.equal(await setUpHandler().resultOf(handler, { ...COPY, attempts: 1 }), 3);
+});
