@@ -5,6 +5,7 @@ import { completions } from "./scenarios/completions.ts";
 import { coordination } from "./scenarios/coordination.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
+import { keptSteps } from "./scenarios/kept-steps.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
 import { requests } from "./scenarios/requests.ts";
@@ -32,6 +33,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "large-steps": largeSteps,
   ...rewinds,
   "ended-backoff": endedBackoff,
+  "kept-steps": keptSteps,
   "late-outcome": lateOutcome,
   ...deploys,
   ...workOptions,

@@ -5,6 +5,7 @@ import { CLIENT, OPTIONS } from "./fixture.ts";
 import { CURRENT, checkOut, importEntryPoint, LATEST, missingHistory } from "./releases.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
+import { keptSteps } from "./scenarios/kept-steps.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
@@ -23,6 +24,7 @@ const SCENARIOS = Object.entries({
   ...rewinds,
   ...deploys,
   endedBackoff,
+  keptSteps,
   largeSteps,
   uniqueKeys,
 });
