@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import type { KeyValue, Quorate } from "../../src/index.ts";
 import { completions } from "./scenarios/completions.ts";
 import { coordination } from "./scenarios/coordination.ts";
+import { copiedErrors } from "./scenarios/copied-errors.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
@@ -32,6 +33,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...stepRecords,
   "large-steps": largeSteps,
   ...rewinds,
+  "copied-errors": copiedErrors,
   "ended-backoff": endedBackoff,
   "kept-steps": keptSteps,
   "late-outcome": lateOutcome,

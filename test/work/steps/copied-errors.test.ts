@@ -11,6 +11,9 @@ class ApiError extends Error {
   readonly #status = 402;
   readonly body = { reason: "lost card" };
   readonly socket = new Map();
+  has(status) {
+    return this.#status === status;
+  }
   get status() {
     return this.#status;
   }
@@ -150,4 +153,26 @@ test("a snooze in a step uses no attempt", async () => {
   let calls = 0;
   const handler = (_, task) => task.step("pay", () => (++calls < 3 ? snooze(10) : calls));
   assert.equal(await setUpHandler().resultOf(handler, { ...COPY, attempts: 1 }), 3);
+});
+
+test("the copy has a response's own headers, but not its credentials, and can be serialized", async () => {
+  const fields = { "x-own": "1", "set-cookie": "planted", "x-session-id": "planted" };
+  const thrown = Object.assign(new Error(), {
+    response: new Response("", { headers: fields }),
+    data: { headers: { cookie: "planted" } },
+  });
+  const read = ({ response, data }) => [response.headers.get("x-own"), JSON.stringify(data)];
+  const { value, warnings, stored } = await caught(thrown, read);
+  assert.deepEqual([value, warnings, stored.includes("planted")], [["1", '{"headers":{}}'], "", false]);
+});
+
+test("a method that needs a private field fails the task, and no catch block compensates", async () => {
+  let refunds = 0;
+  const handler = (_, task) =>
+    task
+      .step("pay", fail(new ApiError()))
+      .catch((error) => error.has(402))
+      .catch(() => task.step("refund", () => ++refunds));
+  await assert.rejects(setUpHandler().resultOf(handler, { ...COPY, errors: [ApiError] }), /error\.has.*private field/);
+  assert.equal(refunds, 0);
 });

@@ -2,6 +2,7 @@
  * `stepErrors: "copy"`: every run of a handler, the first too, gets an error that is made from the stored step alone. So
  * all runs take one branch. The worker warns when the handler reads something that only the original had.
  */
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ErrorCopy, PlainStep, Step } from "../state/step-format.ts";
 import { isCopying, rememberCopy } from "./error-copy.ts";
 import { type LostPart, Reviver } from "./error-reviver.ts";
@@ -17,12 +18,14 @@ interface Origin {
 
 export class CopiedErrors {
   readonly #parts: StepRunnerParts;
+  readonly #endRun: (error: Error) => void;
   readonly #origins = new WeakMap<object, Origin>();
   #rethrown: { readonly original: unknown; readonly copy: unknown } | null = null;
   /** After the handler has thrown, only the worker and its listeners read errors. */
   #hasThrown = false;
 
-  constructor(parts: StepRunnerParts) {
+  constructor(parts: StepRunnerParts, endRun: (error: Error) => void) {
+    this.#endRun = endRun;
     this.#parts = parts;
   }
 
@@ -83,19 +86,24 @@ export class CopiedErrors {
     };
     let isBuilt = false;
     const report = (part: LostPart): void => void (isBuilt && this.#onLostRead(step, part));
-    const error = new Reviver(restoreClass, report, child === undefined).error("error", texts, thrown);
+    const error = new Reviver(restoreClass, report, child === undefined, true).error("error", texts, thrown);
     if (thrownCause !== undefined && texts.cause !== undefined) {
       error.cause =
         "value" in thrownCause
           ? thrownCause.value
-          : new Reviver(restoreClass, report, true).error("error.cause", texts.cause, thrownCause);
+          : new Reviver(restoreClass, report, true, true).error("error.cause", texts.cause, thrownCause);
     }
     isBuilt = true;
     return { error, unlisted };
   }
 
-  #onLostRead(step: PlainStep, { path, className, isCertain, key }: LostPart): void {
+  #onLostRead(step: PlainStep, { path, className, isCertain, key, thrown }: LostPart): void {
     if (this.#hasThrown || isCopying()) return;
+    // The original would not have thrown this, so no `catch` may act on it.
+    if (thrown instanceof TypeError && /private (member|method)|must be an instance of class/.test(thrown.message)) {
+      const problem = `${path} needs a private field, which the copy of the error of ${JSON.stringify(step.name)} lacks`;
+      return this.#endRun(invalidArgument(`${problem}; use a public property, or call it inside the step`));
+    }
     if (typeof key === "symbol" && /^(quorate|nodejs|Symbol)\./.test(key.description ?? "")) return;
     const { typeContext } = this.#parts;
     if (className !== undefined) warnUnlistedClass(typeContext, step, path, className);

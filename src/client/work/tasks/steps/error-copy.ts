@@ -28,6 +28,7 @@ const TEXTS = new Set(["name", "message", "stack"]);
 
 const RESPONSE_FIELD = /^(status(Code|Text|Message)?|ok|code|type|message|data|body|headers|error)$/;
 const RESPONSE_HEADER = /^(content-type|retry-after(-ms)?)$|rate-?limit|request-?id|should-retry/i;
+const SUSPECT_HEADER = /auth(?!enticate)|session|token|jwt|[cx]srf|key$/i;
 const REQUEST_FIELD = /^_?(config|options|request|req|client|connection|socket|agent)$|^request(Body|Headers|Options)/;
 const CREDENTIAL = /^auth$|authorization|cookie|passw|secret|credential|signature|token$|(api|access|private)[-_]?key/i;
 /** AWS repeats these parts of a request in its errors. */
@@ -200,9 +201,10 @@ class Copier {
     const tag = Object.prototype.toString.call(object);
     if (tag === "[object Headers]") {
       const headers = fieldsOf(Object.fromEntries(object as Headers));
-      return ["headers", this.#object(object, headers, (header) => RESPONSE_HEADER.test(header))];
+      return ["headers", this.#object(object, headers, (header) => this.#keepsHeader(header))];
     }
-    const allowed = isHeaders(name) ? RESPONSE_HEADER : RESPONSE_FIELD;
+    const isAllowed = (field: string): boolean =>
+      isHeaders(name) ? this.#keepsHeader(field) : RESPONSE_FIELD.test(field);
     const fields = fieldsOf(object);
     // `Response` has getters on its prototype.
     if (tag === "[object Response]") {
@@ -211,9 +213,13 @@ class Copier {
     }
     // What is plain data apart from its credentials loses only those.
     const isAllAllowed = this.#isData(name, object);
-    const copy = this.#object(object, fields, (field) => isAllAllowed || allowed.test(field));
+    const copy = this.#object(object, fields, (field) => isAllAllowed || isAllowed(field));
     if (copy.fields.length === 0 && !isAllAllowed) return null;
     return ["object", isPlain(object) ? copy : { ...copy, unnamed: "any" }];
+  }
+
+  #keepsHeader(name: string): boolean {
+    return RESPONSE_HEADER.test(name) || !(this.#isBasic || SUSPECT_HEADER.test(name));
   }
 
   #isData(name: string, value: unknown): boolean {

@@ -13,6 +13,8 @@ export interface LostPart {
   readonly className?: string | undefined;
   /** Whether the original is known to have had it. */
   readonly isCertain: boolean;
+  /** What a method or getter of its class has thrown. */
+  readonly thrown?: unknown;
   /** The missing property, if the copy does not know it by name. */
   readonly key?: string | symbol | undefined;
 }
@@ -43,11 +45,14 @@ export class Reviver {
   readonly #restoreClass: RestoreClass;
   readonly #report: (part: LostPart) => void;
   readonly #hasOriginal: boolean;
+  readonly #hidesLost: boolean;
 
-  constructor(restoreClass: RestoreClass, report: (part: LostPart) => void, hasOriginal: boolean) {
+  /** @param hidesLost keeps lost parts from being enumerated, so that serializing the copy reads none */
+  constructor(restoreClass: RestoreClass, report: (part: LostPart) => void, hasOriginal: boolean, hidesLost = false) {
     this.#restoreClass = restoreClass;
     this.#report = report;
     this.#hasOriginal = hasOriginal;
+    this.#hidesLost = hidesLost;
   }
 
   error(path: string, { message, cause, errors, ...texts }: TaskError, copy: Partial<ErrorCopy>): Error {
@@ -91,7 +96,7 @@ export class Reviver {
       if (name in Object.prototype) continue;
       // A message or a list of errors exists in a shortened form.
       const shortened: unknown = Object.getOwnPropertyDescriptor(target, name)?.value;
-      defineGetter(target, name, texts === null, () => {
+      defineGetter(target, name, texts === null && !this.#hidesLost, () => {
         this.#report({ path: `${path}.${name}`, isCertain: true });
         return shortened;
       });
@@ -156,7 +161,7 @@ export class Reviver {
           try {
             return member.apply(error, values);
           } catch (thrown) {
-            this.#report({ path: `${path}.${name}`, isCertain: true });
+            this.#report({ path: `${path}.${name}`, isCertain: true, thrown });
             throw thrown;
           }
         };

@@ -49,6 +49,7 @@ interface Run {
   readonly options: ReplayOptions;
   readonly scheduler: Scheduler;
   readonly guard: PathGuard;
+  onError(error: unknown): void;
 }
 
 export class StepResults {
@@ -79,10 +80,11 @@ export class StepResults {
   #chunkedBytes = 0;
 
   /** @param onResult called just before the handler gets a result */
-  constructor({ parts, options, scheduler, guard }: Run, onResult: (step: Step, call: Call) => void) {
+  constructor(run: Run, onResult: (step: Step, call: Call) => void) {
+    const { parts, options, scheduler, guard } = run;
     this.#onResult = onResult;
     this.#parts = parts;
-    this.copies = options.stepErrors === "copy" ? new CopiedErrors(parts) : null;
+    this.copies = options.stepErrors === "copy" ? new CopiedErrors(parts, (error) => run.onError(error)) : null;
     this.#guard = guard;
     this.#scheduler = scheduler;
     for (const step of parts.log.loaded) {
