@@ -149,6 +149,17 @@ for (const onAmbiguity of ["refuse", "guess"]) {
   });
 }
 
+test("a child that a refusal has failed fails its parent, whose retry continues both", async () => {
+  const { run, define, start, state, calls } = scene();
+  const child = define("child", (_, task) => task.step("x", (step) => (state.isBroken ? task : step).effect("k", "v")));
+  const handle = await start((_, task) => task.call("child", child, null).catch(() => calls.push("catch")));
+  await assert.rejects(run(handle.result()), /step\.effect/);
+  state.isBroken = false;
+  await run(handle.retry());
+  await run(handle.result());
+  assert.deepEqual(calls, []);
+});
+
 for (const isRace of [true, false]) {
   test(`after a retry, ${isRace ? "the loser of a race does not take" : "an open receive takes"} a late message`, async () => {
     const { run, start, work, world, state } = scene();

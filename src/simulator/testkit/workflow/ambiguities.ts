@@ -29,7 +29,7 @@ export function watchOwners<Context extends { readonly signal: AbortSignal }>(
       return result;
     };
   };
-  return new Proxy(task, { get });
+  return new Proxy<Context>(task, { get });
 }
 
 /** Returns why a plain retry of a failed task would be refused, if it would. */

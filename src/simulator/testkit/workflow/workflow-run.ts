@@ -5,6 +5,7 @@
 import type { Quorate } from "../../../client/api/quorate.ts";
 import type { TaskDetails } from "../../../client/work/tasks/listing/status.ts";
 import { isAmbiguity } from "../../../client/work/tasks/state/ambiguity.ts";
+import { childTypeOf } from "../../../client/work/tasks/steps/children.ts";
 import { TaskType } from "../../../client/work/tasks/task-type.ts";
 import type { DurableHandler, TaskDefinition, TaskOptions } from "../../../client/work/tasks/tasks.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -129,7 +130,7 @@ export class WorkflowRun<In, Out> {
       else if (driver.isDone && driver.failure === undefined) {
         const outcome = outcomeOf(await cluster.play(handle.status({ details: true })));
         if (outcome?.state === "failed") {
-          const retryRefusal = await cluster.play(retryRefusalOf(workflow.childType.typeContext, handle.id));
+          const retryRefusal = await cluster.play(retryRefusalOf(childTypeOf(workflow).typeContext, handle.id));
           return { outcome, retryRefusal, ...ending };
         }
         if (outcome !== null) return { outcome, ...ending };

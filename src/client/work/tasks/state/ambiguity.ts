@@ -6,6 +6,7 @@ import type { StepIdentity } from "./step-format.ts";
 
 /** Ends every message, so that the stored reason of a failed task shows it too. */
 const SUFFIX = ' (onAmbiguity is "refuse")';
+const MAX_INHERITED_LENGTH = 1_500;
 
 /** Rejects an operator's call, which has changed nothing. */
 export function retryRefused(id: string, problem: string): QuorateError {
@@ -44,6 +45,13 @@ export function uncertainOwner(method: string, name: unknown, step: string): Quo
 
 export function childRefused({ type }: TaskReference, { message }: Error): string {
   return `retry its child of type ${JSON.stringify(type)} first, because ${message.replace(SUFFIX, "")}`;
+}
+
+/** Returns the refusal that fails a parent too, given the message of its child's `TASK_FAILED`. */
+export function inheritedRefusal(message: string): QuorateError | null {
+  if (!isAmbiguity(message)) return null;
+  // Each ancestor adds to it, and a truncated reason would lose the suffix.
+  return runRefused(message.slice(-MAX_INHERITED_LENGTH, -SUFFIX.length), "wait");
 }
 
 export function selectorOf({ name, occurrence, kind }: StepIdentity): string {

@@ -8,6 +8,7 @@ import { hasCode } from "../../../context/operation-context.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import { StepTracer } from "../../../telemetry/step-tracer.ts";
 import { checkStepKeys } from "../changes/key-check.ts";
+import { inheritedRefusal } from "../state/ambiguity.ts";
 import type { StepKind } from "../state/record.ts";
 import type { ReplayOptions } from "../state/replay-options.ts";
 import { PATHS, type Step, type StepIdentity, stepName } from "../state/step-format.ts";
@@ -467,6 +468,8 @@ export class StepRunner {
     const { message, value, error } = finish.fields;
     // The child has succeeded, but its result exceeds this task's limit.
     if (error?.code === "INVALID_ARGUMENT") return this.onError(invalidArgument(error.message));
+    const refusal = error && inheritedRefusal(this.parts.typeContext.codec.cipher.showError(error).message);
+    if (refusal) return this.onError(refusal);
     if (message !== undefined && call.writesOnMessage !== undefined) {
       finish = { ...finish, writes: call.writesOnMessage(step, message.id) };
     } else if (message !== undefined && value === "null" && step.dueAt !== undefined) {
