@@ -84,7 +84,7 @@ export class HistoryCheck {
   /** Returns true if the frame is a report, or must be dropped because its sender conflicts with this member. */
   consumes(from: MemberId, kind: FrameKind, payload: Uint8Array): boolean {
     const link = this.#links.get(from);
-    const report = kind === FrameKind.request ? decodeNotification(Operation.history, payload) : null;
+    const report = kind === FrameKind.response ? decodeNotification(Operation.history, payload) : null;
     if (report === null) return link !== undefined && conflictOf(link) !== 0;
     const { marks, conflict, excludes, bootstrapId } = report as Record<keyof Report, unknown>;
     if (isMarkList(marks) && typeof conflict === "number")
@@ -130,7 +130,7 @@ export class HistoryCheck {
     const { transport, group } = this.#options;
     link.sentMarks = this.#marks.list();
     const report: Report = { marks: link.sentMarks, conflict: link.found, excludes, bootstrapId: this.#bootstrapId };
-    transport.send(link.peer, group, FrameKind.request, [encodeNotification(Operation.history, report)], false);
+    transport.send(link.peer, group, FrameKind.response, [encodeNotification(Operation.history, report)], false);
   }
 
   #handleConflicts(): void {

@@ -138,12 +138,12 @@ export class PeerRpc {
   }
 }
 
-/** Encodes a request that gets no response. A member that does not know the operation ignores it. */
+/** Encodes a response frame that belongs to no request, so a member that does not know the operation ignores it. */
 export function encodeNotification(operation: Operation, body: unknown): Uint8Array {
   return encodeFrame(0, operation, body);
 }
 
-/** Returns the body of a request, or null if it is invalid or has another operation. */
+/** Returns the body of a notification, or null if it is invalid or has another operation. */
 export function decodeNotification(operation: Operation, payload: Uint8Array): unknown {
   return payload[4] === operation ? (decodeFrame(payload)?.body ?? null) : null;
 }

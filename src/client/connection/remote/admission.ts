@@ -43,7 +43,7 @@ export class Admission {
     const { lastFailure } = ctx;
     this.#overloaded ??= new QuorateError(
       "TOO_MANY_REQUESTS",
-      GrpcStatus.resourceExhausted,
+      GrpcStatus.unknown,
       "not sent, because earlier calls are still waiting for the server: make fewer or smaller calls, or check the server and the network",
       { retryable: true },
     );

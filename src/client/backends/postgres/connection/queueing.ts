@@ -66,5 +66,5 @@ export function waitWhileServed(ctx: OperationContext, clock: Clock, responses: 
 /** The cause of a timeout in the queue. */
 export function poolBusy(server: string, size: number): QuorateError {
   const message = `not sent, because earlier calls are still waiting for ${server}: make fewer calls, raise maxConnections (${size}), or check the server and the network`;
-  return new QuorateError("TOO_MANY_REQUESTS", GrpcStatus.resourceExhausted, message, { retryable: true });
+  return new QuorateError("TOO_MANY_REQUESTS", GrpcStatus.unknown, message, { retryable: true });
 }
