@@ -13,6 +13,7 @@ export interface Config {
   readonly stage: Stage;
   readonly keys: readonly EncryptionKey[];
   readonly options: { readonly keepMs: number; readonly attempts: number };
+  readonly defaults?: "0.6" | undefined;
   /** The options of the handle that submits jobs. */
   readonly producer?: object;
 }
@@ -44,7 +45,11 @@ export class Replica {
     this.name = name;
     this.#client = client;
     this.#ledger = ledger;
-    const q = new Quorate(client.store, { sessionTtlMs: SESSION_TTL_MS, logger: ledger.loggerOf(name) });
+    const q = new Quorate(client.store, {
+      ...(config.defaults && { defaults: config.defaults }),
+      sessionTtlMs: SESSION_TTL_MS,
+      logger: ledger.loggerOf(name),
+    });
     this.q = q;
     const options = { ...config.options, ...codecOption(config) };
     this.types = {

@@ -1,4 +1,5 @@
-/** Turns encryption on under traffic. `swarm.soak.test.ts` also turns it off, and makes every mistake. */
+/** Under traffic, turns encryption on, and `defaults` on and off. `swarm.soak.test.ts` also turns encryption off, and makes every mistake. */
 import { testSeeds } from "./scenario.ts";
 
 testSeeds("0:1", "short");
+testSeeds("14:1", "short");

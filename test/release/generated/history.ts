@@ -5,8 +5,13 @@
  * first child of that call. A position is a scope, a label and the iterations of the loops around it: `r0/7.1`.
  * Times count events.
  */
-import { type Instruction, instructionsIn, type StepWork } from "../../../src/simulator/cluster/steps/script.ts";
-import type { Program } from "./program.ts";
+import {
+  type ErrorKind,
+  type Instruction,
+  instructionsIn,
+  type StepWork,
+} from "../../../src/simulator/cluster/steps/script.ts";
+import { ownName, type Program } from "./program.ts";
 
 /** One run of a handler, from the top. */
 export interface Run {
@@ -42,6 +47,17 @@ export interface Decision extends Event {
   /** The message of the error that it is about. */
   readonly error?: string;
   isRethrown?: boolean;
+}
+
+/** A catch's test of a step's error. */
+export interface ErrorTest {
+  readonly at: string;
+  readonly test: ErrorKind;
+  readonly thrown: ErrorKind;
+  /** The result for the original error. */
+  readonly expected: boolean;
+  /** Absent if the test threw. */
+  isMatch?: boolean;
 }
 
 export interface Effect extends Event {
@@ -96,13 +112,15 @@ export class History {
   readonly decisions: Decision[] = [];
   /** The tests of a stored error that read what its copy cannot have. */
   readonly lossyReads: Event[] = [];
+  readonly errorTests: ErrorTest[] = [];
   readonly effects: Effect[] = [];
   readonly messages: Message[] = [];
   readonly retries: Retry[] = [];
-  readonly refusedRetries: { readonly text: string; readonly isAdvised: boolean }[] = [];
+  readonly refusedRetries: { readonly text: string; readonly isAdvised: boolean; readonly isPlain: boolean }[] = [];
   readonly faults: { readonly time: number; readonly kind: string }[] = [];
   /** Each failure of the top-level task. */
   readonly failures: { readonly time: number; readonly text: string }[] = [];
+  readonly childFailures: { readonly text: string }[] = [];
   readonly warnings: { readonly time: number; readonly code: string; readonly text: string }[] = [];
   readonly tasks: Map<string, FinalTask> = new Map();
   readonly committed: Map<string, { readonly value: string; readonly version: number }> = new Map();
@@ -113,6 +131,11 @@ export class History {
   constructor(program: Program) {
     this.program = program;
     this.#instructions = new Map(instructionsIn(program.script).map((each) => [each.label, each]));
+  }
+
+  /** Whether every worker has the option `defaults`, so that no fault of the released defaults is excused. */
+  get hasOnlyDefaults(): boolean {
+    return this.program.defaults !== undefined && this.program.firstDeploy === undefined;
   }
 
   /** Whether `onChangedPath` or a cleanup holds a task back, because its handler has read what the copy of an error has lost. */
@@ -136,7 +159,10 @@ export class History {
 
   nameAt(at: string): string | undefined {
     const instruction = this.instructionAt(at);
-    return instruction && "name" in instruction ? instruction.name : undefined;
+    if (!instruction || !("name" in instruction)) return undefined;
+    const { kind, name } = instruction;
+    const isOwn = this.program.isExplicit && kind !== "append" && kind !== "publish";
+    return isOwn ? ownName(at.slice(at.lastIndexOf("/") + 1), name) : name;
   }
 
   /** Whether `inner` is inside the instruction at `outer`, in the same iterations. */

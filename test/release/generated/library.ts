@@ -3,15 +3,22 @@ import { join } from "node:path";
 import type { structured } from "../../../src/client/codec/index.ts";
 import type { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import type * as Core from "../../../src/core.ts";
-import type { NonRetryableError } from "../../../src/index.ts";
-import type { testCluster } from "../../../src/simulator/testkit/index.ts";
+import type { NonRetryableError, Quorate } from "../../../src/index.ts";
+import type { TestCluster, TestClusterOptions } from "../../../src/simulator/testkit/index.ts";
 import { CURRENT, checkOut, importEntryPoint, V0_4 } from "../releases.ts";
 
+/** The part of a test cluster that programs use. */
+export interface Cluster extends Pick<TestCluster, "connect" | "play">, AsyncDisposable {
+  program(q: Quorate): { kill(): void };
+}
+
 export interface Library {
-  readonly testCluster: typeof testCluster;
+  readonly testCluster: (options: TestClusterOptions) => Promise<Cluster>;
   readonly NonRetryableError: typeof NonRetryableError;
   /** Whether it is release 0.4. A comparison with it allows for the changes of 0.5. */
   readonly isLegacy?: boolean;
+  /** Whether a cluster is so cheap that each seed gets its own. */
+  readonly runsAlone?: boolean;
 }
 
 /** Loads a commit, or by default the working tree. */

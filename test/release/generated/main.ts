@@ -1,8 +1,11 @@
 /** The command that checks generated programs. `docs/internals/generated-programs.md` describes it. */
 import { parseArgs } from "node:util";
 import { compare, shrunkDifference } from "./compare.ts";
+import { deploysOf, programsWith } from "./defaults.ts";
 import type { History } from "./history.ts";
-import { type Library, loadLibrary } from "./library.ts";
+import { type Library, loadLibrary, loadMemoryLibrary } from "./library.ts";
+import { inMemory } from "./memory-cluster.ts";
+import { type Program, programOf } from "./program.ts";
 import { rewoundProgramOf } from "./rewinds.ts";
 import { check } from "./rules/index.ts";
 import { runPrograms } from "./runner.ts";
@@ -20,6 +23,9 @@ const { values: flags } = parseArgs({
     compare: { type: "string" },
     shrink: { type: "string" },
     rewinds: { type: "boolean" },
+    defaults: { type: "string" },
+    deploys: { type: "boolean" },
+    memory: { type: "boolean" },
     brief: { type: "boolean" },
     trace: { type: "boolean" },
   },
@@ -29,12 +35,28 @@ const [start, count] = [integer("seed", 0), integer("seeds", 1)];
 function integer(name: "seed" | "seeds", min: number): number {
   const value = Number(flags[name]);
   if (Number.isInteger(value) && value >= min && value < 2 ** 31) return value;
-  console.error(`--${name} is ${JSON.stringify(flags[name])}: use an integer from ${min} to ${2 ** 31 - 1}`);
+  return refuse(`--${name} is ${JSON.stringify(flags[name])}: use an integer from ${min} to ${2 ** 31 - 1}`);
+}
+
+function refuse(message: string): never {
+  console.error(message);
   return process.exit(2);
 }
 
+function programs(): (seed: number) => Program {
+  const { defaults, deploys, rewinds } = flags;
+  const draw = rewinds ? rewoundProgramOf : programOf;
+  if (defaults === undefined) return deploys ? refuse("--deploys switches the defaults: add --defaults 0.6") : draw;
+  if (defaults !== "0.6") return refuse(`--defaults is ${JSON.stringify(defaults)}: use 0.6, or omit it`);
+  return (deploys ? deploysOf : programsWith)(defaults, draw);
+}
+
+async function load(commit: string | undefined): Promise<Library> {
+  return flags.memory ? inMemory(await loadMemoryLibrary(commit)) : await loadLibrary(commit);
+}
+
 async function* historiesOn(version: Library): AsyncGenerator<[number, History]> {
-  if (flags.plan === undefined) yield* runSeeds(version, start, count, flags.rewinds ? rewoundProgramOf : undefined);
+  if (flags.plan === undefined) yield* runSeeds(version, start, count, programs());
   else yield* (await runPrograms(version, [JSON.parse(flags.plan)])).entries();
 }
 
@@ -45,8 +67,8 @@ function print(title: string, history: History): void {
 
 // The histories have the warnings.
 process.removeAllListeners("warning");
-const library = await loadLibrary(flags.on);
-const release = flags.compare === undefined ? null : await loadLibrary(flags.compare);
+const library = await load(flags.on);
+const release = flags.compare === undefined ? null : await load(flags.compare);
 const released = release && historiesOn(release);
 const seedsByRow = new Map<string, number[]>();
 /** The shortest history for each kind of finding that is to be shrunk. */

@@ -2,7 +2,15 @@
 import type { WorkflowContext, WorkflowStepContext } from "../../../src/index.ts";
 import type { Failing, StepWork } from "../../../src/simulator/cluster/steps/script.ts";
 import { type Errors, executionIn, LOSSY_TESTS } from "./errors.ts";
-import { type Event, type Execution, type History, positionIn, type Run, STEP_STREAM } from "./history.ts";
+import {
+  type ErrorTest,
+  type Event,
+  type Execution,
+  type History,
+  positionIn,
+  type Run,
+  STEP_STREAM,
+} from "./history.ts";
 import { pool, queue } from "./limiters.ts";
 import { STEP_TIMEOUT_MS } from "./source.ts";
 
@@ -56,7 +64,7 @@ export class Probe {
     const call = this.#event(local, "is called");
     if (!calls.some(({ at }) => at === call.at)) this.#host.onFirstCall(call.at);
     calls.push(call);
-    return name;
+    return this.#history.nameAt(call.at) ?? name;
   }
 
   saw(local: string | null | undefined, value: string | null = null): string | null {
@@ -70,15 +78,27 @@ export class Probe {
     this.#history.decisions.push({ ...event, choice, ...(error !== undefined && { error }) });
   }
 
-  caught(local: string, error: Error, test = (): boolean => true): boolean {
+  caught(local: string, error: Error, test = (_error: Error): boolean => true): boolean {
     const instruction = this.#history.instructionAt(this.position(local));
     const isLossy = instruction && "test" in instruction && LOSSY_TESTS.includes(instruction.test);
     const origin = this.#history.execution(executionIn(error.message));
-    if (isLossy && origin && origin.run !== this.#run)
+    if (isLossy && origin && origin.run !== this.#run && !this.#history.hasOnlyDefaults)
       this.#history.lossyReads.push(this.#event(local, "tests a copy"));
-    const isMatch = test();
+    const record = origin && this.#recordTest(local, origin, test);
+    const isMatch = test(error);
+    if (record) record.isMatch = isMatch;
     this.decide(local, isMatch ? "match" : "no match", error.message);
     return isMatch;
+  }
+
+  /** The error of another scope is inside a child's `TASK_FAILED`. */
+  #recordTest(local: string, { run, work }: Execution, test: (error: Error) => boolean): ErrorTest | undefined {
+    const [at, thrown] = [this.position(local), work.error ?? "code"];
+    const instruction = this.#history.instructionAt(at);
+    if (run.scope !== this.#run.scope || !instruction || !("test" in instruction)) return undefined;
+    const record = { at, test: instruction.test, thrown, expected: test(this.errors.create(thrown, "")) };
+    this.#history.errorTests.push(record);
+    return record;
   }
 
   rethrow(local: string, error: Error): Error {

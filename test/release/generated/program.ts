@@ -36,11 +36,22 @@ export interface Program {
   readonly attempts?: number;
   readonly schema?: keyof typeof SCHEMAS;
   readonly waitsOnChangedPath?: boolean;
+  /** The option of the workers' clients. The operator's client has none. */
+  readonly defaults?: "0.6";
+  /** Whether the second worker turns `defaults` on or off. Each later worker reverses that. */
+  readonly firstDeploy?: "on" | "off";
+  /** Whether each call has its own name, and each retry has `from` or `keepSteps`. It must get no refusal. */
+  readonly isExplicit?: boolean;
   /** The names of the messages that are sent right after the submission. */
   readonly earlyMessages?: readonly string[];
   readonly faults?: readonly Fault[];
   /** One for each time that the task fails. `from` is a label, and is ignored if that step has not finished. */
   readonly retries?: readonly { readonly from?: number }[];
+}
+
+/** Returns the name of a call in an explicit program, for a label with its iterations. */
+export function ownName(local: string, name: string): string {
+  return `${local}-${name}`;
 }
 
 /** Keeps a program cheap, and below the limit of 48 effects. */

@@ -2,10 +2,13 @@
 import type { QuorateError, TaskHandle, TaskRetryOptions, TaskStep } from "../../../src/index.ts";
 import { executionIn } from "./errors.ts";
 import { type History, type Retry, ROOT_ID } from "./history.ts";
+import { REFUSAL } from "./rules/defaults.ts";
 
 const ADVICE = /retry\(\{ from: (\{.*?\}) \}\)/;
 
 type Choice = Omit<Retry, "time"> & { readonly options?: TaskRetryOptions };
+
+const KEEP_STEPS: Choice = { from: undefined, options: { keepSteps: true } };
 
 /** Follows the failure's advice, or else takes the next planned retry. Returns whether the task runs again. */
 export async function retryTask(
@@ -14,29 +17,35 @@ export async function retryTask(
   failure: string,
   planned: { readonly from?: number }[],
 ): Promise<boolean> {
-  const advice = advised(history, failure);
+  const previous = history.retries.at(-1);
+  const advice = previous && !previous.isAdvised ? advised(history, failure, previous.time) : null;
   if (advice === null && planned.length === 0) return false;
-  const { options, ...retry } = advice ?? (await fromLabel(root, history, planned.shift()?.from));
-  history.retries.push({
-    ...retry,
-    time: history.note(`RETRY${retry.from ? ` from ${retry.from.id ?? "the advised step"}` : ""}`),
-  });
+  return await attempt(root, history, advice ?? (await fromLabel(root, history, planned.shift()?.from)));
+}
+
+/** If the call is refused as ambiguous, makes the one that the error names. */
+async function attempt(root: TaskHandle<string>, history: History, { options, ...retry }: Choice): Promise<boolean> {
+  const form = retry.from ? ` from ${retry.from.id ?? "the advised step"}` : options ? " with keepSteps" : "";
+  history.retries.push({ ...retry, time: history.note(`RETRY${form}`) });
   try {
     return await root.retry(options);
   } catch (error) {
     const { code, message } = error as QuorateError;
-    if (code !== "INVALID_ARGUMENT") throw error;
+    if (code !== "INVALID_ARGUMENT" && !REFUSAL.test(message)) throw error;
     history.note(`REFUSED: ${message}`);
     history.retries.pop();
-    history.refusedRetries.push({ text: message, isAdvised: advice !== null });
-    return false;
+    history.refusedRetries.push({ text: message, isAdvised: retry.isAdvised === true, isPlain: !options });
+    if (!REFUSAL.test(message) || retry.isAdvised) return false;
+    const next = !options && message.includes("keepSteps") ? KEEP_STEPS : advised(history, message, Infinity);
+    return next !== null && (await attempt(root, history, next));
   }
 }
 
-function advised({ retries, runs, executions }: History, failure: string): Choice | null {
-  const [selector, previous] = [ADVICE.exec(failure)?.[1], retries.at(-1)];
-  const run = runs.findLast(({ taskId, time }) => taskId === ROOT_ID && time < (previous?.time ?? 0));
-  if (selector === undefined || run === undefined || previous?.isAdvised) return null;
+/** @param before the advised step has failed in the last run before this time */
+function advised({ runs, executions }: History, text: string, before: number): Choice | null {
+  const selector = ADVICE.exec(text)?.[1];
+  const run = runs.findLast(({ taskId, time }) => taskId === ROOT_ID && time < before);
+  if (selector === undefined || run === undefined || text.includes("its child")) return null;
   // The advised step has failed, so it did not end before the first one that failed began.
   const first = executions.find(({ end }) => end?.isSuccess !== true);
   const from = JSON.parse(selector);
@@ -46,7 +55,8 @@ function advised({ retries, runs, executions }: History, failure: string): Choic
 async function fromLabel(root: TaskHandle<string>, history: History, label: number | undefined): Promise<Choice> {
   const steps = label === undefined ? [] : await selectableSteps(root, history);
   const found = steps.find(({ at }) => history.instructionAt(at)?.label === label);
-  return found ? { options: { from: found.step }, from: found.from } : { from: undefined };
+  if (found) return { options: { from: found.step }, from: found.from };
+  return history.program.isExplicit ? KEEP_STEPS : { from: undefined };
 }
 
 interface Selectable {

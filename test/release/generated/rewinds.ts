@@ -6,6 +6,7 @@ import { instructionsIn } from "../../../src/simulator/cluster/steps/script.ts";
 import type { History } from "./history.ts";
 import { type Fault, type Program, programOf } from "./program.ts";
 import { selectableSteps } from "./retries.ts";
+import { REFUSAL } from "./rules/defaults.ts";
 
 /** Returns the program of the seed, with one or two rewinds and a `wake()`. */
 export function rewoundProgramOf(seed: number): Program {
@@ -31,7 +32,9 @@ export async function rewindTask(root: TaskHandle<string>, history: History, fau
   if (selected === undefined) return;
   const options = { from: selected.step, messages: fault.discards ? "discard" : "keep" } as const;
   const result = await root.rewind(options).catch((error: QuorateError) => {
-    if (!error.message.includes("has no step")) throw error;
+    if (REFUSAL.test(error.message))
+      history.refusedRetries.push({ text: error.message, isAdvised: false, isPlain: false });
+    else if (!error.message.includes("has no step")) throw error;
   });
   if (result?.outcome !== "rewound") return;
   // The next run needs a claim and a read, so it starts after this response.

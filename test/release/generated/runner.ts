@@ -5,11 +5,10 @@
 import { runInThisContext } from "node:vm";
 import type { Logger, Quorate, QuorateError, TaskHandle, WorkflowContext } from "../../../src/index.ts";
 import { SeededRandom } from "../../../src/server/consensus/random.ts";
-import type { TestCluster } from "../../../src/simulator/testkit/index.ts";
 import { defineErrors } from "./errors.ts";
 import { readFinalState } from "./final-state.ts";
 import { History, type Message, ROOT_ID } from "./history.ts";
-import type { Library } from "./library.ts";
+import type { Cluster, Library } from "./library.ts";
 import { type Host, type Input, Probe } from "./probe.ts";
 import { type Fault, type Program, SCHEMAS } from "./program.ts";
 import { retryTask } from "./retries.ts";
@@ -54,7 +53,7 @@ export async function runPrograms(
 
 interface Shared extends RunOptions {
   readonly library: Library;
-  readonly cluster: TestCluster;
+  readonly cluster: Cluster;
   readonly client: Quorate;
   readonly random: SeededRandom;
 }
@@ -124,9 +123,10 @@ class ProgramRun {
 
   async #startWorker(): Promise<void> {
     const { cluster, library, plant } = this.#shared;
-    const { attempts = 1, schema, waitsOnChangedPath } = this.#program;
+    const { attempts = 1, schema, waitsOnChangedPath, defaults, firstDeploy } = this.#program;
+    const isOn = firstDeploy === undefined || this.#workers.length % 2 === +(firstDeploy === "on");
     const logger = loggerFor(this.#history);
-    const q = await cluster.connect({ sessionTtlMs: SESSION_TTL_MS, logger });
+    const q = await cluster.connect({ sessionTtlMs: SESSION_TTL_MS, logger, ...(defaults && isOn && { defaults }) });
     // In the test cluster of 0.5 and earlier, the clock of a late client is behind, which would move its timeouts.
     q.store.clock.wallClock = () => this.#shared.client.store.clock.wallClock();
     const errors = defineErrors(library.NonRetryableError);
@@ -160,7 +160,7 @@ class ProgramRun {
       onFirstCall: (at) => host.history === this.#history && this.#onFirstCall(at),
     };
     const worker = type.start({ concurrency: 8 });
-    worker.on("failed", ignore);
+    worker.on("failed", ({ id, reason }) => void (id === ROOT_ID || host.history.childFailures.push({ text: reason })));
     this.#workers.push({
       kill: () => {
         host.history = new History(this.#program);
@@ -176,7 +176,8 @@ class ProgramRun {
     const after = (ms: number, act: () => unknown): void =>
       void this.#sleep(this.#shared.client, ms).then(() => this.#ended.signal.aborted || act());
     const instruction = this.#history.instructionAt(at);
-    if (instruction && "sentAfterMs" in instruction) after(instruction.sentAfterMs, () => this.#send(instruction.name));
+    if (instruction && "sentAfterMs" in instruction)
+      after(instruction.sentAfterMs, () => this.#send(this.#history.nameAt(at) ?? ""));
     this.#calls++;
     for (const fault of this.#program.faults ?? []) {
       const { atCall, delayMs = 0 } = fault;

@@ -18,8 +18,9 @@ export async function* runSeeds(
   count: number,
   draw: (seed: number) => Program = programOf,
 ): AsyncGenerator<[number, History]> {
-  for (let first = start - (start % BATCH); first < start + count; first += BATCH) {
-    const programs = Array.from({ length: BATCH }, (_, index) => draw(first + index));
+  const size = library.runsAlone ? 1 : BATCH;
+  for (let first = start - (start % size); first < start + count; first += size) {
+    const programs = Array.from({ length: size }, (_, index) => draw(first + index));
     for (const [index, history] of (await runPrograms(library, programs)).entries()) {
       if (first + index >= start && first + index < start + count) yield [first + index, history];
     }

@@ -2,7 +2,19 @@
 import { type Instruction, partsOf } from "../../../src/simulator/cluster/steps/script.ts";
 import type { Program } from "./program.ts";
 
-const REQUIRED = new Set(["kind", "label", "name", "script", "body", "branches", "first", "count", "atCall"]);
+const REQUIRED = new Set([
+  "kind",
+  "label",
+  "name",
+  "script",
+  "body",
+  "branches",
+  "first",
+  "count",
+  "atCall",
+  "defaults",
+  "isExplicit",
+]);
 
 /** Returns a program from which no single part can be removed. */
 export async function shrink(program: Program, fails: (candidate: Program) => Promise<boolean>): Promise<Program> {

@@ -166,7 +166,7 @@ function ifElse(condition: string, yes: Lines, no: Lines): Lines {
 }
 
 function caught(at: string, test: ErrorKind | undefined): string {
-  return `t.caught(${at}, error${test ? `, () => ${ERROR_TESTS[test]}` : ""})`;
+  return `t.caught(${at}, error${test ? `, (error) => ${ERROR_TESTS[test]}` : ""})`;
 }
 
 function soleAwaitable([first, ...rest]: Script): Awaitable | null {

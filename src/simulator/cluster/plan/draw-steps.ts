@@ -10,6 +10,8 @@ const LARGE_BYTES = 34_000;
 /** Every third seed runs a group of scenarios instead of random scripts, so any 15 consecutive seeds run them all. */
 const SCENARIO_PERIOD = 3;
 const SCENARIO_GROUPS = 5;
+/** Tests and the mutation suite depend on the plans of the seeds up to this one. */
+const LAST_PINNED_SEED = 2_000;
 
 /** Steps use only the `Store` interface, so most runs save time with a single member. */
 export function stepsDefaults(seed: number): { readonly members: number; readonly durationMs: number } {
@@ -31,6 +33,7 @@ export function withSteps(plan: Plan): Plan {
     capacity: pick(random, [1, 2, 4]),
     eagerStart: plan.seed % 2 === 0,
     attempts: pick(random, [1, 2, 4]),
+    ...(plan.seed > LAST_PINNED_SEED && plan.seed % 4 < 2 && { defaults: "0.6" }),
     failing: pick(random, [0.05, 0.2, 0.4]),
     cancelling: pick(random, [0, 0.2, 0.6]),
     keyed: pick(random, [0, 0, 0.5]),

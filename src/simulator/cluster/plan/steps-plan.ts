@@ -1,4 +1,5 @@
 /** The plan of the workload for durable steps (`quorate simulate --steps`). */
+import type { DefaultsVersion } from "../../../shared/arguments/defaults.ts";
 
 export const SCENARIOS = [
   "retries",
@@ -25,6 +26,8 @@ export interface StepsPlan {
   readonly capacity: number;
   readonly eagerStart: boolean;
   readonly attempts: number;
+  /** The option of the scripts' task types. With it, each call has its own name, and a retry has `from` or `keepSteps`. */
+  readonly defaults?: DefaultsVersion;
   /** The fraction of steps that throw. */
   readonly failing: number;
   /** The fraction of workflows in which a task is cancelled. Children are purged in proportion to it. */

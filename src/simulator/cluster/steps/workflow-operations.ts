@@ -1,6 +1,7 @@
 /** Workload operations that submit workflows, send them messages, cancel, retry and rewind them, and run their workers. */
 import { hasCode } from "../../../client/context/operation-context.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
+import { isAmbiguity } from "../../../client/work/tasks/state/ambiguity.ts";
 import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
 import { pick } from "../plan/pick.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
@@ -29,12 +30,17 @@ type Definitions = { readonly [name in TypeName]: TaskDefinition<FlowInput, Flow
 
 function typesOf(ctx: ClientContext): Definitions {
   return ctx.cached("workflow types", () => {
-    const { attempts } = stepsPlanOf(ctx);
+    const { attempts, defaults } = stepsPlanOf(ctx);
     const define = (name: TypeName): Definitions[TypeName] =>
       ctx.quorate.tasks.define<FlowInput, FlowResult>(
         name,
         (input, task) => new ScriptRun(ctx, typesOf(ctx), name, input, task).finish(input.script),
-        { attempts, retry: { baseMs: 20, maxMs: 500 }, perKey: { concurrency: KEY_CONCURRENCY } },
+        {
+          ...(defaults && { defaults }),
+          attempts,
+          retry: { baseMs: 20, maxMs: 500 },
+          perKey: { concurrency: KEY_CONCURRENCY },
+        },
       );
     return { flow: define("flow"), child: define("child") };
   });
@@ -139,10 +145,11 @@ async function retry(ctx: ClientContext, handle: TaskHandle<FlowResult>, { retri
   const call: RetryCall = { hasFrom: ctx.random.bernoulli(0.4), invoked: timestamp(), returned: null };
   retries.add(call);
   try {
-    await handle.retry({ ...(call.hasFrom ? { from: FROM } : {}), ...ctx.callOptions() });
+    const withoutFrom = stepsPlanOf(ctx).defaults === undefined ? {} : { keepSteps: true };
+    await handle.retry({ ...(call.hasFrom ? { from: FROM } : withoutFrom), ...ctx.callOptions() });
   } catch (error) {
-    if (!call.hasFrom || !hasCode(error, "INVALID_ARGUMENT")) throw error;
-    // The task failed before it reached that step.
+    if (!call.hasFrom || !(hasCode(error, "INVALID_ARGUMENT") || isAmbiguity((error as Error).message))) throw error;
+    // The task failed before it reached that step, or a crash has hidden whether a receive lost its race.
     retries.delete(call);
   } finally {
     call.returned = timestamp();

@@ -1,5 +1,11 @@
 /** The dimensions that are an operator's calls on one task or one worker. */
-import type { QuorateError, TaskCountOptions, TaskHandle, TaskRewindOptions } from "../../../../src/index.ts";
+import type {
+  QuorateError,
+  TaskCountOptions,
+  TaskHandle,
+  TaskRetryOptions,
+  TaskRewindOptions,
+} from "../../../../src/index.ts";
 import { pick } from "../../../../src/simulator/cluster/plan/pick.ts";
 import { MARKS } from "./features.ts";
 import { except, type Kind, type Operator, UNFINISHED } from "./operator.ts";
@@ -68,9 +74,9 @@ export function rewind(
   });
 }
 
-export function retry(task: TaskHandle<string>, operator: Operator): Promise<boolean> {
+export function retry(task: TaskHandle<string>, operator: Operator, options?: TaskRetryOptions): Promise<boolean> {
   operator.repair(task);
-  return task.retry().catch(refused);
+  return task.retry(options).catch(refused);
 }
 
 function remove(task: TaskHandle<string>, { trial }: Operator, state?: "failed"): Promise<boolean> {
@@ -103,6 +109,10 @@ function always(act: (operator: Operator) => unknown): Call {
 export const CALLS: Record<string, Call> = {
   "TaskHandle.cancel": on(OPEN, {}, (task) => task.cancel()),
   "TaskCancelOptions.allDescendants": on(STARTED, {}, (task) => task.cancel({ allDescendants: true })),
+  "TaskCancelOptions.allDescendantsUnlessDone": on(STARTED, {}, (task) =>
+    task.cancel({ allDescendantsUnlessDone: true }),
+  ),
+  "TaskRetryOptions.keepSteps": on(FAILED, BROKEN, (task, operator) => retry(task, operator, { keepSteps: true })),
   "TaskHandle.retry": on({ state: "failed" }, BROKEN, retry),
   "TaskRetryOptions.from": on(FAILED, BROKEN, (task, operator) =>
     repeatFrom(task, operator, (from) => task.retry({ from })),

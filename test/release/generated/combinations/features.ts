@@ -64,6 +64,7 @@ export const STEP_PRELUDES: Record<string, (step: RunningStep) => unknown> = {
 /** Each is added to the options of every call of a method. */
 export const CALL_OPTIONS: Record<string, { readonly step?: object; readonly wait?: object }> = {
   "TaskStepOptions.recordStart": { step: { recordStart: true } },
+  "TaskStepOptions.retryIf": { step: { retryIf: (error: Error) => error.name !== "RangeError" } },
   "TaskStepOptions.resetsAttempts": { step: { resetsAttempts: false } },
   "TaskReceiveOptions.resetsAttempts": { wait: { resetsAttempts: false } },
 };

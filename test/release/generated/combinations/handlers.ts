@@ -164,9 +164,9 @@ export class Handlers {
           name,
           async (step) => {
             for (const [dimension, prelude] of this.#stepPreludes) if (trial.use(dimension)) await prelude(step);
-            if (step.attempt > (options?.attempts ?? 1))
+            if (step.attempt > (options?.attempts ?? this.#limits.stepAttempts(task)))
               trial.report("limits: the attempts of a step", `${name} of ${task.id}`);
-            return run(step);
+            return this.#limits.inStep(task, step, run);
           },
           added("step", options),
         ),

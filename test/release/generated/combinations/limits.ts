@@ -1,5 +1,6 @@
 /** Checks the limits at each start of a handler. */
-import type { KeyLimits, RunningTask } from "../../../../src/index.ts";
+import type { KeyLimits, RunningStep, RunningTask } from "../../../../src/index.ts";
+import { stepDefaultsOf } from "./options.ts";
 import type { Family, Trial, TypeName } from "./trial.ts";
 
 /** A worker, with the most tasks that it has been allowed to run at once. */
@@ -13,6 +14,9 @@ interface Start {
   readonly worker: Slots;
   readonly key: string | null;
   readonly at: number;
+  readonly steps: Set<RunningStep>;
+  /** Whether a step has failed with `localBackoffMs`. The run then uses the worker's capacity only for its steps. */
+  mayBeParked?: boolean;
 }
 
 export class Limits {
@@ -33,16 +37,16 @@ export class Limits {
   /** Returns the function to call when the handler ends. */
   start(worker: Slots, task: Pick<RunningTask, "id" | "signal" | "info" | "attempt">, family: Family): () => void {
     const trial = this.#trial;
-    const start = { task, worker, key: task.info().key, at: trial.now };
+    const start = { task, worker, key: task.info().key, at: trial.now, steps: new Set<RunningStep>() };
     const keyName = `${worker.type}/${start.key}`;
-    this.release((each) => each.task.signal.aborted || this.fenced.has(each.task.id));
+    this.#releaseLost();
     this.#running.add(start);
     // The tasks of a batch count toward a rate while it fills.
     if (worker.type !== "item") this.#recent = [...this.#recent.filter(({ at }) => at > start.at - 1_000), start];
     const { perType, perKey } = trial.settings.type;
     const isOfType = (each: Start): boolean => each.worker.type === worker.type;
     this.#check("one task", { concurrency: 1 }, (each) => each.task.id === task.id);
-    this.#check("a worker", { concurrency: worker.capacity }, (each) => each.worker === worker);
+    this.#checkWorker(worker);
     this.#check("a type", perType, isOfType);
     if (start.key !== null)
       this.#check("a key", this.overridden.get(keyName) ?? perKey, (each) => isOfType(each) && each.key === start.key);
@@ -58,9 +62,47 @@ export class Limits {
     return () => this.#running.delete(start);
   }
 
+  /** Returns the attempts of a step that has none of its own. */
+  stepAttempts(task: RunningTask): number {
+    const { retry, attempts = retry ? 5 : 1 } = stepDefaultsOf(this.#trial.settings);
+    return attempts === "inherit" ? task.info().maxAttempts : attempts;
+  }
+
+  /** Calls the function of a step. After a backoff in the worker, it must have waited for capacity. */
+  async inStep(task: RunningTask, step: RunningStep, run: (step: RunningStep) => unknown): Promise<unknown> {
+    this.#releaseLost();
+    const start = [...this.#running].find((each) => each.task === task);
+    if (!start || !stepDefaultsOf(this.#trial.settings).localBackoffMs) return await run(step);
+    const onFailure = (): void => {
+      start.mayBeParked = true;
+      start.steps.delete(step);
+    };
+    start.steps.add(step);
+    step.signal.addEventListener("abort", onFailure);
+    this.#checkWorker(start.worker);
+    try {
+      return await run(step);
+    } catch (error) {
+      onFailure();
+      throw error;
+    } finally {
+      step.signal.removeEventListener("abort", onFailure);
+      start.steps.delete(step);
+    }
+  }
+
   /** Stops counting the handlers that have lost their tasks. */
   release(isLost: (start: Start) => boolean): void {
     for (const start of this.#running) if (isLost(start)) this.#running.delete(start);
+  }
+
+  #releaseLost(): void {
+    this.release(({ task }) => task.signal.aborted || this.fenced.has(task.id));
+  }
+
+  #checkWorker(worker: Slots): void {
+    const hasSlot = (each: Start): boolean => each.worker === worker && (!each.mayBeParked || each.steps.size > 0);
+    this.#check("a worker", { concurrency: worker.capacity }, hasSlot);
   }
 
   #check(scope: string, { concurrency = Infinity, rate }: KeyLimits = {}, isInScope: (start: Start) => boolean): void {

@@ -15,7 +15,7 @@ const BY_REASON: Record<string, Record<string, string>> = {
   "Its options or fields are the dimensions": {
     TaskType: "setLimits",
     TaskHandle: "reschedule",
-    TaskOptions: "perKey perType keepMsByState keepLatest",
+    TaskOptions: "perKey perType keepMsByState keepLatest steps",
   },
   "It is drawn with the call or option that it belongs to": {
     TaskType: "resume",

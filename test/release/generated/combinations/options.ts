@@ -8,6 +8,7 @@ import type {
   ValidatedTaskOptions,
 } from "../../../../src/index.ts";
 import type { SeededRandom } from "../../../../src/server/consensus/random.ts";
+import { withDefaults } from "../../../../src/shared/arguments/defaults.ts";
 import { pick } from "../../../../src/simulator/cluster/plan/pick.ts";
 import type { MemoryLibrary } from "../library.ts";
 import { drawnFrom, MANY, type Plan, randomFor } from "./plan.ts";
@@ -30,6 +31,26 @@ const ANY_VALUE = {
 export const OPTIONS: Record<string, (random: SeededRandom, library: MemoryLibrary, plan: Plan) => Partial<Settings>> =
   {
     "QuorateOptions.sessionTtlMs": () => ({ client: { sessionTtlMs: 4_000 } }),
+    "QuorateOptions.defaults": () => ({ client: { defaults: "0.6" } }),
+    "QuorateOptions.outageTimeoutMs": () => ({ client: { outageTimeoutMs: 1_000 } }),
+    "TaskOptions.defaults": (random) => ({ type: { defaults: pick(random, ["0.5", "0.6"] as const) } }),
+    "TaskOptions.stepErrors": (random) => ({ type: { stepErrors: pick(random, ["original", "copy"] as const) } }),
+    "TaskOptions.onAmbiguity": (random) => ({ type: { onAmbiguity: pick(random, ["guess", "refuse"] as const) } }),
+    "TaskOptions.singleAttemptShutdown": (random) => ({ type: { singleAttemptShutdown: pick(random, SHUTDOWNS) } }),
+    "TaskOptions.refundTypeRate": (random) => ({ type: { refundTypeRate: random.bernoulli(0.7) } }),
+    "TaskStepDefaults.attempts": (random) => ({
+      type: { steps: { attempts: pick(random, [1, 3, "inherit"] as const) } },
+    }),
+    "TaskStepDefaults.retry": (random) => {
+      const delayMs = pick(random, [0, 20, 1_500]);
+      return { type: { steps: { retry: () => delayMs } } };
+    },
+    "TaskStepDefaults.retryIf": () => ({ type: { steps: { retryIf: (error) => !(error instanceof RangeError) } } }),
+    "TaskStepDefaults.timeoutMs": () => ({ type: { steps: { timeoutMs: 2_000 } } }),
+    "TaskStepDefaults.recordStart": (random) => ({ type: { steps: { recordStart: random.bernoulli(0.7) } } }),
+    "TaskStepDefaults.localBackoffMs": (random) => ({
+      type: { steps: { localBackoffMs: pick(random, [0, 2_000, 60_000]) } },
+    }),
     "ValidatedTaskOptions.schema": () => ({ type: { schema: ANY_VALUE } }),
     "TaskOptions.messages": () => ({ type: { messages: { note: ANY_VALUE, "note?": ANY_VALUE } } }),
     "TaskOptions.attempts": (random) => ({ type: { attempts: pick(random, [1, 2, 3]) } }),
@@ -103,6 +124,11 @@ export function settingsOf(plan: Plan, library: MemoryLibrary): Settings {
   const settings = { client: {}, type: {}, worker: {}, batch: {} };
   for (const [name, draw] of drawnFrom(plan, OPTIONS)) merge(settings, draw(randomFor(plan.seed, name), library, plan));
   return settings;
+}
+
+/** Returns the options that the steps of every type have. */
+export function stepDefaultsOf({ client, type }: Settings): NonNullable<Settings["type"]["steps"]> {
+  return withDefaults(type.defaults ?? client.defaults, "task", type).steps ?? {};
 }
 
 function merge(target: object, source: object): void {

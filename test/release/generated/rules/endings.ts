@@ -2,11 +2,15 @@
 import { executionIn, isInjected } from "../errors.ts";
 import { FINAL_STATES } from "../final-state.ts";
 import { type History, ROOT_ID, successive } from "../history.ts";
+import { REFUSAL } from "./defaults.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 
 /** A step and a task use no more attempts than they have, and a handler sees only a step's last error. */
 export function* attempts(history: History): Findings {
-  const limitAt = (at: string): number | undefined => (history.instructionAt(at) as { attempts?: number }).attempts;
+  const { defaults, attempts: ofTask = 1 } = history.program;
+  const inherited = defaults && ofTask > 1 ? ofTask : undefined;
+  const limitAt = (at: string): number | undefined =>
+    (history.instructionAt(at) as { attempts?: number }).attempts ?? (history.hasOnlyDefaults ? inherited : undefined);
   const retriesBefore = (time: number): number => history.retriesBetween(0, time).length;
   for (const [key, group] of Map.groupBy(
     history.executions,
@@ -17,7 +21,7 @@ export function* attempts(history: History): Findings {
     const counted = group.filter(({ run, end }) => end && end.time < (run.end?.time ?? Infinity));
     const isExceeded =
       counted.length > (limit ?? Infinity) + history.faults.length ||
-      [...Map.groupBy(group, ({ run }) => run).values()].some(({ length }) => length > (limit ?? 1));
+      [...Map.groupBy(group, ({ run }) => run).values()].some(({ length }) => length > (limit ?? inherited ?? 1));
     if (isExceeded) yield broken("a step had too many", key);
   }
   for (const { error = "" } of history.decisions) {
@@ -80,13 +84,19 @@ export function* outcome(history: History): Findings {
       yield broken("the wrong result", `${last?.scope} gave ${String(result)}`);
     if (state === "cancelled" && id === ROOT_ID && !hasFault("cancel")) yield broken("cancelled without a request", id);
   }
+  const { defaults, isExplicit } = history.program;
+  // The rule `refusals` judges these.
+  const isRefusal = (text: string): boolean => defaults !== undefined && REFUSAL.test(text);
+  const refused = isExplicit ? broken : tolerated;
   for (const { text, isAdvised } of history.refusedRetries) {
-    yield isAdvised ? broken("the recommended retry was refused", text) : tolerated("retry() was refused", text);
+    if (isAdvised) yield broken("the recommended retry was refused", text);
+    else if (!isRefusal(text)) yield (REFUSAL.test(text) ? broken : refused)("retry() was refused", text);
   }
   for (const { time, text } of history.failures) {
     const retry = history.retriesBetween(0, time).at(-1);
     if (MIXED_UP.test(text) && retry?.isAdvised) yield broken("the recommended retry was refused", text);
-    else if (MIXED_UP.test(text) && retry) yield tolerated("a retried task refused to continue", text);
+    else if (isRefusal(text)) continue;
+    else if (MIXED_UP.test(text) && retry) yield refused("a retried task refused to continue", text);
     else if (isInjected(text) || (CRASHED.test(text) && hasFault("kill", "drain"))) continue;
     else if (history.lossyReads.some((read) => read.time < time))
       yield tolerated("failed on what an error's copy has lost", text);
@@ -95,4 +105,4 @@ export function* outcome(history: History): Findings {
 }
 
 const CRASHED = /crash/;
-const MIXED_UP = /would take the stored/;
+const MIXED_UP = /would take the stored|after retry\(\), several calls/;

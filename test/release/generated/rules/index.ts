@@ -1,5 +1,6 @@
 /** The rules that every generated program must keep. `docs/internals/generated-programs.md` lists their exemptions. */
 import type { History } from "../history.ts";
+import { errors, refusals } from "./defaults.ts";
 import { attempts, cleanups, outcome } from "./endings.ts";
 import type { Finding, Findings } from "./finding.ts";
 import { messages, requests } from "./messages.ts";
@@ -23,12 +24,14 @@ export const RULES: Record<string, (history: History) => Findings> = {
 
 /** Returns the findings of all rules. Each `kind` begins with the name of its rule, unless it is a known fault. */
 export function check(history: History): Finding[] {
-  const findings = Object.entries(RULES).flatMap(([name, rule]) =>
-    Array.from(rule(history), (finding) =>
-      finding.verdict === "known fault" ? finding : { ...finding, kind: `${name}: ${finding.kind}` },
-    ),
+  const findings = Object.entries(history.program.defaults ? { ...RULES, refusals, errors } : RULES).flatMap(
+    ([name, rule]) =>
+      Array.from(rule(history), (finding) =>
+        finding.verdict === "known fault" ? finding : { ...finding, kind: `${name}: ${finding.kind}` },
+      ),
   );
-  return explainMixUps(history, findings);
+  if (!history.hasOnlyDefaults) return explainMixUps(history, findings);
+  return findings.map((each) => (each.verdict === "known fault" ? { ...each, verdict: "broken" } : each));
 }
 
 /** Returns the wrong results that are not known faults. A test must also pin `knownFaultsOf`. */

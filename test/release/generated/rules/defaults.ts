@@ -1,0 +1,68 @@
+/** The further rules for a program with the option `defaults`. */
+import { ERROR_TESTS, LOSSY_TESTS } from "../errors.ts";
+import type { ErrorTest, History } from "../history.ts";
+import { broken, type Findings, tolerated } from "./finding.ts";
+
+export const REFUSAL = /\(onAmbiguity is "refuse"\)/;
+
+/** A refusal names a form that the program has used. An explicit program gets none. */
+export function* refusals(history: History): Findings {
+  const failures = [...history.failures, ...history.childFailures].map(({ text }) => ({ text, isPlain: false }));
+  for (const { text, isPlain } of [...history.refusedRetries, ...failures]) {
+    if (!REFUSAL.test(text)) continue;
+    const form = ambiguousForm(history, text, isPlain);
+    if (history.program.isExplicit) yield broken("an explicit program was refused", text);
+    else yield form === null ? broken("without a reason", text) : tolerated(form, text);
+  }
+  for (const decision of history.decisions) {
+    if (REFUSAL.test(decision.error ?? "") && (history.isFollowed(decision) || history.hasCommitted(decision.run)))
+      yield broken("a catch handled one", `${decision.at}: ${decision.error}`);
+  }
+}
+
+function ambiguousForm(history: History, text: string, isPlain: boolean): string | null {
+  const isShared = (pattern: RegExp): boolean => {
+    const name = pattern.exec(text)?.[1];
+    const calls = history.calls.filter(({ at }) => name !== undefined && history.nameAt(at) === name);
+    return new Set(calls.map(({ at }) => at)).size > 1;
+  };
+  if (isPlain && text.includes("keepSteps")) return "a plain retry after later steps";
+  if (isShared(/share the name "(.*?)"/)) return "a retry of calls that share a name";
+  if (isShared(/receive\("(.*?)"\) was called while/)) return "concurrent receives with one name";
+  if (text.includes("may have lost a race")) return "a retry of a race with a late message";
+  if (!text.includes("may belong to the handler")) return null;
+  if (history.executions.some(({ work }) => work.isImplicit)) return "a write on the task in or beside a step";
+  const writes = [...history.ofKind(history.effects, "effect"), ...history.ofKind(history.calls, "append", "publish")];
+  // A step is open from its call until the handler has its result.
+  const isBesideStep = writes.some(({ run, time }) =>
+    history
+      .ofKind(history.calls, "step")
+      .filter((call) => call.run === run && call.time < time)
+      .some(({ at }) => !history.results.some((each) => each.run === run && each.at === at && each.time < time)),
+  );
+  return isBesideStep ? "a write of the handler beside a step" : null;
+}
+
+/** A catch takes the branch that it would for the original error, and a correct program gets no warning about errors. */
+export function* errors(history: History): Findings {
+  if (!history.hasOnlyDefaults) return;
+  const { errorTests, warnings } = history;
+  for (const each of errorTests) {
+    if (each.isMatch === undefined || each.isMatch === each.expected) continue;
+    const detail = `${each.at}: ${ERROR_TESTS[each.test]} is ${each.isMatch}`;
+    yield each.test === "unlisted" && warnings.some(({ code }) => code === "QUORATE_UNDECLARED_ERROR")
+      ? tolerated("an unlisted class failed instanceof, with a warning", detail)
+      : broken(`a catch took the wrong branch (${each.test})`, detail);
+  }
+  for (const { code, text } of warnings) {
+    if (/^QUORATE_(UNDECLARED|STEP)_ERROR$/.test(code) && !errorTests.some(readsLostPart))
+      yield broken("a correct program got a warning", text);
+  }
+}
+
+/** The copy of an unlisted error cannot tell which class `instanceof` asks for. */
+function readsLostPart({ test, thrown, expected }: ErrorTest): boolean {
+  return (
+    (LOSSY_TESTS.includes(test) && expected) || (thrown === "unlisted" && ERROR_TESTS[test].includes("instanceof"))
+  );
+}
