@@ -16,7 +16,7 @@ function oneAtATime() {
 async function deploy(body, deployAtMs, thenMs = 100_000) {
   const { start, define, run, world, pause, warnings } = setUpHandler();
   const options = { onChangedPath: "hold", stepErrors: "copy" };
-  const ran = [];
+  const ran: string[] = [];
   const handlerOn =
     (isFirst, limit = oneAtATime()) =>
     (_, task) => {
