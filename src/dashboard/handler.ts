@@ -13,6 +13,7 @@ import {
   type Spec,
   STRICT,
 } from "../shared/arguments/check.ts";
+import { type DefaultsVersion, defaultsVersion } from "../shared/arguments/defaults.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { Api } from "./api.ts";
 import { fastifyPlugin } from "./fastify.ts";
@@ -28,7 +29,7 @@ export interface DashboardOptions {
   /** A Quorate or etcd cluster. If it has authentication enabled, visitors log in as its users. */
   readonly endpoints?: string | readonly string[];
   /** Connection settings for `endpoints`, such as `tls`. With `user`, every visitor acts as that user. */
-  readonly connection?: Omit<ConnectStoreOptions, "signal">;
+  readonly connection?: Omit<ConnectStoreOptions, "signal"> & { readonly defaults?: DefaultsVersion };
   /** Rejects all write operations; default false. */
   readonly readOnly?: boolean;
   /** The dashboard's DNS names, as `name` or `name:port`. `localhost` and IP addresses are always allowed. */
@@ -51,7 +52,7 @@ export interface Dashboard extends AsyncDisposable {
 const DASHBOARD: Spec<DashboardOptions> = {
   client: is.objectWith("a client from await start() or await connect()", "store", "kv", "tasks"),
   endpoints: is.objectOr(is.arrayOf(is.nonEmptyText, 1), is.nonEmptyText),
-  connection: nested(CONNECT_STORE),
+  connection: nested({ ...CONNECT_STORE, defaults: addedLater(defaultsVersion) }),
   readOnly: is.exactBoolean,
   allowedHosts: is.arrayOf(
     rule('a host such as "ops.example.com"', (host) => typeof host === "string" && parseHost(host) !== null),

@@ -92,6 +92,7 @@ for (const members of [1, 2]) {
     await using cluster = await testCluster({ members, clock: "manual", defaults: "0.6" });
     const options = [{}, { defaults: "0.5" }, { outageTimeoutMs: Number.POSITIVE_INFINITY }] as const;
     const clients = await Promise.all(options.map((each) => cluster.connect(each)));
+    await cluster.play(Promise.all(clients.map((q) => q.tasks.type("t").submit(0))));
     const submitThroughOutage = async (ms: number): Promise<string> => {
       cluster.member(0).crash();
       const outcomes = clients.map((q) =>

@@ -30,7 +30,7 @@ export class OutageTimeout {
   }
 
   #schedule(): void {
-    this.#timer ??= this.#store.clock.after(this.#intervalMs, () => this.#check());
+    if (this.#timer === null) this.#timer = this.#store.clock.after(this.#intervalMs, () => this.#check());
   }
 
   #check(): void {
