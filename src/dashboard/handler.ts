@@ -52,7 +52,10 @@ export interface Dashboard extends AsyncDisposable {
 const DASHBOARD: Spec<DashboardOptions> = {
   client: is.objectWith("a client from await start() or await connect()", "store", "kv", "tasks"),
   endpoints: is.objectOr(is.arrayOf(is.nonEmptyText, 1), is.nonEmptyText),
-  connection: nested({ ...CONNECT_STORE, defaults: addedLater(defaultsVersion) }),
+  connection: nested<NonNullable<DashboardOptions["connection"]>>({
+    ...CONNECT_STORE,
+    defaults: addedLater(defaultsVersion),
+  }),
   readOnly: is.exactBoolean,
   allowedHosts: is.arrayOf(
     rule('a host such as "ops.example.com"', (host) => typeof host === "string" && parseHost(host) !== null),
