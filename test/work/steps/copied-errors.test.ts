@@ -19,7 +19,7 @@ class ApiError extends Error {
   }
 }
 
-const COPY = { stepErrors: "copy" };
+const COPY = { stepErrors: "copy", onAmbiguity: "refuse" };
 const fail = (error) => () => Promise.reject(error);
 const zodError = (schema, value) => schema.parseAsync(value).catch((error) => error);
 
@@ -175,4 +175,17 @@ test("a method that needs a private field fails the task, and no catch block com
       .catch(() => task.step("refund", () => ++refunds));
   await assert.rejects(setUpHandler().resultOf(handler, { ...COPY, errors: [ApiError] }), /error\.has.*private field/);
   assert.equal(refunds, 0);
+});
+
+test("reading data that the copy lacks fails the task before a wrong branch, but serializing the error does not", async () => {
+  const thrown = Object.assign(new Error("no"), { codes: new Set([402]) });
+  let refunds = 0;
+  const handler = (_, task) =>
+    task.step("pay", fail(thrown)).catch((error) => error.codes?.has(402) || task.step("refund", () => ++refunds));
+  await assert.rejects(setUpHandler().resultOf(handler, COPY), /has read error\.codes/);
+  assert.equal(refunds, 0);
+  assert.equal(
+    (await caught(thrown, (error) => JSON.stringify(error, Object.getOwnPropertyNames(error)))).warnings,
+    "",
+  );
 });

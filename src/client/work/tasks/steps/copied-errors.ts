@@ -1,8 +1,8 @@
 /**
  * `stepErrors: "copy"`: every run of a handler, the first too, gets an error that is made from the stored step alone. So
- * all runs take one branch. The worker warns when the handler reads something that only the original had.
+ * all runs take one branch. Reading what only the original had fails the task, or warns if it may be harmless.
  */
-import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { runRefused } from "../state/ambiguity.ts";
 import type { ErrorCopy, PlainStep, Step } from "../state/step-format.ts";
 import { isCopying, rememberCopy } from "./error-copy.ts";
 import { type LostPart, Reviver } from "./error-reviver.ts";
@@ -18,13 +18,14 @@ interface Origin {
 
 export class CopiedErrors {
   readonly #parts: StepRunnerParts;
-  readonly #endRun: (error: Error) => void;
+  readonly #endRun: ((error: Error) => void) | null;
   readonly #origins = new WeakMap<object, Origin>();
   #rethrown: { readonly original: unknown; readonly copy: unknown } | null = null;
   /** After the handler has thrown, only the worker and its listeners read errors. */
   #hasThrown = false;
 
-  constructor(parts: StepRunnerParts, endRun: (error: Error) => void) {
+  /** @param endRun null unless `onAmbiguity` is `"refuse"` */
+  constructor(parts: StepRunnerParts, endRun: ((error: Error) => void) | null) {
     this.#endRun = endRun;
     this.#parts = parts;
   }
@@ -97,12 +98,20 @@ export class CopiedErrors {
     return { error, unlisted };
   }
 
-  #onLostRead(step: PlainStep, { path, className, isCertain, key, thrown }: LostPart): void {
+  #onLostRead(step: PlainStep, { path, className, isCertain, isAbsent, key, thrown }: LostPart): void {
     if (this.#hasThrown || isCopying()) return;
     // The original would not have thrown this, so no `catch` may act on it.
-    if (thrown instanceof TypeError && /private (member|method)|must be an instance of class/.test(thrown.message)) {
+    if (
+      this.#endRun !== null &&
+      thrown instanceof TypeError &&
+      /private (member|method)|must be an instance of class/.test(thrown.message)
+    ) {
       const problem = `${path} needs a private field, which the copy of the error of ${JSON.stringify(step.name)} lacks`;
-      return this.#endRun(invalidArgument(`${problem}; use a public property, or call it inside the step`));
+      return this.#endRun(runRefused(`${problem}; use a public property, or call it inside the step`));
+    }
+    if (this.#endRun !== null && isAbsent === true) {
+      const problem = `the handler has read ${path}, which the copy of the error of ${JSON.stringify(step.name)} lacks`;
+      return this.#endRun(runRefused(`${problem}; read it inside the step, and throw or return it as plain data`));
     }
     if (typeof key === "symbol" && /^(quorate|nodejs|Symbol)\./.test(key.description ?? "")) return;
     const { typeContext } = this.#parts;

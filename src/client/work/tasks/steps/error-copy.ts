@@ -78,6 +78,11 @@ export function failureOf(
   }
 }
 
+/** Whether no copy has a field of this name, because it may hold credentials. */
+export function isWithheld(name: string): boolean {
+  return REQUEST_FIELD.test(name) || CREDENTIAL.test(name);
+}
+
 function maxValueLength(extent: CopyExtent): number {
   return extent === "large" ? MAX_LARGE_LENGTH : MAX_DATA_LENGTH;
 }
@@ -138,6 +143,9 @@ class Copier {
       members.push(...Object.getOwnPropertyNames(at).filter((name) => name !== "constructor"));
     }
     if (!this.#isBasic && source === undefined) fields = withGetters(error, owners, fields);
+    for (const key of source?.details?.lost ?? []) {
+      if (!Object.hasOwn(error, key)) fields = [...fields, { key, value: undefined, isHidden: true, isAccessor: true }];
+    }
     const { length } = members.join("','");
     const fits = length <= MAX_LOST_NAMES_LENGTH && this.#take(length);
     return { ...this.#object(error, fields, () => true), members: fits ? members : undefined };
@@ -170,7 +178,7 @@ class Copier {
     // Handlers test whether a request was made.
     if (name === "request" && typeof value === "object" && value !== null)
       return ["object", { fields: [], lost: [], unnamed: "any" }];
-    if (REQUEST_FIELD.test(name) || CREDENTIAL.test(name)) return null;
+    if (isWithheld(name)) return null;
     const length = lengthAsData(name, value, this.#maxLength, "all");
     if (length <= this.#maxLength && this.#take(length)) return ["json", asJson(value)];
     if (typeof value === "number") return ["number", String(value)];

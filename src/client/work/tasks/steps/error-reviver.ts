@@ -5,7 +5,7 @@
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import type { ErrorCopy, ObjectCopy, ValueCopy } from "../state/step-format.ts";
 import type { TaskError } from "../state/task-error.ts";
-import { CLASSES } from "./error-copy.ts";
+import { CLASSES, isWithheld } from "./error-copy.ts";
 
 /** What a handler has read, such as `error.response.config`. With `className`, it is the class of that object. */
 export interface LostPart {
@@ -13,6 +13,8 @@ export interface LostPart {
   readonly className?: string | undefined;
   /** Whether the original is known to have had it. */
   readonly isCertain: boolean;
+  /** Set if the handler has got `undefined` for a value, and not while the error printed itself. */
+  readonly isAbsent?: boolean;
   /** What a method or getter of its class has thrown. */
   readonly thrown?: unknown;
   /** The missing property, if the copy does not know it by name. */
@@ -46,6 +48,7 @@ export class Reviver {
   readonly #report: (part: LostPart) => void;
   readonly #hasOriginal: boolean;
   readonly #hidesLost: boolean;
+  #isPrinting = false;
 
   /** @param hidesLost keeps lost parts from being enumerated, so that serializing the copy reads none */
   constructor(restoreClass: RestoreClass, report: (part: LostPart) => void, hasOriginal: boolean, hidesLost = false) {
@@ -74,6 +77,7 @@ export class Reviver {
     this.#restoreClass(error, copy, path);
     this.#watchMembers(path, error, base);
     const lostClass = subclasses[0] === Object.getPrototypeOf(error).constructor.name ? undefined : subclasses[0];
+    if (this.#hidesLost) inheritGetters(error, details?.lost ?? []);
     // Earlier releases do not record what they leave out.
     const unnamed = details === undefined ? "any" : details.unnamed;
     if (this.#hasOriginal) this.#watchUnnamed(path, error, unnamed, lostClass, details?.members);
@@ -97,7 +101,8 @@ export class Reviver {
       // A message or a list of errors exists in a shortened form.
       const shortened: unknown = Object.getOwnPropertyDescriptor(target, name)?.value;
       defineGetter(target, name, texts === null && !this.#hidesLost, () => {
-        this.#report({ path: `${path}.${name}`, isCertain: true });
+        const isAbsent = shortened === undefined && !this.#isPrinting && !PROBED.has(name) && !isWithheld(name);
+        this.#report({ path: `${path}.${name}`, isCertain: true, isAbsent });
         return shortened;
       });
     }
@@ -158,11 +163,15 @@ export class Reviver {
         const member: unknown = Reflect.get(descriptor, kind);
         if (typeof member !== "function" || name === "constructor" || Object.hasOwn(error, name)) continue;
         const watched = (...values: unknown[]): unknown => {
+          const wasPrinting = this.#isPrinting;
+          this.#isPrinting ||= name === "toJSON" || name === "toString";
           try {
             return member.apply(error, values);
           } catch (thrown) {
             this.#report({ path: `${path}.${name}`, isCertain: true, thrown });
             throw thrown;
+          } finally {
+            this.#isPrinting = wasPrinting;
           }
         };
         Object.defineProperty(error, name, { ...descriptor, enumerable: false, [kind]: watched });
@@ -229,6 +238,16 @@ function construct(
   if (className === "AggregateError") return new AggregateError([], message);
   if (subclasses.includes("DOMException")) return new DOMException(message, name);
   return new (CLASSES.get(className) ?? Error)(message);
+}
+
+/** Moves the getters of lost parts to a prototype, because some loggers read all own properties of an error. */
+function inheritGetters(error: Error, names: readonly string[]): void {
+  const getters = Object.entries(Object.getOwnPropertyDescriptors(error)).filter(
+    ([name, property]) => names.includes(name) && name !== "message" && "get" in property,
+  );
+  if (getters.length === 0) return;
+  for (const [name] of getters) Reflect.deleteProperty(error, name);
+  Object.setPrototypeOf(error, Object.create(Object.getPrototypeOf(error), Object.fromEntries(getters)));
 }
 
 function define(target: object, key: PropertyKey, value: unknown, enumerable: boolean): void {

@@ -84,7 +84,8 @@ export class StepResults {
     const { parts, options, scheduler, guard } = run;
     this.#onResult = onResult;
     this.#parts = parts;
-    this.copies = options.stepErrors === "copy" ? new CopiedErrors(parts, (error) => run.onError(error)) : null;
+    const endRun = options.onAmbiguity === "refuse" ? (error: Error): void => run.onError(error) : null;
+    this.copies = options.stepErrors === "copy" ? new CopiedErrors(parts, endRun) : null;
     this.#guard = guard;
     this.#scheduler = scheduler;
     for (const step of parts.log.loaded) {
