@@ -3,6 +3,7 @@ import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { TaskReference } from "./record.ts";
 import type { StepIdentity } from "./step-format.ts";
+import type { TaskError } from "./task-error.ts";
 
 /** Ends every message, so that the stored reason of a failed task shows it too. */
 const SUFFIX = ' (onAmbiguity is "refuse")';
@@ -47,9 +48,10 @@ export function childRefused({ type }: TaskReference, { message }: Error): strin
   return `retry its child of type ${JSON.stringify(type)} first, because ${message.replace(SUFFIX, "")}`;
 }
 
-/** Returns the refusal that fails a parent too, given the message of its child's `TASK_FAILED`. */
-export function inheritedRefusal(message: string): QuorateError | null {
-  if (!isAmbiguity(message)) return null;
+/** Returns the refusal that fails a parent too, given its child's `TASK_FAILED`. */
+export function inheritedRefusal({ message, cause }: TaskError): QuorateError | null {
+  // An application's error can have any text.
+  if (cause?.code !== "INVALID_ARGUMENT" || !isAmbiguity(message)) return null;
   // Each ancestor adds to it, and a truncated reason would lose the suffix.
   return runRefused(message.slice(-MAX_INHERITED_LENGTH, -SUFFIX.length), "wait");
 }

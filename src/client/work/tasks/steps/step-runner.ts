@@ -13,6 +13,7 @@ import type { StepKind } from "../state/record.ts";
 import type { ReplayOptions } from "../state/replay-options.ts";
 import { PATHS, type Step, type StepIdentity, stepName } from "../state/step-format.ts";
 import { isCipherError } from "../store/task-cipher.ts";
+import { LastReceives, newCall } from "./calls.ts";
 import { decide } from "./decision.ts";
 import { PathGuard } from "./divergence/path-guard.ts";
 import { RetriedOrder } from "./divergence/retried-order.ts";
@@ -51,8 +52,7 @@ export class StepRunner {
   readonly tracer: StepTracer | null = StepTracer.forActiveHandler();
   /** The submissions of children in flight. */
   readonly submissions: Set<Promise<unknown>> = new Set();
-  /** The receives of each name that the handler has called together, most recently. */
-  readonly #lastReceives = new Map<string, Call[]>();
+  readonly #lastReceives = new LastReceives();
   /** The writes of failures and markers, which must precede the side effects of later steps. */
   #storing: Promise<unknown> | null = null;
   /** The last write of a run that has left steps without an outcome. */
@@ -335,29 +335,15 @@ export class StepRunner {
   }
 
   #match(kind: StepKind, name: string, actions: Actions, promise: StepPromise<unknown>): void {
-    const { typeContext } = this.parts;
     const { identity, found } = this.#find(kind, name, actions);
     this.#calls += 1;
     const stored = found?.state === "reset" ? undefined : found;
     // A stored wait ignores its duration.
     if (stored === undefined || kind === "step" || kind === "call") actions.check();
-    const { decode = (value) => typeContext.codec.revive(value, `the step ${JSON.stringify(name)}`) } = actions;
-    const { present, writesOnMessage, resetsAttempts, checkMessage } = actions;
-    const call = {
-      promise,
-      decode,
-      present,
-      writesOnMessage,
-      resetsAttempts,
-      checkMessage,
-      round: this.scheduler.round,
-      isOvertaken: false,
-      isHanded: false,
-      wasHeld: false,
-    };
+    const call = newCall(this.parts.typeContext.codec, name, actions, promise, this.scheduler.round);
     this.host.heartbeat();
     this.pending.add(promise);
-    if (kind === "receive") this.#overtakeReceives(name, call);
+    if (kind === "receive" && this.#lastReceives.add(name, call)) this.#onOvertaken(name);
     this.parts.dryRun?.onCall(identity, found, promise);
     this.guard.onCall(found);
     if (this.#state === "running") this.refusals?.onCall(identity, call);
@@ -403,13 +389,7 @@ export class StepRunner {
     }
   }
 
-  /** See `Call.isOvertaken`. */
-  #overtakeReceives(name: string, call: Call): void {
-    const earlier = this.#lastReceives.get(name) ?? [];
-    if (earlier[0]?.round === call.round) return void earlier.push(call);
-    this.#lastReceives.set(name, [call]);
-    for (const other of earlier) other.isOvertaken = !other.isHanded && other.promise.isAwaited;
-    if (!earlier.some(({ isOvertaken }) => isOvertaken)) return;
+  #onOvertaken(name: string): void {
     if (this.refusals !== null && this.#state === "running") this.refusals.onOvertakenReceive(name);
     else warnOvertakenReceive(this.parts.typeContext, name);
   }
@@ -468,7 +448,7 @@ export class StepRunner {
     const { message, value, error } = finish.fields;
     // The child has succeeded, but its result exceeds this task's limit.
     if (error?.code === "INVALID_ARGUMENT") return this.onError(invalidArgument(error.message));
-    const refusal = error && inheritedRefusal(this.parts.typeContext.codec.cipher.showError(error).message);
+    const refusal = error && inheritedRefusal(this.parts.typeContext.codec.cipher.showError(error));
     if (refusal) return this.onError(refusal);
     if (message !== undefined && call.writesOnMessage !== undefined) {
       finish = { ...finish, writes: call.writesOnMessage(step, message.id) };
