@@ -97,6 +97,14 @@ test("an unlisted class is reported, and listing it later changes no replay", as
   assert.match(warnings, /^QUORATE_UNDECLARED_ERROR .*instanceof ApiError/);
 });
 
+test("a test for a symbol is reported only if the unlisted class may have had it", async () => {
+  const mark = Symbol.for("sdk.error");
+  class Marked extends Error {}
+  Object.assign(Marked.prototype, { [mark]: true });
+  assert.equal((await caught(new ApiError(), (error) => error[mark])).warnings, "");
+  assert.match((await caught(new Marked(), (error) => error[mark])).warnings, /^QUORATE_UNDECLARED_ERROR/);
+});
+
 test("reading a lost part is reported, but logging the error is not", async () => {
   assert.match((await caught(new ApiError(), (error) => error.socket)).warnings, /has read error\.socket/);
   assert.equal((await caught(new ApiError(), (error, task) => task.log(error, { error }))).warnings, "");

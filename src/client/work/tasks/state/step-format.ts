@@ -249,6 +249,8 @@ export interface ObjectCopy {
   readonly unnamed?: "symbols" | "any" | undefined;
   /** The names that an error inherits from its `subclasses`, unless there are too many. */
   readonly members?: readonly string[] | undefined;
+  /** Whether it also inherits symbols from them. Absent if that is unknown. */
+  readonly inheritsSymbols?: boolean | undefined;
 }
 
 export type ValueCopy =

@@ -148,7 +148,11 @@ class Copier {
     }
     const { length } = members.join("','");
     const fits = length <= MAX_LOST_NAMES_LENGTH && this.#take(length);
-    return { ...this.#object(error, fields, () => true), members: fits ? members : undefined };
+    const inheritsSymbols =
+      this.#isBasic || owners.length === 1
+        ? source?.details?.inheritsSymbols
+        : owners.slice(1).some((owner) => Object.getOwnPropertySymbols(owner).length > 0);
+    return { ...this.#object(error, fields, () => true), members: fits ? members : undefined, inheritsSymbols };
   }
 
   #object(object: object, fields: readonly Field[], isAllowed: (name: string) => boolean): ObjectCopy {

@@ -80,7 +80,7 @@ export class Reviver {
     if (this.#hidesLost) inheritGetters(error, details?.lost ?? []);
     // Earlier releases do not record what they leave out.
     const unnamed = details === undefined ? "any" : details.unnamed;
-    if (this.#hasOriginal) this.#watchUnnamed(path, error, unnamed, lostClass, details?.members);
+    if (this.#hasOriginal) this.#watchUnnamed(path, error, unnamed, lostClass, details);
     return error;
   }
 
@@ -133,7 +133,7 @@ export class Reviver {
         if (path.endsWith(".headers") && copy[1].unnamed === "any") {
           define(object, "get", (name: string) => Reflect.get(object, name.toLowerCase()), false);
         }
-        this.#watchUnnamed(path, object, copy[1].unnamed, undefined, undefined);
+        this.#watchUnnamed(path, object, copy[1].unnamed, undefined);
         return object;
       }
     }
@@ -185,7 +185,7 @@ export class Reviver {
     target: object,
     unnamed: ObjectCopy["unnamed"],
     className: string | undefined,
-    members: readonly string[] | undefined,
+    { members, inheritsSymbols }: Partial<ObjectCopy> = {},
   ): void {
     if (unnamed === undefined && className === undefined) return;
     const prototype: object = Object.getPrototypeOf(target);
@@ -196,6 +196,7 @@ export class Reviver {
     const onRead = (key: string | symbol): void => {
       if (key === "constructor") return onClassRead();
       if (key in prototype || PROBED.has(key)) return;
+      if (typeof key === "symbol" && inheritsSymbols === false && unnamed === undefined) return;
       if (className !== undefined && (typeof key === "symbol" || members?.includes(key) !== false))
         return onClassRead(key);
       if (unnamed === "any" || typeof key === "symbol")
