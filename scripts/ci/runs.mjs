@@ -40,7 +40,7 @@ const GATE = [
 /** The searches are the soak tests that these globs match, by stage name or path. */
 const SEARCHES = [
   "{fuzz,mutants-*,mutation,properties,simulation,steady-load}",
-  "**/{swarm,*exhaustive,generated-programs,combinations}.soak.test.ts",
+  "**/{swarm,*exhaustive,generated-*,combinations}.soak.test.ts",
 ];
 
 /** @typedef {import("../tests/jobs.mjs").Job} Job */

@@ -1,9 +1,11 @@
 /** The check that the tests of generated programs share. */
 import assert from "node:assert/strict";
 import { compare } from "./compare.ts";
-import type { History } from "./history.ts";
-import type { Library } from "./library.ts";
-import { knownFaultsOf, violationsOf } from "./rules/index.ts";
+import { deploysOf, programsWith } from "./defaults.ts";
+import { type History, ROOT_ID } from "./history.ts";
+import { type Library, loadMemoryLibrary } from "./library.ts";
+import { inMemory } from "./memory-cluster.ts";
+import { check, knownFaultsOf, violationsOf } from "./rules/index.ts";
 import { explain, runSeeds, shrunk } from "./seeds.ts";
 
 /** The result of `knownFaultsOf` for each seed that has a known fault. */
@@ -23,6 +25,21 @@ export async function assertRules(
     histories.push(history);
   }
   assertPinned(histories, start, pinned);
+  return histories;
+}
+
+/** Asserts that the seeds of `--memory --defaults 0.6` have no wrong result, and returns their histories. */
+export async function assertDefaults(start: number, count: number, flag: "" | "--deploys" = ""): Promise<History[]> {
+  const tree = inMemory(await loadMemoryLibrary());
+  const histories: History[] = [];
+  for await (const [seed, history] of runSeeds(tree, start, count, (flag ? deploysOf : programsWith)("0.6"))) {
+    const wrong = check(history).find(({ verdict }) => verdict !== "tolerated");
+    const command = `${commandFor(seed)} --memory --defaults 0.6 ${flag}`;
+    if (wrong) assert.fail(`${command}\n${explain(await shrunk(tree, history, wrong.kind))}`);
+    histories.push(history);
+  }
+  const done = histories.filter(({ tasks }) => tasks.get(ROOT_ID)?.state === "done");
+  assert.ok(done.length > count / 2, `only ${done.length} of ${count} programs ended done`);
   return histories;
 }
 

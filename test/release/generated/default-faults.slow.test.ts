@@ -101,6 +101,10 @@ const others = [step(20, { name: "other" }), step(21, { name: "other", hasEffect
 const programs = (isSafe) => EXAMPLES.map(([, , program]) => program(isSafe));
 const faulty = await runPrograms(library, programs(false));
 const safe = await runPrograms(library, programs(true));
+const withDefaults = await runPrograms(
+  library,
+  programs(false).map((program) => ({ ...program, defaults: "0.6" })),
+);
 const extended = programs(false).map((program) => ({ ...program, script: [...others, ...program.script] }));
 const planted = await runPrograms(library, extended, { plant });
 
@@ -113,6 +117,10 @@ for (const [index, [kind, positions]] of EXAMPLES.entries()) {
   test(`example ${index} has no finding in its safe form`, () => {
     assert.deepEqual(check(safe[index]), []);
     assert.equal(safe[index].tasks.get("root").state, "done");
+  });
+
+  test(`example ${index} gives no wrong result with the defaults of 0.6`, () => {
+    assert.deepEqual(violationsOf(withDefaults[index]), [], explain(withDefaults[index]));
   });
 
   test(`example ${index} hides no other finding`, () => {

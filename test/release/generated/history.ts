@@ -50,8 +50,7 @@ export interface Decision extends Event {
 }
 
 /** A catch's test of a step's error. */
-export interface ErrorTest {
-  readonly at: string;
+export interface ErrorTest extends Event {
   readonly test: ErrorKind;
   readonly thrown: ErrorKind;
   /** The result for the original error. */

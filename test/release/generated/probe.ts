@@ -96,7 +96,14 @@ export class Probe {
     const [at, thrown] = [this.position(local), work.error ?? "code"];
     const instruction = this.#history.instructionAt(at);
     if (run.scope !== this.#run.scope || !instruction || !("test" in instruction)) return undefined;
-    const record = { at, test: instruction.test, thrown, expected: test(this.errors.create(thrown, "")) };
+    const record = {
+      at,
+      run: this.#run,
+      time: this.#history.trace.length,
+      test: instruction.test,
+      thrown,
+      expected: test(this.errors.create(thrown, "")),
+    };
     this.#history.errorTests.push(record);
     return record;
   }

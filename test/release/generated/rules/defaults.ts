@@ -1,9 +1,10 @@
 /** The further rules for a program with the option `defaults`. */
-import { ERROR_TESTS, LOSSY_TESTS } from "../errors.ts";
+import { ERROR_TESTS } from "../errors.ts";
 import type { ErrorTest, History } from "../history.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 
 export const REFUSAL = /\(onAmbiguity is "refuse"\)/;
+const LOST_PART = /which the copy of the error of ".*" lacks/;
 
 /** A refusal names a form that the program has used. An explicit program gets none. */
 export function* refusals(history: History): Findings {
@@ -30,6 +31,7 @@ function ambiguousForm(history: History, text: string, isPlain: boolean): string
   if (isShared(/share the name "(.*?)"/)) return "a retry of calls that share a name";
   if (isShared(/receive\("(.*?)"\) was called while/)) return "concurrent receives with one name";
   if (text.includes("may have lost a race")) return "a retry of a race with a late message";
+  if (LOST_PART.test(text) && history.errorTests.some(needsPrivateField)) return "a test of an error's private field";
   if (!text.includes("may belong to the handler")) return null;
   if (history.executions.some(({ work }) => work.isImplicit)) return "a write on the task in or beside a step";
   const writes = [...history.ofKind(history.effects, "effect"), ...history.ofKind(history.calls, "append", "publish")];
@@ -48,21 +50,33 @@ export function* errors(history: History): Findings {
   if (!history.hasOnlyDefaults) return;
   const { errorTests, warnings } = history;
   for (const each of errorTests) {
-    if (each.isMatch === undefined || each.isMatch === each.expected) continue;
+    if (each.isMatch === undefined || each.isMatch === each.expected || wasRefused(history, each)) continue;
     const detail = `${each.at}: ${ERROR_TESTS[each.test]} is ${each.isMatch}`;
     yield each.test === "unlisted" && warnings.some(({ code }) => code === "QUORATE_UNDECLARED_ERROR")
       ? tolerated("an unlisted class failed instanceof, with a warning", detail)
       : broken(`a catch took the wrong branch (${each.test})`, detail);
   }
   for (const { code, text } of warnings) {
-    if (/^QUORATE_(UNDECLARED|STEP)_ERROR$/.test(code) && !errorTests.some(readsLostPart))
+    if (/^QUORATE_(UNDECLARED|STEP)_ERROR$/.test(code) && !errorTests.some(testsUnlistedClass))
       yield broken("a correct program got a warning", text);
   }
 }
 
 /** The copy of an unlisted error cannot tell which class `instanceof` asks for. */
-function readsLostPart({ test, thrown, expected }: ErrorTest): boolean {
+function testsUnlistedClass({ test, thrown }: ErrorTest): boolean {
+  return thrown === "unlisted" && ERROR_TESTS[test].includes("instanceof");
+}
+
+/** The generated headers are in a private field too. */
+function needsPrivateField({ test, expected }: ErrorTest): boolean {
+  return expected && (test === "headers" || test === "private");
+}
+
+/** Whether the test has ended its run. A fault can keep that refusal from being stored. */
+function wasRefused(history: History, test: ErrorTest): boolean {
+  if (!needsPrivateField(test) || history.isFollowed(test) || history.hasCommitted(test.run)) return false;
   return (
-    (LOSSY_TESTS.includes(test) && expected) || (thrown === "unlisted" && ERROR_TESTS[test].includes("instanceof"))
+    history.faults.length > 0 ||
+    [...history.failures, ...history.childFailures].some(({ text }) => LOST_PART.test(text))
   );
 }
