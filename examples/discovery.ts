@@ -3,8 +3,8 @@ import type { AddressInfo } from "node:net";
 import { connect, httpCheck, type Registration, serviceDispatcher, serviceFetch } from "quorate";
 
 const endpoints = process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379";
-await using provider = await connect(endpoints);
-await using consumer = await connect(endpoints);
+await using provider = await connect(endpoints, { defaults: "0.6" });
+await using consumer = await connect(endpoints, { defaults: "0.6" });
 const service = "guide-shop";
 
 /** Starts a server that responds with its ID, and registers it with a health check. */
@@ -34,22 +34,19 @@ await until("a=up");
 const b = await open("b", ["v2"]);
 await until("a=up b=up");
 
-// These options keep retries and ejections from overloading a failing service.
-const limits = { retryBudget: {}, panicThreshold: 0.5 };
-
 // Use the service name as the host. Requests alternate between the instances.
-await using call = serviceFetch(consumer.services, { ...limits, policy: "roundRobin" });
+await using call = serviceFetch(consumer.services, { policy: "roundRobin" });
 const answers = new Set<string>();
 while (answers.size < 2) answers.add(await (await call(`http://${service}/`)).text());
 console.log("responses:", [...answers].sort());
 
 // A dispatcher does the same for undici-based clients. This one filters by tag.
-await using dispatcher = serviceDispatcher(consumer.services, { ...limits, filter: { tags: ["v2"] } });
+await using dispatcher = serviceDispatcher(consumer.services, { filter: { tags: ["v2"] } });
 const init = { method: "GET", dispatcher };
 console.log("tagged v2:", await (await fetch(`http://${service}/`, init)).text());
 
 // A caller works with any protocol, and retries idempotent calls on another instance.
-await using caller = consumer.services.caller(service, limits);
+await using caller = consumer.services.caller(service);
 let attempts = 0;
 const result = caller.call(
   async ({ address }) => {

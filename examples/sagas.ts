@@ -1,8 +1,8 @@
 import { connect, type QuorateError, refused, saga, storeBarrier } from "quorate";
 
 const endpoints = process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379";
-await using q = await connect(endpoints);
-await using client = await connect(endpoints);
+await using q = await connect(endpoints, { defaults: "0.6" });
+await using client = await connect(endpoints, { defaults: "0.6" });
 
 // Two services. Their barriers use each call's idempotency key to filter duplicate and reordered calls.
 const stock = storeBarrier(q.kv, "guide/stock");
@@ -36,7 +36,7 @@ const plan = saga<{ item: string; price: number }>()
   // Steps after the pivot are retried, never compensated.
   .pivot()
   .step("ship", { run: ({ item }) => `${item} shipped` });
-await using _definition = q.sagas.define("guide/order", plan, { timeoutMs: 60_000, uniqueKeys: true });
+await using _definition = q.sagas.define("guide/order", plan, { timeoutMs: 60_000 });
 
 // Starting a saga needs only its name.
 type Outputs = { charge: string; ship: string };

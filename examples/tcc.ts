@@ -1,6 +1,6 @@
 import { connect, refused, storeBarrier, type TccService, tcc } from "quorate";
 
-await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379");
+await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379", { defaults: "0.6" });
 
 // A reservation service. Seats move between free, held and sold; the barrier makes each move idempotent.
 function seats(name: string): TccService<number, string> {
@@ -35,7 +35,7 @@ const show = async (): Promise<string> => {
 };
 
 const plan = tcc<number>().service("train", seats("guide/train")).service("show", seats("guide/show"));
-await using evenings = q.tcc.define("guide/evening", plan, { uniqueKeys: true });
+await using evenings = q.tcc.define("guide/evening", plan);
 
 const two = await evenings.start(2);
 console.log(await two.result({ timeoutMs: 30_000 }));

@@ -6,11 +6,11 @@ import { sendRequests } from "./support/requests.ts";
 
 await using demo = new Demo();
 const { url } = await startStore(demo);
-await using q = await connect(url);
+await using q = await connect(url, { defaults: "0.6" });
 for (const id of ["a", "b"]) await demo.start("server", url, id);
 const c = await demo.start("server", url, "c");
 
-await using call = serviceFetch(q.services, { policy: "roundRobin", retryBudget: {}, panicThreshold: 0.5 });
+await using call = serviceFetch(q.services, { policy: "roundRobin" });
 console.log(await sendRequests(() => call("http://web/")));
 
 await kill(c);

@@ -8,7 +8,7 @@ for (const engine of ["raft", "paxos", "zab"]) {
   await using demo = new Demo();
   const members = await startCluster(demo, engine);
   const urls = members.map(({ url }) => url);
-  await using q = await connect(urls);
+  await using q = await connect(urls, { defaults: "0.6" });
   console.log(`${engine}: 3 members, and 4 writers that each increment a counter 50 times`);
 
   await q.counter("visits").get({ timeoutMs: 60_000 });
@@ -31,7 +31,7 @@ for (const engine of ["raft", "paxos", "zab"]) {
   console.log(`  ${acknowledged} increments acknowledged, and the counter is ${await q.counter("visits").get()}`);
 
   await leader.restart();
-  await using restarted = await connect(leader.url);
+  await using restarted = await connect(leader.url, { defaults: "0.6" });
   console.log(
     `  restarted the former leader, which reads ${await restarted.counter("visits").get({ timeoutMs: 60_000 })}`,
   );

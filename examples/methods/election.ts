@@ -7,7 +7,7 @@ import { until } from "./support/until.ts";
 
 await using demo = new Demo();
 const { url } = await startStore(demo);
-await using q = await connect(url);
+await using q = await connect(url, { defaults: "0.6" });
 const byArrival = q.election("by-arrival");
 const byNumber = q.rankedElection("by-number");
 

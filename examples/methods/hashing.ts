@@ -7,7 +7,7 @@ import { until } from "./support/until.ts";
 
 await using demo = new Demo();
 const { url } = await startStore(demo);
-await using q = await connect(url);
+await using q = await connect(url, { defaults: "0.6" });
 for (const id of ["a", "b", "c"]) await demo.start("server", url, id);
 const d = await demo.start("server", url, "d");
 const keys = Array.from({ length: 200 }, (_, n) => `user/${n}`);

@@ -5,7 +5,7 @@ import { Demo, kill } from "./support/demo.ts";
 
 await using demo = new Demo();
 const { url } = await startStore(demo);
-await using q = await connect(url);
+await using q = await connect(url, { defaults: "0.6" });
 
 const report = await q.tasks.type<null, string>("report").submit(null, { delayMs: 1_000 });
 const mail = await q.tasks.type<null, string>("mail").submit(null, { after: [report] });

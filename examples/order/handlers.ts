@@ -35,8 +35,8 @@ const handlers: TaskModule = (q) => {
   }
 
   return {
-    "shop/order": { handler: fulfil, onChangedPath: "wait" },
-    "shop/shipping": { handler: ship, onChangedPath: "wait" },
+    "shop/order": { handler: fulfil, steps: { timeoutMs: 60_000 } },
+    "shop/shipping": { handler: ship, steps: { timeoutMs: 60_000 } },
   };
 };
 

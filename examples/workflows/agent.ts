@@ -1,6 +1,6 @@
 import { connect } from "quorate";
 
-await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379");
+await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379", { defaults: "0.6" });
 
 /** Stands in for a language model. */
 function model(history: string[]): { tokens: string[]; tool: string | null } {
@@ -24,7 +24,7 @@ const agent = q.tasks.define(
       history.push(isApproved === true ? await task.step(tool, () => `${tool} done`) : `${tool} denied`);
     }
   },
-  { onChangedPath: "wait" },
+  { steps: { timeoutMs: 60_000 } },
 );
 await using _worker = agent.start();
 

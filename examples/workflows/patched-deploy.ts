@@ -1,24 +1,21 @@
 import { connect, type RunningTask } from "quorate";
 
-await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379");
-
-// With recordStart, a task that crashes while it sends the email stays on the old path too.
-const sending = { attempts: 5, recordStart: true };
+await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379", { defaults: "0.6" });
 
 async function before(user: string, task: RunningTask): Promise<void> {
-  await task.step("email", () => console.log(`email to ${user}`), sending);
+  await task.step("email", () => console.log(`email to ${user}`));
   await task.publish("invited", true);
   await task.receive("confirmed");
 }
 
 async function after(user: string, task: RunningTask): Promise<void> {
-  if (task.patched("use sms")) await task.step("sms", () => console.log(`SMS to ${user}`), sending);
-  else await task.step("email", () => console.log(`email to ${user}`), sending);
+  if (task.patched("use sms")) await task.step("sms", () => console.log(`SMS to ${user}`));
+  else await task.step("email", () => console.log(`email to ${user}`));
   await task.publish("invited", true);
   await task.receive("confirmed");
 }
 
-const signup = q.tasks.type<string, void>("workflows/signup", { onChangedPath: "wait", runMs: 60_000 });
+const signup = q.tasks.type<string, void>("workflows/signup", { steps: { timeoutMs: 60_000 } });
 const oldWorker = signup.work(before);
 const ada = await signup.submit("ada");
 await ada.published("invited", { until: true });

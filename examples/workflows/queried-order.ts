@@ -1,6 +1,6 @@
 import { connect } from "quorate";
 
-await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379");
+await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379", { defaults: "0.6" });
 
 const order = q.tasks.define(
   "workflows/order",
@@ -10,7 +10,7 @@ const order = q.tasks.define(
     const courier = await task.receive<string>("collected");
     await task.publish("status", `${item} shipped with ${courier}`);
   },
-  { onChangedPath: "wait" },
+  { steps: { timeoutMs: 60_000 } },
 );
 await using _worker = order.start();
 const { id } = await order.submit("book");

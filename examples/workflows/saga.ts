@@ -1,6 +1,6 @@
 import { connect, NonRetryableError } from "quorate";
 
-await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379");
+await using q = await connect(process.env.QUORATE_ENDPOINTS ?? "http://127.0.0.1:2379", { defaults: "0.6" });
 
 class SoldOut extends NonRetryableError {}
 
@@ -10,7 +10,6 @@ function book(item: string, attempt: number): void {
   if (item === "car") throw new SoldOut("no car is left");
 }
 
-const retries = { attempts: 5, retry: { baseMs: 20 }, timeoutMs: 10_000 };
 const trip = q.tasks.define(
   "workflows/trip",
   async (items: string[], task) => {
@@ -18,16 +17,16 @@ const trip = q.tasks.define(
     try {
       for (const item of items) {
         started.unshift(item); // A booking that timed out may have succeeded.
-        await task.step(`book ${item}`, ({ attempt }) => book(item, attempt), retries);
+        await task.step(`book ${item}`, ({ attempt }) => book(item, attempt));
       }
       return "booked";
     } catch (error) {
-      for (const item of started) await task.step(`undo ${item}`, () => console.log(`undo ${item}`), retries);
+      for (const item of started) await task.step(`undo ${item}`, () => console.log(`undo ${item}`));
       if (error instanceof SoldOut) return error.message;
       throw error;
     }
   },
-  { errors: [SoldOut], onChangedPath: "wait", runMs: 300_000 },
+  { errors: [SoldOut], retry: { baseMs: 20 }, steps: { timeoutMs: 10_000 } },
 );
 await using _worker = trip.start();
 

@@ -43,7 +43,8 @@ export async function openShop(t) {
   await once(server.listen(0, "127.0.0.1"), "listening");
   // A worker that lost its session on a loaded machine would repeat a request.
   const flags = ["--ttl", "5s", "--concurrency", "16", "--endpoints", endpoints];
-  const startWorker = () => new RunningCommand(["worker", join(root, "examples/order/handlers.ts"), ...flags]);
+  const startWorker = () =>
+    new RunningCommand(["worker", join(root, "examples/order/handlers.ts"), "--defaults", "0.6", ...flags]);
   let worker = startWorker();
   t.after(async () => {
     worker.signal("SIGKILL");

@@ -137,6 +137,7 @@ export const CONTENTS = [
       "docs/reference/api.md",
       "docs/reference/types.md",
       "docs/reference/defaults.md",
+      "docs/reference/older-defaults.md",
       "docs/reference/task-options.md",
       "docs/reference/task-limit-rules.md",
       "docs/reference/task-edge-cases.md",

@@ -3,7 +3,11 @@ import { connect, storeParticipant } from "quorate";
 import { ready } from "../support/demo.ts";
 
 const [protocol, key = "", euUrl = "", usUrl = "", asiaUrl = ""] = process.argv.slice(2);
-const [eu, us, asia] = await Promise.all([connect(euUrl), connect(usUrl), connect(asiaUrl)]);
+const [eu, us, asia] = await Promise.all([
+  connect(euUrl, { defaults: "0.6" }),
+  connect(usUrl, { defaults: "0.6" }),
+  connect(asiaUrl, { defaults: "0.6" }),
+]);
 
 for (const participant of [storeParticipant("us", us.kv), storeParticipant("asia", asia.kv)]) {
   participant.commit = () => new Promise(() => ready());

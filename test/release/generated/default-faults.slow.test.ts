@@ -130,8 +130,8 @@ for (const [index, [kind, positions]] of EXAMPLES.entries()) {
   });
 }
 
-test("every kind has an example, and a row in the guarantees", () => {
-  const page = readFileSync(new URL("../../../docs/guarantees.md", import.meta.url), "utf8");
+test("every kind has an example, and a row in the reference", () => {
+  const page = readFileSync(new URL("../../../docs/reference/older-defaults.md", import.meta.url), "utf8");
   const section = page.split("\n## ").find((text) => text.startsWith("Known faults"));
   const rows = Array.from(section.matchAll(/^\| (.*?) \|/gm), ([, kind]) => kind.replaceAll("`", "")).slice(2);
   assert.deepEqual(rows, Object.values(KNOWN_FAULTS));

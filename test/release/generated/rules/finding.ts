@@ -14,7 +14,7 @@ export interface Finding {
 
 export type Findings = Generator<Finding, void>;
 
-/** The kinds of known faults. `docs/guarantees.md` lists each in these words, with its safe form. */
+/** The kinds of known faults. `docs/reference/older-defaults.md` lists each in these words, with its safe form. */
 export const KNOWN_FAULTS = {
   lostEffect: "An effect through a limiter is lost",
   strayEffect: "An effect through a limiter commits without its step",
