@@ -251,3 +251,17 @@ for (const [name, writerOf] of Object.entries(WRITERS)) {
     assert.equal(errors.length, 0, String(errors[0]));
   });
 }
+
+test("the reads of an operation without a deadline outlast the request timeout in the queue, but not once sent", async () => {
+  const world = new World();
+  await world.load(2 * CAPACITY, 2, world.read);
+  using ctx = new OperationContext(world.clock);
+  const read = (key: string): Promise<unknown> => world.client.range(rangeRequest(key), ctx.callOptions());
+  const reads = Array.from({ length: 10 * CAPACITY }, () => read("a"));
+  const timeouts = [
+    read("stuck"),
+    world.client.range(rangeRequest("a")),
+    world.client.range(rangeRequest("a"), { ...ctx.callOptions(), ...CALL }),
+  ].map((call) => assert.rejects(call, { code: "TIMEOUT" }));
+  await world.runUntil(Promise.all([...reads, ...timeouts]));
+});

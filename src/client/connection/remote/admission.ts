@@ -48,11 +48,7 @@ export class Admission {
       { retryable: true },
     );
     ctx.lastFailure ??= this.#overloaded;
-    // A timeout would only send a session's write to the back of the queue.
-    const restartTimeout =
-      ctx.admission?.[SESSION_WRITE] === undefined
-        ? undefined
-        : ctx.suspendTimeout(operationOf(ctx)?.budgetMs ?? Infinity);
+    const restartTimeout = suspendTimeout(ctx);
     const removeListener = operationOf(ctx)?.onEnd(() => ctx.cancel(new WithdrawnError()));
     try {
       await this.#members.unlessMoved(connected, ctx.race(admitted));
@@ -67,6 +63,14 @@ export class Admission {
   leave(connected: Connected, ticket: Ticket, failure: unknown, ctx: OperationContext): void {
     this.#windows.get(connected)?.leave(ticket, outcomeOf(failure, ctx));
   }
+}
+
+/** Suspends a timeout that the caller did not choose, and that would only send the request to the back of the queue. */
+function suspendTimeout(ctx: OperationContext): (() => void) | undefined {
+  const options = ctx.admission ?? {};
+  const isInternal =
+    options[SESSION_WRITE] !== undefined || (options[OPERATION] !== undefined && options.timeoutMs === undefined);
+  return isInternal ? ctx.suspendTimeout(budgetOf(ctx, options)?.budgetMs ?? Infinity) : undefined;
 }
 
 function operationOf({ caller }: OperationContext): OperationContext | undefined {
