@@ -88,9 +88,10 @@ async function claimUntilGranted<C extends Claim>(
       if (granted === null) await ctx.race(acquisition.release());
       return granted;
     } catch (error) {
-      leaveWindow(failureOf(ctx));
       if (acquisition !== undefined) void acquisition.release();
       else if (queueing !== undefined) runtime.queue.leave(description);
+      // The removal has entered the window by now, so no other call takes the capacity that it needs.
+      leaveWindow(failureOf(ctx));
       if (acquisition === undefined || ctx.isDone || !hasCode(error, "SESSION_LOST")) throw error;
       backoff ??= new Backoff(runtime.random);
       await runtime.backOff(activity, ctx, backoff, error);
@@ -227,7 +228,9 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     const isTemporary = (error: unknown): boolean =>
       this.#lease === null ? isTransient(error) : outlasts(error, false);
     try {
-      if (this.#inFlight !== null) await ctx.race(this.#inFlight.catch(() => null));
+      // A request still occupies the link after its caller has stopped waiting.
+      const abandoned = this.#inFlight?.catch(() => null);
+      if (abandoned !== undefined) await sendCounted(runtime.window, () => ctx.race(abandoned));
       await runtime.retry(
         this.description,
         ctx,

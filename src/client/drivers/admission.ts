@@ -20,8 +20,8 @@ export async function sendAdmitted<T>(window: SendWindow, ctx: OperationContext,
 }
 
 /** Calls `send` at once, but counts it as load, so that new calls leave capacity for it. */
-export async function sendCounted(window: SendWindow, send: () => Promise<void>): Promise<void> {
-  const ticket = window.enter("release", Infinity);
+export async function sendCounted(window: SendWindow, send: () => Promise<unknown>): Promise<void> {
+  const ticket = window.count();
   try {
     await send();
   } finally {

@@ -127,3 +127,19 @@ for (const latencyMs of [600, 1_200]) {
     assert.deepEqual(new Set(await world.runUntil(Promise.all(calls.slice(500)))), new Set([true]));
   });
 }
+
+test("an abandoned claim counts as load until its request ends", async () => {
+  const world = new FakeWorld();
+  const { q, backend } = world.connect();
+  backend.delayMs = () => 300;
+  const stop = new AbortController();
+  const { signal } = stop;
+  const claims = Promise.allSettled(Array.from({ length: 32 }, (_, index) => q.lock(`${index}`).acquire({ signal })));
+  await world.advance(10);
+  const added = q.counter("a").add(1);
+  stop.abort();
+  await world.runUntil(claims);
+  await world.advance(400);
+  assert.equal(world.count, 0n);
+  assert.equal(await world.runUntil(added), 1n);
+});

@@ -12,7 +12,7 @@ import { clientClosed } from "../../session/errors.ts";
 import type { ClusterConfig } from "./config.ts";
 import { Credentials } from "./credentials.ts";
 import type { ClientLibrary } from "./library.ts";
-import { Pools, SUSPECT_MS } from "./pools.ts";
+import { Pools } from "./pools.ts";
 import { foreignResponse, objectOf, refusal } from "./responses.ts";
 
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -132,7 +132,7 @@ export class Api {
       );
     };
     const onConnection = (): void => {
-      timer ??= nodeClock.after(SUSPECT_MS, () => {
+      timer ??= nodeClock.after(this.#pools.suspectMs, () => {
         isRepeated = true;
         onRepeat?.();
         send();

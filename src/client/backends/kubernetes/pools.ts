@@ -2,16 +2,24 @@
  * Chooses the connections for requests. When one API server behind a load balancer goes silent, its connections stay
  * open, and a pool would hand them out one after another. So a pool is avoided while it has an overdue request, and is
  * discarded if that request never gets a response. If the response was only slow, the pool is used again.
+ *
+ * A TLS handshake costs more than a request, so replacing connections that are only slow would sustain an overload.
  */
 import type { AgentOptions } from "node:https";
 import { isDeepStrictEqual } from "node:util";
+import type { Clock, Scheduled } from "../../../environment.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { HttpClient, type HttpRequest, type HttpResponse } from "../../../shared/node/http-client.ts";
+import { HttpClient, HttpFailure, type HttpRequest, type HttpResponse } from "../../../shared/node/http-client.ts";
 
 /** How long a request may go without a response before its connection is suspect. */
-export const SUSPECT_MS = 2_000;
+const SUSPECT_MS = 2_000;
 /** The same for an overdue renewal's predecessor, whose lease may be short. */
 const URGENT_SUSPECT_MS = 150;
+/** While responses are slow, a request may take this many times their median, which allows for a handshake. */
+const SUSPECT_LATENCIES = 10;
+/** Leaves time to repeat a request before its timeout. */
+const MAX_SUSPECT_MS = 8_000;
+const LATENCY_SAMPLES = 15;
 const MAX_POOLS = 4;
 const MAX_SOCKETS_PER_POOL = 32;
 
@@ -26,9 +34,9 @@ class Pool {
     this.client = new HttpClient(options);
   }
 
-  get longestWaitMs(): number {
+  longestWaitMs(now: number): number {
     const oldest = this.unanswered.values().next().value;
-    return oldest === undefined ? 0 : nodeClock.now() - oldest.startedAt;
+    return oldest === undefined ? 0 : now - oldest.startedAt;
   }
 }
 
@@ -39,6 +47,20 @@ export class Pools {
   #watches: Pool | null = null;
   /** Pools that take no more requests, and are closed after their last. */
   readonly #retired = new Set<Pool>();
+  readonly #clock: Clock;
+  readonly #responses: { readonly at: number; readonly latencyMs: number }[] = [];
+
+  constructor(clock: Clock = nodeClock) {
+    this.#clock = clock;
+  }
+
+  /** How long a request may now go without a response. Old responses and a few slow ones do not extend it. */
+  get suspectMs(): number {
+    const since = this.#clock.now() - MAX_SUSPECT_MS;
+    const latencies = this.#responses.map(({ at, latencyMs }) => (at < since ? 0 : latencyMs));
+    const medianMs = latencies.sort((a, b) => b - a)[LATENCY_SAMPLES >> 1] ?? 0;
+    return Math.min(MAX_SUSPECT_MS, Math.max(SUSPECT_MS, SUSPECT_LATENCIES * medianMs));
+  }
 
   /**
    * @param isUrgent true for a renewal whose predecessor is overdue
@@ -48,21 +70,56 @@ export class Pools {
     this.#useCertificates(tls);
     const pool = this.#choose(
       tls,
-      isUrgent ? URGENT_SUSPECT_MS : SUSPECT_MS,
+      isUrgent ? URGENT_SUSPECT_MS : this.suspectMs,
       isRenewal ? MAX_SOCKETS_PER_POOL : Infinity,
     );
+    const { method, signal } = request;
+    if (method !== "GET" || signal === undefined || signal.aborted) return await this.#send(pool, request);
+    return await this.#read(pool, request, signal);
+  }
+
+  /** Rejects as soon as `signal` aborts, but lets a read that has a connection finish, unless it becomes suspect. */
+  #read(pool: Pool, request: HttpRequest, signal: AbortSignal): Promise<HttpResponse> {
+    const { promise, resolve, reject } = Promise.withResolvers<HttpResponse>();
+    const stop = new AbortController();
+    let startedAt = -Infinity;
+    let timer: Scheduled | undefined;
+    const onConnection = (): void => {
+      startedAt = this.#clock.now();
+      request.onConnection?.();
+    };
+    const abandon = (): void => {
+      const remainingMs = startedAt + this.suspectMs - this.#clock.now();
+      if (remainingMs <= 0) return stop.abort();
+      timer = this.#clock.after(remainingMs, abandon);
+      reject(new HttpFailure(Object.assign(new Error("the request was aborted"), { code: "ABORT_ERR" }), true));
+    };
+    signal.addEventListener("abort", abandon);
+    this.#send(pool, { ...request, signal: stop.signal, onConnection })
+      .finally(() => {
+        timer?.cancel();
+        signal.removeEventListener("abort", abandon);
+      })
+      .then(resolve, reject);
+    return promise;
+  }
+
+  async #send(pool: Pool, request: HttpRequest): Promise<HttpResponse> {
     const entry = { startedAt: Infinity };
     const onConnection = (): void => {
-      entry.startedAt = nodeClock.now();
+      entry.startedAt = this.#clock.now();
       pool.unanswered.add(entry);
       request.onConnection?.();
     };
     pool.users++;
     try {
-      return await pool.client.request({ ...request, onConnection });
+      const response = await pool.client.request({ ...request, onConnection });
+      const at = this.#clock.now();
+      if (this.#responses.push({ at, latencyMs: at - entry.startedAt }) > LATENCY_SAMPLES) this.#responses.shift();
+      return response;
     } catch (error) {
       const isSuspect =
-        nodeClock.now() - entry.startedAt >= SUSPECT_MS || (error as NodeJS.ErrnoException).code === "ETIMEDOUT";
+        this.#clock.now() - entry.startedAt >= this.suspectMs || (error as NodeJS.ErrnoException).code === "ETIMEDOUT";
       if (isSuspect) this.#retire(pool);
       throw error;
     } finally {
@@ -85,7 +142,9 @@ export class Pools {
   }
 
   #choose(tls: AgentOptions, limitMs: number, maxUsers: number): Pool {
-    const responsive = this.#requests.find((pool) => pool.longestWaitMs < limitMs && pool.users < maxUsers);
+    const responsive = this.#requests.find(
+      (pool) => pool.longestWaitMs(this.#clock.now()) < limitMs && pool.users < maxUsers,
+    );
     if (responsive !== undefined) return responsive;
     if (this.#requests.length === MAX_POOLS) return this.#requests.reduce((a, b) => (b.users <= a.users ? b : a));
     const pool = new Pool({ ...tls, maxSockets: MAX_SOCKETS_PER_POOL });

@@ -13,6 +13,8 @@ const SLOW_MS = 250;
 export const MIN_LIMIT = 4;
 /** The limit is lifted after this long without a slow response. */
 const FORGET_MS = 30_000;
+/** The most that a slow response adds to a permanent limit. A jump would send a burst, which may need new connections. */
+const MAX_STEP = 0.5;
 
 export interface Flight extends TimeBudget {
   readonly sentAt: number;
@@ -49,15 +51,19 @@ export class AdaptiveLimit {
     return this.#limit;
   }
 
-  responded(flight: Flight, now: number): void {
-    const { sentAt, load } = flight;
+  /** @param meanLoad the average work in flight since `flight` was sent */
+  responded(flight: Flight, now: number, meanLoad: number = flight.load): void {
+    const { sentAt } = flight;
+    // A permanent limit counts work of several requests, which later work delays too. At the lowest limit, any further
+    // load consists of releases and probes, and must not keep the baseline from rising.
+    const canFall = this.#isAlwaysLimited && this.#limit > MIN_LIMIT;
+    const load = canFall ? meanLoad : flight.load;
     const timeoutMs = (flight.spentMs ?? 0) + flight.budgetMs;
     const latencyMs = Math.max(1, now - sentAt);
     const slowMs = Math.min(SLOW_MS, timeoutMs / 4);
-    // Work of several requests is also delayed by later work, which its load omits. A response that takes much of the
-    // timeout therefore lowers a permanent limit at once, and raises the baseline only when the limit cannot fall.
-    const isAtRisk = this.#isAlwaysLimited && this.#limit > MIN_LIMIT && latencyMs > timeoutMs / 3;
-    const isUnrelatedToLoad = !isAtRisk && this.#isUnrelatedToLoad(flight, latencyMs);
+    // A response that takes much of the timeout lowers a permanent limit at once, and does not raise the baseline.
+    const isAtRisk = canFall && latencyMs > timeoutMs / 3;
+    const isUnrelatedToLoad = !isAtRisk && this.#isUnrelatedToLoad(sentAt, load, latencyMs);
     this.latencyMs = latencyMs;
     this.#load = load;
     if (latencyMs < slowMs) {
@@ -70,7 +76,8 @@ export class AdaptiveLimit {
     if (latencyMs < this.#baselineMs || isUnrelatedToLoad) this.#baselineMs = latencyMs;
     const baselineMs = this.#baselineMs;
     const goalMs = baselineMs + Math.min(baselineMs, Math.max(baselineMs / 4, (timeoutMs - baselineMs) / 4));
-    const fitting = (load * goalMs) / latencyMs;
+    const highest = this.#isAlwaysLimited ? this.#limit + MAX_STEP : Infinity;
+    const fitting = Math.min(highest, (load * goalMs) / latencyMs);
     if (latencyMs <= goalMs) this.#raise(fitting);
     else if (isAtRisk) this.#limit = Math.max(MIN_LIMIT, Math.min(this.#limit, fitting));
     else if (++this.#lateInARow >= this.#samples) {
@@ -93,7 +100,7 @@ export class AdaptiveLimit {
   }
 
   /** Whether the response was slow with almost no load, much slower with the same load, or as slow as before with much less. */
-  #isUnrelatedToLoad({ sentAt, load }: Flight, latencyMs: number): boolean {
+  #isUnrelatedToLoad(sentAt: number, load: number, latencyMs: number): boolean {
     if (load <= MIN_LIMIT) return true;
     if (this.#limit === Infinity && load <= 1.2 * this.#load && latencyMs >= 1.5 * this.latencyMs) return true;
     const cut = this.#cut;

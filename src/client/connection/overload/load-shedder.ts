@@ -36,7 +36,7 @@ export class LoadShedder {
     return (isLate || spentMs <= briefMs) && spentMs + budgetMs <= BUDGET_MARGIN * this.#missedMs;
   }
 
-  /** Records a call that timed out in the queue. */
+  /** Records a call that timed out in the queue, or after waiting in it. */
   missed({ budgetMs, spentMs = 0 }: QueuedCall): void {
     if (budgetMs !== Infinity) this.#missedMs = Math.max(this.#missedMs, spentMs + budgetMs);
   }

@@ -15,6 +15,8 @@ export type Outcome = "responded" | "timedOut" | "failed";
 const LATE_SAMPLES = 8;
 /** If no call is sent for this long, a few exceed the limit, so that stuck calls cannot block the others. */
 const PROBE_MS = 1_000;
+/** A queue that is empty this soon after a call was shed does not show that the overload has ended. */
+const SHED_MEMORY_MS = 1_000;
 
 export class Ticket implements Flight, QueuedCall {
   readonly queuedAt: number;
@@ -26,6 +28,8 @@ export class Ticket implements Flight, QueuedCall {
   state: "waiting" | "sent" | "ended" = "waiting";
   sentAt = 0;
   load = 0;
+  /** The window's load integral when the call was sent. */
+  loadMs = 0;
   next: Ticket | null = null;
   /** The releases that wait for this write to leave the queue. */
   releases: Ticket[] | null = null;
@@ -42,6 +46,10 @@ export class SendWindow {
   readonly #limit: AdaptiveLimit;
   readonly #shedder = new LoadShedder();
   #inFlight = 0;
+  /** The integral of `#inFlight` over time, from when it was last 0 until `#integratedAt`. */
+  #loadMs = 0;
+  #integratedAt = 0;
+  #shedAt = -Infinity;
   /** Whether calls were admitted from the queue in this event-loop iteration, and may not have been sent yet. */
   #isResuming = false;
   #oldest: Ticket | null = null;
@@ -72,12 +80,20 @@ export class SendWindow {
       this.#lastWrite.releases ??= [];
       this.#lastWrite.releases.push(ticket);
     } else {
+      if (this.#newest === null && now - this.#shedAt > SHED_MEMORY_MS) this.#shedder.queueEmptied();
       if (this.#newest === null) this.#oldest = ticket;
       else this.#newest.next = ticket;
       this.#newest = ticket;
       if (purpose === "write") this.#lastWrite = ticket;
       this.#scheduleProbe();
     }
+    return ticket;
+  }
+
+  /** Like `enter`, for work that is in flight whatever waits. */
+  count(): Ticket {
+    const ticket = new Ticket(this.#clock.now(), Infinity, 0);
+    this.#send(ticket, ticket.queuedAt);
     return ticket;
   }
 
@@ -90,10 +106,15 @@ export class SendWindow {
   leave(ticket: Ticket, outcome: Outcome): void {
     const now = this.#clock.now();
     if (ticket.state === "sent") {
+      const loadMs = this.#integrateLoad(now) - ticket.loadMs;
+      const meanLoad = now > ticket.sentAt ? Math.round(loadMs / (now - ticket.sentAt)) : ticket.load;
       this.#inFlight -= 1;
-      if (outcome === "responded") this.#limit.responded(ticket, now);
+      if (outcome === "responded") this.#limit.responded(ticket, now, meanLoad);
       else if (outcome === "timedOut") this.#limit.timedOut(ticket, now);
-    } else if (ticket.state === "waiting" && outcome === "timedOut") this.#shedder.missed(ticket);
+    }
+    // A call that left the queue too late counts too. While nothing responds, the known latency is too low to predict that.
+    const hasWaited = ticket.state === "waiting" || (ticket.state === "sent" && ticket.sentAt > ticket.queuedAt);
+    if (hasWaited && outcome === "timedOut") this.#shedder.missed(ticket);
     ticket.state = "ended";
     ticket.admitted = ticket.admit = null;
     if (this.#oldest !== null) this.#admitUpTo(this.#limit.at(now), now);
@@ -103,8 +124,10 @@ export class SendWindow {
     for (let ticket = this.#oldest; ticket !== null; ticket = this.#oldest) {
       if (ticket.state === "waiting") {
         if (this.#inFlight >= limit) return this.#scheduleProbe();
-        if (this.#shedder.sheds(ticket, this.#newest ?? ticket, this.#limit.latencyMs, now)) ticket.state = "ended";
-        else {
+        if (this.#shedder.sheds(ticket, this.#newest ?? ticket, this.#limit.latencyMs, now)) {
+          ticket.state = "ended";
+          this.#shedAt = now;
+        } else {
           this.#send(ticket, now);
           this.#cancelProbe();
         }
@@ -115,13 +138,13 @@ export class SendWindow {
       for (const release of ticket.releases ?? []) if (release.state === "waiting") this.#send(release, now);
     }
     this.#newest = null;
-    this.#shedder.queueEmptied();
     this.#cancelProbe();
   }
 
   #send(ticket: Ticket, now: number): void {
     ticket.state = "sent";
     ticket.sentAt = now;
+    ticket.loadMs = this.#integrateLoad(now);
     ticket.load = ++this.#inFlight;
     if (ticket.admit === null) return;
     ticket.admit();
@@ -130,6 +153,13 @@ export class SendWindow {
     this.#clock.soon(() => {
       this.#isResuming = false;
     });
+  }
+
+  /** Call this before `#inFlight` changes. */
+  #integrateLoad(now: number): number {
+    this.#loadMs = this.#inFlight === 0 ? 0 : this.#loadMs + this.#inFlight * (now - this.#integratedAt);
+    this.#integratedAt = now;
+    return this.#loadMs;
   }
 
   #scheduleProbe(): void {
