@@ -28,7 +28,7 @@ const writesOnTask = withStep((task, name) => task.step(name, () => task.effect(
 const onError = (change) =>
   withStep((task, name, run) => task.step(name, run).catch((error) => Promise.reject(change(error))));
 
-const BUGS = [
+const BUGS: [string, object, unknown][] = [
   ["refusals: an explicit program was refused", { script: [step()], isExplicit: true }, writesOnTask],
   ["refusals: without a reason", { script: [step()] }, writesOnTask],
   [
