@@ -9,6 +9,8 @@ type Problem = readonly [kind: string, detail: string];
 /** The failures that a plan causes, directly or in a child or a dependency. */
 const EXPECTED =
   /injected <|run timeout|start timeout|heartbeat|deadline|queue timeout|no longer exists|worker crashed|timeoutMs|cancelled|(retry|rewind)\(\{/;
+/** The loser of a race keeps running, and `onAmbiguity: "refuse"` rejects a write of the handler beside it. */
+const BESIDE_LOSER = /may belong to the handler or to the step "RunningTask\.race /;
 /** How many tasks of each stage have their status read. */
 const SAMPLE = 3;
 
@@ -80,7 +82,7 @@ function* outcomes(trial: Trial, type: string, tasks: readonly TaskSummary[]): G
   for (const { id, state, reason = "" } of tasks) {
     if (trial.completed.has(id) && state !== "done")
       yield ["counts: a completed task is not done", `${id} is ${state}`];
-    if (state === "failed" && !EXPECTED.test(reason))
+    if (state === "failed" && !EXPECTED.test(reason) && !BESIDE_LOSER.test(reason))
       yield ["endings: a task failed without a cause", `${id}: ${reason}`];
   }
   const { keepMs, keepMsByState, keepLatest } = trial.settings.type;

@@ -28,6 +28,8 @@ export class Limits {
   readonly fenced: Set<string> = new Set();
   readonly #trial: Trial;
   readonly #running = new Set<Start>();
+  /** The keys of the steps whose last attempt has failed, by task. Its next run continues their backoffs. */
+  readonly #failedSteps = new Map<string, Set<string>>();
   #recent: Start[] = [];
 
   constructor(trial: Trial) {
@@ -37,7 +39,8 @@ export class Limits {
   /** Returns the function to call when the handler ends. */
   start(worker: Slots, task: Pick<RunningTask, "id" | "signal" | "info" | "attempt">, family: Family): () => void {
     const trial = this.#trial;
-    const start = { task, worker, key: task.info().key, at: trial.now, steps: new Set<RunningStep>() };
+    const mayBeParked = Boolean(this.#failedSteps.get(task.id)?.size);
+    const start = { mayBeParked, task, worker, key: task.info().key, at: trial.now, steps: new Set<RunningStep>() };
     const keyName = `${worker.type}/${start.key}`;
     this.#releaseLost();
     this.#running.add(start);
@@ -73,7 +76,11 @@ export class Limits {
     this.#releaseLost();
     const start = [...this.#running].find((each) => each.task === task);
     if (!start || !stepDefaultsOf(this.#trial.settings).localBackoffMs) return await run(step);
+    const failed = this.#failedSteps.get(task.id) ?? new Set();
+    this.#failedSteps.set(task.id, failed);
+    failed.delete(step.key);
     const onFailure = (): void => {
+      failed.add(step.key);
       start.mayBeParked = true;
       start.steps.delete(step);
     };
