@@ -100,7 +100,9 @@ export class Reviver {
       if (name in Object.prototype) continue;
       // A message or a list of errors exists in a shortened form.
       const shortened: unknown = Object.getOwnPropertyDescriptor(target, name)?.value;
-      defineGetter(target, name, texts === null && !this.#hidesLost, () => {
+      // Handlers pass a response's body on, and must learn that it is incomplete.
+      const isMissedInBody = isWithheld(name) && /\.(data|body)\b/.test(path);
+      defineGetter(target, name, texts === null && (!this.#hidesLost || isMissedInBody), () => {
         const isAbsent = shortened === undefined && !this.#isPrinting && !PROBED.has(name) && !isWithheld(name);
         this.#report({ path: `${path}.${name}`, isCertain: true, isAbsent });
         return shortened;
