@@ -101,7 +101,7 @@ export class Reviver {
       // A message or a list of errors exists in a shortened form.
       const shortened: unknown = Object.getOwnPropertyDescriptor(target, name)?.value;
       // Handlers pass a response's body on, and must learn that it is incomplete.
-      const isMissedInBody = isWithheld(name) && /\.(data|body)\b/.test(path);
+      const isMissedInBody = isWithheld(name) && /\.(data|body)\b/.test(path) && !path.endsWith(".headers");
       defineGetter(target, name, texts === null && (!this.#hidesLost || isMissedInBody), () => {
         const isAbsent = shortened === undefined && !this.#isPrinting && !PROBED.has(name) && !isWithheld(name);
         this.#report({ path: `${path}.${name}`, isCertain: true, isAbsent });
