@@ -1,11 +1,13 @@
 // Shortens the ES modules, because V8 spends half of the import's time on parsing them. Unlike a full
-// minifier, this keeps the names that stack traces show, and the line breaks: Node prints the line of an uncaught error.
+// minifier, this keeps the names that stack traces show, and the line breaks after semicolons: Node prints the line of an uncaught error.
 import { requireTool } from "./project.mjs";
 
 const { parseSync, Visitor } = requireTool("rolldown/utils");
 
 /** In valid code, none of these characters forms a longer token with the token on the other side of a space. */
 const OPTIONAL_SPACE = /(?<=[\n,:;=?|&(){}[\]]|=>)[ \t]+|[ \t]+(?=[,:;=?|&(){}[\]])/g;
+/** An operator needs no space beside an operand, and a bracket or comma no line break. A line comment keeps its own. */
+const OPTIONAL_SEPARATOR = /(?<=[\w$]) (?=[-+*%<>!])|(?<=[-+*%<>]) (?=[\w$])|(?<=[,:{}[(])\n|(?:;|(?<=.))\n(?=[}\])])/g;
 /** Stands in for the `#` of private methods while the minifier runs, because it would shorten their names. */
 const PRIVATE_MARK = "__private__";
 
@@ -47,12 +49,15 @@ function withoutOptionalSpaces(code) {
   const { program, comments } = parse(code);
   const verbatim = [...comments, { start: code.length, end: code.length }];
   const keep = (node) => void verbatim.push(node);
-  new Visitor({ Literal: keep, TemplateElement: keep }).visit(program);
+  new Visitor({ Literal: keep, TemplateElement: keep, EmptyStatement: keep }).visit(program);
   return verbatim
     .sort((a, b) => a.start - b.start)
     .map(({ start, end }, index) => {
       const before = code.slice(verbatim[index - 1]?.end ?? 0, start);
-      return before.replace(OPTIONAL_SPACE, "") + code.slice(start, end);
+      return (
+        before.replace(OPTIONAL_SPACE, "").replace(OPTIONAL_SEPARATOR, "") +
+        code.slice(start, end).replace(/^\/\/ src\//, "//")
+      );
     })
     .join("");
 }
