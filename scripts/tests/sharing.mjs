@@ -11,6 +11,8 @@ const PROCESS_STATE = [
   /\bprocess\.(env\b|chdir|exit|emit\b|argv|std|umask|getActive|memoryUsage|listener|remove|(on|once)\((?!"warning"))/,
   /\bglobalThis\b|\bmock\.timers\b|\bsyncBuiltinESMExports\b|\bassert\.snapshot\b/,
   /"node:(async_hooks|diagnostics_channel|module|v8)"|"@opentelemetry\//,
+  // Task metrics are counted for the whole process.
+  /\bcreateMonitor\b/,
   // The named exports of a built-in module can keep a mock after it has been restored.
   /\bmock\.\w+\((crypto|dns|fs|http|net|os|tls)\b/,
   /^\/\/ Needs its own process: /m,

@@ -19,11 +19,14 @@ import {
   WAIT,
   whileHeld,
 } from "./calls.ts";
-import { count, falsy, flag, input, list, noOptions, remark, result, sharedOptions, text } from "./values.ts";
+import { count, falsy, flag, input, list, noOptions, oneOf, remark, result, sharedOptions, text } from "./values.ts";
 import { WORK } from "./work-probes.ts";
 
 const KV: readonly Probe[] = [
-  [short, async ({ api, q }, outageTimeoutMs) => await new api.Quorate(q.store, { outageTimeoutMs }).kv.get("k")],
+  [
+    oneOf(1, 15_000, Infinity),
+    async ({ api, q }, outageTimeoutMs) => await new api.Quorate(q.store, { outageTimeoutMs }).kv.get("k"),
+  ],
   [flag, async ({ api, q }, logger) => await new api.Quorate(q.store, { logger }).kv.get("k")],
   [few, (c, limit) => keysOf(c, { limit } as never)],
   [few, (c, pageSize) => keysOf(c, { pageSize } as never)],

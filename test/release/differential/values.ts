@@ -52,7 +52,8 @@ export const flag: Kind = fc.constant([
 
 export const falsy: Kind = fc.constant([...ABSENT, ...FALSY]);
 
-export const oneOf = (...choices: string[]): Kind => fc.constant([...ABSENT, ...choices.map((given) => edge(given))]);
+export const oneOf = (...choices: (string | number | boolean)[]): Kind =>
+  fc.constant([...ABSENT, ...choices.map((given) => edge(given))]);
 
 /** Edge cases of a string argument. They include numbers, because database IDs are often numeric. */
 export const text: Kind = fc

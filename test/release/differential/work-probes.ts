@@ -153,7 +153,7 @@ export const WORK: readonly Probe[] = [
         .then((handle) => handle.cancel({ allDescendantsUnlessDone })),
   ],
   [oneOf("guess", "refuse"), (c, onAmbiguity) => task(c, () => 1, { define: { onAmbiguity } })],
-  [flag, async ({ q }, keepSteps) => await (await q.tasks.type("t").submit(null)).retry({ keepSteps })],
+  [oneOf(true, false), async ({ q }, keepSteps) => await (await q.tasks.type("t").submit(null)).retry({ keepSteps })],
   [oneOf("original", "copy"), (c, stepErrors) => task(c, () => 1, { define: { stepErrors } })],
   [oneOf("warn", "wait"), (c, onChangedPath) => task(c, () => 1, { define: { onChangedPath } })],
   [falsy, (c, steps) => task(c, () => 1, { define: { steps } })],

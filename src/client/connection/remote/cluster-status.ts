@@ -51,6 +51,7 @@ interface StatusDependencies {
 const MEMBER_TIMEOUT_MS = 1_000;
 const LOCAL_READ = { isRead: true, needsLeader: false, isCurrent: false };
 
+/** @internal */
 export async function readQuotaStatus(calls: Calls, ctx: OperationContext): Promise<QuotaStatus> {
   const { response } = await calls.attempt(LOCAL_READ, ctx, ({ channel }, token, timeoutMs, { signal }) =>
     channel.call(methods.status, { withEngine: true }, { timeoutMs, signal, metadata: metadataOf(token, false) }),
