@@ -9,7 +9,7 @@ import { BULK, type BulkOptions, oneOrMore } from "../bulk.ts";
 import { cancelTasks } from "./changes/cancel.ts";
 import { removal } from "./changes/remove.ts";
 import { warnIfRefused } from "./changes/retried-children.ts";
-import { type FailedTask, readFailed, resubmit, type TaskRetryOptions } from "./changes/retry.ts";
+import { type FailedTask, RETRY, readFailed, resubmit, type TaskRetryOptions } from "./changes/retry.ts";
 import { countTasks } from "./listing/counts.ts";
 import { checkFilter, isUnfinished, isUnindexed, SCAN, type Search, type TaskScanOptions } from "./listing/filter.ts";
 import { type ScannedTasks, scanTasks } from "./listing/list.ts";
@@ -187,7 +187,7 @@ const SMALL_BYTES = 256 << 10;
  * not retried twice.
  */
 export async function retryFailed(typeContext: TaskTypeContext, options?: RetryFailedOptions): Promise<number> {
-  const spec = { ...specFor("failed"), keepSteps: is.exactBoolean };
+  const spec = { ...specFor("failed"), keepSteps: RETRY.keepSteps };
   const {
     search,
     limit = Number.POSITIVE_INFINITY,
