@@ -41,7 +41,7 @@ async function attempt(root: TaskHandle<string>, history: History, { options, ..
   }
 }
 
-/** @param before the advised step has failed in the last run before this time */
+/** Returns the retry that `text` recommends, for the last run that started before the time `before`. */
 function advised({ runs, executions }: History, text: string, before: number): Choice | null {
   const selector = ADVICE.exec(text)?.[1];
   const run = runs.findLast(({ taskId, time }) => taskId === ROOT_ID && time < before);
