@@ -18,7 +18,7 @@ export interface Run {
   readonly time: number;
   readonly scope: string;
   readonly taskId: string;
-  end?: { readonly time: number; readonly by: "return" | "continue" | "throw" };
+  end?: { readonly time: number; readonly by: "return" | "continue" | "throw"; readonly detail: string };
 }
 
 export interface Event {

@@ -187,7 +187,7 @@ export class Probe {
 
   end(by: "return" | "continue" | "throw", detail = ""): void {
     if (!this.#history.runs.includes(this.#run)) return;
-    this.#run.end ??= { by, time: this.#history.note(`${this.#run.scope} ends: ${by} ${detail}`) };
+    this.#run.end ??= { by, detail, time: this.#history.note(`${this.#run.scope} ends: ${by} ${detail}`) };
   }
 
   work(local: string, work: StepWork): (step: WorkflowStepContext) => Promise<string> {

@@ -237,3 +237,36 @@ test("explicit forms, and the handler's own writes between steps, commit even be
   assert.deepEqual(await run(Array.fromAsync(handle.stream("events"), ({ value }) => value)), ["late"]);
   assert.deepEqual(calls, ["hang"]);
 });
+
+for (const attempts of [1, 3]) {
+  test(`with ${attempts} attempts, a handler can write after it has caught the timeout of a step without own attempts`, async () => {
+    const { q, run, start, calls } = scene();
+    const handler = async (_, task) => {
+      for (const name of ["first", "second"]) {
+        const hang = () => new Promise(() => calls.push(name));
+        await task.step(name, hang, { timeoutMs: 100 }).catch(() => task.effect(`e/${name}`, "1"));
+      }
+      return task.attempt;
+    };
+    assert.equal(await run((await start(handler, { attempts })).result()), 1);
+    assert.deepEqual(await run(Array.fromAsync(q.kv.range({ prefix: "e/" }), ({ key }) => key)), [
+      "e/first",
+      "e/second",
+    ]);
+    assert.deepEqual(calls, ["first", "second"]);
+  });
+}
+
+test("a write that a timed-out function makes through a limiter is never committed", async () => {
+  const { q, run, start, pause } = scene();
+  const queued = Promise.withResolvers<() => void>();
+  void queued.promise.then((write) => write());
+  const handle = await start(async (_, task) => {
+    const late = () => pause(200).then(() => new Promise(() => queued.resolve(() => task.effect("e/late", "1"))));
+    await task.step("late", late, { timeoutMs: 100 }).catch(() => undefined);
+    await pause(300);
+    return "done";
+  });
+  assert.equal(await run(handle.result()), "done");
+  assert.deepEqual(await run(Array.fromAsync(q.kv.range({ prefix: "e/" }))), []);
+});

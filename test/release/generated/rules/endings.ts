@@ -39,7 +39,14 @@ export function* attempts(history: History): Findings {
     const steps = history.executions.filter(({ run, end }) => runs.includes(run) && end?.isSuccess);
     const limit = (history.program.attempts ?? 1) * (1 + new Set([...others, ...steps].map(({ at }) => at)).size);
     const thrown = runs.filter(({ end }) => end?.by === "throw");
-    if (history.faults.length === 0 && thrown.length > limit) yield broken("a task had too many", key);
+    // A write beside a function that has timed out restarts the handler once, which uses no attempt.
+    const restarts = thrown.filter(
+      (run) =>
+        run.end?.detail.endsWith("has ended without this step") &&
+        history.executions.some((each) => each.run === run && each.work.error === "timeout"),
+    );
+    if (history.faults.length === 0 && thrown.length - restarts.length > limit)
+      yield broken("a task had too many", key);
   }
 }
 

@@ -5,6 +5,7 @@ import { decodeItem, PATHS, type Step, type StepIdentity } from "../state/step-f
 import type { Call, StepHost, StepRunnerParts } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { StepFunctions } from "./step-functions.ts";
+import type { StepResults } from "./step-results.ts";
 import { warnDroppedEffect } from "./step-warnings.ts";
 
 interface Run {
@@ -12,6 +13,7 @@ interface Run {
   readonly host: StepHost;
   readonly scheduler: Scheduler;
   readonly functions: StepFunctions;
+  readonly results: StepResults;
   readonly isClosed: boolean;
   onError(error: unknown): void;
 }
@@ -33,15 +35,17 @@ export class Refusals {
    * The async context never admits a call. It only exposes work that a finished step has left running.
    */
   admitsWrite(method: "effect" | "publish" | "append", name: string): boolean {
-    const { functions, host, parts, isClosed } = this.#run;
+    const { functions, host, parts, results, scheduler, isClosed } = this.#run;
     const { caller, runningScopes, timedOut } = functions;
     const scope = (caller.is === "unknown" ? caller.ended : caller.step) ?? runningScopes.values().next().value;
     const step = scope?.source.step ?? timedOut.values().next().value?.name;
     if (step === undefined) return true;
+    const isOver = (each: Step): boolean => this.#stored(each) !== undefined || results.wasCaught(each);
     if (isClosed) {
       if (method === "effect" && scope?.state === "abandoned") warnDroppedEffect(parts.typeContext, name, step);
-    } else if (scope === undefined && [...timedOut.values()].every((each) => this.#stored(each) !== undefined)) {
+    } else if (scope === undefined && [...timedOut.values()].every(isOver)) {
       // A function that ignores its timeout may never end. It cannot reach the next run, where the handler repeats its own calls.
+      scheduler.perform(results.storeFailures());
       host.postpone(stepAbandoned(parts.delivery.value.id), 0);
     } else this.#run.onError(uncertainOwner(method, name, step));
     return false;

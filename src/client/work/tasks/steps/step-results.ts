@@ -190,6 +190,12 @@ export class StepResults {
     return false;
   }
 
+  /** Whether the handler has awaited the failure of this step, which `storeFailures` has then stored or will store. */
+  wasCaught({ started }: Step): boolean {
+    for (const [step, { call }] of this.#unstored) if (step.started === started) return wasSeen(call);
+    return [...this.#storedFailures.values()].some((step) => step.started === started);
+  }
+
   /** Stores the failures that the handler has awaited. */
   storeFailures(): Promise<unknown> {
     const caught = [...this.#unstored].filter(([, { call }]) => wasSeen(call));
