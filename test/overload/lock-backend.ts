@@ -1,5 +1,6 @@
 /** The calls with which every lock backend is tested. */
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { CallOptions } from "../../src/client/connection/store.ts";
 import type { DistributedCounter, DistributedLock } from "../../src/client/coordination/interfaces.ts";
 import { type LinkSpeed, SlowLink } from "./slow-link.ts";
@@ -24,6 +25,8 @@ interface Server {
 const CALLS = {
   locks: (client, index, options) => client.lock(`lock-${index}`).run(async () => undefined, options),
   "contended lock": (client, _index, options) => client.lock("shared").run(async () => undefined, options),
+  "contended lock that is held for 20 ms": (client, _index, options) =>
+    client.lock("shared").run(() => sleep(20), options),
   counters: (client, index, options) => client.counter?.(`counter-${index}`).add(1, options) ?? assert.fail(),
 } satisfies Record<string, (client: Client, index: number, options: CallOptions) => Promise<unknown>>;
 

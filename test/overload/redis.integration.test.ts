@@ -16,7 +16,8 @@ describeLockBackend(
   },
   {
     locks: { bytesPerSecond: 15000, delayMs: 10 },
-    "contended lock": { bytesPerSecond: 8000, delayMs: 25 },
+    // Without work under the lock, the rate of handovers rises with the load.
+    "contended lock that is held for 20 ms": { bytesPerSecond: 8000, delayMs: 25 },
     counters: { bytesPerSecond: 6000, delayMs: 10 },
   },
   { maxConnections: 4, skip: missing(REDIS) },

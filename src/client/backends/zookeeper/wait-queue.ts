@@ -23,6 +23,7 @@ export class WaitQueue {
   /** The session's own znodes, oldest first. */
   readonly #own: Entry[] = [];
   readonly #lookups = new Map<string, Promise<unknown>>();
+  readonly #removals = new Map<string, Promise<unknown>>();
   /** The last listing, oldest first, without the znodes that are known to be deleted. */
   #listed = new Map<string, Entry>();
   /** Every znode up to this sequence number is listed, is the session's own, or has been deleted. */
@@ -80,6 +81,17 @@ export class WaitQueue {
     this.#listed.delete(name);
     const index = this.#own.findIndex((entry) => entry.name === name);
     if (index !== -1) this.#own.splice(index, 1);
+  }
+
+  /** Records that the session is deleting one of its znodes. */
+  onRemoval({ name }: Entry, removal: Promise<void>): void {
+    const forget = (): boolean => this.#removals.delete(name);
+    this.#removals.set(name, removal.then(forget, forget));
+  }
+
+  /** Resolves when the session's attempt to delete a znode has ended. Undefined if none is in flight. */
+  removalOf({ name }: Entry): Promise<unknown> | undefined {
+    return this.#removals.get(name);
   }
 
   /** Whether one of the session's znodes is known to have been deleted. */

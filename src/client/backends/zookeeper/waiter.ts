@@ -42,14 +42,19 @@ export class Waiter extends Contender {
       }
       this.#waitedForOthers = this.ownBlocker === undefined;
       if (watch === undefined && isCurrent && queue.isListed(blocker)) return false;
-      if (await queue.exists(connection, blocker, watch)) return false;
+      // Under overload, several waiters leave at each handover. Their deletions respond a round trip sooner than a new request.
+      const removal = watch && queue.removalOf(blocker);
+      if (removal !== undefined) await removal;
+      else if (await queue.exists(connection, blocker, watch)) return false;
       mayBeStale ||= this.#waitedForOthers;
       isCurrent = false;
     }
   }
 
   override async remove(ctx: OperationContext): Promise<void> {
-    await super.remove(ctx);
+    const removal = super.remove(ctx);
+    if (this.#entry !== null) this.#queue?.onRemoval(this.#entry, removal);
+    await removal;
     if (this.#entry !== null) this.#queue?.drop(this.#entry.name);
     this.#queue?.leave();
     this.#queue = null;
