@@ -57,6 +57,14 @@ const BUGS: [string, object, unknown][] = [
     onError((error) => (error instanceof RangeError ? null : error)),
   ],
   [
+    "errors: a correct program got a warning",
+    { script: [caught({ kind: "later", label: 2, first: step({ fails: 1 }), body: [] })] },
+    withStep((task, name, run) => {
+      void task.step(name, run);
+      return task.step("other", () => null);
+    }),
+  ],
+  [
     "attempts: a step had too few",
     { script: [caught(step({ fails: 1 }))], attempts: 2 },
     withStep((task, name, run) => task.step(name, run, { attempts: 1 })),
@@ -71,5 +79,135 @@ for (const [kind, program, plant] of BUGS) {
     };
     assert.deepEqual(await kindsWith({}), []);
     assert.ok((await kindsWith({ plant })).includes(kind));
+  });
+}
+
+const lostRace = {
+  script: [
+    {
+      kind: "all",
+      label: 0,
+      branches: [
+        [
+          {
+            kind: "race",
+            label: 1,
+            branches: [
+              [{ kind: "receive", label: 2, name: "b", sentAfterMs: 431 }],
+              [{ kind: "step", label: 3, name: "a" }],
+            ],
+          },
+        ],
+        [
+          {
+            kind: "try",
+            label: 4,
+            body: [{ kind: "step", label: 5, name: "write" }],
+            finalizer: [{ kind: "step", label: 6, name: "n6" }],
+          },
+        ],
+      ],
+    },
+  ],
+  faults: [{ kind: "kill", atCall: 4 }],
+  retries: [{ from: 3 }],
+  isExplicit: true,
+  defaults: "0.6",
+};
+const PLANS = {
+  "after a crash, the loser of task.race takes no late message": lostRace,
+  "nor does the loser of Promise.race": {
+    ...JSON.parse(JSON.stringify(lostRace).replace('"race",', '"race","isImplicit":true,')),
+    isExplicit: false,
+  },
+  "after a crash, an open receive that has lost no race takes its message": {
+    script: [
+      {
+        kind: "try",
+        label: 0,
+        body: [{ kind: "step", label: 1, name: "n1" }],
+        finalizer: [{ kind: "step", label: 2, name: "n2", fails: "until retry" }],
+      },
+      {
+        kind: "map",
+        label: 3,
+        count: 2,
+        body: [
+          { kind: "receive", label: 4, name: "n4" },
+          { kind: "receive", label: 5, name: "n5" },
+        ],
+      },
+    ],
+    faults: [{ kind: "kill", atCall: 5 }],
+    retries: [{}, { from: 1 }],
+    isExplicit: true,
+    defaults: "0.6",
+  },
+  "a refusal is no suspension, so a retry may repeat a failure that nothing has followed": {
+    script: [
+      {
+        kind: "map",
+        label: 1,
+        count: 2,
+        body: [
+          {
+            kind: "try",
+            label: 2,
+            body: [{ kind: "step", label: 4, name: "a", fails: "always" }],
+            recovery: [{ kind: "receive", label: 5, name: "b" }],
+          },
+        ],
+      },
+    ],
+    retries: [{}],
+    defaults: "0.6",
+  },
+  "a failure whose await is skipped may warn": {
+    script: [
+      {
+        kind: "try",
+        label: 6,
+        body: [
+          {
+            kind: "later",
+            label: 8,
+            first: { kind: "step", label: 9, name: "n9", fails: "always" },
+            body: [{ kind: "step", label: 10, name: "n10", fails: "always" }],
+          },
+        ],
+        recovery: [],
+      },
+    ],
+    defaults: "0.6",
+  },
+  "appends can share a name": {
+    script: [
+      {
+        kind: "map",
+        label: 4,
+        count: 2,
+        body: [
+          {
+            kind: "try",
+            label: 5,
+            body: [
+              { kind: "step", label: 6, name: "b", fails: 2, onlyIn: 0 },
+              { kind: "append", label: 7, name: "a" },
+            ],
+            recovery: [{ kind: "step", label: 10, name: "n10" }],
+            rethrows: true,
+          },
+        ],
+      },
+    ],
+    retries: [{}, {}],
+    defaults: "0.6",
+  },
+};
+
+for (const [title, program] of Object.entries(PLANS)) {
+  test(title, async () => {
+    const [history] = await runPrograms(library, [program]);
+    assert.deepEqual(violationsOf(history), []);
   });
 }

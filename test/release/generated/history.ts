@@ -108,6 +108,8 @@ export class History {
   readonly calls: Event[] = [];
   readonly executions: Execution[] = [];
   readonly results: Result[] = [];
+  /** Each time that a handler has reached the `await` of a call that it had made earlier. */
+  readonly laterAwaits: Event[] = [];
   readonly decisions: Decision[] = [];
   /** The tests of a stored error that read what its copy cannot have. */
   readonly lossyReads: Event[] = [];

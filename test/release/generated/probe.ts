@@ -67,6 +67,10 @@ export class Probe {
     return this.#history.nameAt(call.at) ?? name;
   }
 
+  awaits(local: string): void {
+    this.#history.laterAwaits.push(this.#event(local, "is awaited"));
+  }
+
   saw(local: string | null | undefined, value: string | null = null): string | null {
     if (local) this.#history.results.push({ ...this.#event(local, `gives ${value}`), value });
     return value;

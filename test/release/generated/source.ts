@@ -130,6 +130,7 @@ function statement(node: Instruction, loops: Loops): Lines {
       return [
         `const ${local} = ${promise(node.first, loops)};`,
         ...block(node.body, loops),
+        `t.awaits(${positionOf(node.first, loops)});`,
         `t.saw(${positionOf(node.first, loops)}, await ${local});`,
       ];
     case "ifResult":

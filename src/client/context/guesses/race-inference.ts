@@ -37,6 +37,11 @@ export class Membership {
   readonly recordFulfilment = (): void => void called.set(this.#onFulfilled, this);
   readonly recordRejection = (): void => void called.set(this.#onRejected, this);
 
+  /** The same for all members of a `race` or an `any`. */
+  get group(): object {
+    return this.#onFulfilled;
+  }
+
   /** Whether the combinator no longer waits for this member. */
   get isOver(): boolean {
     return called.has(this.#onFulfilled) || called.has(this.#onRejected);

@@ -37,6 +37,8 @@ export class StepPromise<T> extends Promise<T> {
   readonly #rankListeners = new Set<() => void>();
   /** The undecided races of which it is a member. Null if it has never been in one. */
   #races: Set<StepPromise<unknown>> | null = null;
+  /** Set while this promise is an undecided race. */
+  #members: readonly StepPromise<unknown>[] | null = null;
 
   /** Settles like the member whose step ends first, with the value that `resultOf` makes of that member's. */
   static first(
@@ -46,6 +48,7 @@ export class StepPromise<T> extends Promise<T> {
     const race = new StepPromise<unknown>(() => {
       for (const member of members) member.#onInterest();
     });
+    race.#members = members;
     const decide = (): void => {
       const winner = members.reduce((best, each) => (each.#source.#rank < best.#source.#rank ? each : best));
       if (winner.#source.#rank === Number.POSITIVE_INFINITY) return;
@@ -53,6 +56,7 @@ export class StepPromise<T> extends Promise<T> {
         member.#races?.delete(race);
         member.#source.#rankListeners.delete(decide);
       }
+      race.#members = null;
       race.#setRank(winner.#source.#rank);
       void winner.#subscribe(
         (value) => race.fulfil(resultOf(members.indexOf(winner), value)),
@@ -92,9 +96,24 @@ export class StepPromise<T> extends Promise<T> {
 
   /** Whether only races have waited for it, and they are decided. */
   get hasLost(): boolean {
-    const isLost = ({ membership, derived }: Subscription): boolean => derived.hasLost || membership?.isLost === true;
-    if (this.#awaits > 0 || this.#isInRace((race) => !race.hasLost)) return false;
+    return this.losesAfter(null);
+  }
+
+  /** Like `hasLost`, but a `task.race` counts as decided if one of its steps is in `ended`. */
+  losesAfter(ended: WeakSet<StepPromise<unknown>> | null): boolean {
+    const hasEnded = (promise: StepPromise<unknown>): boolean =>
+      ended !== null && (ended.has(promise.#source) || promise.#source.#members?.some(hasEnded) === true);
+    const isLost = ({ membership, derived }: Subscription): boolean =>
+      derived.losesAfter(ended) || membership?.isLost === true;
+    if (this.#awaits > 0 || this.#isInRace((race) => !hasEnded(race) && !race.losesAfter(ended))) return false;
     return this.wasAwaited && this.#subscriptions.every(isLost);
+  }
+
+  /** The `Membership.group` of each combinator that still waits for it. */
+  get groups(): object[] {
+    return this.#subscriptions.flatMap(({ membership, derived }) =>
+      membership?.isOver === false ? [membership.group] : derived.groups,
+    );
   }
 
   /** Whether an `await` or an unsettled combinator may be waiting for it, and not only callbacks. */

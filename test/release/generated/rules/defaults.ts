@@ -1,5 +1,6 @@
 /** The further rules for a program with the option `defaults`. */
-import { ERROR_TESTS } from "../errors.ts";
+import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
+import { ERROR_TESTS, executionIn } from "../errors.ts";
 import type { ErrorTest, History } from "../history.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 
@@ -24,7 +25,7 @@ export function* refusals(history: History): Findings {
 function ambiguousForm(history: History, text: string, isPlain: boolean): string | null {
   const isShared = (pattern: RegExp): boolean => {
     const name = pattern.exec(text)?.[1];
-    const calls = history.calls.filter(({ at }) => name !== undefined && history.nameAt(at) === name);
+    const calls = history.calls.filter(({ at }) => name !== undefined && storedNameAt(history, at) === name);
     return new Set(calls.map(({ at }) => at)).size > 1;
   };
   if (isPlain && text.includes("keepSteps")) return "a plain retry after later steps";
@@ -45,6 +46,11 @@ function ambiguousForm(history: History, text: string, isPlain: boolean): string
   return isBesideStep ? "a write of the handler beside a step" : null;
 }
 
+function storedNameAt(history: History, at: string): string | undefined {
+  const [kind, name] = [history.instructionAt(at)?.kind, history.nameAt(at)];
+  return kind === "append" || kind === "publish" ? `${kind}: ${name}` : name;
+}
+
 /** A catch takes the branch that it would for the original error, and a correct program gets no warning about errors. */
 export function* errors(history: History): Findings {
   if (!history.hasOnlyDefaults) return;
@@ -57,9 +63,22 @@ export function* errors(history: History): Findings {
       : broken(`a catch took the wrong branch (${each.test})`, detail);
   }
   for (const { code, text } of warnings) {
+    if (reportsSkippedAwait(history, text)) continue;
     if (/^QUORATE_(UNDECLARED|STEP)_ERROR$/.test(code) && !errorTests.some(testsUnlistedClass))
       yield broken("a correct program got a warning", text);
   }
+}
+
+/** Whether the warning is about a step that was to be awaited later, and a run has returned without reaching that `await`. */
+function reportsSkippedAwait(history: History, text: string): boolean {
+  const failed = text.includes("returned without awaiting it") && history.execution(executionIn(text));
+  if (!failed || failed.run.end === undefined || failed.run.end.by === "throw") return false;
+  const { at, run } = failed;
+  const isDeferred = instructionsIn(history.program.script).some(
+    (each) => each.kind === "later" && each.first.label === history.instructionAt(at)?.label,
+  );
+  const endedAt = run.end?.time ?? 0;
+  return isDeferred && !history.laterAwaits.some((each) => each.run === run && each.at === at && each.time < endedAt);
 }
 
 /** The copy of an unlisted error cannot tell which class `instanceof` asks for. */

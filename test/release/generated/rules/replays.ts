@@ -2,6 +2,7 @@
 import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
 import { executionIn, isInjected } from "../errors.ts";
 import { type Decision, type Event, type History, positionIn, ROOT_ID, successive } from "../history.ts";
+import { REFUSAL } from "./defaults.ts";
 import { broken, type Findings, knownFault, tolerated } from "./finding.ts";
 
 /** A step whose result the handler saw runs again if, and only if, `retry({ from })` discards it. */
@@ -133,11 +134,15 @@ function isOnlyWarned(history: History, { at }: Decision, isConsequence: boolean
   );
 }
 
-/** Only a suspension or a fault ends a run without the handler noticing. */
+/** Only a suspension, a fault or a refusal ends a run without the handler noticing. */
 function precedesSuspension(history: History, { run, time }: Decision): boolean {
   const nextRun = history.runs.find((each) => each.scope === run.scope && each.time > time);
   if (run.end || history.faults.some((fault) => fault.time > run.time && fault.time < (nextRun?.time ?? Infinity)))
     return false;
+  const isRefused = history.failures.some(
+    (each) => each.time > time && each.time < (nextRun?.time ?? Infinity) && REFUSAL.test(each.text),
+  );
+  if (isRefused && run.taskId === ROOT_ID) return false;
   return history
     .ofKind(history.calls, "sleep", "receive", "request", "call")
     .some((call) => call.run === run && call.time > time);

@@ -160,7 +160,8 @@ export function prepareRetry(
     const marks = {
       wasKept: followers?.steps.has(step) || step.wasKept,
       keepsSteps: (child && keepSteps) || undefined,
-      hasLost: undefined,
+      // `firstMessage` now has the loss, and the race may be run again.
+      hasLost: isDiscarded(step) ? undefined : step.hasLost && !losers.has(step),
     };
     const put = (changes: Partial<Step>): void =>
       void data.set(

@@ -47,7 +47,7 @@ export function refusePlainRetry(id: string, { failed, steps }: Followers): neve
 
 /**
  * Whether an open receive has lost a race. Like one that has timed out, it then takes no message from before the retry.
- * @throws QuorateError `FAILED_PRECONDITION` if that matters and is unknown, as after a crash
+ * @throws QuorateError `FAILED_PRECONDITION` if that matters and is unknown, as after a crash at the end of a `Promise.race`
  */
 export function hasLostRace(id: string, data: StepData, receive: Step, steps: readonly Step[], from: Step): boolean {
   const { hasLost, name, started, firstMessage = 0 } = receive;

@@ -151,7 +151,7 @@ export interface RetryFields {
   readonly isDetached?: true | undefined;
   /** With `onAmbiguity: "refuse"`, set on those that the handler had called after it got the failure. */
   readonly wasKept?: true | undefined;
-  /** With that option, in the archive of a failed task: whether this open receive had lost a race. */
+  /** With that option: whether this open receive has lost a race. */
   readonly hasLost?: boolean | undefined;
   /** Set with `restoredFrom` if the child is retried with `keepSteps`. */
   readonly keepsSteps?: true | undefined;

@@ -49,6 +49,8 @@ interface Run {
   readonly options: ReplayOptions;
   readonly scheduler: Scheduler;
   readonly guard: PathGuard;
+  /** Called before a new outcome is written or handed over. */
+  onOutcome(call: Call): void;
   onError(error: unknown): void;
 }
 
@@ -60,6 +62,7 @@ export class StepResults {
   readonly #parts: StepRunnerParts;
   readonly #scheduler: Scheduler;
   readonly #guard: PathGuard;
+  readonly #onOutcome: (call: Call) => void;
   readonly #onResult: (step: Step, call: Call) => void;
   /** The failures that are not stored. */
   readonly #unstored = new Map<Step, { readonly call: Call; readonly thrown: unknown }>();
@@ -83,6 +86,7 @@ export class StepResults {
   constructor(run: Run, onResult: (step: Step, call: Call) => void) {
     const { parts, options, scheduler, guard } = run;
     this.#onResult = onResult;
+    this.#onOutcome = (call) => run.onOutcome(call);
     this.#parts = parts;
     const endRun = options.onAmbiguity === "refuse" ? (error: Error): void => run.onError(error) : null;
     this.copies = options.stepErrors === "copy" ? new CopiedErrors(parts, endRun) : null;
@@ -133,6 +137,7 @@ export class StepResults {
 
   /** Stores a step, and then hands its result to the handler. */
   finish(started: Step, call: Call, { fields, consumed, writes }: Finish, tracer: StepTracer | null): void {
+    this.#onOutcome(call);
     const { log, delivery } = this.#parts;
     const attempt = fields.state === "failed" || call.resetsAttempts === false ? undefined : delivery.attempt;
     const step = { ...started, ...fields, ...this.#finishTimes(started, call), attempt, restoredFrom: undefined };
@@ -291,6 +296,7 @@ export class StepResults {
   }
 
   #failed(started: Step, call: Call, thrown: unknown): Step & { readonly finished: number } {
+    this.#onOutcome(call);
     // Many large errors must not use up the task's limit.
     const extent = this.copies === null ? "basic" : this.#bytes < MAX_STEP_BYTES / 8 ? "large" : "full";
     const plain = { ...started, ...failureOf(thrown, extent), ...this.#finishTimes(started, call) };

@@ -18,6 +18,7 @@ import { decide } from "./decision.ts";
 import { PathGuard } from "./divergence/path-guard.ts";
 import { RetriedOrder } from "./divergence/retried-order.ts";
 import { delaySuspension, watchSuspension } from "./late-work.ts";
+import { LostReceives } from "./lost-receives.ts";
 import { OutputCalls } from "./output-calls.ts";
 import { PendingCalls } from "./pending-calls.ts";
 import { Refusals } from "./refusals.ts";
@@ -47,6 +48,7 @@ export class StepRunner {
   readonly replay: Replay;
   readonly guard: PathGuard;
   readonly refusals: Refusals | null;
+  readonly #lostReceives: LostReceives | null;
   readonly #retried: RetriedOrder | null;
   readonly pending: PendingCalls;
   readonly tracer: StepTracer | null = StepTracer.forActiveHandler();
@@ -100,12 +102,14 @@ export class StepRunner {
       onSuspend: (waits, isCertain) => this.#suspend(waits, isCertain),
       onDrained: (hasLiveWaits) => {
         this.guard.onDrained(hasLiveWaits);
+        this.#storeLosses();
         if (host.parsedInput?.isTrial === true && !this.guard.isHolding) this.#markInput();
       },
       onIdle: () => this.#onIdle?.(),
       onError: (error) => this.onError(error),
     });
     this.refusals = this.options.onAmbiguity === "refuse" ? new Refusals(this) : null;
+    this.#lostReceives = this.refusals && !parts.dryRun ? new LostReceives(log) : null;
     this.#retried = RetriedOrder.of(this);
     this.results = new StepResults(this, (step, { promise }) => {
       this.pending.delete(promise);
@@ -315,6 +319,7 @@ export class StepRunner {
   #newPromise(): StepPromise<unknown> {
     const promise: StepPromise<unknown> = new StepPromise(() => {
       this.pending.onInterest(promise);
+      this.#lostReceives?.onInterest(promise);
       this.scheduler.onInterest(promise);
     });
     return promise;
@@ -403,6 +408,8 @@ export class StepRunner {
       if (this.mayStart) await actions.start(step, call);
     };
     const start = (): Promise<void> => {
+      // A replay passes through states that are older than the stored ones.
+      if ((step.kind === "step" || step.kind === "call") && !this.replay.isBehind) this.#storeLosses();
       if (this.results.hasCaughtFailure || this.results.followsFailure(step)) {
         this.#storing = this.#storeFailures(this.#storing, step);
       }
@@ -433,13 +440,29 @@ export class StepRunner {
     ]);
   }
 
+  onOutcome({ promise }: Call): void {
+    this.#lostReceives?.onOutcome(promise);
+    this.#storeLosses();
+  }
+
+  #storeLosses(): void {
+    if (this.#lostReceives === null || this.#state !== "running" || this.guard.isHolding) return;
+    const writing = this.#lostReceives.store();
+    if (writing === null) return;
+    this.#storing = Promise.all([this.#storing, writing]);
+    this.scheduler.perform(this.#storing);
+  }
+
   async storeWait(step: Step, call: Call): Promise<void> {
     if (this.#state !== "running") return;
-    await this.parts.log.write({ step });
+    const stored = this.#lostReceives && step.kind === "receive" ? { ...step, hasLost: false } : step;
+    this.#lostReceives?.add(stored, call.promise);
+    await this.parts.log.write({ step: stored });
     this.wait(step, call);
   }
 
   wait(step: Step, call: Call): void {
+    this.#lostReceives?.add(step, call.promise);
     this.scheduler.addWait({ step, call, end: (ending) => this.finish(step, call, ending) });
   }
 
