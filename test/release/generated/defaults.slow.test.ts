@@ -180,6 +180,18 @@ const PLANS = {
     ],
     defaults: "0.6",
   },
+  "an effect after a timeout restarts a handler that then rethrows": {
+    script: [
+      {
+        kind: "try",
+        label: 0,
+        body: [{ kind: "step", label: 2, name: "n2", fails: "until retry", error: "timeout" }],
+        recovery: [{ kind: "effect", label: 8 }],
+        rethrows: true,
+      },
+    ],
+    defaults: "0.6",
+  },
   "appends can share a name": {
     script: [
       {

@@ -39,11 +39,19 @@ export function* attempts(history: History): Findings {
     const steps = history.executions.filter(({ run, end }) => runs.includes(run) && end?.isSuccess);
     const limit = (history.program.attempts ?? 1) * (1 + new Set([...others, ...steps].map(({ at }) => at)).size);
     const thrown = runs.filter(({ end }) => end?.by === "throw");
+    const precedesEffect = ({ run, time, end }: History["executions"][number]): boolean =>
+      history.program.defaults !== undefined &&
+      history
+        .ofKind(history.effects, "effect")
+        .some((each) => each.run === run && time < each.time && each.time < (end?.time ?? Infinity));
     // A write beside a function that has timed out restarts the handler once, which uses no attempt.
-    const restarts = thrown.filter(
-      (run) =>
-        run.end?.detail.endsWith("has ended without this step") &&
-        history.executions.some((each) => each.run === run && each.work.error === "timeout"),
+    const restarts = thrown.filter((run) =>
+      history.executions.some(
+        (each) =>
+          each.run === run &&
+          each.work.error === "timeout" &&
+          (run.end?.detail.endsWith("has ended without this step") || precedesEffect(each)),
+      ),
     );
     if (history.faults.length === 0 && thrown.length - restarts.length > limit)
       yield broken("a task had too many", key);
