@@ -17,9 +17,10 @@ import type { Starts } from "../starts.ts";
 import { firstCountOp } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
 import type { ClaimedMessage } from "./claimer.ts";
-import { handoffOp, type IdlePartitions, idleConditions, type ReadyMessage } from "./handoff.ts";
+import { handoffOp, idleConditions, type ReadyMessage } from "./handoff.ts";
 import { handedOff } from "./inbox.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
+import type { IdlePartitions } from "./partitions.ts";
 import type { PrefetchWindow } from "./prefetch-window.ts";
 
 /** Commits a send, with `claimOp` as its last operation. */

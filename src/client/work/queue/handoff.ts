@@ -10,6 +10,7 @@ import { comparison, isAbsent, prefixRange, putOp } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { PREFETCHED } from "./attempt-count.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
+import type { IdlePartitions } from "./partitions.ts";
 
 /** How long an offer stays valid. It bounds the time during which a crashed consumer can still be handed a message. */
 export const OFFER_MS = 250;
@@ -24,12 +25,6 @@ const CAUTION_MS = 30_000;
 const CAUTIOUS_GAP_MS = 125;
 /** Limits the size of a handed-off message, because it is written twice. */
 const MAX_HANDOFF_BYTES = 16_384;
-
-/** The partitions that a consumer owns, in ascending order. It has handled their wake-ups up to `revision`. */
-export interface IdlePartitions {
-  readonly revision: number;
-  readonly partitions: readonly number[];
-}
 
 /** Senders ignore an offer without the leading zero, because its consumer would not count the attempt. */
 export function encodeOffer({ revision, partitions }: IdlePartitions): ByteString {

@@ -12,8 +12,9 @@ import type { Starts } from "../starts.ts";
 import { Claim } from "./claim.ts";
 import type { ClaimedMessage } from "./claimer.ts";
 import { decodeLenient } from "./envelope.ts";
-import { encodeOffer, type IdlePartitions, type ReadyMessage, Streak } from "./handoff.ts";
+import { encodeOffer, type ReadyMessage, Streak } from "./handoff.ts";
 import { type Layout, messageIdOf } from "./layout.ts";
+import type { IdlePartitions } from "./partitions.ts";
 
 export class Inbox {
   readonly #batcher: TxnBatcher;

@@ -13,10 +13,15 @@
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { MAX_WEIGHT, type Placement, type PlacementNode } from "../../placement/placement.ts";
 import { rendezvous } from "../../placement/rendezvous.ts";
-import type { IdlePartitions } from "./handoff.ts";
 import type { Layout } from "./layout.ts";
 import { GRACE_MS, Roster } from "./roster.ts";
 import type { Sampler } from "./sample.ts";
+
+/** The partitions that a consumer owns, in ascending order. It has handled their wake-ups up to `revision`. */
+export interface IdlePartitions {
+  readonly revision: number;
+  readonly partitions: readonly number[];
+}
 
 interface PartitionState {
   dirtySince: number | null;
