@@ -13,7 +13,7 @@ import { connect } from "../src/client/api/connect.ts";
 import { byteStringOf } from "../src/client/kv/codec.ts";
 import { OrderedIds } from "../src/client/kv/ordered-ids.ts";
 import { putOp } from "../src/client/kv/requests.ts";
-import { encodeStored } from "../src/client/work/queue/envelope.ts";
+import { encodeStored } from "../src/client/work/queue/store/envelope.ts";
 import * as library from "../src/index.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { metric } from "../test/support/metrics.ts";

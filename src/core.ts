@@ -254,7 +254,7 @@ export type { MessageOperation } from "./client/work/message-operations.ts";
 export { NonRetryableError } from "./client/work/non-retryable.ts";
 export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/work/queue/consumer.ts";
 export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";
-export { Delivery } from "./client/work/queue/delivery.ts";
+export { Delivery } from "./client/work/queue/delivery/delivery.ts";
 export {
   type BatchProcessorOptions,
   type Handled,
@@ -266,10 +266,10 @@ export {
   type ProcessorOptions,
   type Source,
 } from "./client/work/queue/processor.ts";
-export type { QueuePurgeOptions } from "./client/work/queue/purge.ts";
 export { Queue, type QueueLength, type QueueOptions, type TransactionQueue } from "./client/work/queue/queue.ts";
-export type { SendOptions } from "./client/work/queue/send-options.ts";
-export type { Sent } from "./client/work/queue/sender.ts";
+export type { Sent } from "./client/work/queue/send/sender.ts";
+export type { QueuePurgeOptions } from "./client/work/queue/store/purge.ts";
+export type { SendOptions } from "./client/work/queue/store/send-options.ts";
 export {
   type Relay,
   type RelayOptions,

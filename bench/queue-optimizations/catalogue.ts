@@ -16,8 +16,12 @@ function patch(file: string, text: string, replacement: string): Patch {
   return { file: `src/client/work/queue/${file}`, text, replacement };
 }
 
-const NO_HANDOFF = ["handoff.ts", "inbox.ts"].map((file) => patch(file, "#isDisabled = false;", "#isDisabled = true;"));
-const NO_ANNOUNCEMENTS = [patch("entry.ts", "isHidden(partition) ? null : { key: wakeKey, messageName };", "null;")];
+const NO_HANDOFF = ["handoff/handoff.ts", "handoff/inbox.ts"].map((file) =>
+  patch(file, "#isDisabled = false;", "#isDisabled = true;"),
+);
+const NO_ANNOUNCEMENTS = [
+  patch("store/entry.ts", "isHidden(partition) ? null : { key: wakeKey, messageName };", "null;"),
+];
 
 const LATENCY: Workload = { type: "latency" };
 const FOUR_WORKERS: Workload = { type: "drain", workers: 4, concurrency: 32 };
@@ -31,43 +35,47 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     name: "listing-reuse",
     workload: { type: "drain", workers: 4, concurrency: 8, prefetch: 16 },
     off: [
-      patch("scanner.ts", "if (scan === null || scan.listing.size < want / 2) return null;", "return null;"),
+      patch("claims/scanner.ts", "if (scan === null || scan.listing.size < want / 2) return null;", "return null;"),
       patch(
-        "scanner.ts",
+        "claims/scanner.ts",
         "Math.max(Math.min(SURPLUS_KEYS, Math.ceil(expected)), perPartition) + skip;",
         "Math.ceil(want / partitions.length) + skip;",
       ),
     ],
   },
-  { name: "adjacent-runs", workload: FOUR_WORKERS, off: [patch("claimer.ts", "MAX_RUN = 24;", "MAX_RUN = 1;")] },
+  { name: "adjacent-runs", workload: FOUR_WORKERS, off: [patch("claims/claimer.ts", "MAX_RUN = 24;", "MAX_RUN = 1;")] },
   {
     name: "partition-assignment",
     workload: FOUR_WORKERS,
-    off: [patch("partitions.ts", "ignoresOwners = false;", "ignoresOwners = true;")],
+    off: [patch("fleet/partitions.ts", "ignoresOwners = false;", "ignoresOwners = true;")],
   },
   {
     name: "steal-counting",
     workload: MORE_WORKERS_THAN_PARTITIONS,
-    off: [patch("scanner.ts", "if (isStealing && sweep === null && partitions.length > 1) {", "if (false) {")],
+    off: [patch("claims/scanner.ts", "if (isStealing && sweep === null && partitions.length > 1) {", "if (false) {")],
   },
   {
     name: "steal-skipping",
     workload: ONE_PARTITION,
-    off: [patch("stealing.ts", "return spread === 0 ? 0 : this.#random.uint32() % spread;", "return 0;")],
+    off: [patch("claims/stealing.ts", "return spread === 0 ? 0 : this.#random.uint32() % spread;", "return 0;")],
   },
   {
     name: "steal-batch-limit",
     workload: ONE_PARTITION,
-    off: [patch("stealing.ts", "return this.#batchLimit;", "return Infinity;")],
+    off: [patch("claims/stealing.ts", "return this.#batchLimit;", "return Infinity;")],
   },
   {
     name: "deferred-counts",
     workload: FOUR_WORKERS,
     off: [
-      patch("attempt-count.ts", "needsStartWrite = alwaysWritesStart || prior !== null;", "needsStartWrite = true;"),
+      patch(
+        "store/attempt-count.ts",
+        "needsStartWrite = alwaysWritesStart || prior !== null;",
+        "needsStartWrite = true;",
+      ),
       // Without deferred counts, a claim would write no count.
       patch(
-        "attempt-count.ts",
+        "store/attempt-count.ts",
         "return putOp(key, startsAtOnce ? COUNTED_BY_CLAIM : PREFETCHED);",
         "return getOp(key);",
       ),
@@ -85,7 +93,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     workload: LATENCY,
     members: 3,
     both: [...NO_HANDOFF, ...NO_ANNOUNCEMENTS],
-    off: [patch("scanner.ts", 'needsLinearizableScan ? "linearizable" : "session"', '"linearizable"')],
+    off: [patch("claims/scanner.ts", 'needsLinearizableScan ? "linearizable" : "session"', '"linearizable"')],
   },
 ];
 

@@ -3,7 +3,7 @@
 import { decodeJson } from "../client/kv/codec.ts";
 import { OUTBOXES } from "../client/transactions/store/layout.ts";
 import { decodeOutbox } from "../client/transactions/store/staged-writes.ts";
-import { ENCRYPTED_FORMAT } from "../client/work/queue/format-version.ts";
+import { ENCRYPTED_FORMAT } from "../client/work/queue/store/format-version.ts";
 import { nameOf, PREFIX as SCHEDULES, tryDecodeSchedule } from "../client/work/schedules/stored-schedule.ts";
 import { CLIENT_KEYS, type ClientKeys, decodeClientKeys, SECRET_ENTRY } from "../client/work/secrets/format.ts";
 import type { TaskReference } from "../client/work/tasks/state/record.ts";

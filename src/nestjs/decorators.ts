@@ -3,7 +3,7 @@
  * decorator can replace the function before or after them.
  */
 import { batchOption } from "../client/work/batches/declared.ts";
-import { CONSUMER } from "../client/work/queue/consumer-options.ts";
+import { CONSUMER } from "../client/work/queue/delivery/consumer-options.ts";
 import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
 import { checkSchedule } from "../client/work/schedules/check-schedule.ts";

@@ -6,7 +6,7 @@ import { reasonOf } from "../client/context/error-message.ts";
 import { hasCode, OperationContext } from "../client/context/operation-context.ts";
 import type { ShutdownPolicy } from "../client/work/attempts/life-cycle.ts";
 import { declaredBatch } from "../client/work/batches/declared.ts";
-import { CONSUMER } from "../client/work/queue/consumer-options.ts";
+import { CONSUMER } from "../client/work/queue/delivery/consumer-options.ts";
 import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
 import { TASK } from "../client/work/tasks/store/options.ts";

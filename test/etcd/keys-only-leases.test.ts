@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { readNamed } from "../../src/client/kv/multi-read.ts";
 import { namePrefix } from "../../src/client/kv/names.ts";
 import { putRequest } from "../../src/client/kv/requests.ts";
-import { Layout } from "../../src/client/work/queue/layout.ts";
+import { Layout } from "../../src/client/work/queue/store/layout.ts";
 import { outdatedWorkers, registryReads } from "../../src/client/work/tasks/limits/outdated-workers.ts";
 import { connect } from "../../src/index.ts";
 import { rangeRequest } from "../../src/shared/wire/range-request.ts";

@@ -8,7 +8,7 @@ import { bytes, json } from "../../src/client/kv/codec.ts";
 import { outcomeUnknown } from "../../src/client/session/errors.ts";
 import { STORE_QUEUE } from "../../src/client/work/capabilities.ts";
 import type { MessageCapabilities } from "../../src/client/work/interfaces.ts";
-import type { SendOptions } from "../../src/client/work/queue/send-options.ts";
+import type { SendOptions } from "../../src/client/work/queue/store/send-options.ts";
 import { type RelayTarget, relay } from "../../src/client/work/relay/relay.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { invalidArgument } from "../../src/shared/arguments/check.ts";

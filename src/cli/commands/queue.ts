@@ -7,9 +7,9 @@
 
 import type { Command } from "commander";
 import type { QueueMessage, SentMessage } from "../../client/work/interfaces.ts";
-import type { Delivery } from "../../client/work/queue/delivery.ts";
-import type { QueuePurgeOptions } from "../../client/work/queue/purge.ts";
-import type { Sent } from "../../client/work/queue/sender.ts";
+import type { Delivery } from "../../client/work/queue/delivery/delivery.ts";
+import type { Sent } from "../../client/work/queue/send/sender.ts";
+import type { QueuePurgeOptions } from "../../client/work/queue/store/purge.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { warnIgnored } from "../argument-checks.ts";
 import { backendsHelp } from "../backends/table.ts";

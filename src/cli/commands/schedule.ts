@@ -2,7 +2,7 @@
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { MAX_PART_LENGTH } from "../../client/kv/names.ts";
-import { DEFAULT_PRIORITY } from "../../client/work/queue/send-options.ts";
+import { DEFAULT_PRIORITY } from "../../client/work/queue/store/send-options.ts";
 import type { Missed, Overlap, Schedule, ScheduleOptions } from "../../client/work/schedules/schedules.ts";
 import { isTaskKey, submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
 import { readable } from "../../client/work/tasks/readable.ts";

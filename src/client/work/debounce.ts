@@ -28,7 +28,7 @@ import { comparison, putOp, rangeRequest } from "../kv/requests.ts";
 import { SharedState } from "../session/shared-state.ts";
 import { sharedLeases } from "../session/ttl-leases.ts";
 import { withdraw } from "../session/txn-batcher.ts";
-import type { Layout } from "./queue/layout.ts";
+import type { Layout } from "./queue/store/layout.ts";
 
 /** Collapses repeated submissions into one, which has the input and options of the last. */
 export interface DebounceOptions {

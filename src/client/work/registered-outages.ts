@@ -2,7 +2,7 @@
 import type { KeyValue, RequestOp } from "../../shared/wire/kv.ts";
 import type { ReadOptions, Store } from "../connection/store.ts";
 import { getPrefixOp, readNamed } from "../kv/multi-read.ts";
-import type { Layout } from "./queue/layout.ts";
+import type { Layout } from "./queue/store/layout.ts";
 import { decodeRegistration, type StoredOutage } from "./workers.ts";
 
 interface Source {

@@ -5,7 +5,7 @@ import type { OperationContext } from "../context/operation-context.ts";
 import { monitorWait, type WaitCause, type WaitHost } from "../context/stuck-waits.ts";
 import { getPrefixOp, readNamed } from "../kv/multi-read.ts";
 import { getOp } from "../kv/requests.ts";
-import type { Layout } from "./queue/layout.ts";
+import type { Layout } from "./queue/store/layout.ts";
 import { sampleWorkerOp, totalOutage } from "./registered-outages.ts";
 
 /**

@@ -16,7 +16,7 @@ import { listNames } from "../kv/list-names.ts";
 import { getPrefixOp, readNamed } from "../kv/multi-read.ts";
 import { namePrefix } from "../kv/names.ts";
 import { prefixEnd, rangeRequest } from "../kv/requests.ts";
-import { FORMAT_VERSION, Layout } from "./queue/layout.ts";
+import { FORMAT_VERSION, Layout } from "./queue/store/layout.ts";
 
 /** Why a worker has stopped claiming tasks. */
 export interface WorkerOutage {

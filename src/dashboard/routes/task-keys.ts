@@ -2,7 +2,7 @@
 import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
 import { namePrefix, textOfPart } from "../../client/kv/names.ts";
 import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
-import { Layout } from "../../client/work/queue/layout.ts";
+import { Layout } from "../../client/work/queue/store/layout.ts";
 import { outdatedWorkers, registryReads } from "../../client/work/tasks/limits/outdated-workers.ts";
 import { type KeyLimitChanges, LIMIT_CHANGES } from "../../client/work/tasks/limits/set-limits.ts";
 import { encodeLimitKey, TaskKeys } from "../../client/work/tasks/state/keys.ts";

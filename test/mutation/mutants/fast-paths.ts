@@ -4,7 +4,7 @@ import type { Mutant } from "../mutant.ts";
 const chain = "src/server/persistence/segment-chain.ts";
 const direct = "src/shared/direct-io/direct-writer.ts";
 const watch = "src/server/member/services/watch.ts";
-const handoff = "src/client/work/queue/handoff.ts";
+const handoff = "src/client/work/queue/handoff/handoff.ts";
 
 export const fastPaths: readonly Mutant[] = [
   {
@@ -267,7 +267,7 @@ export const fastPaths: readonly Mutant[] = [
     profile: "eager starts",
     patches: [
       {
-        file: "src/client/work/queue/eager-start.ts",
+        file: "src/client/work/queue/handoff/eager-start.ts",
         text: "return await this.#readClaim(message);",
         replacement: "return null;",
       },

@@ -67,7 +67,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, the suspend transaction",
     patches: [
       {
-        file: "src/client/work/queue/delivery.ts",
+        file: "src/client/work/queue/delivery/delivery.ts",
         text: 'attempt === "uncounted" ? count.uncountOps()',
         replacement: 'attempt === "uncounted" ? count.countOps()',
       },

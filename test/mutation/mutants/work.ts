@@ -1,13 +1,13 @@
 /** Mutants of queues, tasks and schedules: message ownership, atomic writes and ordering. */
 import type { Mutant } from "../mutant.ts";
 
-const claim = "src/client/work/queue/claim.ts";
-const messageGroup = "src/client/work/queue/message-group.ts";
-const claimer = "src/client/work/queue/claimer.ts";
-const sender = "src/client/work/queue/sender.ts";
-const delivery = "src/client/work/queue/delivery.ts";
+const claim = "src/client/work/queue/store/claim.ts";
+const messageGroup = "src/client/work/queue/delivery/message-group.ts";
+const claimer = "src/client/work/queue/claims/claimer.ts";
+const sender = "src/client/work/queue/send/sender.ts";
+const delivery = "src/client/work/queue/delivery/delivery.ts";
 const messageState = "src/client/work/attempts/message-state.ts";
-const attemptCount = "src/client/work/queue/attempt-count.ts";
+const attemptCount = "src/client/work/queue/store/attempt-count.ts";
 const schedules = "src/client/work/schedules/schedules.ts";
 const settler = "src/client/work/tasks/worker/task-settler.ts";
 
@@ -79,7 +79,7 @@ export const work: readonly Mutant[] = [
     profile: "message groups",
     patches: [
       {
-        file: "src/client/work/queue/entry.ts",
+        file: "src/client/work/queue/store/entry.ts",
         // biome-ignore lint/suspicious/noTemplateCurlyInString: this is the file's source text
         text: "    compare: [isAbsent(`${groupPrefix}${sequence}`, end)],",
         replacement: "    compare: [],",
@@ -136,7 +136,7 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A consumer is not notified when its session ends, so it keeps processing messages that other consumers have claimed.",
-    source: "client/work/queue/claim.ts; Kleppmann 2016",
+    source: "client/work/queue/store/claim.ts; Kleppmann 2016",
     engine: "any",
     profile: "queues",
     patches: [
@@ -232,12 +232,12 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A key keeps its position in the round when its task is claimed, so new keys wait for its whole backlog.",
-    source: "client/work/queue/tickets.ts",
+    source: "client/work/queue/claims/tickets.ts",
     engine: "any",
     profile: "fairness",
     patches: [
       {
-        file: "src/client/work/queue/tickets.ts",
+        file: "src/client/work/queue/claims/tickets.ts",
         text: "round.delete(limitKey);",
         replacement: "if (remaining.size === 0) round.delete(limitKey);",
       },
@@ -248,12 +248,12 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A scan takes the messages before the next ticket for served, so a crashed worker's task waits for the whole backlog.",
-    source: "client/work/queue/unticketed.ts",
+    source: "client/work/queue/claims/unticketed.ts",
     engine: "any",
     profile: "fairness",
     patches: [
       {
-        file: "src/client/work/queue/unticketed.ts",
+        file: "src/client/work/queue/claims/unticketed.ts",
         text: "return this.#source.wanted(messages).filter((each) => !this.#tickets.coversListed(each));",
         replacement: `const [next] = this.#tickets.next(1, 0);
     return this.#source.wanted(messages).filter((each) => !this.#tickets.coversListed(each) && each.order > (next?.order ?? ""));`,

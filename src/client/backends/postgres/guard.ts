@@ -10,7 +10,7 @@ import { MultiHold } from "../../coordination/multi-lock.ts";
 import { fenced } from "../../session/errors.ts";
 import { canGuard } from "../../session/holder-callbacks.ts";
 import { builtIn } from "../../work/added-members.ts";
-import { Delivery } from "../../work/queue/delivery.ts";
+import { Delivery } from "../../work/queue/delivery/delivery.ts";
 import { Attempt } from "../../work/tasks/worker/attempt.ts";
 import { attemptOf } from "../../work/tasks/worker/handler-context.ts";
 import { Binding, type BoundSql, FAILED, failIf, notInTransaction, otherDatabase, unusable } from "./binding.ts";

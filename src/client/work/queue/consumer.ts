@@ -24,25 +24,25 @@ import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import { type ActiveConsumer, interruptAll, trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
+import type { ClaimLimit } from "./claims/limited-claims.ts";
+import { Rotation } from "./claims/rotation.ts";
+import type { Tickets } from "./claims/tickets.ts";
 import {
   CONSUMER,
   type ConsumerOptions,
   type ConsumerParts,
   isFatal,
   type ReceiveOptions,
-} from "./consumer-options.ts";
-import { Deliverer, type OnUnreadable } from "./deliverer.ts";
-import type { Delivery } from "./delivery.ts";
-import { Dispatcher } from "./dispatcher.ts";
+} from "./delivery/consumer-options.ts";
+import { Deliverer, type OnUnreadable } from "./delivery/deliverer.ts";
+import type { Delivery } from "./delivery/delivery.ts";
+import { Dispatcher } from "./delivery/dispatcher.ts";
+import { PrefetchWindow } from "./delivery/prefetch-window.ts";
 import { Fetcher } from "./fetcher.ts";
-import type { ClaimLimit } from "./limited-claims.ts";
-import { Partitions } from "./partitions.ts";
-import { PauseState } from "./pause.ts";
-import { PrefetchWindow } from "./prefetch-window.ts";
-import type { AnnouncedSettings } from "./registry-entry.ts";
-import { Rotation } from "./rotation.ts";
-import type { Sampler } from "./sample.ts";
-import type { Tickets } from "./tickets.ts";
+import { Partitions } from "./fleet/partitions.ts";
+import type { AnnouncedSettings } from "./fleet/registry-entry.ts";
+import type { Sampler } from "./fleet/sample.ts";
+import { PauseState } from "./store/pause.ts";
 
 export type { ConsumerOptions, ReceiveOptions };
 

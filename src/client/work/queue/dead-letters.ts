@@ -21,13 +21,13 @@ import { BULK, type BulkOptions, changeKeys, commitAll } from "../bulk.ts";
 import { readChunks } from "../chunks.ts";
 import { openReason } from "../message-encryption.ts";
 import { type ResultFor, withMessageId } from "../result-aliases.ts";
-import { cleanupOps, entryOf } from "./entry.ts";
-import { decodeStored, encodeStored } from "./envelope.ts";
-import { formatGuard } from "./format-version.ts";
-import { type Layout, messageIdOf } from "./layout.ts";
-import { advancePastConflict, conflictReads } from "./promotion.ts";
-import { deletion } from "./purge.ts";
-import { replayLetters } from "./replay.ts";
+import { cleanupOps, entryOf } from "./store/entry.ts";
+import { decodeStored, encodeStored } from "./store/envelope.ts";
+import { formatGuard } from "./store/format-version.ts";
+import { type Layout, messageIdOf } from "./store/layout.ts";
+import { advancePastConflict, conflictReads } from "./store/promotion.ts";
+import { deletion } from "./store/purge.ts";
+import { replayLetters } from "./store/replay.ts";
 
 const letterId: Rule = is.matching(/^[ -~]*$/, "the messageId of a dead letter from list()");
 

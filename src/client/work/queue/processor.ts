@@ -40,9 +40,9 @@ import type { ReceiveBuffer } from "../receive-buffer.ts";
 import { Settlements } from "../settlements.ts";
 import type { Startable } from "../starts.ts";
 import { monitorDrain } from "../wait-causes.ts";
-import { AdaptivePrefetch } from "./adaptive-prefetch.ts";
 import type { ConsumerOptions } from "./consumer.ts";
-import type { Delivery } from "./delivery.ts";
+import { AdaptivePrefetch } from "./delivery/adaptive-prefetch.ts";
+import type { Delivery } from "./delivery/delivery.ts";
 
 export interface ProcessorOptions extends ConsumerOptions {
   /** Maximum number of concurrent handlers; default 1. */

@@ -49,14 +49,10 @@ import type { RelaySource } from "../relay/source.ts";
 import { type ResultFor, type StubResult, withAlias } from "../result-aliases.ts";
 import { trackWorker } from "../running-workers.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../workers.ts";
-import type { BulkMessage } from "./bulk-send.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
-import { CONSUMER, type ConsumerParts } from "./consumer-options.ts";
 import { DeadLetters } from "./dead-letters.ts";
-import { sendDebounced } from "./debounced-send.ts";
-import type { Delivery } from "./delivery.ts";
-import { Layout } from "./layout.ts";
-import type { ExtraOps, MessageLocation, StagedExtras } from "./new-message.ts";
+import { CONSUMER, type ConsumerParts } from "./delivery/consumer-options.ts";
+import type { Delivery } from "./delivery/delivery.ts";
 import {
   BATCH_PROCESSING,
   type BatchProcessorOptions,
@@ -68,11 +64,15 @@ import {
   Processor,
   type ProcessorOptions,
 } from "./processor.ts";
-import { purgeQueue, type QueuePurgeOptions } from "./purge.ts";
 import { QUEUE, type QueueOptions } from "./queue-options.ts";
-import { type OwnerSendOptions, SEND, type SendOptions } from "./send-options.ts";
-import { Sender, type Sent } from "./sender.ts";
-import { storedSettingsOf } from "./stored-settings.ts";
+import type { BulkMessage } from "./send/bulk-send.ts";
+import { sendDebounced } from "./send/debounced-send.ts";
+import { Sender, type Sent } from "./send/sender.ts";
+import { Layout } from "./store/layout.ts";
+import type { ExtraOps, MessageLocation, StagedExtras } from "./store/new-message.ts";
+import { purgeQueue, type QueuePurgeOptions } from "./store/purge.ts";
+import { type OwnerSendOptions, SEND, type SendOptions } from "./store/send-options.ts";
+import { storedSettingsOf } from "./store/stored-settings.ts";
 
 export { QUEUE, type QueueOptions };
 

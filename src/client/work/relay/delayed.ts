@@ -5,9 +5,9 @@ import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { deleteOp, isCreatedAt, prefixEnd, rangeRequest } from "../../kv/requests.ts";
 import { readChunks } from "../chunks.ts";
-import { cleanupOps } from "../queue/entry.ts";
-import { decodeStored } from "../queue/envelope.ts";
-import { type Layout, messageIdOf } from "../queue/layout.ts";
+import { cleanupOps } from "../queue/store/entry.ts";
+import { decodeStored } from "../queue/store/envelope.ts";
+import { type Layout, messageIdOf } from "../queue/store/layout.ts";
 import type { DelayedMessage } from "./source.ts";
 
 /**

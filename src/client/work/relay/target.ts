@@ -3,7 +3,7 @@ import type { Clock } from "../../../environment.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { MessageCapabilities, MessageQueue, MessageTopic } from "../interfaces.ts";
-import { DEFAULT_PRIORITY } from "../queue/send-options.ts";
+import { DEFAULT_PRIORITY } from "../queue/store/send-options.ts";
 import type { RelayedMessage } from "./source.ts";
 
 /** A queue or topic of any backend. Its codec is not used. */

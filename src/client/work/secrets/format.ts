@@ -10,7 +10,7 @@ import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Encryption } from "../../kv/encryption.ts";
 import { murmur53 } from "../../placement/murmur3.ts";
-import { type Stage, stageOf } from "../queue/rollout.ts";
+import { type Stage, stageOf } from "../queue/store/rollout.ts";
 
 /** An inner part of a key, which reserves no top-level prefix. */
 const segment = (name: string): string => `${name}/`;

@@ -18,8 +18,8 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import type { Encryption } from "../../kv/encryption.ts";
 import { comparison, deleteOp, prefixEnd, prefixRange, putOp } from "../../kv/requests.ts";
 import type { Session, SessionSource } from "../../session/session.ts";
-import { describeMarked, type Marked } from "../queue/format-version.ts";
-import { stageOf } from "../queue/rollout.ts";
+import { describeMarked, type Marked } from "../queue/store/format-version.ts";
+import { stageOf } from "../queue/store/rollout.ts";
 import { CLIENT_KEYS, type ClientKeys, decodeClientKeys, hashOf, SECRET_ENTRY } from "./format.ts";
 import { idOf, PAGE_KEYS, scanHeaders } from "./headers.ts";
 

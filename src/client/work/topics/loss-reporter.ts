@@ -1,7 +1,7 @@
 /** Tells a topic consumer about the retention losses of the partitions that it owns. */
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { comparison, deleteOp } from "../../kv/requests.ts";
-import type { Claim } from "../queue/claim.ts";
+import type { Claim } from "../queue/store/claim.ts";
 import type { GroupLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
 import { decodeLoss } from "./retention-loss.ts";

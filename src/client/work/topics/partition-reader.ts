@@ -6,7 +6,7 @@ import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
 import type { KeyRange } from "../../kv/list-and-watch.ts";
 import { prefixRange, rangeRequest } from "../../kv/requests.ts";
-import type { Claim } from "../queue/claim.ts";
+import type { Claim } from "../queue/store/claim.ts";
 import { BlockedPartition } from "./blocked-partition.ts";
 import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";

@@ -30,8 +30,8 @@ import { TxnBatcher, type WriteResult, withdraw } from "../../session/txn-batche
 import { type Chunks, isChunked, putChunks } from "../chunks.ts";
 import { chunksLost } from "../errors.ts";
 import { messageHeaders } from "../option-rules.ts";
-import { plaintextGuard } from "../queue/format-version.ts";
-import { storedSettingsOf } from "../queue/stored-settings.ts";
+import { plaintextGuard } from "../queue/store/format-version.ts";
+import { storedSettingsOf } from "../queue/store/stored-settings.ts";
 import type { TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
 import { encodeRecord, type TopicEnvelope } from "./record.ts";

@@ -38,7 +38,7 @@ import type { MessageTopic } from "../interfaces.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
 import { rawCodecOf } from "../message-encryption.ts";
 import { type PartitionCount, sharedPartitionCount } from "../partition-count.ts";
-import { storedSettingsOf } from "../queue/stored-settings.ts";
+import { storedSettingsOf } from "../queue/store/stored-settings.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import { TopicLayout } from "./layout.ts";

@@ -3,7 +3,7 @@ import { snooze } from "../../../client/context/snooze.ts";
 import type { BatchOptions } from "../../../client/work/batches/options.ts";
 import { NonRetryableError } from "../../../client/work/non-retryable.ts";
 import type { ConsumerOptions } from "../../../client/work/queue/consumer.ts";
-import type { Delivery } from "../../../client/work/queue/delivery.ts";
+import type { Delivery } from "../../../client/work/queue/delivery/delivery.ts";
 import type { Queue } from "../../../client/work/queue/queue.ts";
 import type { TaskType } from "../../../client/work/tasks/task-type.ts";
 import type { BatchTask } from "../../../client/work/tasks/worker/batch-task.ts";

@@ -1,4 +1,4 @@
-import { messageIdOf } from "../../../client/work/queue/layout.ts";
+import { messageIdOf } from "../../../client/work/queue/store/layout.ts";
 import type { Coverage } from "../coverage.ts";
 import type { ReferenceHistory } from "../history.ts";
 

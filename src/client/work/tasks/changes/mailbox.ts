@@ -26,7 +26,7 @@ import { comparison, deleteOp, isCreatedAt, putOp } from "../../../kv/requests.t
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../session/errors.ts";
 import { SharedState } from "../../../session/shared-state.ts";
-import { checkPlaintext } from "../../queue/format-version.ts";
+import { checkPlaintext } from "../../queue/store/format-version.ts";
 import { taskFinished, taskUnknown } from "../state/errors.ts";
 import { decodeRecord, isOpenAt } from "../state/format.ts";
 import { encodeJson } from "../state/record.ts";

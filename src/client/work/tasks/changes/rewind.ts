@@ -15,7 +15,7 @@ import { identifier } from "../../../kv/names.ts";
 import { comparison, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { isRefusal, outcomeUnknown } from "../../../session/errors.ts";
-import { attemptCountOf } from "../../queue/attempt-count.ts";
+import { attemptCountOf } from "../../queue/store/attempt-count.ts";
 import { taskUnknown } from "../state/errors.ts";
 import type { Change } from "../state/events.ts";
 import { decodeLock, fitsOneTransaction, type RewindWork, rewindIdPath, stepOps } from "../state/rewind-format.ts";

@@ -8,7 +8,7 @@ import { hasCode, type OperationContext } from "../../../context/operation-conte
 import { keyPart } from "../../../kv/names.ts";
 import { comparison } from "../../../kv/requests.ts";
 import { SharedState } from "../../../session/shared-state.ts";
-import { waitsForCapacity } from "../../queue/send-options.ts";
+import { waitsForCapacity } from "../../queue/store/send-options.ts";
 import type { Job, UniqueKey } from "../state/record.ts";
 import { absentTask } from "../state/stage.ts";
 import { decodeMarker, holdsKey } from "../state/unique-marker.ts";

@@ -4,7 +4,7 @@
  */
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { murmur3 } from "../../../placement/murmur3.ts";
-import type { Layout } from "../../queue/layout.ts";
+import type { Layout } from "../../queue/store/layout.ts";
 import { decodeRegistration } from "../../workers.ts";
 
 export const ADMITTERS = 4;

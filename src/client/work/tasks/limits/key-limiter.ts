@@ -15,7 +15,7 @@
  * The backlog is in submission order, so tasks that keep snoozing would always return to its front. While one is there,
  * half of the admissions go to the tasks that have been in the backlog longest.
  *
- * With `fair`, each admitted task gets a ticket, and a key is admitted only when it runs low on them (`queue/tickets.ts`).
+ * With `fair`, each admitted task gets a ticket, and a key is admitted only when it runs low on them (`queue/claims/tickets.ts`).
  *
  * Concurrent limiters cannot admit too many tasks, because the transaction checks that no slot was written and that the
  * window count has not changed since the read. `admission-scheduler.ts` usually lets only one of them read.
@@ -38,10 +38,10 @@ import { textOfPart } from "../../../kv/names.ts";
 import { ORDERED_ID_LENGTH } from "../../../kv/ordered-ids.ts";
 import { comparison, deleteOp, getOp, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { readValues } from "../../bulk.ts";
-import { decodeLenient } from "../../queue/envelope.ts";
-import { messageIdOf } from "../../queue/layout.ts";
-import type { MessageLocation } from "../../queue/new-message.ts";
-import type { Tickets } from "../../queue/tickets.ts";
+import type { Tickets } from "../../queue/claims/tickets.ts";
+import { decodeLenient } from "../../queue/store/envelope.ts";
+import { messageIdOf } from "../../queue/store/layout.ts";
+import type { MessageLocation } from "../../queue/store/new-message.ts";
 import { decodeSlot, fieldsOf, locationOf, taskIdOf } from "../state/format.ts";
 import { fittingPrefix } from "../state/record.ts";
 import { taskAt } from "../state/stage.ts";

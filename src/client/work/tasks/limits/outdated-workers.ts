@@ -3,7 +3,7 @@
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { RequestOp } from "../../../../shared/wire/kv.ts";
 import { getPrefixOp, type Results } from "../../../kv/multi-read.ts";
-import type { Layout } from "../../queue/layout.ts";
+import type { Layout } from "../../queue/store/layout.ts";
 import { decodeRegistration } from "../../workers.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 

@@ -11,8 +11,8 @@ import { hasCode, type OperationContext } from "../../../context/operation-conte
 import { readKeys } from "../../../kv/multi-read.ts";
 import { comparison, prefixRange } from "../../../kv/requests.ts";
 import { type ConditionalWrite, commitAll } from "../../bulk.ts";
-import { decodeLenient } from "../../queue/envelope.ts";
-import { messageIdOf } from "../../queue/layout.ts";
+import { decodeLenient } from "../../queue/store/envelope.ts";
+import { messageIdOf } from "../../queue/store/layout.ts";
 import { scanRange } from "../listing/record-scan.ts";
 import { decodeRecord, isRecordOf, TASK_HEADER } from "../state/format.ts";
 import { encodeLimitKey } from "../state/keys.ts";

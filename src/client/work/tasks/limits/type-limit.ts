@@ -1,8 +1,8 @@
 /**
- * Applies `perType` to a worker's claims (`../../queue/limited-claims.ts`). Every run of every task takes a claim, whatever
+ * Applies `perType` to a worker's claims (`../../queue/claims/limited-claims.ts`). Every run of every task takes a claim, whatever
  * its key and its producer. So the claims themselves are the concurrency slots, and each is counted in a rate window.
  */
-import type { ClaimLimit } from "../../queue/limited-claims.ts";
+import type { ClaimLimit } from "../../queue/claims/limited-claims.ts";
 import type { TypeLimits } from "../store/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { typeUsageOf, typeUsageReads } from "../store/type-usage.ts";

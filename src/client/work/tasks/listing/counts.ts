@@ -10,7 +10,7 @@ import { getPrefixOp, readKeys, readNamed } from "../../../kv/multi-read.ts";
 import { textOfPart } from "../../../kv/names.ts";
 import { getOp, prefixRange } from "../../../kv/requests.ts";
 import { batchesOf } from "../../bulk.ts";
-import { messageIdOf } from "../../queue/layout.ts";
+import { messageIdOf } from "../../queue/store/layout.ts";
 import { decodeRecord } from "../state/format.ts";
 import { STATE_OF, stageOf, type TaskStage, type TaskState } from "../state/stage.ts";
 import { arrivalTime, type StoredNotice, wakingNotice } from "../store/current-waits.ts";

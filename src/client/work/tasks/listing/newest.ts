@@ -11,7 +11,7 @@ import { badValue } from "../../../../shared/arguments/check.ts";
 import { type ByteString, type KeyValue, SortOrder, SortTarget } from "../../../../shared/wire/kv.ts";
 import { textOfPart } from "../../../kv/names.ts";
 import { prefixEnd, rangeRequest } from "../../../kv/requests.ts";
-import { messageIdOf } from "../../queue/layout.ts";
+import { messageIdOf } from "../../queue/store/layout.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { isUnindexed } from "./filter.ts";
 import { summarize, type TaskSummary } from "./list.ts";

@@ -6,7 +6,7 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
 import { getOp } from "../../../kv/requests.ts";
-import { attemptCountOf } from "../../queue/attempt-count.ts";
+import { attemptCountOf } from "../../queue/store/attempt-count.ts";
 import { sampleWorkerOp, totalOutage } from "../../registered-outages.ts";
 import { withAlias } from "../../result-aliases.ts";
 import { holderOf, type StoredOutage, type WorkerInfo } from "../../workers.ts";

@@ -1,8 +1,8 @@
 /** Gives a worker's `Attempt` a task from a history. It has no claim and no store, and its writes are discarded. */
 import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
 import { ErrorClasses } from "../../../context/guesses/error-classes.ts";
-import type { Delivery } from "../../queue/delivery.ts";
-import { hiddenPartition } from "../../queue/layout.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
+import { hiddenPartition } from "../../queue/store/layout.ts";
 import { OverrideView } from "../limits/override-view.ts";
 import type { Job } from "../state/record.ts";
 import { replayOptionsOf } from "../state/replay-options.ts";

@@ -2,8 +2,8 @@
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import { deleteOp, deletePrefixOp, prefixEnd, putOp } from "../../../kv/requests.ts";
 import { splitPayload } from "../../chunks.ts";
-import { resetCountOp } from "../../queue/attempt-count.ts";
-import { decodeStored, encodeStored } from "../../queue/envelope.ts";
+import { resetCountOp } from "../../queue/store/attempt-count.ts";
+import { decodeStored, encodeStored } from "../../queue/store/envelope.ts";
 import type { Continuing } from "./events.ts";
 import { encodeJson } from "./record.ts";
 import type { KeySpace } from "./stage.ts";

@@ -13,7 +13,7 @@ import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { hex } from "../../../kv/ordered-ids.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { CHUNK_BYTES } from "../../chunks.ts";
-import { decodeLenient, encodeStored } from "../../queue/envelope.ts";
+import { decodeLenient, encodeStored } from "../../queue/store/envelope.ts";
 import { childOutcome, reportWrites } from "./child-outcome.ts";
 import type { Finishing, Unreadable, Writes } from "./events.ts";
 import { decodeHistory, encodeHistory } from "./format.ts";

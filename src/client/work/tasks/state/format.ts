@@ -13,9 +13,14 @@ import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.t
 import { decodeJson } from "../../../kv/codec.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { comparison } from "../../../kv/requests.ts";
-import { decodeLenient, type Envelope, encodeStored, type Stored as StoredMessage } from "../../queue/envelope.ts";
-import { hiddenPartition, isHidden, visiblePartition } from "../../queue/layout.ts";
-import type { MessageLocation } from "../../queue/new-message.ts";
+import {
+  decodeLenient,
+  type Envelope,
+  encodeStored,
+  type Stored as StoredMessage,
+} from "../../queue/store/envelope.ts";
+import { hiddenPartition, isHidden, visiblePartition } from "../../queue/store/layout.ts";
+import type { MessageLocation } from "../../queue/store/new-message.ts";
 import {
   type Blocked,
   encodeJson,

@@ -3,7 +3,7 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { keyPart } from "../../../kv/names.ts";
 import { encodeKeyTime, hex } from "../../../kv/ordered-ids.ts";
 import { murmur3 } from "../../../placement/murmur3.ts";
-import { DEFAULT_PRIORITY } from "../../queue/send-options.ts";
+import { DEFAULT_PRIORITY } from "../../queue/store/send-options.ts";
 
 /** A parsed control key. Control keys are small, and the workers of the type watch them. */
 export type Signal =
@@ -191,7 +191,7 @@ export class TaskKeys {
   get delayMarker(): ByteString {
     return `${this.signals}d`;
   }
-  /** See `../../queue/tickets.ts`. Its value is like that of a slot. */
+  /** See `../../queue/claims/tickets.ts`. Its value is like that of a slot. */
   ticket(limitKey: ByteString, messageId: ByteString): ByteString {
     return `${this.allTickets}${limitKey}/${messageId}`;
   }

@@ -9,7 +9,7 @@
  */
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
-import { resetCountOp } from "../../queue/attempt-count.ts";
+import { resetCountOp } from "../../queue/store/attempt-count.ts";
 import type { Change } from "./events.ts";
 import { encodeOpen } from "./format.ts";
 import type { OpenRecord } from "./record.ts";

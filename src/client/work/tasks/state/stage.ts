@@ -2,9 +2,9 @@
 
 import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.ts";
 import { comparison, isAbsent } from "../../../kv/requests.ts";
-import { wasHandedBack } from "../../queue/attempt-count.ts";
-import type { Layout } from "../../queue/layout.ts";
-import { DEFAULT_PRIORITY } from "../../queue/send-options.ts";
+import { wasHandedBack } from "../../queue/store/attempt-count.ts";
+import type { Layout } from "../../queue/store/layout.ts";
+import { DEFAULT_PRIORITY } from "../../queue/store/send-options.ts";
 import { decodeRecord, storedPartition } from "./format.ts";
 import { encodeLimitKey, type TaskKeys } from "./keys.ts";
 import type { OpenRecord, TaskLocation, TaskRecord } from "./record.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { deleteOp, putOp } from "../../../kv/requests.ts";
-import { encodeStored } from "../../queue/envelope.ts";
-import { Layout } from "../../queue/layout.ts";
+import { encodeStored } from "../../queue/store/envelope.ts";
+import { Layout } from "../../queue/store/layout.ts";
 import { storedPartition } from "./format.ts";
 import { TaskKeys } from "./keys.ts";
 import { absentTask, claimKeyOf, messageKeys, STATE_OF, storedKeys, storedTask } from "./stage.ts";

@@ -21,8 +21,8 @@
 import type { ByteString, RequestOp, TxnRequest } from "../../../../shared/wire/kv.ts";
 import { comparison, deleteOp, deletePrefixOp, isAbsent, prefixEnd, putOp } from "../../../kv/requests.ts";
 import { wakeOps } from "../../../session/combine-writes.ts";
-import { decodeLenient } from "../../queue/envelope.ts";
-import { returnTicketOps } from "../../queue/return-ticket.ts";
+import { decodeLenient } from "../../queue/store/envelope.ts";
+import { returnTicketOps } from "../../queue/store/return-ticket.ts";
 import { continuation } from "./continuation.ts";
 import { deleteOutcome, deleteUnfinished, finish, remove, unreadable } from "./endings.ts";
 import type { Change, Deadline, Rescheduling, Submission, Suspending, TaskEvent, Writes, Yielding } from "./events.ts";

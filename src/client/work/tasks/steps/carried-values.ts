@@ -5,7 +5,7 @@
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
-import type { Delivery } from "../../queue/delivery.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { hashOf } from "../../secrets/format.ts";
 import { LOG_PREFIX, type TaskLog } from "../state/log-format.ts";
 import { headsIn, MAX_PUBLISHED_BYTES, OUTPUTS, type StreamHead } from "../state/output-format.ts";

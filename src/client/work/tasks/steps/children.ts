@@ -2,8 +2,8 @@
 import { badValue, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
-import type { Delivery } from "../../queue/delivery.ts";
-import type { ExtraOps } from "../../queue/new-message.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
+import type { ExtraOps } from "../../queue/store/new-message.ts";
 import { warnIfRefused } from "../changes/retried-children.ts";
 import { retryTask } from "../changes/retry.ts";
 import { refusesAmbiguity } from "../changes/retry-refusals.ts";

@@ -12,7 +12,7 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { fenced } from "../../../session/errors.ts";
 import { NonRetryableError } from "../../non-retryable.ts";
-import type { Delivery } from "../../queue/delivery.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { describeKey, unstorable } from "../changes/key-check.ts";
 import { checkSize, type Job, MAX_VALUE_BYTES } from "../state/record.ts";
 import { discardResult, type SplitResult } from "../state/step-chunks.ts";

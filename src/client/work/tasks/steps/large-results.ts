@@ -2,7 +2,7 @@
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { getOp, rangeAt } from "../../../kv/requests.ts";
 import { batchesOf } from "../../bulk.ts";
-import type { Claim } from "../../queue/claim.ts";
+import type { Claim } from "../../queue/store/claim.ts";
 import {
   type ChildOutcome,
   chunkedBytesOf,

@@ -5,7 +5,7 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { ErrorClasses } from "../../../context/guesses/error-classes.ts";
 import type { StepPromise } from "../../../context/guesses/step-promise.ts";
 import type { Refusal } from "../../../context/unavailable.ts";
-import type { Delivery } from "../../queue/delivery.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Job, Suspension } from "../state/record.ts";
 import type { ReplayOptions } from "../state/replay-options.ts";

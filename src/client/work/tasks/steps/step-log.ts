@@ -5,7 +5,7 @@
 
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { deleteOp, isAbsent, putOp, rangeRequest } from "../../../kv/requests.ts";
-import type { Delivery } from "../../queue/delivery.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import { generationOf, splitValue } from "../state/large-value.ts";
 import { LogPages } from "../state/log-format.ts";

@@ -7,7 +7,7 @@ import { decodeJson } from "../../../kv/codec.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
 import { readChunks } from "../../chunks.ts";
-import { decodeStored } from "../../queue/envelope.ts";
+import { decodeStored } from "../../queue/store/envelope.ts";
 import { decodeBlocked, decodeHistory, isJob } from "../state/format.ts";
 import {
   type FinishedRecord,

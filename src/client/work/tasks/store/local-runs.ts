@@ -1,7 +1,7 @@
 /** The tasks that this client has started eagerly. Their outcomes come from its own worker, without a read or a watch. */
 import type { Clock } from "../../../../environment.ts";
 import { PendingMap } from "../../../../shared/collections/pending-map.ts";
-import type { Claim } from "../../queue/claim.ts";
+import type { Claim } from "../../queue/store/claim.ts";
 import type { FinishedRecord } from "../state/record.ts";
 
 /** After this time the waiters use the store, because a worker may lose a claim without noticing. */

@@ -19,7 +19,7 @@ import type { ShutdownPolicy } from "../../attempts/life-cycle.ts";
 import type { DebounceOptions } from "../../debounce.ts";
 import { type HandlerRetry, handlerRetry } from "../../handler-retry.ts";
 import { shutdownPolicy } from "../../option-rules.ts";
-import { SEND } from "../../queue/send-options.ts";
+import { SEND } from "../../queue/store/send-options.ts";
 import type { Join, TaskReference } from "../state/record.ts";
 import { dependencyList } from "./dependencies.ts";
 import { type StandardSchema, schemasByName, standardSchema } from "./schema.ts";

@@ -9,7 +9,7 @@ import type { LeaseId } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { sharedLeases, type TtlLeases } from "../../../session/ttl-leases.ts";
-import type { StoredSettings } from "../../queue/stored-settings.ts";
+import type { StoredSettings } from "../../queue/store/stored-settings.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import type { TaskOptions } from "./options.ts";
 import {

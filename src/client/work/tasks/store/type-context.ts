@@ -1,8 +1,8 @@
 import type { DefaultsVersion } from "../../../../shared/arguments/defaults.ts";
 import type { Store } from "../../../connection/store.ts";
-import type { Layout } from "../../queue/layout.ts";
-import type { ExtraOps } from "../../queue/new-message.ts";
-import type { StoredSettings } from "../../queue/stored-settings.ts";
+import type { Layout } from "../../queue/store/layout.ts";
+import type { ExtraOps } from "../../queue/store/new-message.ts";
+import type { StoredSettings } from "../../queue/store/stored-settings.ts";
 import type { Deadline } from "../state/events.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import type { Job } from "../state/record.ts";

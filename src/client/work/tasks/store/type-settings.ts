@@ -8,7 +8,7 @@
 
 import { MAX_PERIOD_MS } from "../../../../shared/arguments/times.ts";
 import type { Encryption } from "../../../kv/encryption.ts";
-import { stageOf } from "../../queue/rollout.ts";
+import { stageOf } from "../../queue/store/rollout.ts";
 import type { KeepMsByState, TaskOptions } from "./options.ts";
 
 const VERSION = 1;

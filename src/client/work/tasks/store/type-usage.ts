@@ -3,7 +3,7 @@ import type { KeyValue, RequestOp, ResponseOp } from "../../../../shared/wire/kv
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp } from "../../../kv/multi-read.ts";
 import { getOp, rangeAt } from "../../../kv/requests.ts";
-import type { Layout } from "../../queue/layout.ts";
+import type { Layout } from "../../queue/store/layout.ts";
 import type { TypeLimits } from "./options.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 import { decodeSettings } from "./type-settings.ts";

@@ -21,7 +21,7 @@ import {
   type ShutdownEvent,
 } from "../../attempts/life-cycle.ts";
 import type { ItemOutcome } from "../../batches/results.ts";
-import type { Delivery } from "../../queue/delivery.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { refusedCallOf } from "../state/ambiguity.ts";
 import { Effects } from "../state/effects.ts";
 import {

@@ -9,7 +9,7 @@ import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { KeyRange } from "../../../kv/list-and-watch.ts";
 import { prefixEnd, prefixRange } from "../../../kv/requests.ts";
 import { type RangeReader, type ScanOptions, scanAndWatch, type WatchPosition } from "../../../kv/scan-and-watch.ts";
-import { checkFormat } from "../../queue/format-version.ts";
+import { checkFormat } from "../../queue/store/format-version.ts";
 import type { KeyLimiter } from "../limits/key-limiter.ts";
 import type { KeyedPromoter } from "../limits/keyed-promoter.ts";
 import type { OverrideView } from "../limits/override-view.ts";

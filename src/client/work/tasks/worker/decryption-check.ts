@@ -9,7 +9,7 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import type { Refusal } from "../../../context/unavailable.ts";
 import { CIPHERTEXT_PREFIX, notEncrypted } from "../../../kv/encryption.ts";
-import { checkPlaintext, formatGuard } from "../../queue/format-version.ts";
+import { checkPlaintext, formatGuard } from "../../queue/store/format-version.ts";
 import { parseCheckpoint } from "../state/format.ts";
 import { generationOf, notStoredOf, splitValue } from "../state/large-value.ts";
 import { PATHS, valueOf } from "../state/step-format.ts";

@@ -12,7 +12,7 @@ import type { Scheduled } from "../../../../environment.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { isRefusal } from "../../../session/errors.ts";
-import { LOWEST_PRIORITY } from "../../queue/layout.ts";
+import { LOWEST_PRIORITY } from "../../queue/store/layout.ts";
 import { unblock } from "../changes/unblock.ts";
 import { isPermanentError } from "../state/errors.ts";
 import { decodeBlocked } from "../state/format.ts";

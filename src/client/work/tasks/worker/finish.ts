@@ -4,7 +4,7 @@ import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ByteString, Compare, LeaseId } from "../../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { comparison, putOp } from "../../../kv/requests.ts";
-import type { Delivery } from "../../queue/delivery.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { cancelChildrenIn } from "../changes/cancel.ts";
 import type { Change, Finishing } from "../state/events.ts";
 import { decodeRecord } from "../state/format.ts";

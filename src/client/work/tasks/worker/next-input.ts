@@ -1,8 +1,8 @@
 /** Writes a large input ahead of its continuation; see `../state/staged-input.ts`. */
 import { malformed } from "../../../kv/errors.ts";
 import { prefixEnd, rangeRequest } from "../../../kv/requests.ts";
-import type { Delivery } from "../../queue/delivery.ts";
-import type { Layout } from "../../queue/layout.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
+import type { Layout } from "../../queue/store/layout.ts";
 import { encodeJson, type Job } from "../state/record.ts";
 import { moveToChunk, type StagedInput, stageInput } from "../state/staged-input.ts";
 

@@ -5,7 +5,7 @@ import { logOf } from "../../../../shared/arguments/warning.ts";
 import { progressOf } from "../../../connection/progress-monitor.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { hasCode } from "../../../context/operation-context.ts";
-import type { Delivery } from "../../queue/delivery.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
 import type { Job, Suspension } from "../state/record.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 

@@ -3,7 +3,7 @@
  * busy worker the others share a batch with other writes.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
-import type { Claim } from "../../queue/claim.ts";
+import type { Claim } from "../../queue/store/claim.ts";
 
 /** From this age on, an attempt's start time joins the worker's next batch. */
 const EARLIEST_MS = 125;

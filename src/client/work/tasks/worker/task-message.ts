@@ -1,9 +1,9 @@
 /** Views of a task's queue message, for the queue and for the task's transitions. */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { malformed } from "../../../kv/errors.ts";
-import type { AttemptRules } from "../../queue/attempt-count.ts";
-import type { Delivery } from "../../queue/delivery.ts";
-import { encodeStored, type Stored } from "../../queue/envelope.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
+import type { AttemptRules } from "../../queue/store/attempt-count.ts";
+import { encodeStored, type Stored } from "../../queue/store/envelope.ts";
 import { attemptsOf, isJob } from "../state/format.ts";
 import type { Job } from "../state/record.ts";
 

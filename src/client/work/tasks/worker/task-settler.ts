@@ -12,7 +12,7 @@ import { clusterContext } from "../../../session/cluster-context.ts";
 import { fenced, isRefusal } from "../../../session/errors.ts";
 import { handlerRetryDelayMs } from "../../handler-retry.ts";
 import type { Run } from "../../outage/outage.ts";
-import type { Delivery } from "../../queue/delivery.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { CLOSED_IN_LAST_ATTEMPT, endsWithin } from "../../shutdown.ts";
 import { completeCancellations } from "../changes/cancel.ts";
 import { describeKey, unstorable } from "../changes/key-check.ts";

@@ -6,8 +6,8 @@
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { textOfPart } from "../../../kv/names.ts";
 import { prefixRange } from "../../../kv/requests.ts";
-import type { Delivery } from "../../queue/delivery.ts";
-import { encodeStored } from "../../queue/envelope.ts";
+import type { Delivery } from "../../queue/delivery/delivery.ts";
+import { encodeStored } from "../../queue/store/envelope.ts";
 import { finishUnclaimed } from "../changes/finish-unclaimed.ts";
 import { scanRange } from "../listing/record-scan.ts";
 import { isRecordOf, taskIdOf } from "../state/format.ts";

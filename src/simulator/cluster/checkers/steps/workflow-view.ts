@@ -1,5 +1,5 @@
 /** Joins what the handlers recorded with what the store committed. It is the only part that knows the stored layout. */
-import { messageIdOf } from "../../../../client/work/queue/layout.ts";
+import { messageIdOf } from "../../../../client/work/queue/store/layout.ts";
 import { decodeRecord } from "../../../../client/work/tasks/state/format.ts";
 import { TaskKeys } from "../../../../client/work/tasks/state/keys.ts";
 import type { TaskRecord } from "../../../../client/work/tasks/state/record.ts";

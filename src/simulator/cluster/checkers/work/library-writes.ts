@@ -3,7 +3,7 @@
  * keys with which consumers claimed messages.
  */
 
-import { messageIdOf } from "../../../../client/work/queue/layout.ts";
+import { messageIdOf } from "../../../../client/work/queue/store/layout.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { EventTime, ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";

@@ -9,7 +9,7 @@
  * writes non-ASCII bytes in octal. It then restores JSON's own escapes, and quotes the octal ones so that they survive
  * parsing. A lone surrogate becomes U+FFFD, which is 357 277 275 in octal.
  *
- * `inspect_record` builds the same keys as `work/queue/layout.ts` and `work/tasks/state/keys.ts`. Its `part` is the
+ * `inspect_record` builds the same keys as `work/queue/store/layout.ts` and `work/tasks/state/keys.ts`. Its `part` is the
  * task's encoded ID, `lane` is the partition, 128 is the bit of a hidden partition, and 5 is the default priority.
  *
  *     c/     the claim of a running task

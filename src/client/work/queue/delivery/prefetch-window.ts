@@ -1,0 +1,140 @@
+/**
+ * Flow control for a queue consumer: counts what it holds, and decides how much more it may claim.
+ *
+ * A claimed message or message group takes one slot until it is settled or released. A group that waits out a retry
+ * delay is parked: it keeps its claim but frees its slot, so that it does not block other messages.
+ */
+import type { Clock } from "../../../../environment.ts";
+import type { ReceiveBuffer } from "../../receive-buffer.ts";
+import type { Rotation } from "../claims/rotation.ts";
+import type { Delivery } from "./delivery.ts";
+
+/**
+ * Delay before surplus messages are released, because a garbage collection pause can make fast handlers look slow
+ * briefly.
+ */
+const TRIM_DELAY_MS = 10;
+/** Limits the size of a scan, which reads the claim and the marker of each parked group. */
+export const MAX_PARKED_GROUPS = 10_000;
+
+export interface PrefetchWindowOptions {
+  readonly clock: Clock;
+  readonly buffer: Pick<ReceiveBuffer<Delivery>, "size" | "hasWaitingReceivers" | "removeNewest">;
+  readonly rotation: Pick<Rotation, "recordReleased">;
+  /** The initial number of slots. */
+  readonly capacity: number;
+  readonly visibilityMs: number;
+  /** Called when a slot is freed or added. */
+  readonly onCapacity: () => void;
+}
+
+export class PrefetchWindow {
+  /** Claims only once the buffer runs low, so that small claims do not compete with start writes. */
+  claimsInBulk = false;
+  readonly #options: PrefetchWindowOptions;
+  #capacity: number;
+  #inFlight = 0;
+  #parkedGroups = 0;
+  /** Set by the first `resize`. From then on the capacity may be exceeded for `TRIM_DELAY_MS`. */
+  #isAdaptive = false;
+  #isTrimScheduled = false;
+  #lastDemandAt = 0;
+
+  constructor(options: PrefetchWindowOptions) {
+    this.#options = options;
+    this.#capacity = options.capacity;
+  }
+
+  get capacity(): number {
+    return this.#capacity;
+  }
+
+  /** Number of slots in use. */
+  get inFlight(): number {
+    return this.#inFlight;
+  }
+
+  /**
+   * Whether the application has not asked for a message for a whole visibility timeout. Messages claimed in this state
+   * would only time out in the buffer.
+   */
+  get isStalled(): boolean {
+    const { buffer, clock, visibilityMs } = this.#options;
+    return !buffer.hasWaitingReceivers && clock.now() - this.#lastDemandAt >= visibilityMs;
+  }
+
+  /** Records that the application asked for a message. */
+  recordDemand(): void {
+    const { clock, visibilityMs } = this.#options;
+    if (visibilityMs !== Number.POSITIVE_INFINITY) this.#lastDemandAt = clock.now();
+  }
+
+  /** Returns how many messages to claim now, which is 0 while the application is stalled. */
+  claimable(): number {
+    const free = Math.max(0, this.#capacity - this.#inFlight);
+    return this.isStalled || (this.claimsInBulk && this.#options.buffer.size > free) ? 0 : free;
+  }
+
+  /** Takes slots for claims that were already made, even beyond the capacity. See `releaseSurplus`. */
+  acquire(count: number): void {
+    this.#inFlight += count;
+  }
+
+  release(): void {
+    this.#inFlight -= 1;
+    this.#options.onCapacity();
+  }
+
+  /** Frees a group's slot. Returns false, and leaves the slot taken, if too many groups are parked. */
+  tryPark(): boolean {
+    if (this.#parkedGroups >= MAX_PARKED_GROUPS) return false;
+    this.#parkedGroups += 1;
+    this.release();
+    return true;
+  }
+
+  /** Takes a slot for a parked group. Returns false, and leaves the group parked, if none is free. */
+  tryUnpark(): boolean {
+    if (this.#inFlight >= this.#capacity) return false;
+    this.#parkedGroups -= 1;
+    this.#inFlight += 1;
+    return true;
+  }
+
+  /** Records that a group ended while it was parked. */
+  removeParked(): void {
+    this.#parkedGroups -= 1;
+  }
+
+  /** Sets the capacity, and releases any surplus after a short delay. */
+  resize(capacity: number): void {
+    this.#isAdaptive = true;
+    if (capacity > this.#capacity) this.#options.onCapacity();
+    this.#capacity = capacity;
+    this.releaseSurplus();
+  }
+
+  /**
+   * Returns buffered messages beyond the capacity to the queue, except those in message groups. After the first
+   * `resize`, this happens with a delay of `TRIM_DELAY_MS`.
+   */
+  releaseSurplus(): void {
+    const { buffer, clock } = this.#options;
+    if (!this.#isAdaptive) return this.#trim();
+    if (this.#isTrimScheduled || this.#inFlight <= this.#capacity || buffer.size === 0) return;
+    this.#isTrimScheduled = true;
+    clock.after(TRIM_DELAY_MS, () => {
+      this.#isTrimScheduled = false;
+      this.#trim();
+    });
+  }
+
+  #trim(): void {
+    // Releasing a message of a group frees no slot: this consumer keeps the group and would deliver the message again.
+    const surplus = this.#options.buffer.removeNewest(this.#inFlight - this.#capacity, ({ key }) => key === null);
+    for (const delivery of surplus) {
+      this.#options.rotation.recordReleased(delivery.messageId);
+      void delivery.unused().catch(() => undefined);
+    }
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * Eager start: a direct handoff (`handoff.ts`) to a consumer of the sending client. The offer is in memory, and the
+ * consumer learns of its claim from the send's response, so neither side needs a watch.
+ *
+ * The claim compares the consumer's key. If a send's outcome is unknown, the consumer rewrites that key and then reads
+ * the claim, so a delayed send cannot create a claim that goes unnoticed.
+ */
+import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { Store } from "../../../connection/store.ts";
+import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import { comparison, getOp, isCreatedAt, putRequest, rangeAt } from "../../../kv/requests.ts";
+import { isRefusal } from "../../../session/errors.ts";
+import { SharedState } from "../../../session/shared-state.ts";
+import type { TxnBatcher, WriteResult } from "../../../session/txn-batcher.ts";
+import { warnIfLasting } from "../../retried-errors.ts";
+import type { Starts } from "../../starts.ts";
+import type { ClaimedMessage } from "../claims/claimer.ts";
+import type { PrefetchWindow } from "../delivery/prefetch-window.ts";
+import type { IdlePartitions } from "../fleet/partitions.ts";
+import { firstCountOp } from "../store/attempt-count.ts";
+import type { Claim } from "../store/claim.ts";
+import { type Layout, messageIdOf } from "../store/layout.ts";
+import { handoffOp, idleConditions, type ReadyMessage } from "./handoff.ts";
+import { handedOff } from "./inbox.ts";
+
+/** Commits a send, with `claimOp` as its last operation. */
+type Send = (claimOp: RequestOp) => Promise<WriteResult>;
+
+export interface EagerConsumerOptions {
+  readonly batcher: TxnBatcher;
+  readonly layout: Layout;
+  readonly description: string;
+  readonly consumerId: ByteString;
+  readonly registeredAt: number;
+  readonly modifiedAt: number;
+  readonly window: Pick<PrefetchWindow, "acquire" | "release">;
+  readonly starts: Starts;
+  /** Returns null unless the consumer has nothing to claim, and more than `reserved` free handlers. */
+  readonly idle: (reserved: number) => IdlePartitions | null;
+  readonly accept: (message: ClaimedMessage) => void;
+}
+
+const RETRY_MS = 1_000;
+
+const consumers = new SharedState<Set<EagerConsumer>>();
+
+/** Returns a client's eager consumers of a queue. The set stays up to date. */
+export function eagerConsumersOf(store: Store, layout: Layout): Set<EagerConsumer> {
+  return consumers.get(store, layout.prefix, () => new Set());
+}
+
+export class EagerConsumer {
+  readonly #options: EagerConsumerOptions;
+  readonly #all: Set<EagerConsumer>;
+  /** The sends that have reserved a handler. The promises never reject. */
+  readonly #receiving = new Set<Promise<void>>();
+  /** The modification revision of the consumer's key. */
+  #revision: number;
+
+  constructor(options: EagerConsumerOptions) {
+    this.#options = options;
+    this.#revision = options.modifiedAt;
+    this.#all = eagerConsumersOf(options.batcher.session.store, options.layout).add(this);
+  }
+
+  /**
+   * Calls `send` and returns its result, or returns null if the consumer cannot start the message now.
+   * @param onClaim called before the result is returned, if the response shows that the message was claimed
+   */
+  trySend(message: ReadyMessage, send: Send, onClaim: (claim: Claim) => void): Promise<WriteResult> | null {
+    const { batcher, layout, consumerId, starts } = this.#options;
+    const { session } = batcher;
+    const idle = this.#options.idle(this.#receiving.size);
+    if (idle === null || !session.check()) return null;
+    const compare = [
+      comparison(layout.consumer(consumerId), { modRevision: this.#revision }),
+      ...idleConditions(layout, idle),
+    ];
+    const count = firstCountOp(layout.attempts(messageIdOf(message.key)), true);
+    const sent = send(handoffOp(layout, message, { consumer: consumerId, lease: session.id, compare }, [count]));
+    const claimed = sent.then(
+      ({ succeeded, responses, revision }) => {
+        if (!succeeded || !session.check()) return null;
+        const response = responses?.at(-1);
+        if (response?.type !== "txn") return this.#recover(message);
+        if (!response.result.succeeded) return null;
+        const held = handedOff(batcher, layout, message, revision, true);
+        onClaim(held.claim);
+        return held;
+      },
+      (error: unknown) => (isRefusal(error) || hasCode(error, "NO_SPACE") ? null : this.#recover(message)),
+    );
+    const receiving = starts.fetch(1, () => this.#receive(claimed)).then(() => void this.#receiving.delete(receiving));
+    this.#receiving.add(receiving);
+    return sent;
+  }
+
+  /** Takes no more messages, and waits until the claims in flight are accepted. Never rejects. */
+  async close(): Promise<void> {
+    this.#all.delete(this);
+    await Promise.all(this.#receiving);
+  }
+
+  async #receive(claimed: Promise<ClaimedMessage | null>): Promise<void> {
+    const { batcher, window, accept } = this.#options;
+    const { session } = batcher;
+    const { clock } = session.store;
+    window.acquire(1);
+    // The sender's session may outlast the consumer's.
+    using ctx = new OperationContext(clock, {}, session);
+    const message = await ctx.race(claimed).catch(() => null);
+    // Lets the send return before the handler starts.
+    if (message !== null) await new Promise<void>((resolve) => clock.soon(resolve));
+    window.release();
+    if (message?.claim.held === true) accept(message);
+  }
+
+  /** Finds out whether a send without a response has claimed its message. Rejects only when the session ends. */
+  async #recover(message: ReadyMessage): Promise<ClaimedMessage | null> {
+    const { batcher, description } = this.#options;
+    const { clock } = batcher.session.store;
+    using ctx = new OperationContext(clock, {}, batcher.session);
+    for (;;) {
+      try {
+        await this.#fenceSends();
+        return await this.#readClaim(message);
+      } catch (error) {
+        ctx.throwIfDone();
+        warnIfLasting(clock, description, "read the claim of an eager start", error);
+        await ctx.sleep(RETRY_MS);
+      }
+    }
+  }
+
+  /** Makes the sends in flight enqueue their messages without a claim. */
+  async #fenceSends(): Promise<void> {
+    const { batcher, layout, consumerId, registeredAt } = this.#options;
+    const key = layout.consumer(consumerId);
+    const rewrite: RequestOp = {
+      type: "put",
+      request: { ...putRequest(key, "", batcher.session.id), ignoreValue: true },
+    };
+    const request = { compare: [isCreatedAt(key, registeredAt)], success: [rewrite], failure: [] };
+    const { revision } = await batcher.add({ request });
+    this.#revision = Math.max(this.#revision, revision);
+  }
+
+  async #readClaim(message: ReadyMessage): Promise<ClaimedMessage | null> {
+    const { batcher, layout } = this.#options;
+    const keys = [message.key, layout.claim(message.partition, messageIdOf(message.key))];
+    const responses = await batcher.readAll(keys.map((key) => getOp(key, { keysOnly: true })));
+    const [sentAt, claimedAt] = keys.map((_, at) => rangeAt(responses, at).kvs[0]?.createRevision);
+    // A later claim comes from a scan, which delivers the message itself.
+    if (claimedAt === undefined || claimedAt !== sentAt || !batcher.session.check()) return null;
+    return handedOff(batcher, layout, message, claimedAt, true);
+  }
+}

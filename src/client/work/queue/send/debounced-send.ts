@@ -1,0 +1,43 @@
+/** Sends a message that replaces the pending one with the same debounce key. The marker holds that message's key. */
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { Store } from "../../../connection/store.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { rangeRequest } from "../../../kv/requests.ts";
+import { type DebounceAttempt, type Debounced, type DebouncedOptions, debounced } from "../../debounce.ts";
+import { withMessageId } from "../../result-aliases.ts";
+import type { Layout } from "../store/layout.ts";
+import type { ExtraOps, MessageLocation } from "../store/new-message.ts";
+import { deletion } from "../store/purge.ts";
+import type { SendOptions } from "../store/send-options.ts";
+import type { Sender, Sent } from "./sender.ts";
+
+export async function sendDebounced(
+  queue: { readonly store: Store; readonly layout: Layout; readonly sender: Sender },
+  payload: ByteString,
+  options: SendOptions & DebouncedOptions,
+  ctx: OperationContext,
+): Promise<Required<Sent>> {
+  const { store, layout, sender } = queue;
+  const write = async ({
+    delayMs,
+    marker,
+    isMarkerUnchanged,
+    putMarker,
+  }: DebounceAttempt): Promise<Debounced | null> => {
+    const key = marker === undefined ? "" : `${layout.allDelayed}${marker.value}`;
+    const isInWindow = marker !== undefined && layout.dueOf(key) > store.clock.wallClock();
+    const [pending] = isInWindow
+      ? (await ctx.race(store.range(rangeRequest(key, { keysOnly: true }), ctx.callOptions()))).kvs
+      : [];
+    const { compare = [], success = [] } = pending === undefined ? {} : deletion(layout, pending).request;
+    const extraOps = ({ messageId, dueMs = 0 }: MessageLocation): ExtraOps => ({
+      compare: [isMarkerUnchanged, ...compare],
+      success: [putMarker(layout.delayed(dueMs, messageId).slice(layout.allDelayed.length)), ...success],
+    });
+    const isCollapsed = pending !== undefined;
+    const { messageId, duplicate } = await sender.send(payload, { ...options, delayMs }, ctx, extraOps, isCollapsed);
+    return duplicate ? null : { id: messageId, isCollapsed };
+  };
+  const { id } = await debounced(queue, options, write, ctx);
+  return withMessageId({ token: id, duplicate: false });
+}
