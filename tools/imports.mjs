@@ -4,7 +4,15 @@
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { cruise } from "dependency-cruiser";
-import { ENTRY_POINTS, MODULES, moduleOf, TASK_FOLDERS, TEST_PACKAGES, THROUGH_PORTS } from "./layers.mjs";
+import {
+  ENTRY_POINTS,
+  MODULES,
+  moduleOf,
+  QUEUE_FOLDERS,
+  TASK_FOLDERS,
+  TEST_PACKAGES,
+  THROUGH_PORTS,
+} from "./layers.mjs";
 
 const TEST_CODE = "(\\.test\\.ts$|/testing/)";
 const NEST = "node_modules/@nestjs/";
@@ -68,11 +76,20 @@ const RULE_DESCRIPTIONS = {
   "to-test": "shipped code must not import test code",
   "client-to-server": "of the shipped client code, only client/api may import the server",
   "task-folders": "a folder of tasks/ may import only from earlier ones; see TASK_FOLDERS in tools/layers.mjs",
+  "queue-folders": "a folder of queue/ may import only from earlier ones; see QUEUE_FOLDERS in tools/layers.mjs",
   "queue-to-tasks": "queues, topics and their shared files must not import tasks or schedules",
 };
 
 function rules() {
   const forbidden = (name, from, to) => ({ name, severity: "error", from, to });
+  const inOrder = (name, parent, folders) =>
+    folders.map((folder, at) =>
+      forbidden(
+        name,
+        { path: `${parent}/${folder}/`, pathNot: TEST_CODE },
+        { path: `${parent}/(?!(${folders.slice(0, at + 1).join("|")})/)` },
+      ),
+    );
   const names = Object.keys(MODULES);
   const pure = names.filter((name) => MODULES[name].pure);
   const layerZero = `^src/(?!(?:${ENTRY_POINTS.join("|").replaceAll(".", "\\.")})$)[^/]+\\.ts$`;
@@ -102,13 +119,8 @@ function rules() {
       { path: "^src/client/work/(?!tasks/|schedules/)" },
       { path: "^src/client/work/(tasks|schedules)/" },
     ),
-    ...TASK_FOLDERS.map((folder, at) =>
-      forbidden(
-        "task-folders",
-        { path: `^src/client/work/tasks/${folder}/`, pathNot: TEST_CODE },
-        { path: `^src/client/work/tasks/(?!(${TASK_FOLDERS.slice(0, at + 1).join("|")})/)` },
-      ),
-    ),
+    ...inOrder("task-folders", "^src/client/work/tasks", TASK_FOLDERS),
+    ...inOrder("queue-folders", "^src/client/work/queue", QUEUE_FOLDERS),
     forbidden("layer 0", { path: layerZero }, { path: "^src/", pathNot: layerZero }),
     forbidden("pure-node", { path: pureFiles, pathNot: TEST_CODE }, { dependencyTypes: ["core"] }),
     forbidden(

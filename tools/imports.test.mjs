@@ -36,6 +36,7 @@ const CLEAN = {
     'import "../consensus/engine.ts"; import "../state-machine/tree.ts"; export const r = 1;',
   "src/simulator/cluster/world.ts": 'import "../../server/replica/replica.ts";',
   "src/client/work/tasks/tasks.ts": "export {};",
+  "src/client/work/queue/queue.ts": "export {};",
   "src/shared/node/disk.ts": 'import "node:fs";',
 };
 
@@ -135,6 +136,7 @@ const VIOLATIONS = [
   ]),
   ["sessions importing a feature", "src/client/session/a.ts", 'import "../work/tasks/tasks.ts";', "layer 6"],
   ["steps importing the task API", "src/client/work/tasks/steps/a.ts", 'import "../tasks.ts";', "task-folders"],
+  ["claims importing the queue API", "src/client/work/queue/claims/a.ts", 'import "../queue.ts";', "queue-folders"],
   ["the queue importing tasks", "src/client/work/queue/a.ts", 'import "../tasks/tasks.ts";', "queue-to-tasks"],
   ["a shared work file importing tasks", "src/client/work/a.ts", 'import "./tasks/tasks.ts";', "queue-to-tasks"],
   [

@@ -57,6 +57,9 @@ export const MODULES = {
  */
 export const TASK_FOLDERS = ["state", "store", "changes", "listing", "limits", "steps", "worker", "replay"];
 
+/** The same for `client/work/queue`. */
+export const QUEUE_FOLDERS = ["store", "fleet", "claims", "delivery", "handoff", "send"];
+
 /** The package's entry points, which are above all layers. The other files directly in src/ are layer 0 and pure. */
 export const ENTRY_POINTS = ["index.ts", "core.ts"];
 
