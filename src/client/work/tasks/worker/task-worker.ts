@@ -18,35 +18,24 @@ import { type BatchSettings, batchSettings } from "../../batches/options.ts";
 import { batchLoop } from "../../batches/run-batches.ts";
 import { prefetchCount, shutdownPolicy } from "../../option-rules.ts";
 import type { Outage } from "../../outage/outage.ts";
-import { Tickets } from "../../queue/claims/tickets.ts";
 import { AdaptivePrefetch } from "../../queue/delivery/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { Settlements } from "../../settlements.ts";
 import { monitorDrain } from "../../wait-causes.ts";
-import { Admitters } from "../limits/admitters.ts";
-import { KeyLimiter } from "../limits/key-limiter.ts";
-import { KeyedPromoter } from "../limits/keyed-promoter.ts";
-import { PausedKeys } from "../limits/paused-keys.ts";
-import { Reserve } from "../limits/reserve.ts";
 import { StartLimiter } from "../limits/start-limiter.ts";
 import { typeLimitOf } from "../limits/type-limit.ts";
-import { taskFailed } from "../state/errors.ts";
 import type { Job } from "../state/record.ts";
-import { admitsAtOnce } from "../store/options.ts";
 import { ActivityRecorder } from "./activity-recorder.ts";
 import type { Handler } from "./attempt.ts";
 import { ClaimedTask } from "./claimed-task.ts";
-import { ControlWatch } from "./control-watch.ts";
-import { DependencyResolver } from "./dependency-resolver.ts";
 import { HandlerLoops } from "./handler-loops.ts";
 import { Refusals } from "./refusals.ts";
-import { watchRegistry } from "./registry-watch.ts";
 import { Resumer } from "./resumer.ts";
 import { RunSlots } from "./run-slots.ts";
+import { runServices } from "./services.ts";
 import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
 import { TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
-import { startTrimming } from "./trimmer.ts";
 import { type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
@@ -162,7 +151,9 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     if ((parts.sharedStarts || parts.attempts === 1) && typeof handler === "function") parts.consumer.claimInBulk();
     parts.consumer.onClientClose((event, reason) => this.#runner.interrupt(event, reason));
     parts.consumer.onUnreadable((delivery, reason) => this.#settler.failUnreadable(delivery, reason));
-    const watching = outsideTrace(() => this.#watchControlKeys());
+    const hasFreeHandler = (): boolean => this.#hasFreeHandler();
+    const host = { runner: this.#runner, resumer: this.#resumer, events: this.#events, hasFreeHandler };
+    const watching = outsideTrace(() => runServices(parts, host, this.#stop.signal));
     // The worker must stop if it cannot receive cancellations. `ended` rejects with the error.
     watching.catch(() => parts.consumer.close());
     const batchSettlements = new Settlements(parts.consumer);
@@ -382,58 +373,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     }
   }
 
-  #startTrimming(): void {
-    const { typeContext, keepLatest, consumer } = this.#parts;
-    if (keepLatest === undefined) return;
-    startTrimming(typeContext, keepLatest, () => consumer.rankFor("keepLatest"), consumer.unstarted().signal);
-  }
-
-  async #watchControlKeys(): Promise<void> {
-    const { typeContext, perKey, overrides, usage, consumer } = this.#parts;
-    const dependencyFailed = (id: string, stored: string): void => {
-      const reason = typeContext.codec.cipher.showText(stored);
-      const error = taskFailed(id, reason);
-      this.#parts.metrics.outcomes.failed += 1;
-      this.#events.emit("failed", { type: typeContext.type, id, attempt: 0, reason, error, willRetry: false });
-    };
-    const resolver = new DependencyResolver(typeContext, (id) => consumer.rankFor(id), dependencyFailed);
-    const admitters = new Admitters(typeContext.layout, consumer);
-    const limiter = new KeyLimiter(typeContext, overrides, usage, {
-      rankFor: (limitKey) => admitters.rankFor(limitKey),
-      hasFreeHandler: () =>
-        this.#pause === null &&
-        !this.#outage.isActive &&
-        !consumer.closing &&
-        this.#busy - this.#parked < this.#pool.concurrency,
-    });
-    const tickets = perKey.fair === true ? new Tickets(typeContext.layout) : undefined;
-    if (tickets !== undefined) {
-      limiter.useTickets(tickets);
-      consumer.useTickets(tickets);
-    }
-    const promoter = new KeyedPromoter(typeContext);
-    const onCancellation = (id: string, request: string | null): void => this.#runner.onCancellation(id, request);
-    const paused = admitsAtOnce(perKey)
-      ? new PausedKeys(typeContext, overrides, () => consumer.rankFor("paused"))
-      : null;
-    const onNotice = (id: string, isInterrupted: boolean): void => this.#runner.onNotice(id, isInterrupted);
-    const handlers = { resolver, limiter, overrides, promoter, resumer: this.#resumer, onCancellation, onNotice };
-    const watch = new ControlWatch(typeContext, { ...handlers, onLimitEvent: () => reserve.onUse() });
-    const reserve: Reserve = new Reserve(typeContext, { admitters, limiter, tickets, watch });
-    consumer.useSampler(() => reserve.sample());
-    if ((tickets ?? perKey.concurrency ?? perKey.rate) !== undefined) reserve.onUse();
-    try {
-      const { signal } = this.#stop;
-      this.#startTrimming();
-      await Promise.all([watch.run(signal), watchRegistry(this.#parts, admitters, signal)]);
-    } finally {
-      reserve.close();
-      resolver.close();
-      limiter.close();
-      overrides.close();
-      paused?.close();
-      promoter.close();
-      this.#resumer.close();
-    }
+  #hasFreeHandler(): boolean {
+    if (this.#pause !== null || this.#outage.isActive || this.#parts.consumer.closing) return false;
+    return this.#busy - this.#parked < this.#pool.concurrency;
   }
 }
