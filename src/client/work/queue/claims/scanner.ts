@@ -20,7 +20,7 @@ import { membersOf, type Partitions } from "../fleet/partitions.ts";
 import type { AnnouncedSettings } from "../fleet/registry-entry.ts";
 import { GRACE_MS } from "../fleet/roster.ts";
 import type { RosterWriter } from "../fleet/roster-writer.ts";
-import { censusOf, censusReads } from "../store/census.ts";
+import { censusOf, censusReads, isEmpty } from "../store/census.ts";
 import { formatGuard } from "../store/format-version.ts";
 import { type Layout, LOWEST_PRIORITY, messageIdOf, visiblePartition } from "../store/layout.ts";
 import type { PauseState } from "../store/pause.ts";
@@ -77,6 +77,8 @@ const SURPLUS_KEYS = 64;
  * How long a listing is reused, in ms. It goes stale as other consumers claim messages and higher-priority ones arrive.
  */
 const LISTING_TTL_MS = 100;
+/** For this long after a queue had messages, it is scanned without first checking whether it is empty. */
+const BUSY_MS = 5_000;
 
 export class Scanner {
   readonly #store: Store;
@@ -105,6 +107,7 @@ export class Scanner {
   #othersWaiting = 0;
   /** Whether a census would probably not save the next scan of other consumers' partitions. */
   #skipsCensus = false;
+  #messagesSeenAt = Number.NEGATIVE_INFINITY;
   /** When this consumer promotes the first delayed message, or null if it leaves that to others. */
   #nextDue: number | null = null;
   #promotedAt = Number.NEGATIVE_INFINITY;
@@ -211,6 +214,7 @@ export class Scanner {
     if (chosen.length === 0 && scan.sweep !== null && scan.unswept === 0) return await this.claim(want, ctx);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
     this.#claimedSinceScan += claimed.length;
+    if (chosen.length > 0) this.#messagesSeenAt = this.#store.clock.now();
     const lost = chosen.length - claimed.length;
     if (this.#isStealing) this.#stealing.record(claimed.length, lost);
     if (this.#isStealing && claimed.length > 0) this.#callForHelp(claimed, scan.listing.size);
@@ -352,6 +356,12 @@ export class Scanner {
     return first === undefined ? this.#hasDueMessages : !partitions.isOwn(first) && !this.#skipsCensus;
   }
 
+  get #expectsNothing(): boolean {
+    if (this.#store.clock.now() - this.#messagesSeenAt < BUSY_MS) return false;
+    if (!this.#partitions.needsLinearizableScan || this.#rotation.sweep !== null) return false;
+    return !this.#hasDueMessages && this.#partitions.dirtyExcept([]).length > 1;
+  }
+
   /** Updates the state of all partitions with one small read. */
   async #takeCensus(ctx: OperationContext): Promise<void> {
     const partitions = this.#partitions;
@@ -363,9 +373,19 @@ export class Scanner {
     partitions.pendingPoll = null;
     this.#skipsCensus = census === "unknown";
     if (census === "claimed") for (const partition of dirty) partitions.markScanned(partition, revision);
-    if (poll === null) return;
+    if (poll === null || isEmpty(results)) return;
     if (census !== "claimed" || poll === "full") partitions.wakeAssigned(now);
     if (census === "unclaimed" || (census === "unknown" && poll === "full")) partitions.suspectAll(revision, now);
+  }
+
+  /** Replaces a scan that no wake-up has caused with a few counts. Returns false if the queue has messages. */
+  async #confirmEmpty(ctx: OperationContext): Promise<boolean> {
+    const partitions = this.#partitions;
+    const dirty = partitions.dirtyExcept([]);
+    const { results, revision } = await this.#read(censusReads(this.#layout), ctx);
+    if (isEmpty(results)) for (const partition of dirty) partitions.markScanned(partition, revision);
+    else this.#messagesSeenAt = this.#store.clock.now();
+    return isEmpty(results);
   }
 
   /** Finds the partitions with unclaimed work by counting keys, which is much cheaper than listing them. */
@@ -399,8 +419,9 @@ export class Scanner {
 
   /** Chooses the partitions to list, and lists them. */
   async #scan(want: number, ctx: OperationContext): Promise<Scan> {
-    const takesCensus = this.#needsCensus;
+    let takesCensus = this.#needsCensus;
     if (takesCensus) await this.#takeCensus(ctx);
+    else if (this.#expectsNothing) takesCensus = await this.#confirmEmpty(ctx);
     this.#othersWaiting = 0;
     const scannedAt = this.#store.clock.now();
     const sweep = this.#rotation.sweep === null ? null : { ...this.#rotation.sweep };

@@ -3,7 +3,7 @@ import type { Scheduled } from "../../../../environment.ts";
 import type { Store } from "../../../connection/store.ts";
 import type { Layout } from "../store/layout.ts";
 import type { Partitions } from "./partitions.ts";
-import { type IdleConsumer, jittered, sharedPoll } from "./shared-poll.ts";
+import { type IdleConsumer, isShared, jittered, sharedPoll } from "./shared-poll.ts";
 
 const PROMOTION_SLACK_MS = 2;
 /** Every fifth poll covers all partitions, because their owners may be busy. */
@@ -15,7 +15,7 @@ export class Polling {
   readonly #layout: Layout;
   readonly #partitions: Partitions;
   #jitteredMs: number;
-  #polledAt = 0;
+  #polledAt: number;
   #polls = 0;
   /** Whether the last wait lasted until a poll. */
   #isIdle = false;
@@ -26,6 +26,7 @@ export class Polling {
     this.#partitions = partitions;
     this.intervalMs = intervalMs;
     this.#jitteredMs = intervalMs;
+    this.#polledAt = store.clock.now();
   }
 
   /**
@@ -38,7 +39,7 @@ export class Polling {
     this.#jitteredMs = jittered(this.#store, this.intervalMs);
     const delayMs = Math.max(1, Math.min(this.#jitteredMs, this.#untilWorkMs(nextDue)));
     const needsOwnTimer = (): boolean => this.#untilWorkMs(nextDue) <= 2 * this.intervalMs;
-    if (!wasIdle || needsOwnTimer()) {
+    if (!(wasIdle || isShared(this.#store, this.intervalMs)) || needsOwnTimer()) {
       const timer = this.#store.clock.after(delayMs, () => {
         this.#isIdle = delayMs === this.#jitteredMs;
         wake();
@@ -51,12 +52,23 @@ export class Polling {
       partitions: this.#partitions,
       needsOwnTimer,
       deferral: () => this.#deferral(nextDue),
+      onPolled: () => {
+        this.#polledAt = this.#store.clock.now();
+      },
+      onAllClaimed: () => {
+        if ((this.#polls + 1) % POLLS_PER_FULL_SCAN === 0) return true;
+        this.#polls += 1;
+        consumer.onPolled();
+        return false;
+      },
       wake: () => {
         this.#isIdle = true;
         this.#polledAt = Number.NEGATIVE_INFINITY;
         wake();
       },
     };
+    // The shared timer fires within this time, so a wake-up before then needs no poll of its own.
+    this.#jitteredMs = 1.25 * this.intervalMs;
     return sharedPoll(this.#store, this.intervalMs).add(consumer, delayMs);
   }
 

@@ -1,18 +1,29 @@
 /**
- * Polls for all idle consumers of a client with one timer and one read, and wakes only those whose scan could find
- * something. A consumer that is alone is woken without that read.
+ * Polls for all idle consumers of a client with one timer, and wakes only those whose scan could find something. A
+ * consumer that is alone is woken without a read.
+ *
+ * Most queues of an application stay empty. For those, a poll stops at the first of these that shows no change:
+ *
+ *     the store's revision, if it has been still ─▶ comparisons, which return no keys ─▶ a read of each queue
  */
 import type { Deferral, Scheduled } from "../../../../environment.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
+import type { Compare } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import { getPrefixOp, readNamed } from "../../../kv/multi-read.ts";
+import { isAbsent, prefixEnd } from "../../../kv/requests.ts";
+import { censusOf, censusReads, isEmpty } from "../store/census.ts";
 import type { Layout } from "../store/layout.ts";
 import { membersOf, type Partitions } from "./partitions.ts";
 import type { Sample } from "./sample.ts";
 
 /** etcd's limit for a transaction. */
 const MAX_READS = 128;
-const READS_PER_CONSUMER = 4;
+const READS_PER_CONSUMER = 5;
+const COMPARISONS_PER_CONSUMER = 3;
+/** Fewer empty queues are read with the others, which saves a request. */
+const MIN_COMPARED = 8;
+const CALL = { consistency: "linearizable" } as const;
 const FIRST_KEY = { keysOnly: true, limit: 1, maxCount: 0 };
 
 export interface IdleConsumer {
@@ -21,6 +32,10 @@ export interface IdleConsumer {
   /** Whether it may have work before the next poll. */
   needsOwnTimer(): boolean;
   deferral(): { readonly withinMs: number; readonly unchangedMs: number };
+  /** Records a poll that has found no work. */
+  onPolled(): void;
+  /** Counts a poll at which all messages seemed claimed. Returns true if a full scan must confirm that instead. */
+  onAllClaimed(): boolean;
   wake(): void;
 }
 
@@ -28,6 +43,10 @@ const polls = new WeakMap<Store, Map<number, SharedPoll>>();
 
 export function jittered({ random }: Store, intervalMs: number): number {
   return intervalMs * (0.75 + random.uint32() / 2 ** 33);
+}
+
+export function isShared(store: Store, intervalMs: number): boolean {
+  return polls.get(store)?.has(intervalMs) === true;
 }
 
 export function sharedPoll(store: Store, intervalMs: number): SharedPoll {
@@ -44,6 +63,10 @@ export class SharedPoll {
   #timer: Scheduled | null = null;
   #scheduledAt = 0;
   #readsInFlight = 0;
+  /** The revision at which each consumer's queue was last seen without ready or claimed messages. */
+  readonly #emptyAt = new WeakMap<IdleConsumer, number>();
+  /** Whether the store's revision was the same at the last two comparisons. */
+  #isStoreStill = false;
 
   constructor(store: Store, intervalMs: number) {
     this.#store = store;
@@ -94,33 +117,27 @@ export class SharedPoll {
     for (const consumer of this.#consumers) if (wakesAll || consumer.needsOwnTimer()) this.#wake(consumer);
     const consumers = [...this.#consumers];
     if (consumers.length > 0) this.#schedule(jittered(this.#store, this.#intervalMs));
-    const samples = consumers.map(({ partitions }) => partitions.sampler?.());
-    const mostSampled = Math.max(0, ...samples.map((sample) => sample?.reads.length ?? 0));
-    const count = Math.floor(MAX_READS / (READS_PER_CONSUMER + mostSampled));
-    while (consumers.length > 0) void this.#check(consumers.splice(0, count), samples.splice(0, count));
+    const samples = new Map(consumers.map((consumer) => [consumer, consumer.partitions.sampler?.()]));
+    const empty = consumers.filter((consumer) => samples.get(consumer) === undefined && this.#wasEmpty(consumer));
+    if (empty.length >= MIN_COMPARED) {
+      for (const consumer of empty) samples.delete(consumer);
+      void this.#track(empty, this.#confirmEmpty(empty));
+    }
+    this.#readAll([...samples.keys()], [...samples.values()]);
   }
 
-  async #check(consumers: readonly IdleConsumer[], samples: readonly (Sample | undefined)[]): Promise<void> {
-    const reads = consumers.map(({ layout, partitions }, at) => ({
-      sampled: samples[at]?.reads ?? [],
-      ready: getPrefixOp(layout.allReady, FIRST_KEY),
-      markers: getPrefixOp(layout.allGroupMarkers, FIRST_KEY),
-      delayed: getPrefixOp(layout.allDelayed, FIRST_KEY),
-      registered: partitions.areMembersWatched ? [] : [getPrefixOp(layout.consumers)],
-    }));
+  #wasEmpty(consumer: IdleConsumer): boolean {
+    return this.#emptyAt.has(consumer) && consumer.partitions.areMembersWatched && !this.#isDue(consumer);
+  }
+
+  #isDue({ partitions: { firstDue } }: IdleConsumer): boolean {
+    return firstDue !== null && firstDue <= this.#store.clock.wallClock();
+  }
+
+  async #track(consumers: readonly IdleConsumer[], poll: Promise<void>): Promise<void> {
     this.#readsInFlight += 1;
     try {
-      const { queues } = await readNamed(this.#store, { queues: reads }, { consistency: "linearizable" });
-      for (const [at, { ready, markers, delayed, registered, sampled }] of queues.entries()) {
-        void samples[at]?.observe(sampled);
-        const consumer = consumers[at] as IdleConsumer;
-        const { layout, partitions } = consumer;
-        const [due = null] = delayed.kvs.map(({ key }) => layout.dueOf(key));
-        const isAssigned = registered.every(({ kvs }) => partitions.isAssignedTo(membersOf(layout, kvs)));
-        const isDue = due !== null && due <= this.#store.clock.wallClock();
-        const isEmpty = ready.kvs.length + markers.kvs.length === 0;
-        if (!isEmpty || isDue || due !== partitions.firstDue || !isAssigned) this.#wake(consumer);
-      }
+      await poll;
     } catch {
       // Each consumer's own scan reports the error, if it concerns that queue.
       for (const consumer of consumers) this.#wake(consumer);
@@ -128,4 +145,77 @@ export class SharedPoll {
       this.#readsInFlight -= 1;
     }
   }
+
+  async #confirmEmpty(consumers: readonly IdleConsumer[]): Promise<void> {
+    const revision = this.#isStoreStill ? await this.#compare(consumers.slice(0, 1)) : null;
+    const changed: IdleConsumer[] = [];
+    for (const consumer of consumers) {
+      if (this.#emptyAt.get(consumer) === revision) consumer.onPolled();
+      else changed.push(consumer);
+    }
+    const count = Math.floor(MAX_READS / COMPARISONS_PER_CONSUMER);
+    while (changed.length > 0) {
+      const group = changed.splice(0, count);
+      void this.#track(group, this.#compareOrRead(group));
+    }
+  }
+
+  async #compareOrRead(consumers: readonly IdleConsumer[]): Promise<void> {
+    const revision = await this.#compare(consumers);
+    this.#isStoreStill = consumers.some((consumer) => this.#emptyAt.get(consumer) === revision);
+    if (revision === null) return this.#readAll([...consumers], []);
+    for (const consumer of consumers) {
+      this.#emptyAt.set(consumer, revision);
+      consumer.onPolled();
+    }
+  }
+
+  /** Returns the revision at which the queues are empty, or null if one is not. */
+  async #compare(consumers: readonly IdleConsumer[]): Promise<number | null> {
+    const request = { compare: consumers.flatMap(emptyConditions), success: [], failure: [] };
+    const { succeeded, header } = await this.#store.txn(request, CALL);
+    return succeeded ? header.revision : null;
+  }
+
+  #readAll(consumers: IdleConsumer[], samples: (Sample | undefined)[]): void {
+    const mostSampled = Math.max(0, ...samples.map((sample) => sample?.reads.length ?? 0));
+    const count = Math.floor(MAX_READS / (READS_PER_CONSUMER + mostSampled));
+    while (consumers.length > 0) {
+      const group = consumers.splice(0, count);
+      void this.#track(group, this.#read(group, samples.splice(0, count)));
+    }
+  }
+
+  async #read(consumers: readonly IdleConsumer[], samples: readonly (Sample | undefined)[]): Promise<void> {
+    const reads = consumers.map(({ layout, partitions }, at) => ({
+      sampled: samples[at]?.reads ?? [],
+      counts: censusReads(layout),
+      delayed: getPrefixOp(layout.allDelayed, FIRST_KEY),
+      registered: partitions.areMembersWatched ? [] : [getPrefixOp(layout.consumers)],
+    }));
+    const { queues, revision } = await readNamed(this.#store, { queues: reads }, CALL);
+    for (const [at, { counts, delayed, registered, sampled }] of queues.entries()) {
+      void samples[at]?.observe(sampled);
+      const consumer = consumers[at] as IdleConsumer;
+      const { layout, partitions } = consumer;
+      const [due = null] = delayed.kvs.map(({ key }) => layout.dueOf(key));
+      const isAssigned = registered.every(({ kvs }) => partitions.isAssignedTo(membersOf(layout, kvs)));
+      if (due !== partitions.firstDue || this.#isDue(consumer) || !isAssigned) this.#wake(consumer);
+      else if (isEmpty(counts)) {
+        this.#emptyAt.set(consumer, revision);
+        consumer.onPolled();
+      } else {
+        this.#emptyAt.delete(consumer);
+        if (censusOf(counts) !== "claimed" || consumer.onAllClaimed()) this.#wake(consumer);
+      }
+    }
+  }
+}
+
+/** These hold if a queue has no ready or claimed message, and no delayed one before the first that its consumer knows. */
+function emptyConditions({ layout, partitions: { firstDue } }: IdleConsumer): Compare[] {
+  // Tasks form no message groups.
+  const prefixes = layout.hasHidden ? [layout.allReady] : [layout.allReady, layout.allGroupMarkers];
+  const end = firstDue === null ? prefixEnd(layout.allDelayed) : layout.delayed(firstDue, "");
+  return [...prefixes.map((prefix) => isAbsent(prefix, prefixEnd(prefix))), isAbsent(layout.allDelayed, end)];
 }

@@ -23,3 +23,8 @@ export function censusOf({ ready, markers, claims }: Counts<{ readonly count: nu
   if (claims.count >= MAX_COUNT) return "unknown";
   return ready.count + markers.count === claims.count ? "claimed" : "unclaimed";
 }
+
+/** Whether the queue has no ready or claimed message. */
+export function isEmpty({ ready, markers }: Counts<{ readonly count: number }>): boolean {
+  return ready.count + markers.count === 0;
+}
