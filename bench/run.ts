@@ -9,6 +9,7 @@ const programs = [
   "compare",
   "everyday",
   "fleet",
+  "application",
   "startup",
   "million",
   "overload",
