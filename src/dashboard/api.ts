@@ -1,6 +1,8 @@
 /** Executes API requests, and handles login, read-only mode, input validation and timeouts. */
+
 import { setMaxListeners } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { inBackground } from "../shared/arguments/background.ts";
 import { checkOptions, required, type Spec, STRICT } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { HttpError, readJson } from "./http.ts";
@@ -88,7 +90,7 @@ export class Api {
     try {
       return await route.run(input, {
         q,
-        call: { signal, timeoutMs },
+        call: route.kind === "query" ? inBackground({ signal, timeoutMs }) : { signal, timeoutMs },
         connection: identity.connection,
         keys: this.#keys,
       });

@@ -1,4 +1,5 @@
 /** Tells a store how to treat a request under overload. These are symbols for the same reasons as `CALLER`. */
+import type { BackgroundOption } from "../../shared/arguments/background.ts";
 import type { CallOptions } from "./call-options.ts";
 
 /**
@@ -21,7 +22,7 @@ export interface TimeBudget {
 /** The operation to which a request belongs. */
 export const OPERATION: unique symbol = Symbol("operation");
 
-export interface AdmissionOptions extends CallOptions {
+export interface AdmissionOptions extends CallOptions, BackgroundOption {
   readonly [SESSION_WRITE]?: Purpose;
   readonly [OPERATION]?: TimeBudget;
 }

@@ -9,6 +9,7 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 import type { ErrorCode } from "../../error-codes.ts";
 import { QuorateError } from "../../errors.ts";
+import { BACKGROUND, type BackgroundOption, inBackground } from "../../shared/arguments/background.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
 import { type AdmissionOptions, OPERATION } from "./admission.ts";
@@ -26,7 +27,7 @@ export interface EndSignal {
   onEnd(listener: (reason: QuorateError) => void): () => void;
 }
 
-export interface ContextOptions extends CallOptions {
+export interface ContextOptions extends CallOptions, BackgroundOption {
   /** Names the operation in error messages, such as `lock "invoice/42"`. */
   readonly label?: string | undefined;
   /** Limits the operation to a single attempt that never waits for another client, by making `beforeBlocking` throw. */
@@ -68,6 +69,7 @@ export class OperationContext implements EndSignal, Disposable {
   #controller: AbortController | null = null;
   #reason: QuorateError | null = null;
   #isRequest = false;
+  readonly #isBackground: boolean | undefined;
 
   /**
    * Returns the context of one request to a server, including its retries. It differs from an operation's in three ways:
@@ -91,11 +93,12 @@ export class OperationContext implements EndSignal, Disposable {
    */
   constructor(
     clock: Clock,
-    { signal, timeoutMs, label, nonBlocking }: ContextOptions = {},
+    { signal, timeoutMs, label, nonBlocking, [BACKGROUND]: isBackground }: ContextOptions = {},
     ...parents: readonly EndSignal[]
   ) {
     this.#clock = clock;
     this.#label = label;
+    this.#isBackground = isBackground;
     if (timeoutMs !== undefined) timeoutMs = is.timeout(timeoutMs, this.what, "timeoutMs");
     const inherited = parents[0] instanceof OperationContext ? parents[0].#nonBlocking : null;
     this.#nonBlocking = nonBlocking === true ? this : inherited;
@@ -185,7 +188,7 @@ export class OperationContext implements EndSignal, Disposable {
   callOptions(): CallOptions {
     if (this.#deadline === Number.POSITIVE_INFINITY) {
       const options: AdmissionOptions = { signal: this.signal, [OPERATION]: this };
-      return options;
+      return this.#isBackground ? inBackground(options) : options;
     }
     const { remainingMs } = this;
     if (remainingMs === 0) throw this.#reason ?? this.#timeoutError();
@@ -194,7 +197,7 @@ export class OperationContext implements EndSignal, Disposable {
       timeoutMs: Math.min(remainingMs, MAX_TIMER_MS),
       [OPERATION]: this,
     };
-    return options;
+    return this.#isBackground ? inBackground(options) : options;
   }
 
   /** @throws QuorateError the error that ended the context */

@@ -1,4 +1,5 @@
 /** Remembers the queues and task types that each client has used, and counts their messages during a collection. */
+import { inBackground } from "../../shared/arguments/background.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import { messageOf } from "../context/error-message.ts";
 import { type Destination, destinationAttributes } from "./attributes.ts";
@@ -27,7 +28,7 @@ export type Countable =
 type ByName = Map<string, { readonly destination: Destination; readonly source: Countable }>;
 
 /** Limits the time to read a queue's length, so that an outage does not delay the application's other metrics. */
-export const TIMEOUT_MS = 5_000;
+export const COLLECTION: CallOptions = inBackground({ timeoutMs: 5_000 });
 
 /** Task types have their own limit, so that many short-lived queues cannot displace them. */
 const used = new WeakMap<Client, Record<"tasks" | "queues", ByName>>();
@@ -71,10 +72,9 @@ async function read(destination: Destination, source: Countable): Promise<Sample
       { ...destinationAttributes(destination), "quorate.queue.state": state },
       count,
     ]);
-  if ("length" in source) return depths(await source.length({ timeoutMs: TIMEOUT_MS }));
-  const { length, ready, runnable, unserved, oldestReadyMs, oldestRunningMs, isPaused } = await source.backlog({
-    timeoutMs: TIMEOUT_MS,
-  });
+  if ("length" in source) return depths(await source.length(COLLECTION));
+  const { length, ready, runnable, unserved, oldestReadyMs, oldestRunningMs, isPaused } =
+    await source.backlog(COLLECTION);
   const type = { "quorate.task.type": destination.name };
   return [
     ...depths(length),

@@ -3,7 +3,7 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { messageOf } from "../context/error-message.ts";
 import { MAX_NAMES, type Sample } from "./instruments.ts";
-import { type Client, TIMEOUT_MS } from "./queue-depth.ts";
+import { type Client, COLLECTION } from "./queue-depth.ts";
 
 /** Yields samples in pages, and throws if it cannot read all schedules. */
 type Source = (options: CallOptions) => AsyncIterable<readonly Sample[]>;
@@ -19,7 +19,7 @@ export async function readSchedules(clients: readonly Client[], warn: (message: 
   let unreadable = 0;
   const reads = clients.map(async (client) => {
     try {
-      for await (const page of sources.get(client)?.({ timeoutMs: TIMEOUT_MS }) ?? []) samples.push(...page);
+      for await (const page of sources.get(client)?.(COLLECTION) ?? []) samples.push(...page);
     } catch (error) {
       // A worker needs no access to the schedules.
       if (error instanceof QuorateError && error.status === GrpcStatus.permissionDenied) return;

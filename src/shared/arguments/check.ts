@@ -17,6 +17,7 @@
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { BACKGROUND } from "./background.ts";
 import { describe, isPlainObject } from "./describe.ts";
 import { intendedOption, stem } from "./near-miss.ts";
 import { warnConverted, warnOnce } from "./warning.ts";
@@ -182,7 +183,8 @@ function read(value: unknown, spec: AnySpec, call: string, name: string, path: s
   for (const key in value) {
     if (!Object.hasOwn(spec, key) && !isContext(value)) reportUnknown(value, key, spec, call, path);
   }
-  const known: Record<string, unknown> = {};
+  const known: Record<string | symbol, unknown> = {};
+  if (BACKGROUND in value) known[BACKGROUND] = value[BACKGROUND];
   for (const { key, newName, check } of fieldsOf(spec)) {
     const given = value[key];
     const isSet = given !== undefined && (given !== null || check.keepsNull);

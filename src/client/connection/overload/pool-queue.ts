@@ -55,6 +55,11 @@ export class PoolQueue<Call extends PoolCall> {
     return false;
   }
 
+  /** Whether the call waits, and has not been passed over. */
+  isInTurn(call: Call): boolean {
+    return this.#ordinary.has(call) || this.#urgent.has(call);
+  }
+
   add(call: Call): void {
     this.#positions.set(call, this.#arrivals++);
     if (call.kind === "urgent") this.#urgent.add(call);

@@ -19,11 +19,13 @@ import { classify, hadNoEffect, isMissing, sqlStateOf } from "./errors.ts";
 import { Outages } from "./outages.ts";
 import type { Connection, Row } from "./pg.ts";
 import { Pool, type Purpose } from "./pool.ts";
-import type { CallKind } from "./queueing.ts";
+import type { CallKind, Sharer, TakeWaiting } from "./queueing.ts";
 import type { Dialler } from "./target.ts";
 
 /** The errors that reveal a deletion, which may not be durable yet. */
 const REVEALS_DELETION: readonly (string | undefined)[] = [RAISED.keyNotFound, RAISED.leaseNotFound];
+
+const HEADER_BYTES = 16;
 
 export interface Statement {
   /** The name of a function or procedure. Its last input is `seen`, which `Database` supplies. */
@@ -42,7 +44,12 @@ export interface Statement {
   readonly changesKeys?: boolean;
   /** See `store/hints.ts`. */
   readonly hint?: string | null;
+  /** The server cuts a longer response off after its header. Only for a function. */
+  readonly maxResponseBytes?: number;
 }
+
+/** Sends a statement on the connection of the current attempt. */
+export type Send = (statement: Statement, values: readonly unknown[]) => Promise<Response>;
 
 export interface Response {
   readonly header: ResponseHeader;
@@ -89,12 +96,28 @@ export class Database {
    * Runs a statement until it succeeds, fails for good, or `ctx` ends.
    * @param onLate called with a response that arrives after `ctx` has ended
    */
-  async call(
+  call(
     statement: Statement,
     values: readonly unknown[],
     ctx: OperationContext,
     onLate?: (response: Response) => void,
   ): Promise<Response> {
+    const work = async (send: Send): Promise<Response> => {
+      const response = await send(statement, values);
+      if (ctx.reason !== null) onLate?.(response);
+      return response;
+    };
+    return this.run(statement, ctx, work, onLate !== undefined);
+  }
+
+  /** Like `call`, for work that chooses what to send once it has a connection. See `Pool.use`. */
+  async run<Result, Call extends Sharer<Result>>(
+    statement: Statement,
+    ctx: OperationContext,
+    work: (send: Send, takeWaiting?: TakeWaiting<Call>) => Promise<Result>,
+    outlivesTimeout: boolean,
+    sharer?: Call,
+  ): Promise<Result> {
     const { clock, random, dialler, onRetry } = this.#options;
     const kind = statement.kind ?? (statement.isWrite ? "write" : "read");
     let backoff: Backoff | undefined;
@@ -102,13 +125,10 @@ export class Database {
       const attempt = { isInFlight: false };
       const startedAt = clock.now();
       const responsesBefore = this.#responses;
-      const send = async (connection: Connection): Promise<Response> => {
-        const response = await this.#send(connection, statement, values, attempt, ctx);
-        if (ctx.reason !== null) onLate?.(response);
-        return response;
-      };
+      const send = (connection: Connection, takeWaiting?: TakeWaiting<Call>): Promise<Result> =>
+        work((chosen, values) => this.#send(connection, chosen, values, attempt, ctx), takeWaiting);
       try {
-        const response = await this.pool.use(ctx, send, onLate !== undefined, statement.purpose, kind);
+        const response = await this.pool.use(ctx, send, outlivesTimeout, statement.purpose, kind, sharer);
         this.#hasProgressed = true;
         this.#responses++;
         this.#outages.succeeded(statement.isWrite);
@@ -196,7 +216,11 @@ export class Database {
   async #query(connection: Connection, statement: Statement, values: readonly unknown[]): Promise<readonly Row[]> {
     const { name, hint = "", isProcedure = false, isWrite, changesKeys = isWrite && isProcedure } = statement;
     if (!changesKeys || hint === null || !connection.isOwnSession || (hint === "" && !this.#hinted.has(connection))) {
-      return await connection.query(this.#textOf(statement, values.length, false), values, `quorate_${name}`);
+      return await connection.query(
+        this.#textOf(statement, values.length, false),
+        values,
+        `quorate_${name}${statement.maxResponseBytes ?? ""}`,
+      );
     }
     this.#hinted.add(connection);
     const text = this.#textOf(statement, values.length, true);
@@ -205,8 +229,8 @@ export class Database {
     return rows;
   }
 
-  #textOf({ name, isProcedure = false }: Statement, count: number, hasHint: boolean): string {
-    const key = hasHint ? `${name} hinted` : name;
+  #textOf({ name, isProcedure = false, maxResponseBytes }: Statement, count: number, hasHint: boolean): string {
+    const key = hasHint ? `${name} hinted` : `${name}${maxResponseBytes ?? ""}`;
     let text = this.#texts.get(key);
     if (text === undefined) {
       const { id, hintChannel } = this.schema;
@@ -214,6 +238,8 @@ export class Database {
       // This adds 0 to the last argument, and so sends the hint in the write's own transaction.
       if (hasHint) call += `::bigint + coalesce(length(${notify(id, hintChannel, `$${count + 1}`)}), 0)`;
       text = isProcedure ? `CALL ${call}, NULL)` : `SELECT ${call})`;
+      if (maxResponseBytes !== undefined)
+        text = `SELECT CASE WHEN length(r) > ${maxResponseBytes} THEN substring(r FOR ${HEADER_BYTES}) ELSE r END FROM (${text} OFFSET 0) response(r)`;
       this.#texts.set(key, text);
     }
     return text;

@@ -1,9 +1,11 @@
 /**
  * A small connection pool whose waits and queries end with an `OperationContext`. It opens few connections unless the
  * load lasts, keeps one from calls for the sake of leases, and makes do with those that it has if the server is full.
+ * Background reads have a queue of their own, and leave connections to the other calls.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
+import { BACKGROUND } from "../../../../shared/arguments/background.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { storeErrors } from "../../../connection/errors.ts";
 import { type PoolCall, PoolQueue } from "../../../connection/overload/pool-queue.ts";
@@ -11,7 +13,16 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import { Demand } from "./demand.ts";
 import { isOverLimit, sqlStateOf } from "./errors.ts";
 import type { Connection } from "./pg.ts";
-import { type CallKind, poolBusy, queuedCall, waitAsLongAsCaller, waitWhileServed } from "./queueing.ts";
+import {
+  type CallKind,
+  type Outcome,
+  poolBusy,
+  queuedCall,
+  type Sharer,
+  type TakeWaiting,
+  waitAsLongAsCaller,
+  waitWhileServed,
+} from "./queueing.ts";
 import { ServerLimit } from "./server-limit.ts";
 import type { Dialler } from "./target.ts";
 
@@ -19,6 +30,8 @@ import type { Dialler } from "./target.ts";
 const LIGHT_CALLS = 2;
 /** A call that has waited this long, or for a quarter of its timeout, opens a connection under any load. */
 const MAX_WAIT_MS = 1_000;
+/** While both wait, this many calls get a connection for each background read. */
+const CALLS_PER_BACKGROUND = 3;
 /** Overdue renewals overlap, each on a connection of its own. The long poll also counts. */
 const MAX_RESERVED = 4;
 /** A lease's statement that takes longer may be on a dead connection. One that waits longer opens another. */
@@ -39,9 +52,10 @@ const SUSPECT_LATENCIES = 4;
 /** The SQLSTATEs after which a session is still a usable primary: Quorate's own, conflicts and the server's timeouts. */
 const HARMLESS = /^(QR|40|55P03|57014)/;
 
-/** In the order of priority. Only calls count towards the pool's size. */
-const PURPOSES = ["lease", "call", "longPoll"] as const;
-export type Purpose = (typeof PURPOSES)[number];
+/** In the order of priority. A background read is a call, and only calls count towards the pool's size. */
+const QUEUES = ["lease", "call", "background", "longPoll"] as const;
+type QueueName = (typeof QUEUES)[number];
+export type Purpose = Exclude<QueueName, "background">;
 
 interface Loan {
   readonly purpose: Purpose;
@@ -49,9 +63,18 @@ interface Loan {
   /** Null if the connection was open already. */
   readonly opened: Promise<void> | null;
   readonly since: number;
+  /** The calls that wait for its statement. Only the last to give up abandons it. */
+  callers: number;
+  running?: Promise<unknown>;
 }
 
-interface Waiter extends PromiseWithResolvers<Loan>, PoolCall {
+/** A part in the statement of another call. */
+interface Share {
+  readonly loan: Loan;
+  readonly outcome: Promise<Outcome<unknown>>;
+}
+
+interface Waiter extends PromiseWithResolvers<Loan | Share>, PoolCall {
   readonly ctx: OperationContext;
   readonly overdueAt: number;
 }
@@ -76,9 +99,17 @@ export class Pool {
   /** Calls take and return connections at the end, and the others at the start, so spare ones age in between. */
   #idle: Idle[] = [];
   readonly #loans: Record<Purpose, Set<Loan>> = { lease: new Set(), call: new Set(), longPoll: new Set() };
-  readonly #waiting: Record<Purpose, PoolQueue<Waiter>> = {
+  /** A subset of the loans for calls. */
+  readonly #backgroundLoans = new Set<Loan>();
+  #callsSinceBackground = 0;
+  readonly #sharers: Partial<Record<QueueName, Map<Waiter, Sharer<never>>>> = {
+    call: new Map(),
+    background: new Map(),
+  };
+  readonly #waiting: Record<QueueName, PoolQueue<Waiter>> = {
     lease: new PoolQueue(),
     call: new PoolQueue(),
+    background: new PoolQueue(),
     longPoll: new PoolQueue(),
   };
   /** Includes the writes that their queue has shed, which wait for their timeout. */
@@ -104,31 +135,40 @@ export class Pool {
   /**
    * Runs `work` on a connection. Rejects when `ctx` ends, and does not start `work` after that.
    * @param outlivesTimeout whether a late response is of use. Otherwise a connection that takes the whole timeout is closed.
+   * @param sharer offered to the `work` of other calls while this one waits. A pool's sharers all have one type.
    */
-  async use<T>(
+  async use<T, Call extends Sharer<T> = Sharer<T>>(
     ctx: OperationContext,
-    work: (connection: Connection) => Promise<T>,
+    work: (connection: Connection, takeWaiting?: TakeWaiting<Call>) => Promise<T>,
     outlivesTimeout = false,
     purpose: Purpose = "call",
     kind: CallKind = "read",
+    sharer?: Call,
   ): Promise<T> {
     const calledAt = this.#clock.now();
     if (purpose !== "call") this.#reserved = 1;
+    const queue = purpose === "call" && kind === "read" && ctx.admission?.[BACKGROUND] ? "background" : purpose;
     for (let isRetry = false; ; isRetry = true) {
       if (this.#isClosed) throw storeErrors.closed(ctx.what);
-      if (purpose === "call") this.#recordDemand(1);
-      const isNext = isRetry || this.#waiting[purpose].size === 0;
-      const free = isNext ? this.#lend(purpose, false) : null;
-      const loan = free ?? (await this.#wait(purpose, ctx, isRetry ? "urgent" : kind));
-      const running = this.#run(loan, ctx, work);
+      if (queue === "call") this.#recordDemand(1);
+      const isNext = isRetry || this.#waiting[queue].size === 0;
+      const free = isNext ? this.#lend(queue, false) : null;
+      const given = free ?? (await this.#wait(queue, ctx, isRetry ? "urgent" : kind, sharer));
+      const loan = "loan" in given ? given.loan : given;
+      const running =
+        "loan" in given
+          ? (given.outcome as Promise<Outcome<T>>)
+          : (loan.running = this.#run(loan, ctx, (connection) => work(connection, this.#offer(queue, loan))));
       try {
         const outcome = await ctx.race(running);
         if (outcome !== null) return outcome.result;
       } catch (error) {
         const queuedMs = free === null ? loan.since - calledAt : 0;
-        if (error === ctx.reason)
-          this.#abandon(loan, running, ctx.reason?.code === "TIMEOUT", outlivesTimeout, queuedMs);
+        if (error === ctx.reason && loan.callers === 1)
+          this.#abandon(loan, ctx.reason?.code === "TIMEOUT", outlivesTimeout, queuedMs);
         throw error;
+      } finally {
+        loan.callers--;
       }
     }
   }
@@ -163,17 +203,13 @@ export class Pool {
     this.#closeIdle(() => true);
     for (const connection of this.#all) connection.destroy();
     for (const waiter of this.#waiters) {
-      for (const purpose of PURPOSES) this.#waiting[purpose].delete(waiter);
+      for (const queue of QUEUES) this.#waiting[queue].delete(waiter);
       waiter.reject(storeErrors.closed(waiter.ctx.what));
     }
   }
 
   /** Resolves to null if the server is full, and the pool has another connection to wait for. */
-  async #run<T>(
-    loan: Loan,
-    ctx: OperationContext,
-    work: (connection: Connection) => Promise<T>,
-  ): Promise<{ readonly result: T } | null> {
+  async #run<T>(loan: Loan, ctx: OperationContext, work: (connection: Connection) => Promise<T>): Promise<Outcome<T>> {
     let hasOpened = loan.opened === null;
     try {
       if (!hasOpened) {
@@ -184,7 +220,8 @@ export class Pool {
       ctx.throwIfDone();
       const sentAt = this.#clock.now();
       const result = await work(loan.connection);
-      if (loan.purpose === "call") this.#waiting.call.recordLatency(this.#clock.now() - sentAt);
+      const queue = this.#backgroundLoans.has(loan) ? "background" : loan.purpose;
+      if (loan.purpose === "call") this.#waiting[queue].recordLatency(this.#clock.now() - sentAt);
       this.#release(loan, true);
       return { result };
     } catch (error) {
@@ -198,48 +235,83 @@ export class Pool {
     }
   }
 
-  async #wait(purpose: Purpose, ctx: OperationContext, kind: CallKind): Promise<Loan> {
-    const overdueAt = this.#clock.now() + Math.min(purpose === "lease" ? OVERDUE_MS : MAX_WAIT_MS, ctx.remainingMs / 4);
-    const waiter = { ...Promise.withResolvers<Loan>(), ...queuedCall(ctx, kind, this.#clock.now()), ctx, overdueAt };
-    this.#waiting[purpose].add(waiter);
+  /** Returns undefined if no call of the queue could share the loan's statement. */
+  #offer<Call>(queue: QueueName, loan: Loan): TakeWaiting<Call> | undefined {
+    const [sharers, waiting] = [this.#sharers[queue], this.#waiting[queue]];
+    if (sharers === undefined || sharers.size === 0) return undefined;
+    return (choose) => {
+      for (const [waiter, sharer] of sharers) {
+        const choice = waiting.isInTurn(waiter) && !waiter.ctx.hasGivenUp ? choose(sharer as Call) : "skip";
+        if (choice === "stop") break;
+        sharers.delete(waiter);
+        if (choice === "skip") continue;
+        waiting.delete(waiter);
+        loan.callers++;
+        waiter.resolve({ loan, outcome: new Promise((resolve) => (sharer.settle = resolve)) });
+      }
+      this.#recordDemand(0);
+    };
+  }
+
+  async #wait(queue: QueueName, ctx: OperationContext, kind: CallKind, sharer?: Sharer<never>): Promise<Loan | Share> {
+    const overdueAt = this.#clock.now() + Math.min(queue === "lease" ? OVERDUE_MS : MAX_WAIT_MS, ctx.remainingMs / 4);
+    const waiter = {
+      ...Promise.withResolvers<Loan | Share>(),
+      ...queuedCall(ctx, kind, this.#clock.now()),
+      ctx,
+      overdueAt,
+    };
+    this.#waiting[queue].add(waiter);
+    if (sharer?.isAlone === false) this.#sharers[queue]?.set(waiter, sharer);
     this.#waiters.add(waiter);
     this.#busyError ??= poolBusy(this.#dialler.name, this.#size);
     ctx.lastFailure = this.limit.refusal ?? ctx.lastFailure ?? this.#busyError;
     const resumeTimeout =
-      waitAsLongAsCaller(ctx, waiter) ?? waitWhileServed(ctx, this.#clock, () => this.#waiting.call.responses);
+      waitAsLongAsCaller(ctx, waiter) ??
+      waitWhileServed(ctx, this.#clock, () => this.#waiting.call.responses + this.#waiting.background.responses);
     this.#scheduleWaitCheck();
     try {
       return await ctx.race(waiter.promise);
     } catch (error) {
-      this.#waiting[purpose].delete(waiter);
+      this.#waiting[queue].delete(waiter);
       this.#recordDemand(0);
       // It may have been served in the same instant.
-      const giveBack = (loan: Loan): void => this.#release(loan, loan.opened === null);
+      const giveBack = (given: Loan | Share): void => {
+        if (!("loan" in given)) this.#release(given, given.opened === null);
+        else if (--given.loan.callers === 0) this.#abandon(given.loan, false, false, 0);
+      };
       waiter.promise.then(giveBack, () => undefined);
       throw error;
     } finally {
       this.#waiters.delete(waiter);
+      this.#sharers[queue]?.delete(waiter);
       if (ctx.lastFailure === this.#busyError) ctx.lastFailure = null;
       resumeTimeout?.();
     }
   }
 
   #serveWaiters(isCheck: boolean): void {
-    for (const purpose of PURPOSES) {
-      const waiting = this.#waiting[purpose];
-      const mayGrow = isCheck && (purpose !== "call" || this.#loans.call.size < this.#size);
-      while (waiting.size > 0) {
-        const now = this.#clock.now();
-        try {
-          const loan = this.#lend(purpose, mayGrow && waiting.some(({ overdueAt }) => overdueAt <= now));
-          if (loan === null) break;
-          waiting.take(now).resolve(loan);
-        } catch (error) {
-          waiting.take(now).reject(error);
-        }
-      }
-      if (waiting.size > 0) this.#scheduleWaitCheck();
+    for (const queue of QUEUES) {
+      if (queue === "call" && this.#callsSinceBackground >= CALLS_PER_BACKGROUND)
+        this.#serveNext("background", isCheck);
+      while (this.#serveNext(queue, isCheck));
+      if (this.#waiting[queue].size > 0) this.#scheduleWaitCheck();
     }
+  }
+
+  #serveNext(queue: QueueName, isCheck: boolean): boolean {
+    const waiting = this.#waiting[queue];
+    if (waiting.size === 0) return false;
+    const now = this.#clock.now();
+    const mayGrow = queue === "background" || (isCheck && (queue !== "call" || this.#loans.call.size < this.#size));
+    try {
+      const loan = this.#lend(queue, mayGrow && waiting.some(({ overdueAt }) => overdueAt <= now));
+      if (loan === null) return false;
+      waiting.take(now).resolve(loan);
+    } catch (error) {
+      waiting.take(now).reject(error);
+    }
+    return true;
   }
 
   #scheduleWaitCheck(): void {
@@ -254,7 +326,10 @@ export class Pool {
   }
 
   /** Returns null if the caller has to wait. */
-  #lend(purpose: Purpose, isOverdue: boolean): Loan | null {
+  #lend(queue: QueueName, isOverdue: boolean): Loan | null {
+    const isBackground = queue === "background";
+    if (isBackground && this.#backgroundLoans.size >= (isOverdue ? Math.max(1, this.#size - 1) : 1)) return null;
+    const purpose = isBackground ? "call" : queue;
     // The monotonic clock may stop while a virtual machine is suspended.
     const now = this.#clock.wallClock();
     if (now - this.#takenAt > MAX_UNUSED_MS) this.renew();
@@ -268,7 +343,11 @@ export class Pool {
     const { connection, opened } =
       choice === "new" ? outsideTrace(() => this.#dialler.dial()) : { connection: choice.connection, opened: null };
     opened?.catch(() => undefined);
-    const loan = { purpose, connection, opened, since: this.#clock.now() };
+    const loan = { purpose, connection, opened, since: this.#clock.now(), callers: 1 };
+    if (isBackground) this.#backgroundLoans.add(loan);
+    if (purpose === "call")
+      this.#callsSinceBackground =
+        isBackground || this.#waiting.background.size === 0 ? 0 : this.#callsSinceBackground + 1;
     this.#all.add(connection);
     this.#loans[purpose].add(loan);
     return loan;
@@ -278,7 +357,8 @@ export class Pool {
     const [calls, total] = [this.#loans.call.size, this.#all.size];
     if (calls >= this.#size) return undefined;
     if (this.#idle.length > 0 && (calls + this.#reserved < total || (isFull && total === 1))) return this.#idle.at(-1);
-    const isLight = calls < LIGHT_CALLS && total <= LIGHT_CALLS;
+    const isBehindBackground = calls > 0 && calls === this.#backgroundLoans.size;
+    const isLight = (calls < LIGHT_CALLS && total <= LIGHT_CALLS) || isBehindBackground;
     return !isFull && (isLight || isOverdue || this.#isEager || this.#demand.isHigh) ? "new" : undefined;
   }
 
@@ -298,6 +378,7 @@ export class Pool {
   #release(loan: Loan, isUsable: boolean): void {
     const { connection, purpose } = loan;
     this.#loans[purpose].delete(loan);
+    this.#backgroundLoans.delete(loan);
     const isIntact = isUsable && connection.isOpen && !this.#isClosed;
     if (isIntact && this.#keepsConnections && !this.#outdated.has(connection)) {
       this.#idle[purpose === "call" ? "push" : "unshift"]({ connection, since: this.#clock.now() });
@@ -311,15 +392,10 @@ export class Pool {
     this.#serveWaiters(false);
   }
 
-  #abandon(
-    { connection, since }: Loan,
-    running: Promise<unknown>,
-    timedOut: boolean,
-    outlivesTimeout: boolean,
-    queuedMs: number,
-  ): void {
+  #abandon({ connection, since, running }: Loan, timedOut: boolean, outlivesTimeout: boolean, queuedMs: number): void {
     // Neither time in the queue nor a timeout below the usual latency says anything about the connection.
-    const usualMs = since + SUSPECT_LATENCIES * this.#waiting.call.latencyMs - this.#clock.now();
+    const latencyMs = this.#waiting.call.latencyMs || this.#waiting.background.latencyMs;
+    const usualMs = since + SUSPECT_LATENCIES * latencyMs - this.#clock.now();
     const graceMs = Math.min(ABANDON_MS, Math.max(queuedMs, usualMs));
     // If one connection has died silently, the others probably have too. A full server would not replace the one for
     // leases, so that is left to the next renewal to test.
@@ -334,7 +410,7 @@ export class Pool {
       timer.cancel();
       suspicion?.cancel();
     };
-    running.then(cancel, cancel);
+    running?.then(cancel, cancel);
   }
 
   #scheduleIdleCheck(): void {

@@ -8,6 +8,20 @@ import { OperationContext } from "../../../context/operation-context.ts";
 
 export type CallKind = PoolCall["kind"];
 
+/** Null if the call has to wait for a connection again. */
+export type Outcome<Result> = { readonly result: Result } | null;
+
+/** A call whose work another call may do while it waits. */
+export interface Sharer<Result> {
+  /** Whether it needs a connection of its own. */
+  isAlone: boolean;
+  /** Set by the pool when another call takes this one. That call must call it. */
+  settle?: (outcome: Outcome<Result>) => void;
+}
+
+/** Offers the waiting calls in order. One that is taken leaves the queue, and one that is skipped is not offered again. */
+export type TakeWaiting<Call> = (choose: (call: Call) => "take" | "skip" | "stop") => void;
+
 function isSessionWrite({ admission }: OperationContext): boolean {
   return admission?.[SESSION_WRITE] !== undefined;
 }

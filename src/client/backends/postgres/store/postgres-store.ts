@@ -64,11 +64,11 @@ import { OldSnapshots } from "./old-snapshots.ts";
 import { planOf } from "./plan.ts";
 import { Poller } from "./poller.ts";
 import { txnResult } from "./results.ts";
+import { SharedReads } from "./shared-reads.ts";
 import { smallWriteParameters, smallWriteResult } from "./small-write.ts";
 import { readStatus } from "./status.ts";
 import { Watches } from "./watches.ts";
 
-const READ: Statement = { name: "read", isWrite: false };
 const WRITE: Statement = { name: "write", isProcedure: true, isWrite: true };
 const WRITE_SMALL: Statement = { ...WRITE, name: "write_small" };
 const WRITE_WITHIN: Statement = { ...WRITE, name: "write_within" };
@@ -106,6 +106,7 @@ export class PostgresStore implements ObservedStore {
   readonly progress: ProgressMonitor;
   readonly database: Database;
   readonly guards: Guards;
+  readonly #reads: SharedReads;
   readonly #copies: Copies;
   readonly #oldSnapshots: OldSnapshots;
   readonly activity: Activity;
@@ -142,6 +143,7 @@ export class PostgresStore implements ObservedStore {
     });
     this.#notifications = new Notifications(this.database, settings, clock);
     this.#watches = new Watches(this.database, clock, this.#inFlight, this.#notifications);
+    this.#reads = new SharedReads(this.database, clock);
     this.#copies = new Copies(this.database, clock);
     this.#oldSnapshots = new OldSnapshots(this.database, clock);
     this.guards = new Guards(this.database, clock, random, settings.guardTimeoutMs);
@@ -371,6 +373,7 @@ export class PostgresStore implements ObservedStore {
     waitsForGuards = true,
   ): Promise<Reply<TxnResult>> {
     checkTxn(request, what, this.#settings.maxRequestBytes);
+    if (isRead(request)) return await this.#run(what, options, (ctx) => this.#reads.read(request, ctx), waitsForGuards);
     const hint = hintOf(request);
     let small = smallWriteParameters(request);
     const attempt = async (ctx: OperationContext): Promise<Reply<TxnResult>> => {
@@ -381,10 +384,9 @@ export class PostgresStore implements ObservedStore {
         small = null;
         ctx.throwIfDone();
       }
-      const isWrite = !isRead(request);
-      const plan = planOf(request, isWrite);
-      const { header, body } = await this.database.call(isWrite ? { ...WRITE, hint } : READ, plan.parameters, ctx);
-      if (isWrite) this.#oldSnapshots.onWrite(plan.operations.length);
+      const plan = planOf(request, true);
+      const { header, body } = await this.database.call({ ...WRITE, hint }, plan.parameters, ctx);
+      this.#oldSnapshots.onWrite(plan.operations.length);
       return { ...txnResult(plan, body, header.revision), header };
     };
     return await this.#run(what, options, attempt, waitsForGuards);

@@ -48,7 +48,7 @@ export function queryFor(request: RangeRequest): RangeQuery {
   return { maxRows, maxCount, special: [maxRows, revision, ...options] };
 }
 
-function countBound({ limit, countOnly, maxCount }: RangeRequest): number {
+export function countBound({ limit, countOnly, maxCount }: RangeRequest): number {
   if (maxCount !== undefined && maxCount >= 0) return Math.ceil(maxCount);
   return countOnly || limit <= 0 ? Number.POSITIVE_INFINITY : Math.max(limit + 1, MAX_COUNT_WITH_LIMIT);
 }

@@ -1,4 +1,5 @@
 /** Reads what the metrics report about a type. It examines none of its tasks that are finished or not due. */
+import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp, readNamed } from "../../../kv/multi-read.ts";
@@ -17,16 +18,18 @@ const MAX_DEPENDENCIES = 1_000;
 const BLOCKED_PER_READ = 32;
 
 export async function readBacklog(typeContext: TaskTypeContext, options: CallOptions): Promise<Backlog> {
-  const { store, layout } = typeContext;
+  const { store, layout, keys } = typeContext;
   using ctx = new OperationContext(store.clock, options);
+  const bounded = { limit: MAX_CLAIMS, maxCount: 0 };
   const reads = {
+    starts: getPrefixOp(keys.startTimes, bounded),
+    claims: getPrefixOp(keys.claims, { ...bounded, keysOnly: true }),
     paused: getOp(layout.paused, { countOnly: true }),
     workers: getPrefixOp(layout.consumers, { countOnly: true }),
   };
-  const [{ counts, unexamined, oldestReadyMs, runnable }, { paused, workers }, oldestRunningMs] = await Promise.all([
+  const [{ counts, unexamined, oldestReadyMs, runnable }, { paused, workers, starts, claims }] = await Promise.all([
     countStages(typeContext, { ...options, maxExamined: 0, skipsFinished: true }),
     readNamed(store, reads, ctx),
-    longestRunMs(typeContext, ctx),
   ]);
   const { ready, running, blockedByKey, blockedByDependencies } = counts;
   const length = { blocked: blockedByKey + blockedByDependencies, waiting: ready + unexamined, running };
@@ -38,22 +41,15 @@ export async function readBacklog(typeContext: TaskTypeContext, options: CallOpt
     runnable,
     unserved,
     oldestReadyMs: oldestReadyMs ?? 0,
-    oldestRunningMs,
+    oldestRunningMs: longestRunMs(starts.kvs, claims.kvs, store.clock.wallClock()),
     isPaused: paused.count > 0,
   };
 }
 
-async function longestRunMs({ store, keys }: TaskTypeContext, ctx: OperationContext): Promise<number> {
-  const bounded = { limit: MAX_CLAIMS, maxCount: 0 };
-  const reads = {
-    starts: getPrefixOp(keys.startTimes, bounded),
-    claims: getPrefixOp(keys.claims, { ...bounded, keysOnly: true }),
-  };
-  const { starts, claims } = await readNamed(store, reads, ctx);
+function longestRunMs(starts: readonly KeyValue[], claims: readonly KeyValue[], now: number): number {
   // A start time can outlast its claim.
-  const fences = new Set(claims.kvs.map(({ createRevision }) => createRevision));
-  const now = store.clock.wallClock();
-  return starts.kvs.reduce((longest, kv) => Math.max(longest, now - (startTimeAmong(kv, fences) ?? now)), 0);
+  const fences = new Set(claims.map(({ createRevision }) => createRevision));
+  return starts.reduce((longest, kv) => Math.max(longest, now - (startTimeAmong(kv, fences) ?? now)), 0);
 }
 
 /** Returns how many of the `blocked` tasks are not known to wait for a dependency. In doubt, a missing worker is reported. */
