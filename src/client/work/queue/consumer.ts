@@ -24,9 +24,7 @@ import { ReceiveBuffer } from "../receive-buffer.ts";
 import { warnIfLasting } from "../retried-errors.ts";
 import { type ActiveConsumer, interruptAll, trackConsumer } from "../shutdown.ts";
 import { iterateStarted, receiveStarted, Starts } from "../starts.ts";
-import type { ClaimLimit } from "./claims/limited-claims.ts";
 import { Rotation } from "./claims/rotation.ts";
-import type { Tickets } from "./claims/tickets.ts";
 import {
   CONSUMER,
   type ConsumerOptions,
@@ -39,8 +37,8 @@ import type { Delivery } from "./delivery/delivery.ts";
 import { Dispatcher } from "./delivery/dispatcher.ts";
 import { PrefetchWindow } from "./delivery/prefetch-window.ts";
 import { Fetcher } from "./fetcher.ts";
+import { FleetView } from "./fleet/fleet-view.ts";
 import { Partitions } from "./fleet/partitions.ts";
-import type { AnnouncedSettings } from "./fleet/registry-entry.ts";
 import type { Sampler } from "./fleet/sample.ts";
 import { PauseState } from "./store/pause.ts";
 
@@ -75,7 +73,8 @@ export class Consumer<T> implements AsyncDisposable {
     const { store } = queue.sessions;
     const { clock } = store;
     const pause = new PauseState(store, queue.layout.paused);
-    const partitions = new Partitions(queue.layout.partitions, clock.now());
+    const partitions = new Partitions(new FleetView(store, queue.layout), queue.layout.partitions, clock.now());
+    partitions.ignoresOwners = queue.limit !== undefined;
     const onDemand = (): void => this.#fetcher.onDemand();
     const buffer = new ReceiveBuffer<Delivery<T>>(clock, {
       start: () => this.#start(),
@@ -95,8 +94,8 @@ export class Consumer<T> implements AsyncDisposable {
     };
     const rotation = new Rotation();
     const starts = new Starts(clock, buffer);
-    const capacity = queue.batchCapacity ?? prefetch;
-    const window = new PrefetchWindow({ clock, buffer, rotation, capacity, visibilityMs, onCapacity });
+    const { batchCapacity: capacity = prefetch, claimsInBulk } = queue;
+    const window = new PrefetchWindow({ clock, buffer, rotation, capacity, visibilityMs, claimsInBulk, onCapacity });
     const deliverer = new Deliverer({
       failures: this.failures,
       queue,
@@ -160,40 +159,14 @@ export class Consumer<T> implements AsyncDisposable {
     this.#deliverer.onUnreadable = settle;
   }
 
-  /** @internal See `PrefetchWindow.claimsInBulk`. */
-  claimInBulk(): void {
-    this.#window.claimsInBulk = true;
-  }
-
-  /** @internal Lets this client's sends claim messages for the consumer (`eager-start.ts`). Call it before receiving. */
-  allowEagerStarts(): void {
-    this.#fetcher.isEager = true;
-  }
-
-  /** @internal Call it before receiving. */
-  announceSettings(settings: AnnouncedSettings): void {
-    this.#fetcher.settings = settings;
-  }
-
-  /** @internal See `tickets.ts`. Call it before receiving. */
-  useTickets(tickets: Tickets): void {
-    this.#fetcher.useTickets(tickets);
-  }
-
-  /** @internal See `limited-claims.ts`. Call it before receiving. */
-  limitClaims(limit: ClaimLimit): void {
-    this.#fetcher.limit = limit;
-    this.#partitions.ignoresOwners = true;
-  }
-
   /** @internal See `sample.ts`. */
   useSampler(sampler: Sampler): void {
     this.#partitions.sampler = sampler;
   }
 
-  /** @internal The ID of the latest registration. */
-  consumerId(): string {
-    return this.#partitions.consumerId;
+  /** @internal */
+  fleetView(): FleetView {
+    return this.#partitions.fleet;
   }
 
   /** @internal Replaces how running attempts end when the client closes. `interrupt` must get them settled. */
@@ -255,14 +228,6 @@ export class Consumer<T> implements AsyncDisposable {
   }
 
   /**
-   * @internal Returns how many known consumers rank before this one for `key` in rendezvous hashing. Consumers may
-   * briefly disagree on the ranking.
-   */
-  rankFor(key: string): number {
-    return this.#partitions.rankFor(key);
-  }
-
-  /**
    * Stops claiming messages and releases the prefetched ones. Messages already received remain held until they are
    * settled.
    */
@@ -281,7 +246,7 @@ export class Consumer<T> implements AsyncDisposable {
     const running = outsideTrace(() => this.#run());
     this.#running = running;
     const stopSharing = this.#queue.sessions.store.databaseServer?.inbox?.shareChecks?.(
-      () => this.#partitions.position,
+      () => this.#partitions.fleet.position,
     );
     const idle = new Promise<void>((resolve) => {
       const onStopped = (): void => {

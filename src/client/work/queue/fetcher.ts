@@ -11,60 +11,38 @@
 import type { Clock } from "../../../environment.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import type { Session } from "../../session/session.ts";
-import { MAX_BATCH_WRITES, sharedBatcher } from "../../session/txn-batcher.ts";
+import { MAX_BATCH_WRITES } from "../../session/txn-batcher.ts";
 import { type ClaimControl, type Throttle, UNTHROTTLED } from "../outage/throttle.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
-import type { Starts } from "../starts.ts";
 import type { ClaimedMessage } from "./claims/claimer.ts";
-import { type ClaimLimit, LimitedClaims } from "./claims/limited-claims.ts";
-import type { Rotation } from "./claims/rotation.ts";
-import { Scanner } from "./claims/scanner.ts";
-import type { Tickets } from "./claims/tickets.ts";
-import type { ConsumerParts } from "./delivery/consumer-options.ts";
+import type { ScanResult } from "./claims/scanner.ts";
 import type { Delivery } from "./delivery/delivery.ts";
 import type { Dispatcher } from "./delivery/dispatcher.ts";
-import type { PrefetchWindow } from "./delivery/prefetch-window.ts";
 import { Notifications } from "./fleet/notifications.ts";
-import type { IdlePartitions, Partitions } from "./fleet/partitions.ts";
+import type { IdlePartitions } from "./fleet/partitions.ts";
 import { Polling } from "./fleet/polling.ts";
-import { type AnnouncedSettings, RegistryEntry } from "./fleet/registry-entry.ts";
-import { RosterWriter } from "./fleet/roster-writer.ts";
 import { jittered } from "./fleet/shared-poll.ts";
-import { EagerConsumer } from "./handoff/eager-start.ts";
-import { Inbox } from "./handoff/inbox.ts";
+import type { Inbox } from "./handoff/inbox.ts";
+import { Registration, type RegistrationOptions } from "./registration.ts";
 import { messageIdOf } from "./store/layout.ts";
-import type { PauseState } from "./store/pause.ts";
 import { promote } from "./store/promotion.ts";
 
-export interface FetcherOptions {
-  readonly queue: Pick<ConsumerParts<unknown>, "sessions" | "layout" | "description" | "lastAttempt" | "concurrency">;
+export interface FetcherOptions extends RegistrationOptions {
   readonly buffer: Pick<
     ReceiveBuffer<Delivery>,
     "signal" | "size" | "waitingReceivers" | "hasWaitingReceivers" | "remove" | "setBacklog"
   >;
-  readonly window: Pick<PrefetchWindow, "capacity" | "claimable" | "acquire" | "release">;
   readonly dispatcher: Dispatcher;
-  readonly partitions: Partitions;
-  readonly pause: PauseState;
-  readonly starts: Starts;
-  readonly rotation: Rotation;
   readonly pollMs: number;
   /** Called when `isParked` becomes true. */
   readonly onParked: () => void;
 }
 
 export class Fetcher implements ClaimControl {
-  /** Whether the consumer takes eager starts. Set it before `run`. */
-  isEager = false;
-  /** Set it before `run`. */
-  settings: AnnouncedSettings | undefined;
-  /** Rules out direct handoffs and eager starts, in which the sender claims. Set it before `run`. */
-  limit: ClaimLimit | undefined;
   readonly #options: FetcherOptions;
   readonly #clock: Clock;
   readonly #polling: Polling;
   readonly #watches: Notifications;
-  #tickets: Tickets | undefined;
   #inbox: Inbox | undefined;
   /** Wakes the fetch loop. Null unless the loop is sleeping. */
   #wakeUp: (() => void) | null = null;
@@ -104,15 +82,7 @@ export class Fetcher implements ClaimControl {
       signal: buffer.signal,
       onChange,
     });
-  }
-
-  /** Claims messages in the order of their tickets. Call it before `run`. */
-  useTickets(tickets: Tickets): void {
-    this.#tickets = tickets;
-    tickets.onAdded = (): void => {
-      this.#notifications += 1;
-      this.wake();
-    };
+    if (queue.tickets !== undefined) queue.tickets.onAdded = onChange;
   }
 
   /** Whether the consumer is registered as paused, and has no claim in flight. */
@@ -166,7 +136,7 @@ export class Fetcher implements ClaimControl {
   }
 
   isAlone(): boolean {
-    return this.#options.partitions.isAlone;
+    return this.#options.partitions.fleet.isAlone;
   }
 
   /** Makes a sleeping loop check again whether it can claim. */
@@ -181,10 +151,9 @@ export class Fetcher implements ClaimControl {
   }
 
   #offer(): void {
-    const { queue, buffer, window, partitions, pause } = this.#options;
-    if (this.#inbox?.wantsToOffer !== true || queue.lastAttempt === 1 || pause.isPaused || this.#isRegistryStale)
-      return;
-    if (this.#throttle.outage !== undefined || this.limit !== undefined) return;
+    const { buffer, window, partitions, pause } = this.#options;
+    if (this.#inbox?.wantsToOffer !== true || pause.isPaused || this.#isRegistryStale) return;
+    if (this.#throttle.outage !== undefined) return;
     if (buffer.hasWaitingReceivers && window.claimable() > 0) this.#inbox.offer(partitions.idle());
   }
 
@@ -195,145 +164,105 @@ export class Fetcher implements ClaimControl {
 
   /** Registers the consumer under `session`, and claims messages until the session ends or the consumer closes. */
   async run(session: Session): Promise<void> {
-    const { queue, buffer, window, dispatcher, partitions, pause, starts, rotation } = this.#options;
-    const { layout, description } = queue;
-    const { store } = queue.sessions;
-    const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
-    const batcher = sharedBatcher(store, session, layout.writers);
-    const help = new RosterWriter(batcher, layout, partitions.roster, consumerId);
-    const limited = this.limit && new LimitedClaims(this.limit, batcher, layout);
-    const scanner = new Scanner({
-      limited,
-      help,
-      batcher,
-      layout,
-      partitions,
-      consumerId,
-      pause,
-      starts,
-      rotation,
-      tickets: this.#tickets,
-    });
+    const { buffer, window, pause } = this.#options;
     using ctx = new OperationContext(this.#clock, { signal: buffer.signal }, session);
-    const accept = (message: ClaimedMessage): void => {
-      const dispatched = dispatcher.dispatch([message]);
-      this.#handoffsDispatched = Promise.all([this.#handoffsDispatched, dispatched]).then(() => this.onDemand());
-    };
-    const inbox = new Inbox(batcher, layout, consumerId, accept, starts);
-    this.#inbox = inbox;
-    const startedAt = Math.floor(this.#clock.wallClock());
+    const registration = new Registration(this.#options, session, {
+      idle: (reserved) => this.#idleForEagerStart(reserved),
+      accept: (message) => this.#acceptHandoff(message),
+    });
+    this.#inbox = registration.inbox;
     this.#isRegistryStale = pause.isLocal || this.#throttle.outage !== undefined;
     this.#weight = window.capacity;
-    const registeredAt = await scanner.register(window.capacity, this.#concurrency ?? window.capacity, this.settings);
-    const entry = new RegistryEntry({
-      batcher,
-      layout,
-      consumerId,
-      registeredAt,
-      startedAt,
-      settings: this.settings?.encoded,
-    });
-    partitions.wakeAll(this.#clock.now());
-    const idle = this.#idleForEagerStart.bind(this);
-    const startEager = (): EagerConsumer | null =>
-      this.isEager && limited === undefined && queue.lastAttempt > 1 && entry.revisions !== null
-        ? new EagerConsumer({
-            batcher,
-            layout,
-            description,
-            consumerId,
-            ...entry.revisions,
-            window,
-            starts,
-            idle,
-            accept,
-          })
-        : null;
-    let eager = startEager();
+    await registration.open(this.#concurrency ?? window.capacity, this.#weight);
     try {
       while (!ctx.isDone) {
         this.#watches.followFleet();
-        if (this.#isRegistryStale) {
-          await eager?.close();
-          await inbox.withdraw();
-          this.#isRegistryStale = false;
-          await entry.update(this.#concurrency ?? window.capacity, this.#weight, pause.isLocal, this.#throttle);
-          eager = startEager();
-          partitions.wakeAll(this.#clock.now());
-          continue;
-        }
-        if (pause.isLocal) {
-          this.#isParked = true;
-          this.#options.onParked();
-          await this.#sleep(ctx);
-          continue;
-        }
-        if (pause.isBackingOff) {
-          await this.#backOff(scanner, help, ctx);
-          continue;
-        }
-        if (pause.isPaused) {
-          await this.releasePrefetched();
-          await pause.untilResumed(this.#polling.intervalMs, ctx, () => this.#isRegistryStale);
-          partitions.wakeAll(this.#clock.now());
-          if (this.#isRegistryStale || pause.isBackingOff) continue;
-        }
-        const count = this.#claimable();
-        if (count === 0) {
-          help.onFull();
-          await this.#sleep(ctx);
-          continue;
-        }
         const notifications = this.#notifications;
-        const throttle = this.#throttle;
-        const fitting = limited === undefined ? count : await limited.fitting(count, ctx);
-        if (limited !== undefined && fitting === 0) {
-          await this.#awaitCapacity(limited.recheckMs, count, ctx);
-          scanner.rescan();
+        const capacity = this.#isRegistryStale || pause.isPaused ? 0 : this.#claimable();
+        if (capacity === 0) {
+          await this.#awaitCapacity(registration, ctx);
           continue;
         }
-        scanner.passOver(throttle.passedOver);
-        const want = Math.min(fitting, MAX_BATCH_WRITES);
-        const scan = scanner.claim(want, ctx);
-        // Claims that complete after `ctx` has ended are dispatched too, because they must be released.
-        const dispatched = scan.then(({ claimed }) => {
-          buffer.setBacklog(throttle.claims === "all" && fitting === count && 2 * claimed.length >= want);
-          return dispatcher.dispatch(claimed);
-        });
-        this.#scanDispatched = dispatched.catch(() => undefined);
-        const { claimed, nextDue } = await scan;
-        await dispatched;
-        if (claimed.length > 0) this.#usedThrottle = throttle;
-        inbox.recordClaims(claimed.length);
-        if (limited !== undefined && limited.denied.length > 0) {
-          for (const { kv } of limited.denied) rotation.recordReleased(messageIdOf(kv.key));
-          scanner.rescan();
-          continue;
-        }
-        const isDue = nextDue !== null && nextDue <= this.#clock.wallClock();
-        if (isDue && (await promote(store, layout, batcher, ctx)) > 0) continue;
-        if (claimed.length > 0) {
-          // A consumer that is never idle must also find the messages whose claims have expired.
-          this.#polling.pollIfDue();
-          // In a backlog, the store commits the next claim while these handlers run. Sent together with their outcomes,
-          // it would make the store and a single consumer wait for each other.
-          if (claimed.length >= MAX_BATCH_WRITES / 2 && partitions.ownsAll) continue;
-          // Lets handlers start, and fast ones send their outcomes, before the next scan is prepared.
-          await new Promise<void>((resolve) => this.#clock.soon(() => this.#clock.soon(resolve)));
-        } else if (notifications === this.#notifications && !pause.isPaused) {
-          this.#watches.followFleet();
-          this.#watches.onIdle();
-          // A consumer that has never been idle would be on duty anyway. One that serves all partitions always is.
-          if (limited === undefined) help.enrol();
-          this.#offer();
-          await this.#sleepUntilPoll(nextDue, ctx);
-        }
+        const result = await this.#claim(registration, capacity, ctx);
+        if (result === null) continue;
+        if (result.claimed.length > 0) await this.#yieldToHandlers(result.claimed.length);
+        else if (notifications === this.#notifications && !pause.isPaused)
+          await this.#idle(registration, result.nextDue, ctx);
       }
     } finally {
-      if (eager !== null) await eager.close();
-      await inbox.withdraw();
-      await Promise.all([entry.remove(), help.leave()]);
+      await registration.close();
     }
+  }
+
+  /** Removes or waits out the first reason why the consumer cannot claim. */
+  async #awaitCapacity(registration: Registration, ctx: OperationContext): Promise<void> {
+    const { window, partitions, pause, onParked } = this.#options;
+    if (this.#isRegistryStale) {
+      await registration.withdrawOffers();
+      this.#isRegistryStale = false;
+      await registration.update(this.#concurrency ?? window.capacity, this.#weight, this.#throttle);
+    } else if (pause.isLocal) {
+      this.#isParked = true;
+      onParked();
+      await this.#sleep(ctx);
+    } else if (pause.isBackingOff) {
+      await this.#backOff(registration, ctx);
+    } else if (pause.isPaused) {
+      await this.releasePrefetched();
+      await pause.untilResumed(this.#polling.intervalMs, ctx, () => this.#isRegistryStale);
+      partitions.wakeAll(this.#clock.now());
+    } else {
+      registration.help.onFull();
+      await this.#sleep(ctx);
+    }
+  }
+
+  /** Claims and dispatches messages. Returns null if a limit has intervened, or due messages have become ready. */
+  async #claim(registration: Registration, capacity: number, ctx: OperationContext): Promise<ScanResult | null> {
+    const { queue, buffer, dispatcher, rotation } = this.#options;
+    const { scanner, limited, inbox, batcher } = registration;
+    const throttle = this.#throttle;
+    const fitting = limited === undefined ? capacity : await limited.fitting(capacity, ctx);
+    if (limited !== undefined && fitting === 0) {
+      await this.#awaitLimit(limited.recheckMs, capacity, ctx);
+      scanner.rescan();
+      return null;
+    }
+    scanner.passOver(throttle.passedOver);
+    const want = Math.min(fitting, MAX_BATCH_WRITES);
+    const scan = scanner.claim(want, ctx);
+    // Claims that complete after `ctx` has ended are dispatched too, because they must be released.
+    const dispatched = scan.then(({ claimed }) => {
+      buffer.setBacklog(throttle.claims === "all" && fitting === capacity && 2 * claimed.length >= want);
+      return dispatcher.dispatch(claimed);
+    });
+    this.#scanDispatched = dispatched.catch(() => undefined);
+    const result = await scan;
+    await dispatched;
+    if (result.claimed.length > 0) this.#usedThrottle = throttle;
+    inbox?.recordClaims(result.claimed.length);
+    if (limited !== undefined && limited.denied.length > 0) {
+      for (const { kv } of limited.denied) rotation.recordReleased(messageIdOf(kv.key));
+      scanner.rescan();
+      return null;
+    }
+    const isDue = result.nextDue !== null && result.nextDue <= this.#clock.wallClock();
+    return isDue && (await promote(queue.sessions.store, queue.layout, batcher, ctx)) > 0 ? null : result;
+  }
+
+  /** Lets handlers start, and fast ones send their outcomes, before the next scan is prepared. */
+  #yieldToHandlers(claimed: number): Promise<void> | undefined {
+    // A consumer that is never idle must also find the messages whose claims have expired.
+    this.#polling.pollIfDue();
+    // In a backlog, the store commits the next claim while these handlers run. Sent together with their outcomes,
+    // it would make the store and a single consumer wait for each other.
+    if (claimed >= MAX_BATCH_WRITES / 2 && this.#options.partitions.ownsAll) return undefined;
+    return new Promise((resolve) => this.#clock.soon(() => this.#clock.soon(resolve)));
+  }
+
+  #acceptHandoff(message: ClaimedMessage): void {
+    const dispatched = this.#options.dispatcher.dispatch([message]);
+    this.#handoffsDispatched = Promise.all([this.#handoffsDispatched, dispatched]).then(() => this.onDemand());
   }
 
   /** Waits for claims in flight, then returns all buffered messages to the queue without counting an attempt. */
@@ -365,7 +294,12 @@ export class Fetcher implements ClaimControl {
    * Sleeps until the next `wake`, until a poll or delayed message is due, or until other consumers' messages may be
    * stolen.
    */
-  async #sleepUntilPoll(nextDue: number | null, ctx: OperationContext): Promise<void> {
+  async #idle({ help, limited }: Registration, nextDue: number | null, ctx: OperationContext): Promise<void> {
+    this.#watches.followFleet();
+    this.#watches.onIdle();
+    // A consumer that has never been idle would be on duty anyway. One that serves all partitions always is.
+    if (limited === undefined) help.enrol();
+    this.#offer();
     const timer = this.#polling.schedule(nextDue, () => this.wake());
     this.#idleUntil = nextDue ?? Number.POSITIVE_INFINITY;
     try {
@@ -378,7 +312,7 @@ export class Fetcher implements ClaimControl {
   }
 
   /** Waits for the end of a backoff, or for one poll interval, after which it promotes the due messages. */
-  async #backOff(scanner: Scanner, help: RosterWriter, ctx: OperationContext): Promise<void> {
+  async #backOff({ scanner, help }: Registration, ctx: OperationContext): Promise<void> {
     let isPollDue = false;
     const timer = this.#clock.after(this.#polling.intervalMs, () => {
       isPollDue = true;
@@ -397,7 +331,7 @@ export class Fetcher implements ClaimControl {
   }
 
   /** Waits until the limit may have capacity. A new message adds none, but the end of one of this consumer's claims does. */
-  async #awaitCapacity(recheckMs: number, claimable: number, ctx: OperationContext): Promise<void> {
+  async #awaitLimit(recheckMs: number, claimable: number, ctx: OperationContext): Promise<void> {
     const { queue, pause } = this.#options;
     let isDue = false;
     const timer = this.#clock.after(jittered(queue.sessions.store, recheckMs), () => {

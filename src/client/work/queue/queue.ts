@@ -51,7 +51,7 @@ import { trackWorker } from "../running-workers.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../workers.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
 import { DeadLetters } from "./dead-letters.ts";
-import { CONSUMER, type ConsumerParts } from "./delivery/consumer-options.ts";
+import { type ClaimOptions, CONSUMER, type ConsumerParts } from "./delivery/consumer-options.ts";
 import type { Delivery } from "./delivery/delivery.ts";
 import {
   BATCH_PROCESSING,
@@ -324,7 +324,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
 
   /** Creates a consumer, for receiving messages singly or in batches and settling them explicitly. */
   consumer(options?: ConsumerOptions): Consumer<Out> {
-    return this.consumerFor(undefined, options);
+    return this.consumerFor({}, options);
   }
 
   /** @internal See `Sender.sendBulk`. */
@@ -332,8 +332,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return this.#sender.sendBulk(messages, call);
   }
 
-  /** @internal Creates a consumer that supplies handlers with `concurrency` messages at a time. */
-  consumerFor(concurrency: number | undefined, options?: ConsumerOptions, isForBatches = false): Consumer<Out> {
+  /** @internal Creates a consumer for a processor or a task worker. */
+  consumerFor(claiming: ClaimOptions, options?: ConsumerOptions): Consumer<Out> {
     const { layout } = this;
     const [attempts, lastAttempt] = [this.#attempts, this.#lastAttempt];
     const { decode, encryption, checkReadable } = this.#mark;
@@ -352,8 +352,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       checkReadable,
       attempts,
       lastAttempt,
-      concurrency,
-      batchCapacity: isForBatches ? concurrency : undefined,
+      ...claiming,
       rulesOf: this.#rulesOf,
       checkSettings,
     };
@@ -370,10 +369,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     is.callback(handle, "queue.process", "handle");
     options = checkOptions("queue.process", options, { ...CONSUMER, ...PROCESSING });
     const concurrency = options.concurrency ?? 1;
-    const consumer = this.consumerFor(concurrency, {
-      prefetch: Math.max(1, 2 * concurrency),
-      ...pick(options, CONSUMER),
-    });
+    const prefetch = Math.max(1, 2 * concurrency);
+    const consumer = this.consumerFor({ concurrency }, { prefetch, ...pick(options, CONSUMER) });
     const traced = tracedHandler(this.#destination, handle);
     const processor = new Processor(this.#sessions.store, consumer, traced, { ...options, attempts: this.#attempts });
     const [client, source] = [this.#sessions.store, this.#description];
@@ -414,7 +411,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     options = checkOptions("queue.processBatch", options, { ...fetching, ...BATCH_PROCESSING });
     const [client, attempts] = [this.#sessions.store, this.#attempts];
     const settings = batchSettings(options, { source: this.#description, clock: client.clock, attempts });
-    const consumer = this.consumerFor(settings.capacity, pick(options, CONSUMER), true);
+    const { capacity } = settings;
+    const consumer = this.consumerFor({ concurrency: capacity, batchCapacity: capacity }, pick(options, CONSUMER));
     const batching = { handle, settings, destination: this.#destination };
     const processor = new Processor<Out>(client, consumer, batching, { ...options, attempts });
     return trackWorker(processor, { ...settings, client, handler: handle, consumer, replace: options.replace });

@@ -4,21 +4,17 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import { type DefaultsVersion, withDefaults } from "../../../shared/arguments/defaults.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
-import { ErrorClasses } from "../../context/guesses/error-classes.ts";
 import { describeNamed, identifier, namePrefix } from "../../kv/names.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { observeDepth } from "../../telemetry/meter.ts";
-import { taskMetrics } from "../../telemetry/task-metrics.ts";
 import { BATCH, type BatchOptions, batchSettings } from "../batches/options.ts";
 import type { HandlerArgument, UnionHandler } from "../handler-argument.ts";
-import type { Consumer } from "../queue/consumer.ts";
 import { Queue } from "../queue/queue.ts";
 import type { ExtraOps } from "../queue/store/new-message.ts";
 import { storedSettingsOf } from "../queue/store/stored-settings.ts";
 import { withAlias } from "../result-aliases.ts";
-import { trackWorker } from "../running-workers.ts";
 import { type WorkerInfo, workersOf } from "../workers.ts";
 import {
   type CancelAllOptions,
@@ -38,9 +34,7 @@ import type {
   TaskBatchParameter,
   WorkflowHandler,
 } from "./handler-parameter.ts";
-import { OverrideView } from "./limits/override-view.ts";
 import { type KeyLimitChanges, readLimits, setLimits } from "./limits/set-limits.ts";
-import { UsageView } from "./limits/usage-view.ts";
 import { readBacklog } from "./listing/backlog.ts";
 import type { TaskStages } from "./listing/counts.ts";
 import { countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
@@ -55,7 +49,6 @@ import { pageOfTasks, type TaskPage, type TaskPageOptions } from "./listing/page
 import { type Activity, decodeActivity } from "./state/activity.ts";
 import { TaskKeys } from "./state/keys.ts";
 import type { Job } from "./state/record.ts";
-import { replayOptionsOf } from "./state/replay-options.ts";
 import type { TaskStage, TaskState } from "./state/stage.ts";
 import type { TaskContext } from "./steps/attempt-context.ts";
 import type { ChildType } from "./steps/children.ts";
@@ -73,13 +66,12 @@ import { ResultLeases } from "./store/result-leases.ts";
 import type { MessageSchemas } from "./store/schema.ts";
 import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-codec.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
-import { encodeSettings, type Settings, workerSettings } from "./store/type-settings.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
 import type { Handler } from "./worker/attempt.ts";
 import type { TaskBatchHandler, TaskInBatch } from "./worker/batch-task.ts";
-import { untracedStateCheck } from "./worker/saved-state.ts";
+import { startWorker } from "./worker/start-worker.ts";
 import { attemptRulesOf } from "./worker/task-message.ts";
-import { type TaskBatching, TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
+import { type TaskBatching, type TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
 
 /**
  * Runs a task. The result is stored as JSON, or with the type's codec.
@@ -306,60 +298,10 @@ export class TaskType<In, Out, Parsed = In> {
   }
 
   #startWorker(work: Handler | TaskBatching, options: TaskWorkerOptions): TaskWorker<Out> {
-    const { handler, settings } = typeof work === "function" ? { handler: work, settings: null } : work;
-    const { sharedStarts = false, concurrency = 1 } = options;
-    const { attempts = 5, retry = {}, runMs = Number.POSITIVE_INFINITY } = this.#options;
-    const { heartbeatMs = Number.POSITIVE_INFINITY, startMs = null, perKey = {} } = this.#options;
-    const { schema, deadlineMs = Number.POSITIVE_INFINITY, errors = [] } = this.#options;
-    this.#typeContext.store.databaseServer?.inbox?.define(this.name, this.#options.maxLength, perKey.maxLength);
-    const consumer = this.#queue.consumerFor(
-      settings?.capacity ?? concurrency,
-      { prefetch: concurrency },
-      settings !== null,
-    );
-    if (options.eagerStart === true && settings === null) consumer.allowEagerStarts();
-    const worker = new TaskWorker(
-      {
-        typeContext: this.#typeContext,
-        consumer,
-        settings: this.#announceSettings(consumer, options),
-        metrics: taskMetrics(this.name),
-        limits: { runMs, startMs, heartbeatMs },
-        perKey,
-        perType: this.#options.perType,
-        refundTypeRate: this.#options.refundTypeRate,
-        overrides: new OverrideView(this.#typeContext, perKey),
-        usage: new UsageView(),
-        attempts,
-        sharedStarts,
-        onShutdown: options.onShutdown ?? this.#options.onShutdown ?? "default",
-        singleAttemptShutdown: this.#options.singleAttemptShutdown,
-        steps: this.#options.steps ?? {},
-        hasUntracedState: untracedStateCheck(this.#typeContext),
-        retry,
-        deadlineMs,
-        keepLatest: this.#options.keepLatest,
-        schema,
-        errorClasses: new ErrorClasses(errors),
-        replayOptions: replayOptionsOf(this.#options),
-        onChangedPath: this.#options.onChangedPath ?? "warn",
-        storeInput: (input, call) => this.storeInput(input as In, call),
-      },
-      work,
-      options,
-    );
-    const [client, source] = [this.#typeContext.store, describeNamed("task type", this.name)];
-    return trackWorker(worker, { client, clock: client.clock, source, handler, consumer, replace: options.replace });
-  }
-
-  #announceSettings(consumer: Consumer<Job>, { onShutdown }: TaskWorkerOptions): Settings {
-    const { settings, codec } = this.#typeContext;
-    const own = workerSettings({ ...this.#options, ...(onShutdown && { onShutdown }) }, codec.cipher.encryption);
-    // A transaction cannot write a key twice, so further offers would delay the registrations of a client's other workers.
-    consumer.announceSettings({ encoded: encodeSettings(own), offersRecord: settings.role !== "worker" });
-    settings.role = "worker";
     if (this.#submitter.settingsCheck !== null) this.#submitter.settingsCheck.hasWorker = true;
-    return own;
+    const storeInput = (input: unknown, call: string): Promise<unknown> => this.storeInput(input as In, call);
+    const type = { typeContext: this.#typeContext, queue: this.#queue, typeOptions: this.#options, storeInput };
+    return startWorker(type, work, options);
   }
 
   /** Stops all workers from claiming tasks of this type until `resume()`. Running tasks and submissions continue. */

@@ -6,6 +6,9 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Encryption } from "../../../kv/encryption.ts";
 import type { SessionSource } from "../../../session/session.ts";
 import { pollInterval, prefetchCount } from "../../option-rules.ts";
+import type { ClaimLimit } from "../claims/limited-claims.ts";
+import type { Tickets } from "../claims/tickets.ts";
+import type { AnnouncedSettings } from "../fleet/registry-entry.ts";
 import type { AttemptRules } from "../store/attempt-count.ts";
 import type { Layout } from "../store/layout.ts";
 
@@ -40,7 +43,24 @@ export interface ReceiveOptions extends CallOptions {
   readonly max?: number;
 }
 
-export interface ConsumerParts<T> {
+/** What a processor or a task worker asks of its consumer. */
+export interface ClaimOptions {
+  /** The number of handlers that the consumer supplies, for the worker registry. Default: the prefetch count. */
+  readonly concurrency?: number | undefined;
+  /** Set for a batch handler, in place of the prefetch count. */
+  readonly batchCapacity?: number | undefined;
+  /** Lets this client's sends claim messages for the consumer (`eager-start.ts`). */
+  readonly isEager?: boolean;
+  /** Claims only once the buffer runs low, so that small claims do not compete with start writes. */
+  readonly claimsInBulk?: boolean;
+  readonly settings?: AnnouncedSettings;
+  /** Claims messages in the order of their tickets. */
+  readonly tickets?: Tickets | undefined;
+  /** A limit for all consumers of the queue. */
+  readonly limit?: ClaimLimit | undefined;
+}
+
+export interface ConsumerParts<T> extends ClaimOptions {
   readonly sessions: SessionSource;
   readonly layout: Layout;
   readonly description: string;
@@ -53,10 +73,6 @@ export interface ConsumerParts<T> {
   readonly attempts: number;
   /** The number of the last attempt, whether the consumer or its caller enforces the limit. */
   readonly lastAttempt: number;
-  /** The number of handlers that the consumer supplies, for the worker registry. Default: the prefetch count. */
-  readonly concurrency?: number | undefined;
-  /** Set for a batch handler, in place of the prefetch count. */
-  readonly batchCapacity?: number | undefined;
   /** Returns the rules of a message, if they can differ between messages. */
   readonly rulesOf?: ((value: unknown) => AttemptRules) | undefined;
   /** Checks that the queue's stored settings match this client's. */

@@ -24,13 +24,13 @@ export interface PrefetchWindowOptions {
   /** The initial number of slots. */
   readonly capacity: number;
   readonly visibilityMs: number;
+  /** See `ClaimOptions`. */
+  readonly claimsInBulk?: boolean | undefined;
   /** Called when a slot is freed or added. */
   readonly onCapacity: () => void;
 }
 
 export class PrefetchWindow {
-  /** Claims only once the buffer runs low, so that small claims do not compete with start writes. */
-  claimsInBulk = false;
   readonly #options: PrefetchWindowOptions;
   #capacity: number;
   #inFlight = 0;
@@ -72,7 +72,7 @@ export class PrefetchWindow {
   /** Returns how many messages to claim now, which is 0 while the application is stalled. */
   claimable(): number {
     const free = Math.max(0, this.#capacity - this.#inFlight);
-    return this.isStalled || (this.claimsInBulk && this.#options.buffer.size > free) ? 0 : free;
+    return this.isStalled || (this.#options.claimsInBulk === true && this.#options.buffer.size > free) ? 0 : free;
   }
 
   /** Takes slots for claims that were already made, even beyond the capacity. See `releaseSurplus`. */

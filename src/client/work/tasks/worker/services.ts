@@ -1,15 +1,18 @@
-/** The background services of a worker. */
-import { Tickets } from "../../queue/claims/tickets.ts";
-import { Admitters } from "../limits/admitters.ts";
+/**
+ * Lists a worker's background services, and runs their two watches: of the type's control keys, and of its workers.
+ * Every worker runs every service, which asks the `FleetView` how long to leave a duty to the others.
+ */
 import { KeyLimiter } from "../limits/key-limiter.ts";
 import { KeyedPromoter } from "../limits/keyed-promoter.ts";
 import { PausedKeys } from "../limits/paused-keys.ts";
 import { Reserve } from "../limits/reserve.ts";
 import { taskFailed } from "../state/errors.ts";
 import { admitsAtOnce } from "../store/options.ts";
+import type { Service } from "../store/service.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 import { ControlWatch } from "./control-watch.ts";
 import { DependencyResolver } from "./dependency-resolver.ts";
-import { watchRegistry } from "./registry-watch.ts";
+import { PeerCheck } from "./peer-check.ts";
 import type { Resumer } from "./resumer.ts";
 import type { TaskRunner } from "./task-runner.ts";
 import { startTrimming } from "./trimmer.ts";
@@ -24,46 +27,82 @@ export interface ServiceHost {
   readonly hasFreeHandler: () => boolean;
 }
 
+/**
+ * Resolves when `signal` is aborted or the store is closed.
+ * @throws QuorateError if a watch fails permanently
+ */
 export async function runServices(parts: TaskWorkerParts, host: ServiceHost, signal: AbortSignal): Promise<void> {
-  const { typeContext, perKey, overrides, usage, consumer, keepLatest } = parts;
-  const { runner, resumer, events, hasFreeHandler } = host;
-  const dependencyFailed = (id: string, stored: string): void => {
-    const reason = typeContext.codec.cipher.showText(stored);
-    const error = taskFailed(id, reason);
-    parts.metrics.outcomes.failed += 1;
-    events.emit("failed", { type: typeContext.type, id, attempt: 0, reason, error, willRetry: false });
-  };
-  const resolver = new DependencyResolver(typeContext, (id) => consumer.rankFor(id), dependencyFailed);
-  const admitters = new Admitters(typeContext.layout, consumer);
-  const limiter = new KeyLimiter(typeContext, overrides, usage, {
-    rankFor: (limitKey) => admitters.rankFor(limitKey),
-    hasFreeHandler,
+  const fleet = parts.consumer.fleetView();
+  const watch = new ControlWatch(parts.typeContext);
+  const services = servicesOf(parts, host, watch);
+  fleet.onChange(() => {
+    for (const service of services) service.onFleetChange?.();
   });
-  const tickets = perKey.fair === true ? new Tickets(typeContext.layout) : undefined;
-  if (tickets !== undefined) {
-    limiter.useTickets(tickets);
-    consumer.useTickets(tickets);
+  try {
+    await Promise.all([watch.run(services, signal), fleet.watch(signal)]);
+  } finally {
+    for (const service of services) service.close?.();
   }
-  const promoter = new KeyedPromoter(typeContext);
-  const onCancellation = (id: string, request: string | null): void => runner.onCancellation(id, request);
-  const paused = admitsAtOnce(perKey) ? new PausedKeys(typeContext, overrides, () => consumer.rankFor("paused")) : null;
-  const onNotice = (id: string, isInterrupted: boolean): void => runner.onNotice(id, isInterrupted);
-  const handlers = { resolver, limiter, overrides, promoter, resumer, onCancellation, onNotice };
-  const watch = new ControlWatch(typeContext, { ...handlers, onLimitEvent: () => reserve.onUse() });
-  const reserve: Reserve = new Reserve(typeContext, { admitters, limiter, tickets, watch });
+}
+
+/** Each event reaches the services in this order. */
+function servicesOf(parts: TaskWorkerParts, host: ServiceHost, watch: ControlWatch): readonly Service[] {
+  const { typeContext, perKey, overrides, usage, consumer, keepLatest, tickets } = parts;
+  const fleet = consumer.fleetView();
+  const limiter = new KeyLimiter(typeContext, overrides, usage, { fleet, hasFreeHandler: host.hasFreeHandler });
+  if (tickets !== undefined) limiter.useTickets(tickets);
+  const reserve = new Reserve(typeContext, { fleet, limiter, tickets, watch });
   consumer.useSampler(() => reserve.sample());
   if ((tickets ?? perKey.concurrency ?? perKey.rate) !== undefined) reserve.onUse();
-  try {
-    if (keepLatest !== undefined)
-      startTrimming(typeContext, keepLatest, () => consumer.rankFor("keepLatest"), consumer.unstarted().signal);
-    await Promise.all([watch.run(signal), watchRegistry(parts, admitters, signal)]);
-  } finally {
-    reserve.close();
-    resolver.close();
-    limiter.close();
-    overrides.close();
-    paused?.close();
-    promoter.close();
-    resumer.close();
-  }
+  return [
+    new DependencyResolver(typeContext, fleet, (id, reason) => reportFailedDependent(parts, host, id, reason)),
+    host.resumer,
+    runnerNotices(typeContext, host.runner),
+    overrides,
+    limiter,
+    new KeyedPromoter(typeContext),
+    reserve,
+    admitsAtOnce(perKey) && new PausedKeys(typeContext, overrides, fleet),
+    keepLatest !== undefined && startTrimming(typeContext, keepLatest, fleet, consumer.unstarted().signal),
+    new PeerCheck(parts, fleet),
+    encryptionMark(typeContext),
+  ].filter((service) => service !== false);
+}
+
+function reportFailedDependent(parts: TaskWorkerParts, { events }: ServiceHost, id: string, stored: string): void {
+  const { codec, type } = parts.typeContext;
+  const reason = codec.cipher.showText(stored);
+  parts.metrics.outcomes.failed += 1;
+  events.emit("failed", { type, id, attempt: 0, reason, error: taskFailed(id, reason), willRetry: false });
+}
+
+/** Tells the running tasks of cancellations, messages, outcomes of children and rewinds. */
+function runnerNotices({ keys }: TaskTypeContext, runner: TaskRunner): Service {
+  const cancelled = new Set<string>();
+  return {
+    section: "notices",
+    onEvent(signal, kv, exists): void {
+      if (signal.type === "notice" && exists) runner.onNotice(signal.id, kv.key === keys.interruption(signal.id));
+      if (signal.type !== "cancellation") return;
+      if (exists) cancelled.add(signal.id);
+      else cancelled.delete(signal.id);
+      runner.onCancellation(signal.id, exists ? kv.value : null);
+    },
+    reset(): void {
+      for (const id of cancelled) runner.onCancellation(id, null);
+      cancelled.clear();
+    },
+  };
+}
+
+/** Stores the worker's stage of encryption, once the type's format has been checked. */
+function encryptionMark({ settings, codec }: TaskTypeContext): Service {
+  let isStored = false;
+  return {
+    section: "dependencies",
+    onScanned(): void {
+      if (!isStored) void settings.updateMark(codec.cipher.encryption);
+      isStored = true;
+    },
+  };
 }

@@ -23,7 +23,6 @@ import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { Settlements } from "../../settlements.ts";
 import { monitorDrain } from "../../wait-causes.ts";
 import { StartLimiter } from "../limits/start-limiter.ts";
-import { typeLimitOf } from "../limits/type-limit.ts";
 import type { Job } from "../state/record.ts";
 import { ActivityRecorder } from "./activity-recorder.ts";
 import type { Handler } from "./attempt.ts";
@@ -136,9 +135,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const refusals = new Refusals(parts, starts, handler);
     this.#outage = refusals.outage;
     this.#settler = new TaskSettler(parts, this.#events, refusals);
-    this.#resumer = new Resumer(parts.typeContext, (id) => parts.consumer.rankFor(id));
-    const limit = typeLimitOf(typeContext, parts.perType);
-    if (limit !== undefined) parts.consumer.limitClaims(limit);
+    this.#resumer = new Resumer(parts.typeContext, parts.consumer.fleetView());
+    const limit = parts.perType?.concurrency ?? parts.perType?.rate;
     // A new key's task would wait behind all prefetched ones, and they would count toward the type's limits.
     const prefetches = typeof handler === "function" && parts.perKey.fair !== true && limit === undefined;
     this.#runner = new TaskRunner(parts, {
@@ -148,7 +146,6 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       starts,
       refusals,
     });
-    if ((parts.sharedStarts || parts.attempts === 1) && typeof handler === "function") parts.consumer.claimInBulk();
     parts.consumer.onClientClose((event, reason) => this.#runner.interrupt(event, reason));
     parts.consumer.onUnreadable((delivery, reason) => this.#settler.failUnreadable(delivery, reason));
     const hasFreeHandler = (): boolean => this.#hasFreeHandler();

@@ -4,6 +4,7 @@ import type { ErrorClasses } from "../../../context/guesses/error-classes.ts";
 import type { TaskMetrics } from "../../../telemetry/task-metrics.ts";
 import type { Policy } from "../../attempts/life-cycle.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
+import type { Tickets } from "../../queue/claims/tickets.ts";
 import type { Consumer } from "../../queue/consumer.ts";
 import type { OverrideView } from "../limits/override-view.ts";
 import type { UsageView } from "../limits/usage-view.ts";
@@ -27,6 +28,8 @@ export interface TaskWorkerParts {
   readonly typeContext: TaskTypeContext;
   readonly consumer: Consumer<Job>;
   readonly settings: Settings;
+  /** Set with `perKey.fair`. */
+  readonly tickets: Tickets | undefined;
   readonly metrics: TaskMetrics;
   readonly limits: AttemptLimits;
   readonly perKey: KeyLimits;

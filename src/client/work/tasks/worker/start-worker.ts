@@ -1,0 +1,86 @@
+/** Creates a worker and its consumer from the options of both the type and the worker. */
+import { ErrorClasses } from "../../../context/guesses/error-classes.ts";
+import { describeNamed } from "../../../kv/names.ts";
+import { taskMetrics } from "../../../telemetry/task-metrics.ts";
+import { Tickets } from "../../queue/claims/tickets.ts";
+import type { Queue } from "../../queue/queue.ts";
+import { trackWorker } from "../../running-workers.ts";
+import { OverrideView } from "../limits/override-view.ts";
+import { typeLimitOf } from "../limits/type-limit.ts";
+import { UsageView } from "../limits/usage-view.ts";
+import type { Job } from "../state/record.ts";
+import { replayOptionsOf } from "../state/replay-options.ts";
+import type { ValidatedTaskOptions } from "../store/options.ts";
+import { encodeSettings, workerSettings } from "../store/type-settings.ts";
+import type { Handler } from "./attempt.ts";
+import { untracedStateCheck } from "./saved-state.ts";
+import { type TaskBatching, TaskWorker, type TaskWorkerOptions } from "./task-worker.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
+
+interface WorkedType extends Pick<TaskWorkerParts, "typeContext" | "storeInput"> {
+  readonly queue: Queue<Job>;
+  readonly typeOptions: Partial<ValidatedTaskOptions>;
+}
+
+export function startWorker<Out>(
+  { typeContext, queue, typeOptions, storeInput }: WorkedType,
+  work: Handler | TaskBatching,
+  options: TaskWorkerOptions,
+): TaskWorker<Out> {
+  const { handler, settings: batch } = typeof work === "function" ? { handler: work, settings: null } : work;
+  const { sharedStarts = false, concurrency = 1, onShutdown } = options;
+  const { attempts = 5, retry = {}, runMs = Number.POSITIVE_INFINITY } = typeOptions;
+  const { heartbeatMs = Number.POSITIVE_INFINITY, startMs = null, perKey = {} } = typeOptions;
+  const { schema, deadlineMs = Number.POSITIVE_INFINITY, errors = [] } = typeOptions;
+  typeContext.store.databaseServer?.inbox?.define(typeContext.type, typeOptions.maxLength, perKey.maxLength);
+  const own = workerSettings(
+    { ...typeOptions, ...(onShutdown && { onShutdown }) },
+    typeContext.codec.cipher.encryption,
+  );
+  const tickets = perKey.fair === true ? new Tickets(typeContext.layout) : undefined;
+  const claiming = {
+    concurrency: batch?.capacity ?? concurrency,
+    batchCapacity: batch?.capacity,
+    isEager: options.eagerStart === true && batch === null,
+    claimsInBulk: (sharedStarts || attempts === 1) && batch === null,
+    // A transaction cannot write a key twice, so further offers would delay the registrations of a client's other workers.
+    settings: { encoded: encodeSettings(own), offersRecord: typeContext.settings.role !== "worker" },
+    tickets,
+    limit: typeLimitOf(typeContext, typeOptions.perType),
+  };
+  const consumer = queue.consumerFor(claiming, { prefetch: concurrency });
+  typeContext.settings.role = "worker";
+  const worker = new TaskWorker<Out>(
+    {
+      typeContext,
+      consumer,
+      settings: own,
+      tickets,
+      metrics: taskMetrics(typeContext.type),
+      limits: { runMs, startMs, heartbeatMs },
+      perKey,
+      perType: typeOptions.perType,
+      refundTypeRate: typeOptions.refundTypeRate,
+      overrides: new OverrideView(typeContext, perKey),
+      usage: new UsageView(),
+      attempts,
+      sharedStarts,
+      onShutdown: options.onShutdown ?? typeOptions.onShutdown ?? "default",
+      singleAttemptShutdown: typeOptions.singleAttemptShutdown,
+      steps: typeOptions.steps ?? {},
+      hasUntracedState: untracedStateCheck(typeContext),
+      retry,
+      deadlineMs,
+      keepLatest: typeOptions.keepLatest,
+      schema,
+      errorClasses: new ErrorClasses(errors),
+      replayOptions: replayOptionsOf(typeOptions),
+      onChangedPath: typeOptions.onChangedPath ?? "warn",
+      storeInput,
+    },
+    work,
+    options,
+  );
+  const [client, source] = [typeContext.store, describeNamed("task type", typeContext.type)];
+  return trackWorker(worker, { client, clock: client.clock, source, handler, consumer, replace: options.replace });
+}
