@@ -2,9 +2,16 @@
  * Indexes watchers by key, using a map for single keys and an interval tree for ranges. Finding the watchers of a
  * change does not scan unrelated watchers.
  */
+
+import {
+  addToGroup,
+  forEachInGroup,
+  type Group,
+  groupHas,
+  removeFromGroup,
+} from "../../shared/collections/interval-group.ts";
+import { type IntervalEnd, IntervalTree } from "../../shared/collections/interval-tree.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import { addToGroup, forEachInGroup, type Group, groupHas, removeFromGroup } from "./interval-group.ts";
-import { type IntervalEnd, IntervalTree } from "./interval-tree.ts";
 
 /** A watched range, as in `RangeRequest`. A `rangeEnd` of "" means only `key`, and "\0" means all keys >= `key`. */
 export interface WatchedRange {

@@ -9,14 +9,13 @@
  * A search for "x" skips the left subtree, because no interval in it extends beyond "c". A search follows at most one
  * path that may have no match. Every other subtree that it enters has at least one interval containing the key.
  */
-import type { ByteString } from "../../shared/wire/kv.ts";
 import { addToGroup, forEachInGroup, type Group, groupHas, removeFromGroup } from "./interval-group.ts";
 
 /** The exclusive end of an interval, or null if it is unbounded. */
-export type IntervalEnd = ByteString | null;
+export type IntervalEnd = string | null;
 
 interface Node<T extends object> {
-  readonly from: ByteString;
+  readonly from: string;
   readonly to: IntervalEnd;
   group: Group<T>;
   left: Node<T> | null;
@@ -36,12 +35,12 @@ export class IntervalTree<T extends object> {
   }
 
   /** Adds a value at [from, to). Adding the same value at the same interval again has no effect. O(log n). */
-  insert(from: ByteString, to: IntervalEnd, value: T): void {
+  insert(from: string, to: IntervalEnd, value: T): void {
     this.#root = this.#insert(this.#root, from, to, value);
   }
 
   /** Removes a value from [from, to). Returns false if it was not present. O(log n). */
-  remove(from: ByteString, to: IntervalEnd, value: T): boolean {
+  remove(from: string, to: IntervalEnd, value: T): boolean {
     let node = this.#root;
     for (;;) {
       if (node === null) return false;
@@ -64,11 +63,11 @@ export class IntervalTree<T extends object> {
    * Calls `visit` for each value whose interval contains `key` (a stabbing query). `visit` must not modify the tree.
    * @returns the number of nodes visited: about log n, plus a few for each interval found.
    */
-  stab(key: ByteString, visit: (value: T) => void): number {
+  stab(key: string, visit: (value: T) => void): number {
     return stab(this.#root, key, visit);
   }
 
-  #insert(node: Node<T> | null, from: ByteString, to: IntervalEnd, value: T): Node<T> {
+  #insert(node: Node<T> | null, from: string, to: IntervalEnd, value: T): Node<T> {
     if (node === null) {
       this.#nodes += 1;
       return { from, to, group: value, left: null, right: null, height: 1, maxEnd: to };
@@ -84,7 +83,7 @@ export class IntervalTree<T extends object> {
   }
 }
 
-function stab<T extends object>(start: Node<T> | null, key: ByteString, visit: (value: T) => void): number {
+function stab<T extends object>(start: Node<T> | null, key: string, visit: (value: T) => void): number {
   let visited = 0;
   let node = start;
   while (node !== null && endsAfter(node.maxEnd, key)) {
@@ -100,18 +99,18 @@ function stab<T extends object>(start: Node<T> | null, key: ByteString, visit: (
   return visited;
 }
 
-function endsAfter(to: IntervalEnd, key: ByteString): boolean {
+function endsAfter(to: IntervalEnd, key: string): boolean {
   return to === null || to > key;
 }
 
-function compare<T extends object>(from: ByteString, to: IntervalEnd, node: Node<T>): number {
+function compare<T extends object>(from: string, to: IntervalEnd, node: Node<T>): number {
   if (from !== node.from) return from < node.from ? -1 : 1;
   if (to === node.to) return 0;
   if (to === null) return 1;
   return node.to === null || to < node.to ? -1 : 1;
 }
 
-function unlink<T extends object>(node: Node<T> | null, from: ByteString, to: IntervalEnd): Node<T> | null {
+function unlink<T extends object>(node: Node<T> | null, from: string, to: IntervalEnd): Node<T> | null {
   if (node === null) return null;
   const order = compare(from, to, node);
   if (order < 0) {
